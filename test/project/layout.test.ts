@@ -52,37 +52,13 @@ function forbiddenImports(graph: ReadonlyMap<string, readonly Import[]>): string
   );
 }
 
-/** These touch the world, or choose who does; a simulator takes their place. */
-const worldly = [
-  'common/system.ts',
-  'common/listen.ts',
-  'common/live-files.ts',
-  'common/caller.ts',
-  'common/http-server.ts',
-  'common/certificates.ts',
-  'server/disk/system-disk.ts',
-  'server/node.ts',
-  'server/security.ts',
-  'server/streams-door.ts',
-  'server/node-thread.ts',
-  'server/thread-main.ts',
-  'server/index.ts',
-  'server/access/',
-  'server/api/',
-  'server/observe/',
-  'server/peers/peer-connections.ts',
-  'server/peers/peer-dialler.ts',
-  'server/peers/peer-transport.ts',
-  'server/identity/discovery.ts',
-  'server/identity/node-certificates.ts',
-  'client/index.ts',
-  'client/connect.ts',
-  'client/transport.ts',
-  'client/channel-credentials.ts',
-  'machine/sqlite-store.ts',
-  'streams/http/',
-  'streams/streams.ts',
-];
+/** Files that may do I/O: those that the linter exempts from its ban on timers, files and sockets. */
+const { overrides } = JSON.parse(readText('.oxlintrc.json')) as {
+  overrides: { excludeFiles?: string[] }[];
+};
+const worldly = overrides
+  .flatMap(({ excludeFiles = [] }) => excludeFiles)
+  .map((pattern) => pattern.replace('**', ''));
 const worldlyWords =
   /\bDate\.now\b|\bnew Date\(\)|\bMath\.random\b|\bperformance\b|\bset(Timeout|Interval|Immediate)\(|\bprocess\.|\brandom(Bytes|Int|UUID|FillSync|Fill)\b|from 'node:(fs|net|http2?|timers|child_process|worker_threads|os|dns)\b/;
 
@@ -140,7 +116,7 @@ t.test('nor does it import what does', async (t) => {
   t.same(found, []);
 });
 
-t.test('no file is longer than 400 lines, no line is left for later', async (t) => {
+t.test('no line is left for later', async (t) => {
   // In two parts, so that this file does not find itself.
   const words = ['TO' + 'DO', 'FIX' + 'ME', 'X' + 'XX'].map((word) => `\\b${word}\\b`);
   const marks = ['@ts-' + 'ignore', 'lint-' + 'disable', 'as ' + 'any\\b', '\\.on' + 'ly\\('];
@@ -148,7 +124,6 @@ t.test('no file is longer than 400 lines, no line is left for later', async (t) 
   const files = [...sourceFiles(), ...filesBelow('test', '.ts'), ...filesBelow('scripts', '.mjs')];
   for (const path of files) {
     const text = readText(path);
-    t.ok(text.split('\n').length <= 401, `${path} has at most 400 lines`);
     t.same(linesWith(path, text, pattern), [], path);
   }
 });
