@@ -1,5 +1,9 @@
 /** What commands share: their options, and a client for the time of one command. */
 import { Option } from 'commander';
+import { invalidAddress, splitAddress, splitList } from '../common/parse/address.js';
+import { parseDurationMs } from '../common/parse/duration.js';
+import { parseSizeBytes } from '../common/parse/size.js';
+import { parseTimeOrAge } from '../common/parse/time.js';
 import type { Client } from '../index.js';
 import { connect } from '../client/connect.js';
 import { LogLogError } from '../proto/errors.js';
@@ -55,7 +59,15 @@ export type LogLevel = (typeof logLevels)[number];
 export const logLevelOption = (level: LogLevel) =>
   new Option('--log-level <level>', 'what nodes log to standard error')
     .choices(logLevels)
+    .argParser(parseLogLevel)
     .default(level);
+
+function parseLogLevel(text: string): LogLevel {
+  const name = text.trim().toLowerCase().replace('warning', 'warn');
+  const level = logLevels.find((each) => each === name);
+  if (level !== undefined) return level;
+  throw invalid(`invalid log level '${text}': use one of ${logLevels.join(', ')}`);
+}
 
 export interface RetentionOptions {
   readonly retainBytes?: number;
@@ -74,7 +86,7 @@ export function retentionOptions() {
   return {
     retainBytes: option('--retain-bytes <size>', 'length of the log, such as 100GB', parseBytes),
     retainAgeMs: option('--retain-age <duration>', 'age of an entry, such as 30d', parseAge),
-    retainFreeBytes: option('--retain-free <size>', 'room to leave on the disk', parseBytes),
+    retainFreeBytes: option('--retain-free <size>', 'room to leave on the disk', parseBytesOrZero),
   };
 }
 
@@ -161,26 +173,33 @@ export async function orDeadline<T>(
 }
 
 export function parseAddresses(text: string): string[] {
-  return text.split(',').map((part) => parseAddress(part.trim()));
+  const addresses = splitList(text).map(parseAddress);
+  if (addresses.length > 0) return addresses;
+  throw invalid('the address list is empty: use host:port,host:port,...');
 }
 
 export function parseAddress(text: string): string {
-  const [, port] = /^(?:\[[^\]]+\]|[^:[\]\s]+):(\d{1,5})$/.exec(text) ?? [];
-  if (port !== undefined && Number(port) <= 65_535) return text;
-  throw invalid(`invalid address '${text}': use host:port`);
+  const address = text.trim();
+  if (splitAddress(address) !== undefined) return address;
+  throw invalid(invalidAddress(address));
+}
+
+/** A port without a host listens on the loopback interface. */
+export function parseListenAddress(text: string): string {
+  return parseAddress(/^\d+$/.test(text.trim()) ? `127.0.0.1:${text.trim()}` : text);
 }
 
 /** `n1=host:port,n2=host:port` */
 export function parsePeers(text: string): Record<string, string> {
   const peers = new Map<string, string>();
-  for (const part of text.split(',')) {
-    const [id, address, ...rest] = part.trim().split('=');
-    if (id === undefined || id === '' || address === undefined || rest.length > 0) {
-      throw invalid(`invalid node list '${text}': use id=host:port,id=host:port,...`);
-    }
+  const malformed = `invalid node list '${text}': use id=host:port,id=host:port,...`;
+  for (const part of splitList(text)) {
+    const [id = '', address, ...rest] = part.split('=').map((each) => each.trim());
+    if (id === '' || address === undefined || rest.length > 0) throw invalid(malformed);
     if (peers.has(id)) throw invalid(`node ${id} is listed twice in '${text}'`);
     peers.set(id, parseAddress(address));
   }
+  if (peers.size === 0) throw invalid(malformed);
   return Object.fromEntries(peers);
 }
 
@@ -206,54 +225,46 @@ export function parseSeconds(text: string): number {
   throw invalid(`seconds must be a number above 0 and at most ${secondsMax}, got '${text}'`);
 }
 
-const durationUnits = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-
-/** Milliseconds; a bare number is seconds. */
-function parseMilliseconds(text: string): number {
-  const [, digits, unit = 's'] = /^(\d+(?:\.\d+)?)(ms|[smhd])?$/.exec(text) ?? [];
-  return Math.round(Number(digits) * durationUnits[unit as keyof typeof durationUnits]);
-}
-
-/** For a timer, in milliseconds. */
+/** A timer delay in milliseconds. */
 export function parseDuration(text: string): number {
-  const milliseconds = parseMilliseconds(text);
-  // The longest delay that a timer takes.
-  if (milliseconds >= 1 && milliseconds < 2 ** 31) return milliseconds;
-  throw invalid(`invalid duration '${text}': use 500ms, 5s or 2m, at most 24 days`);
+  const milliseconds = parseDurationOrZero(text);
+  if (milliseconds > 0) return milliseconds;
+  throw invalid(`invalid duration '${text}': the minimum is 1ms`);
 }
 
-/** Milliseconds that no timer has to wait for. */
+export function parseDurationOrZero(text: string): number {
+  const milliseconds = parseDurationMs(text);
+  // The longest delay that setTimeout supports.
+  if (milliseconds !== undefined && milliseconds < 2 ** 31) return milliseconds;
+  throw invalid(`invalid duration '${text}': use 500ms, 5s or 1h30m, at most 24 days`);
+}
+
+/** Milliseconds, without the upper limit of a timer. */
 export function parseAge(text: string): number {
-  const milliseconds = parseMilliseconds(text);
-  if (Number.isSafeInteger(milliseconds) && milliseconds >= 1) return milliseconds;
-  throw invalid(`invalid age '${text}': use 90s, 12h or 30d`);
+  const milliseconds = parseDurationMs(text) ?? 0;
+  if (milliseconds > 0) return milliseconds;
+  throw invalid(`invalid age '${text}': use a positive duration such as 90s, 15m, 12h, 30d or 2w`);
 }
 
-/** An age such as `10m`, or a date such as `2026-01-31T12:00Z`. */
 export function parseTime(text: string): Date {
-  const age = parseMilliseconds(text);
-  const time = new Date(Number.isNaN(age) ? text : Date.now() - age);
+  const time = new Date(parseTimeOrAge(text, Date.now()) ?? Number.NaN);
   if (!Number.isNaN(time.getTime())) return time;
-  throw invalid(`invalid time '${text}': use 10m, 12h or 2026-01-31T12:00Z`);
+  throw invalid(
+    `invalid time '${text}': use an age (10m), a valid ISO 8601 date (2026-01-31, ` +
+      '2026-01-31T12:00+01:00) or a Unix time',
+  );
 }
 
-const byteUnits = {
-  '': 1,
-  B: 1,
-  KB: 1e3,
-  MB: 1e6,
-  GB: 1e9,
-  KIB: 2 ** 10,
-  MIB: 2 ** 20,
-  GIB: 2 ** 30,
-};
-
-/** Bytes: `65536`, `64KiB`, `1MB`. */
 export function parseBytes(text: string): number {
-  const [, digits, unit = ''] = /^(\d+)\s*([KMG]i?B|B)?$/i.exec(text) ?? [];
-  const bytes = Number(digits) * byteUnits[unit.toUpperCase() as keyof typeof byteUnits];
-  if (Number.isSafeInteger(bytes) && bytes >= 1) return bytes;
-  throw invalid(`invalid size '${text}': use 65536, 64KiB or 1MB`);
+  const bytes = parseBytesOrZero(text);
+  if (bytes > 0) return bytes;
+  throw invalid(`invalid size '${text}': the minimum is 1 byte`);
+}
+
+export function parseBytesOrZero(text: string): number {
+  const bytes = parseSizeBytes(text);
+  if (bytes !== undefined) return bytes;
+  throw invalid(`invalid size '${text}': use 65536, 64KiB or 1.5GB`);
 }
 
 export function parseOffset(text: string): number {

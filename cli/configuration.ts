@@ -5,6 +5,7 @@
 import type { Command } from 'commander';
 import { Option } from 'commander';
 import { stringify } from 'yaml';
+import { parseBoolean } from '../common/parse/boolean.js';
 import { LogLogError } from '../proto/errors.js';
 import type { Setting } from './configuration-file.js';
 import { readConfigurationFile } from './configuration-file.js';
@@ -111,8 +112,9 @@ function optionsIn(named: NamedOptions): Option[] {
 function parsed(option: Option, { text, from }: Setting): unknown {
   const parse = (value: string): unknown => option.parseArg?.(value, undefined) ?? value;
   if (!option.required) {
-    if (text === 'false') return undefined;
-    if (text === 'true') return typeof option.presetArg !== 'string' || parse(option.presetArg);
+    const isOn = parseBoolean(text);
+    if (isOn === false) return undefined;
+    if (isOn === true) return typeof option.presetArg !== 'string' || parse(option.presetArg);
     if (option.isBoolean()) throw invalid(`${from}: use true or false, not '${text}'`);
   }
   try {

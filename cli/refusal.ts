@@ -1,5 +1,6 @@
 /** Notices that nothing listens at any address of a cluster, which `connect` would wait for. */
 import { connect } from 'node:net';
+import { splitAddress } from '../common/parse/address.js';
 
 /** A node that is there has mostly answered by then, and is not bothered with another connection. */
 const graceMs = 200;
@@ -30,11 +31,10 @@ export class RefusalWatch {
 }
 
 function isRefused(address: string): Promise<boolean> {
-  const portAt = address.lastIndexOf(':');
-  const host = address.slice(0, portAt).replace(/^\[|\]$/g, '');
+  const target = splitAddress(address);
+  if (target === undefined) return Promise.resolve(false);
   return new Promise((resolve) => {
-    const port = Number(address.slice(portAt + 1));
-    const socket = connect({ host, port, timeout: answerMsMax });
+    const socket = connect({ ...target, timeout: answerMsMax });
     const settle = (refused: boolean) => {
       socket.destroy();
       resolve(refused);

@@ -1,5 +1,6 @@
 /** What `loglog serve` can be told: each flag is also a variable, and a key of the configuration file. */
 import { Option } from 'commander';
+import { formatDuration } from '../common/parse/duration.js';
 import type { NodeOptions } from '../index.js';
 import { defaults } from '../server/index.js';
 import type { LogLevel } from './command-options.js';
@@ -8,7 +9,8 @@ import {
   parseAddress,
   parseAddresses,
   parseBytes,
-  parseDuration,
+  parseDurationOrZero,
+  parseListenAddress,
   parsePeers,
   retentionOptions,
   timeoutOption,
@@ -51,7 +53,10 @@ export const nodeOptions: NamedOptions = {
     '--peer-listen <host:port>',
     'listen here for other nodes (default: as in --peers)',
   ),
-  advertise: address('--advertise <host:port>', 'address for clients (default: as in --listen)'),
+  advertise: new Option(
+    '--advertise <host:port>',
+    'address for clients (default: as in --listen)',
+  ).argParser(parseAddress),
   http: address('--http <host:port>', 'answer /metrics, /livez and /readyz here'),
   tls: {
     cert: security('--tls-cert <file>', 'certificate of this node, PEM'),
@@ -69,7 +74,7 @@ export const nodeOptions: NamedOptions = {
 /** For the process around the node. */
 export const processOptions: readonly Option[] = [
   new Option('--streams [host:port]', 'serve named streams over HTTP')
-    .argParser(parseAddress)
+    .argParser(parseListenAddress)
     .preset(`127.0.0.1:${streamsPort}`)
     .helpGroup('Streams:'),
   longPollOption(),
@@ -86,7 +91,7 @@ export interface ProcessOptions extends StreamsFlags {
 }
 
 function address(flags: string, what: string): Option {
-  return new Option(flags, what).argParser(parseAddress);
+  return new Option(flags, what).argParser(parseListenAddress);
 }
 
 function security(flags: string, what: string): Option {
@@ -97,13 +102,7 @@ function tuningOption(name: Tuning, flags: string, what: string): Option {
   const value = defaults[name];
   const isSize = flags.endsWith('<bytes>');
   return new Option(flags, what)
-    .default(value, isSize ? `${value / 2 ** 20}MiB` : shownDuration(value))
-    .argParser(isSize ? parseBytes : parseDuration)
+    .default(value, isSize ? `${value / 2 ** 20}MiB` : formatDuration(value))
+    .argParser(isSize ? parseBytes : parseDurationOrZero)
     .helpGroup('Tuning:');
-}
-
-function shownDuration(milliseconds: number): string {
-  if (milliseconds % 3_600_000 === 0) return `${milliseconds / 3_600_000}h`;
-  if (milliseconds % 60_000 === 0) return `${milliseconds / 60_000}m`;
-  return milliseconds % 1000 === 0 ? `${milliseconds / 1000}s` : `${milliseconds}ms`;
 }

@@ -41,7 +41,10 @@ export function tailCommand(): Command {
         .conflicts(['from', 'since']),
     )
     .addOption(
-      new Option('--since <time>', 'begin with entries of this age, such as 10m, or this date')
+      new Option(
+        '--since <time>',
+        'start at an age (10m), a Unix time or an ISO 8601 date (UTC unless it has a zone)',
+      )
         .argParser(parseTime)
         .conflicts('from'),
     )

@@ -1,5 +1,6 @@
 /** Checks of what callers pass in, before anything is sent. */
 import { shown } from '../common/option-types.js';
+import { invalidAddress, splitAddress, splitList } from '../common/parse/address.js';
 import { LogLogError } from '../proto/errors.js';
 import {
   batchEntriesMax,
@@ -79,20 +80,22 @@ export function checkEntries(entries: readonly Uint8Array[]): number {
   return bytes;
 }
 
+/** gRPC name resolver prefixes, as in `dns:///db1:7600`. */
+const resolverPrefix = /^(dns|ipv4|ipv6):(\/\/[^/]*\/)?/;
+
 /** Addresses like `host:port`, in an array or separated by commas. */
 export function parseAddresses(cluster: string | readonly string[]): string[] {
-  const parts = typeof cluster === 'string' ? cluster.split(',') : (cluster ?? []);
+  const parts = typeof cluster === 'string' ? [cluster] : (cluster ?? []);
   const isText = Array.isArray(parts) && parts.every((part) => typeof part === 'string');
   if (!isText) {
     const message = `addresses must be a string or an array of strings, got ${shown(cluster)}`;
     throw new LogLogError('INVALID_ARGUMENT', message);
   }
-  const addresses = [...new Set(parts.map((part) => part.trim()).filter((part) => part !== ''))];
+  const addresses = [...new Set(parts.flatMap(splitList))];
   for (const address of addresses) {
-    const port = Number(/^.+:(\d{1,5})$/.exec(address)?.[1] ?? 0);
-    if (port >= 1 && port <= 65535) continue;
-    const message = `address must look like host:7600, got "${address}"`;
-    throw new LogLogError('INVALID_ARGUMENT', message);
+    const target = splitAddress(address) ?? splitAddress(address.replace(resolverPrefix, ''));
+    if (target !== undefined && target.port !== 0) continue;
+    throw new LogLogError('INVALID_ARGUMENT', invalidAddress(address));
   }
   if (addresses.length > 0) return addresses;
   throw new LogLogError('INVALID_ARGUMENT', 'no address given; pass at least one, like host:7600');

@@ -1,6 +1,7 @@
 /** Checks options when they are passed in: JavaScript has no compiler to find a typing error. */
 import type { ErrorCode } from '../proto/errors.js';
 import { LogLogError } from '../proto/errors.js';
+import { printable } from './printable.js';
 
 interface OptionType {
   /** Ends the sentence "option X must be …". */
@@ -94,7 +95,8 @@ export function checkOptions<Options extends object>(
 
 /** Short, for messages. */
 export function shown(value: unknown): string {
-  if (typeof value === 'string') return `'${value}'`;
+  if (typeof value === 'string') return `'${printable(value)}'`;
+  if (Array.isArray(value)) return 'an array';
   if (typeof value === 'function') return 'a function';
   return typeof value === 'object' && value !== null ? 'an object' : String(value);
 }

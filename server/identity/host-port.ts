@@ -1,20 +1,16 @@
 /** Addresses to listen on or connect to. */
+import { shown } from '../../common/option-types.js';
+import type { HostPort } from '../../common/parse/address.js';
+import { splitAddress } from '../../common/parse/address.js';
 import { LogLogError } from '../../proto/errors.js';
 
-export interface HostPort {
-  readonly host: string;
-  readonly port: number;
-}
+export type { HostPort };
 
 /** Reads `host:port` or `[host]:port`. Throws CONFIG_INVALID. */
 export function parseHostPort(what: string, text: string): HostPort {
-  const parts = /^(?:\[([^\]]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(text);
-  const host = parts?.[1] ?? parts?.[2];
-  const port = Number(parts?.[3]);
-  if (host === undefined || port > 65_535) {
-    throw invalid(`${what} must be host:port, such as 127.0.0.1:7600, got '${text}'`);
-  }
-  return { host, port };
+  const address = splitAddress(text);
+  if (address !== undefined) return address;
+  throw invalid(`${what} must be host:port, such as 127.0.0.1:7600, got ${shown(text)}`);
 }
 
 /** Whether it can be listened on, but not connected to. */

@@ -25,7 +25,7 @@ t.test('sizes have decimal and binary units', async (t) => {
   t.equal(parseBytes('1MB'), 1_000_000);
   t.equal(parseBytes('2 gib'), 2 ** 31);
   t.equal(parseBytes('7B'), 7);
-  for (const text of ['', '0', '-1', '1.5MiB', '64K', 'KiB', '1e3', '99999999999GiB', '0x10']) {
+  for (const text of ['', '0', '-1', '1.5', 'KiB', '1e3', '99999999999GiB', '0x10']) {
     t.throws(() => parseBytes(text), { code: 'CONFIG_INVALID' }, `'${text}'`);
   }
 });
@@ -99,15 +99,15 @@ t.test('ports and addresses are validated', async (t) => {
   for (const text of ['0', '65536', '-1', 'http', '']) {
     t.throws(() => parsePort(text), { code: 'CONFIG_INVALID' }, `'${text}'`);
   }
-  t.same(parseAddresses('a:1, b:2,[::1]:3'), ['a:1', 'b:2', '[::1]:3']);
-  for (const text of ['', 'a', 'a:', ':1', 'a:65536', 'a:1,', 'a:1;b:2', '::1:3']) {
+  t.same(parseAddresses('a:1, b:2,[::1]:3,'), ['a:1', 'b:2', '[::1]:3']);
+  for (const text of ['', 'a', 'a:', ':1', 'a:65536', ',', 'a:1;b:2', '::1:3']) {
     t.throws(() => parseAddresses(text), { code: 'CONFIG_INVALID' }, `'${text}'`);
   }
 });
 
 t.test('a node list has every node once', async (t) => {
-  t.same(parsePeers('n1=a:1,n2=b:2'), { n1: 'a:1', n2: 'b:2' });
-  for (const text of ['', 'n1', 'n1=', '=a:1', 'n1=a', 'n1=a:1,n1=b:2', 'n1=a:1=b:2', 'n1=a:1,']) {
+  t.same(parsePeers('n1=a:1, n2 = b:2,'), { n1: 'a:1', n2: 'b:2' });
+  for (const text of ['', 'n1', 'n1=', '=a:1', 'n1=a', 'n1=a:1,n1=b:2', 'n1=a:1=b:2', ',']) {
     t.throws(() => parsePeers(text), { code: 'CONFIG_INVALID' }, `'${text}'`);
   }
 });

@@ -181,7 +181,7 @@ t.test('a switch is on or off, and options of a call may be in groups', async (t
     insecure: true,
   });
   t.same(valuesUnder({ LOGLOG_INSECURE: 'false' }), { insecure: undefined });
-  t.throws(() => valuesUnder({ LOGLOG_INSECURE: 'no' }), /use true or false, not 'no'/);
+  t.throws(() => valuesUnder({ LOGLOG_INSECURE: 'maybe' }), /use true or false, not 'maybe'/);
 });
 
 t.test('a check reads the certificate and the rights', async (t) => {
