@@ -1,10 +1,13 @@
 /** How the client proves who it is, and whom it trusts. */
-import { credentials, experimental } from '@grpc/grpc-js';
-import type { ChannelCredentials, ChannelOptions } from '@grpc/grpc-js';
+import { CallCredentials, ChannelCredentials, credentials } from '@grpc/grpc-js';
+import type { ChannelOptions, experimental } from '@grpc/grpc-js';
 import { isIP } from 'node:net';
-import { checkServerIdentity, rootCertificates } from 'node:tls';
+import type { SecureContext } from 'node:tls';
+import { checkServerIdentity, createSecureContext } from 'node:tls';
 import type { TlsPaths } from '../common/certificates.js';
 import { isHalfRenewed, readCertificates } from '../common/certificates.js';
+import { LiveFiles } from '../common/live-files.js';
+import { quiet } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
 
@@ -21,21 +24,8 @@ const tlsTypes: OptionTypes<ClientTls> = {
   serverName: optionTypes.text,
 };
 
-const refreshIntervalMs = 10_000;
-
 /** A TLS handshake can name a host, but not an IP address. gRPC always sends a name. */
 const nameOfAddresses = 'loglog';
-
-/** Trusted where no authority is named: those of Node.js. */
-const publicAuthorities: experimental.CertificateProvider = {
-  addCaCertificateListener(listener) {
-    const caCertificate = Buffer.from(rootCertificates.join('\n'));
-    process.nextTick(listener, { caCertificate });
-  },
-  removeCaCertificateListener: () => undefined,
-  addIdentityCertificateListener: () => undefined,
-  removeIdentityCertificateListener: () => undefined,
-};
 
 export type CredentialsFor = (address: string) => {
   readonly credentials: ChannelCredentials;
@@ -48,40 +38,75 @@ export function channelCredentials(tls: ClientTls | undefined): CredentialsFor {
     const insecure = { credentials: credentials.createInsecure(), options: {} };
     return () => insecure;
   }
-  const { authorities, own } = providersOf(tls);
+  const currentContext = liveContext(tls);
   return (address) => {
     const name = tls.serverName ?? /^\[?(.*?)\]?:\d+$/.exec(address)?.[1] ?? address;
     return {
-      credentials: experimental.createCertificateProviderChannelCredentials(authorities, own, {
-        checkServerIdentity: (_host, certificate) => checkServerIdentity(name, certificate),
-      }),
+      credentials: new RenewingCredentials(currentContext, name),
       options: { 'grpc.ssl_target_name_override': isIP(name) === 0 ? name : nameOfAddresses },
     };
   };
 }
 
-function providersOf(tls: ClientTls): {
-  readonly authorities: experimental.CertificateProvider;
-  readonly own: experimental.CertificateProvider | null;
-} {
+/** Without `ca`, the context trusts the default CAs of Node.js, including NODE_EXTRA_CA_CERTS. */
+function liveContext(tls: ClientTls): () => SecureContext {
   checkOptions('tls', tls, tlsTypes, tls.cert === undefined ? [] : ['key']);
   const { serverName: _, ...paths } = tls;
+  const watched = Object.values(paths).filter((path) => path !== undefined);
+  const ciphers = process.env['GRPC_SSL_CIPHER_SUITES'];
+  const read = (): SecureContext => createSecureContext({ ...readCertificates(paths), ciphers });
+  let files: LiveFiles<SecureContext> | undefined;
+  const current = (): SecureContext => {
+    files ??= new LiveFiles(watched, read, quiet);
+    files.refresh();
+    return files.content;
+  };
   try {
-    readCertificates(paths);
+    current();
   } catch (error) {
     // While the files are renewed, connecting is tried again.
     if (!isHalfRenewed(error)) throw error;
   }
-  const { cert, key, ca } = paths;
-  if (cert === undefined && ca === undefined) return { authorities: publicAuthorities, own: null };
-  const files = new experimental.FileWatcherCertificateProvider({
-    certificateFile: cert,
-    privateKeyFile: key,
-    caCertificateFile: ca,
-    refreshIntervalMs,
-  });
-  return {
-    authorities: ca === undefined ? publicAuthorities : files,
-    own: cert === undefined ? null : files,
-  };
+  return current;
+}
+
+/**
+ * Checks the files before each handshake. The file watcher of grpc-js only polls, and discards the last valid
+ * certificate when it reads the files in the middle of a renewal.
+ */
+class RenewingCredentials extends ChannelCredentials {
+  readonly #currentContext: () => SecureContext;
+  readonly #serverName: string;
+
+  constructor(currentContext: () => SecureContext, serverName: string) {
+    super();
+    this.#currentContext = currentContext;
+    this.#serverName = serverName;
+  }
+
+  override _isSecure(): boolean {
+    return true;
+  }
+
+  override _equals(other: ChannelCredentials): boolean {
+    return other === this;
+  }
+
+  override _createSecureConnector(
+    target: experimental.GrpcUri,
+    options: ChannelOptions,
+    callCredentials: CallCredentials = CallCredentials.createEmpty(),
+  ): experimental.SecureConnector {
+    return {
+      connect: async (socket) => {
+        const current = credentials.createFromSecureContext(this.#currentContext(), {
+          checkServerIdentity: (_host, peer) => checkServerIdentity(this.#serverName, peer),
+        });
+        return current._createSecureConnector(target, options, callCredentials).connect(socket);
+      },
+      waitForReady: async () => undefined,
+      getCallCredentials: () => callCredentials,
+      destroy: () => undefined,
+    };
+  }
 }

@@ -1,4 +1,5 @@
 /** Certificates and keys in PEM files, and the names in certificates. */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import type { Server, TlsOptions } from 'node:tls';
@@ -32,11 +33,26 @@ export function readCertificates(paths: TlsPaths): Certificates {
   const certificates: Certificates = Object.fromEntries(contents);
   try {
     createSecureContext(certificates);
+    checkContents(certificates);
   } catch (error) {
     const files = named.map(([, path]) => path).join(', ');
     throw invalid(`cannot use the certificates in ${files}: ${messageOf(error)}`, error);
   }
   return certificates;
+}
+
+/** Rejects what `createSecureContext` accepts although every handshake would fail. */
+function checkContents({ cert, key, ca }: Certificates): void {
+  if (ca !== undefined) {
+    const [, ...blocks] = `\n${ca.toString()}`.split(/(?=-----BEGIN [A-Z0-9 ]*CERTIFICATE-----)/);
+    for (const block of blocks.length > 0 ? blocks : ['']) new X509Certificate(block);
+  }
+  if (cert === undefined || key === undefined) return;
+  // OpenSSL compares the two only if they use the same algorithm.
+  if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) {
+    const code = 'ERR_OSSL_X509_KEY_VALUES_MISMATCH';
+    throw Object.assign(new Error('the key does not match the certificate'), { code });
+  }
 }
 
 /**
@@ -86,8 +102,13 @@ export function serverOptions(certificates: Certificates, mustCertify: boolean):
 
 /** Connections that are open keep the certificate that they began with. */
 export function renewCertificates(server: Server, certificates: LiveFiles<Certificates>): void {
+  let installed = certificates.content;
   server.prependListener('connection', () => {
-    if (certificates.refresh()) server.setSecureContext(certificates.content);
+    // Another listener or an outgoing connection may have reloaded the shared files already.
+    certificates.refresh();
+    if (certificates.content === installed) return;
+    installed = certificates.content;
+    server.setSecureContext(installed);
   });
 }
 

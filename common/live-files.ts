@@ -11,6 +11,8 @@ export class LiveFiles<Content> {
   readonly #logger: Logger;
   #version: string;
   #content: Content;
+  /** Version of the files that last failed to load, so that each failure is logged once. */
+  #failedVersion: string | undefined;
 
   /** Throws what `read` throws. */
   constructor(paths: readonly string[], read: () => Content, logger: Logger) {
@@ -26,14 +28,19 @@ export class LiveFiles<Content> {
     return this.#content;
   }
 
-  /** Reads the files if they have changed. True if there is new content. */
+  /**
+   * Reads the files if they have changed, and never throws. Returns true only to the first caller that sees a
+   * change: code that shares an instance must compare `content` instead.
+   */
   refresh(): boolean {
     const version = this.#currentVersion();
     if (version === this.#version) return false;
-    this.#version = version;
     try {
       this.#content = this.#read();
     } catch (error) {
+      // The next call retries: the cause may be transient, such as a lack of file descriptors.
+      if (version === this.#failedVersion) return false;
+      this.#failedVersion = version;
       const reason = error instanceof Error ? error.message : String(error);
       this.#logger.warn(
         { files: this.#paths, reason },
@@ -41,15 +48,23 @@ export class LiveFiles<Content> {
       );
       return false;
     }
+    this.#version = version;
+    this.#failedVersion = undefined;
     this.#logger.info({ files: this.#paths }, 'reloaded files');
     return true;
   }
 
   #currentVersion(): string {
-    const versions = this.#paths.map((path) => {
-      const stat = statSync(path, { bigint: true, throwIfNoEntry: false });
-      return stat === undefined ? 'missing' : `${stat.ino} ${stat.size} ${stat.mtimeNs}`;
-    });
-    return versions.join(', ');
+    return this.#paths.map(versionOf).join(', ');
+  }
+}
+
+/** Uses ctime as well, because `cp -p` and similar tools preserve mtime. */
+function versionOf(path: string): string {
+  try {
+    const { ino, size, mtimeNs, ctimeNs } = statSync(path, { bigint: true });
+    return `${ino} ${size} ${mtimeNs} ${ctimeNs}`;
+  } catch (error) {
+    return String((error as NodeJS.ErrnoException).code);
   }
 }

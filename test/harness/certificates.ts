@@ -1,6 +1,9 @@
 /** Certificates of a cluster whose nodes listen on this machine. */
+import { X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { mkdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { connect as connectSocket } from 'node:tls';
 import type { Test } from 'tap';
 import type { CertifiedKey } from '../../cli/certificate-authority.js';
 import { CertificateAuthority } from '../../cli/certificate-authority.js';
@@ -53,4 +56,31 @@ export class TestAuthority {
     await rename(`${files.cert}.new`, files.cert);
     return files;
   }
+}
+
+/** Of the certificate that a server shows to a new connection. */
+export function serialNumberAt(
+  address: string,
+  { cert, key, ca }: CertificateFiles,
+): Promise<string> {
+  const [host = '', port] = address.split(':');
+  return new Promise((resolve, reject) => {
+    const socket = connectSocket({
+      host,
+      port: Number(port),
+      cert: readFileSync(cert),
+      key: readFileSync(key),
+      ca: readFileSync(ca),
+      ALPNProtocols: ['h2', 'http/1.1'],
+    });
+    socket.once('error', reject);
+    socket.once('secureConnect', () => {
+      resolve(socket.getPeerCertificate().serialNumber);
+      socket.destroy();
+    });
+  });
+}
+
+export function serialNumberIn(file: string): string {
+  return new X509Certificate(readFileSync(file)).serialNumber;
 }

@@ -6,14 +6,13 @@ import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { connect as connectSocket } from 'node:tls';
 import t from 'tap';
 import { liveCertificates } from '../../common/certificates.js';
 import { quiet } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';
 import { connect } from '../../index.js';
 import type { CertificateFiles } from '../harness/certificates.js';
-import { TestAuthority } from '../harness/certificates.js';
+import { serialNumberAt, TestAuthority } from '../harness/certificates.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { audience, issuer as issuerName, TestIssuer } from '../access/access-fixture.js';
 import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
@@ -129,23 +128,3 @@ t.test('everybody may probe a node, and only who has the right reads its metrics
   t.equal(await statusOf('/metrics', await authority.client('app')), 403);
   t.equal(await statusOf('/metrics', {}), 403);
 });
-
-/** Of the certificate that a server shows to a new connection. */
-function serialNumberAt(address: string, { cert, key, ca }: CertificateFiles): Promise<string> {
-  const [host = '', port] = address.split(':');
-  return new Promise((resolve, reject) => {
-    const socket = connectSocket({
-      host,
-      port: Number(port),
-      cert: readFileSync(cert),
-      key: readFileSync(key),
-      ca: readFileSync(ca),
-      ALPNProtocols: ['h2'],
-    });
-    socket.once('error', reject);
-    socket.once('secureConnect', () => {
-      resolve(socket.getPeerCertificate().serialNumber);
-      socket.destroy();
-    });
-  });
-}
