@@ -36,6 +36,9 @@ const closeGraceMs = 500;
 /** An append has 1 MiB of batches and one more, which may be the largest; the rest is for the envelope. */
 const peerMessageBytesMax = batchBytesMax + 2 * 2 ** 20;
 
+const noFileLock =
+  'file locking is unavailable; make sure that no other container uses this data directory';
+
 /** In a cluster of one node. */
 const noPeers: PeerTransport = {
   start: () => undefined,
@@ -139,6 +142,7 @@ async function startNode(
   await systemDisk.makeDirectory(settings.directory);
   const lock = await systemDisk.lock(settings.directory);
   open.push({ close: () => lock.release() });
+  if (lock.limitation !== undefined) settings.logger.warn({ reason: lock.limitation }, noFileLock);
   const security = await openSecurity(settings);
   const { access, certificates, nodeCertificates } = security;
   open.push({ close: async () => access.close() });

@@ -41,6 +41,12 @@ export interface DiskFile {
   close(): Promise<void>;
 }
 
+export interface DirectoryLock {
+  /** Why the lock does not exclude processes in other containers; undefined if it does. */
+  readonly limitation?: string;
+  release(): Promise<void>;
+}
+
 export interface Disk {
   /**
    * Opens a file for reading, or for writing too; `create` demands that it does not exist yet. A file
@@ -59,5 +65,5 @@ export interface Disk {
   /** Room for new data on the file system of a directory. */
   freeBytes(directory: string): Promise<number>;
   /** Locks the directory for this process. Throws DIRECTORY_IN_USE. The lock ends with the process. */
-  lock(directory: string): Promise<{ release(): Promise<void> }>;
+  lock(directory: string): Promise<DirectoryLock>;
 }

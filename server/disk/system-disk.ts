@@ -2,14 +2,12 @@
 import { constants } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { mkdir, open, readdir, rename, stat, statfs, unlink } from 'node:fs/promises';
-import type { Server } from 'node:net';
-import { connect, createServer } from 'node:net';
 import { dirname, resolve } from 'node:path';
-import lockfile from 'proper-lockfile';
-import { LogLogError } from '../../proto/errors.js';
 import { AlignedMemory } from './aligned-memory.js';
 import type { Disk, DiskFile, WriteUnit } from './disk.js';
-import { blockBytes, DiskError } from './disk.js';
+import { blockBytes } from './disk.js';
+import { lockDirectory } from './system-lock.js';
+import { attempt, codeOf, unlessMissing } from './system-errors.js';
 
 const onLinux = process.platform === 'linux';
 
@@ -18,8 +16,6 @@ const onLinux = process.platform === 'linux';
  * at the drive's cache, and every write is followed by fdatasync.
  */
 const durableWrites = onLinux ? constants.O_DSYNC : 0;
-
-const lockAnswerMsMax = 1000;
 
 /** IOV_MAX of Linux and macOS: the most buffers that one writev takes. */
 const writeBuffersMax = 1024;
@@ -68,7 +64,7 @@ const names: Omit<Disk, 'open'> = {
     return bavail * bsize;
   },
 
-  lock: (directory) => (onLinux ? lockBySocket(directory) : lockByFile(directory)),
+  lock: lockDirectory,
 };
 
 export function systemDiskWith(options: SystemDiskOptions): Disk {
@@ -187,98 +183,4 @@ async function syncDirectory(directory: string): Promise<void> {
   } finally {
     await handle.close();
   }
-}
-
-/**
- * Locks by an abstract Unix socket that is named after the directory's device and inode. The kernel removes
- * it with the process, however that ends. Containers with separate networks do not see each other's lock.
- * Whoever connects is told which process has it.
- */
-async function lockBySocket(directory: string): Promise<{ release(): Promise<void> }> {
-  const { dev, ino } = await attempt(`stat ${directory}`, stat(directory, { bigint: true }));
-  const path = `\0loglog-${dev}-${ino}`;
-  const server = createServer((socket) => {
-    socket.on('error', () => socket.destroy());
-    socket.end(String(process.pid));
-  });
-  try {
-    await listen(server, path);
-  } catch (error) {
-    if (codeOf(error) !== 'EADDRINUSE') throw toDiskError(`lock ${directory}`, error);
-    throw inUse(directory, await lockHolder(path));
-  }
-  server.unref();
-  return {
-    release: () => new Promise((done) => server.close(() => done())),
-  };
-}
-
-/** For people; a process that hangs does not say its number. */
-async function lockHolder(path: string): Promise<string> {
-  const socket = connect(path);
-  socket.setTimeout(lockAnswerMsMax, () => socket.destroy());
-  let processId = '';
-  try {
-    for await (const text of socket.setEncoding('latin1')) processId += text;
-  } catch {
-    // It has ended meanwhile.
-  }
-  return processId === '' ? 'another process' : `process ${processId}`;
-}
-
-function listen(server: Server, path: string): Promise<void> {
-  return new Promise((done, fail) => {
-    server.once('error', fail);
-    // Workers of node:cluster would share the socket otherwise, and each would believe it has the lock.
-    server.listen({ path, exclusive: true }, () => {
-      server.off('error', fail);
-      done();
-    });
-  });
-}
-
-/**
- * Locks by a directory `<directory>.lock` whose timestamp is renewed while the process lives. The lock of a
- * killed process expires after ten seconds. A process that loses its lock ends with an uncaught error.
- */
-async function lockByFile(directory: string): Promise<{ release(): Promise<void> }> {
-  try {
-    return { release: await lockfile.lock(directory) };
-  } catch (error) {
-    if (codeOf(error) !== 'ELOCKED') throw toDiskError(`lock ${directory}`, error);
-    throw inUse(directory, 'another process');
-  }
-}
-
-function inUse(directory: string, holder: string): LogLogError {
-  const message = `data directory ${directory} is in use by ${holder}; stop that first`;
-  return new LogLogError('DIRECTORY_IN_USE', message);
-}
-
-/** The result of an operation. A failure becomes a DiskError that names the operation. */
-async function attempt<T>(operation: string, result: Promise<T>): Promise<T> {
-  try {
-    return await result;
-  } catch (error) {
-    throw toDiskError(operation, error);
-  }
-}
-
-async function unlessMissing<T>(operation: string, result: Promise<T>): Promise<T | undefined> {
-  try {
-    return await result;
-  } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
-    throw toDiskError(operation, error);
-  }
-}
-
-function toDiskError(operation: string, error: unknown): DiskError {
-  const code = codeOf(error);
-  return new DiskError(code, `cannot ${operation}: ${code}`, error);
-}
-
-function codeOf(error: unknown): string {
-  const code = error instanceof Error && 'code' in error ? error.code : undefined;
-  return typeof code === 'string' ? code : 'UNKNOWN';
 }

@@ -160,6 +160,22 @@ t.test('a killed process leaves no lock behind', async (t) => {
   await (await disk.lock(directory)).release();
 });
 
+t.test('the file lock excludes a process that does not see the socket', async (t) => {
+  const data = join(t.testdir({ data: {} }), 'data');
+  const held = await disk.lock(data);
+  const script = `
+    const code = await disk.lock(directory).catch((error) => error.code);
+    process.exitCode = code === 'DIRECTORY_IN_USE' ? 0 : 1;`;
+  // The addon is loaded for the real platform; the socket is only used on Linux.
+  const native = `
+    Object.defineProperty(process, 'platform', { value: '${process.platform}' });
+    await (await disk.lock(directory + '/..')).release();
+    Object.defineProperty(process, 'platform', { value: 'darwin' });`;
+  t.same(await once(child(t, data, native + script), 'exit'), [0, null]);
+  await held.release();
+  t.same(await disk.list(data), [], 'no file is left behind');
+});
+
 t.test('a lock does not keep a process running', async (t) => {
   const [code] = await once(child(t, t.testdir(), 'await disk.lock(directory);'), 'exit');
   t.equal(code, 0);
