@@ -8,6 +8,7 @@ import type {
   AppendReply,
   AppendRequest,
   EndReply,
+  InLineage,
   LogLogService,
   NodeStatus,
 } from '../proto/service.js';
@@ -186,7 +187,7 @@ const boundsTimeoutMs = 2000;
 const recentMs = 5000;
 
 /** How far the log can be read. */
-export interface ReadableEnd {
+export interface ReadableEnd extends InLineage {
   readonly end: number;
   /** A leader says so. Otherwise the log may go on, on nodes that cannot be reached. */
   readonly isConfirmed: boolean;
@@ -227,8 +228,7 @@ export class LogBounds {
       const limits = { timeoutMs: leaderWaitMs };
       const scope = new Scope(clock, 'asking for the end of the log', limits, signal);
       try {
-        const { end } = await this.end(true, scope.signal);
-        return { end, isConfirmed: true };
+        return { ...(await this.end(true, scope.signal)), isConfirmed: true };
       } catch (error) {
         if (signal.aborted || asLogLogError(error).code !== 'DEADLINE') throw error;
       } finally {

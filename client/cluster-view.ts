@@ -13,7 +13,7 @@ import type {
   NodeAddress,
   NodeStatus,
 } from '../proto/service.js';
-import { commonVersion, protocolVersions } from '../proto/service.js';
+import { commonVersion, lineagesDiffer, protocolVersions } from '../proto/service.js';
 import { Backoff, deferred, Scope, untilAborted } from './call-scope.js';
 import type { Connection, Transport } from './transport.js';
 
@@ -64,6 +64,7 @@ export class ClusterView {
   readonly #reports = new Map<string, Pick<NodeStatus, 'role' | 'stalled'>>();
   readonly #listeners = new Set<() => void>();
   #clusterId: string | undefined;
+  #lineage: number | undefined;
   #nodes: readonly NodeAddress[] = [];
   /** How far the log was committed at the node that listed them. */
   #nodesOffset = 0;
@@ -241,6 +242,7 @@ export class ClusterView {
       throw new LogLogError('WRONG_CLUSTER', message);
     }
     this.#clusterId = status.clusterId;
+    this.#learnLineage(address, status);
     this.noteMembers(status);
     const place = this.#places.get(status.nodeId);
     if (place === undefined || !place.proven) {
@@ -251,6 +253,20 @@ export class ClusterView {
     this.#dropConnections();
     this.noteLeader(status.leader);
     this.#changed();
+  }
+
+  /** Terms and offsets go back in a restored cluster, so they cannot be compared across lineages. */
+  #learnLineage(address: string, { lineage, leader }: NodeStatus): void {
+    if (lineagesDiffer(this.#lineage, lineage)) {
+      // A node left over from the abandoned cluster has no leader, and must not displace the new one.
+      if (leader.leader === undefined) {
+        const message = `node at ${address} has no leader and belongs to lineage ${lineage}, not ${this.#lineage}`;
+        throw new LogLogError('UNAVAILABLE', message);
+      }
+      this.#nodesOffset = 0;
+      this.#leader = { term: 0 };
+    }
+    this.#lineage = lineage ?? this.#lineage;
   }
 
   #noteFailure(address: string, error: LogLogError): void {

@@ -20,6 +20,7 @@ import type {
 import type { LogBounds, Route } from './calls.js';
 import { ask, Turns } from './calls.js';
 import type { ClusterView } from './cluster-view.js';
+import { HistoryGuard } from './history-guard.js';
 import type { CallOptions } from './call-scope.js';
 import { Backoff, callOptionTypes, deferred, reasonOf, sleep, untilAborted } from './call-scope.js';
 
@@ -145,6 +146,13 @@ export function readPage(
   });
 }
 
+export function beyondEnd(offset: number, end: number): LogLogError {
+  const message =
+    `offset ${offset} is beyond the end of the log at ${end}; if it was saved earlier, ` +
+    'the cluster has been restored or recovered since';
+  return new LogLogError('OFFSET_BEYOND_END', message, { end });
+}
+
 /** The reachable nodes may all have lost their disks, and the entry may be on the others. */
 export function beyondReach(offset: number, end: number): LogLogError {
   const message = `reachable nodes have the log up to ${end}, not offset ${offset}, and no leader confirms where it ends`;
@@ -265,6 +273,8 @@ interface FeedOptions {
   readonly route: Route;
   /** Also digests and the hash chain. */
   readonly verify: boolean;
+  /** The lineage that `from` belongs to, if the caller knows it. */
+  readonly lineage: number | undefined;
 }
 
 /** The pages from one offset on, from any node, with each batch exactly once. */
@@ -275,6 +285,7 @@ export class BatchFeed {
   readonly #signal: AbortSignal;
   readonly #turns: Turns;
   readonly #backoff: Backoff;
+  readonly #history: HistoryGuard;
   #offset: number;
   /** A page has been returned. */
   #hasBegun = false;
@@ -290,6 +301,7 @@ export class BatchFeed {
     this.#signal = signal;
     this.#turns = new Turns(cluster, options.route);
     this.#backoff = new Backoff(cluster.environment.random);
+    this.#history = new HistoryGuard(options.lineage);
     this.#offset = options.from === 'start' ? 0 : options.from;
   }
 
@@ -316,6 +328,13 @@ export class BatchFeed {
     }
   }
 
+  /** Throws if a leader has confirmed that the log does not contain the position of this feed. */
+  async #checkOffset(): Promise<void> {
+    const { end, lineage, isConfirmed } = await this.#bounds.readable(this.#signal);
+    this.#history.checkRequired(lineage, this.#offset);
+    if (isConfirmed && end < this.#offset) throw beyondEnd(this.#offset, end);
+  }
+
   close(): void {
     this.#pages?.close();
     this.#pages = undefined;
@@ -327,6 +346,9 @@ export class BatchFeed {
     const page = await this.#pages.next(silenceMsMax, this.#signal);
     if (page !== 'silent') {
       const batches = verifyPage(page, this.#offset);
+      this.#history.accept(page.lineage, batches, this.#offset);
+      // Either this node lags, or waiting would silently skip the entries up to the offset.
+      if (page.commitOffset < this.#offset) await this.#checkOffset();
       if (this.#options.verify) this.#chain = verifyChain(batches, this.#chain);
       const next = nextAfter(batches, page);
       // The caller gets what this client can read. The rest comes first in the next page, and is an error.
@@ -337,6 +359,8 @@ export class BatchFeed {
       throw new LogLogError('UNAVAILABLE', `node ${this.#nodeId} does not answer`);
     }
     const { end } = await untilAborted(this.#bounds.recentlyReadable(), this.#signal);
+    // The shared answer may be older than the last page.
+    if (end < this.#offset) await this.#checkOffset();
     if (end <= this.#offset) return undefined;
     const message = `node ${this.#nodeId} sends nothing from offset ${this.#offset}, though the log ends at ${end}`;
     throw new LogLogError('UNAVAILABLE', message);
@@ -353,6 +377,7 @@ export class BatchFeed {
   /** Leaves the node, for another one if the route allows; throws if no retry can help. */
   async #recover(error: LogLogError): Promise<void> {
     if (this.#signal.aborted) throw reasonOf(this.#signal);
+    if (error.code === 'OFFSET_BEYOND_END') throw error;
     if (error.code === 'OFFSET_TRIMMED' && this.#options.from === 'start' && !this.#hasBegun) {
       this.close();
       this.#offset = error.firstOffset ?? this.#offset;

@@ -9,7 +9,7 @@ import { batchBytesMax } from '../proto/limits.js';
 import type { LogBounds, ReadableEnd } from './calls.js';
 import { routeTo } from './calls.js';
 import type { ClusterView } from './cluster-view.js';
-import { BatchFeed, beyondReach } from './pages.js';
+import { BatchFeed, beyondEnd, beyondReach } from './pages.js';
 import type { Scope } from './call-scope.js';
 
 const pageBytesDefault = 2 ** 20;
@@ -17,6 +17,11 @@ const pageBytesDefault = 2 ** 20;
 export interface ReadOptions {
   /** Begin with the first entry at or after this offset; by default where the log begins. */
   readonly from?: number | 'start' | 'end' | undefined;
+  /**
+   * The lineage that `from` was saved in, as returned by `end()`. Reading fails with HISTORY_CHANGED
+   * if the cluster has been restored or recovered since.
+   */
+  readonly lineage?: number | undefined;
   /** End before the first entry at or after this offset. */
   readonly to?: number | undefined;
   /** End after this many entries. */
@@ -43,6 +48,7 @@ export interface ReadOptions {
 
 const readOptionTypes: OptionTypes<ReadOptions> = {
   from: optionTypes.position,
+  lineage: { ...optionTypes.offset, code: 'INVALID_ARGUMENT' },
   to: optionTypes.endOffset,
   limit: optionTypes.limit,
   follow: optionTypes.flag,
@@ -141,6 +147,7 @@ async function* pagesOf(
       follow = false,
       limit = Infinity,
       verify = false,
+      lineage,
     } = options;
     const bytesMax = Math.min(options.pageBytes ?? pageBytesDefault, batchBytesMax);
     // Nothing lies after the end.
@@ -157,7 +164,12 @@ async function* pagesOf(
       })
       .catch(() => {});
     const route = routeTo(options.node);
-    feed = new BatchFeed(cluster, bounds, { from: begin, bytesMax, route, verify }, signal);
+    feed = new BatchFeed(
+      cluster,
+      bounds,
+      { from: begin, bytesMax, route, verify, lineage },
+      signal,
+    );
     for (let next = wanted.from; next < wanted.to && wanted.count > 0;) {
       const page = await feed.next();
       ({ next } = page);
@@ -167,17 +179,13 @@ async function* pagesOf(
       if (next < wanted.to) await end;
       if (next === page.commitOffset && next <= wanted.to) options.onCaughtUp?.(next);
     }
-    if (wanted.from > known.end) throw beyondEnd(wanted.from, known);
+    if (wanted.from > known.end) {
+      throw (known.isConfirmed ? beyondEnd : beyondReach)(wanted.from, known.end);
+    }
   } finally {
     feed?.close();
     scope.abort(new LogLogError('CLOSED', 'reading has ended'));
   }
-}
-
-function beyondEnd(from: number, { end, isConfirmed }: ReadableEnd): LogLogError {
-  if (!isConfirmed) return beyondReach(from, end);
-  const message = `offset ${from} is beyond the end of the log at ${end}; use follow to wait for it`;
-  return new LogLogError('OFFSET_BEYOND_END', message, { end });
 }
 
 /** The entries of a page that are wanted. */

@@ -74,10 +74,12 @@ export const errorCodes = {
   BAD_CHECKSUM: facts('INVALID_ARGUMENT', 'safe', 'failed'),
   /** An offset is not an integer from 0 to 2^53 - 1. Use offsets that the log returned. */
   OFFSET_INVALID: facts('INVALID_ARGUMENT', 'no', 'usage'),
-  /** The log ends before this offset, at `end`. Wait for more entries, with `follow` or `waitMs`. */
+  /** The log ends at `end`, before this offset. If the offset was saved, the log may have been restored since. */
   OFFSET_BEYOND_END: facts('OUT_OF_RANGE', 'safe', 'failed'),
   /** The log no longer has this offset. Continue from `firstOffset`, and accept the gap. */
   OFFSET_TRIMMED: facts('OUT_OF_RANGE', 'no', 'trimmed'),
+  /** The log was restored or recovered, so saved offsets may refer to other entries. Rebuild what was derived from them. */
+  HISTORY_CHANGED: facts('FAILED_PRECONDITION', 'no', 'conflict'),
   /** A limit is not a positive integer. Correct the option that the message names. */
   LIMIT_INVALID: facts('INVALID_ARGUMENT', 'no', 'usage'),
   /** The cluster has no node with this id. Use one that `status` lists. */

@@ -148,7 +148,21 @@ export interface ReadRequest {
   readonly clusterId?: string;
 }
 
-export interface Page {
+/** A reply whose offsets are meaningful within one history of the log. */
+export interface InLineage {
+  /**
+   * Identifies the history. Restore and recover start a new lineage, in which the offsets of lost
+   * entries are reused. Nodes of version 0.1.0 do not report it.
+   */
+  readonly lineage?: number;
+}
+
+/** An unknown lineage is compatible with every other. */
+export function lineagesDiffer(one: number | undefined, other: number | undefined): boolean {
+  return one !== undefined && other !== undefined && one !== other;
+}
+
+export interface Page extends InLineage {
   /** Of the first batch: at or before the offset asked for. */
   readonly offset: number;
   /** Where the next page begins. */
@@ -180,7 +194,7 @@ export interface TailStream {
   close(): void;
 }
 
-export interface EndReply {
+export interface EndReply extends InLineage {
   readonly end: number;
   readonly dataEnd: number;
 }
@@ -214,7 +228,7 @@ export interface NodeAddress {
   readonly address?: string;
 }
 
-export interface NodeStatus {
+export interface NodeStatus extends InLineage {
   readonly versions: VersionRange;
   /** Of LogLog. */
   readonly version: string;

@@ -128,13 +128,19 @@ export class Service implements LogLogService {
 
   async read(request: ReadRequest, signal: AbortSignal, makeRoom?: MakeRoom): Promise<Page> {
     this.#check(request.clusterId);
-    return this.#parts.readers.read(request, signal, makeRoom);
+    const page = await this.#parts.readers.read(request, signal, makeRoom);
+    return { ...page, lineage: this.#identity.lineage };
   }
 
   tail(request: TailRequest, handlers: TailHandlers): TailStream {
     try {
       this.#check(request.clusterId);
-      return this.#parts.readers.tail(request, handlers);
+      const { lineage } = this.#identity;
+      return this.#parts.readers.tail(request, {
+        makeRoom: () => handlers.makeRoom?.(),
+        onPage: (page) => handlers.onPage({ ...page, lineage }),
+        onClose: (error) => handlers.onClose(error),
+      });
     } catch (error) {
       if (!(error instanceof LogLogError)) throw error;
       queueMicrotask(() => handlers.onClose(error));
@@ -149,7 +155,8 @@ export class Service implements LogLogService {
     this.#check(request.clusterId);
     const { store } = this.#parts;
     if (request.linearizable) await this.#catchUp(signal);
-    return { end: store.commitOffset, dataEnd: store.committed.dataEnd };
+    const { lineage } = this.#identity;
+    return { end: store.commitOffset, dataEnd: store.committed.dataEnd, lineage };
   }
 
   /** This node answers from its own state, and may be behind the leader. */
@@ -163,11 +170,12 @@ export class Service implements LogLogService {
     this.#check(request.clusterId);
     const { store, members, replica, pool, orderer } = this.#parts;
     const { role, term } = replica.role;
-    const { clusterId, nodeId, incarnation } = this.#identity;
+    const { clusterId, lineage, nodeId, incarnation } = this.#identity;
     return {
       versions: protocolVersions,
       clusterVersion: replica.membership.version,
       clusterId,
+      lineage,
       nodeId,
       role,
       term,

@@ -348,7 +348,7 @@ t.test('a following read says each time when the loop has seen everything', asyn
   const { end } = await fake.clock.run(client.end());
   t.strictSame(seen.splice(0), ['a', 'b', end]);
   const late = follow(end);
-  const early = follow(end + 1000);
+  const early = t.rejects(follow(end + 1000), { code: 'OFFSET_BEYOND_END', end });
   await fake.clock.pass(1000);
   t.strictSame(seen, [end], 'at once if there is nothing to read, and not before `from`');
   await fake.clock.run(client.close());

@@ -1,0 +1,57 @@
+/** Backup, restore and recover for a simulated cluster, with the code behind the real commands. */
+import { batchBytesMax } from '../proto/limits.js';
+import { LogCopy, restoreBackup } from '../server/group/backup.js';
+import { recoverNode } from '../server/group/lineage.js';
+import { MemoryDisk } from './memory-disk.js';
+import type { SimulatedCluster, SimulatedNode } from './simulated-cluster.js';
+import { clusterName, directory } from './simulated-cluster.js';
+
+const backupDirectory = '/backup';
+
+/** Returns a new disk with a backup of the leader's log. The cluster must be idle. */
+export async function backUp(cluster: SimulatedCluster): Promise<MemoryDisk> {
+  const { clock } = cluster;
+  const { service } = await cluster.leader();
+  const { signal } = new AbortController();
+  const disk = new MemoryDisk();
+  const { piece: base, ...log } = await clock.run(service.readBase({ position: 0 }, signal));
+  const copy = await clock.run(
+    LogCopy.openBackup({ disk, clock }, backupDirectory, { ...log, base }),
+  );
+  for (;;) {
+    const request = { offset: copy.endOffset, limit: batchBytesMax, waitMs: 0 };
+    const { batches } = await clock.run(service.read(request, signal));
+    if (batches.length === 0) break;
+    await clock.run(copy.append(batches));
+  }
+  await clock.run(copy.close());
+  return disk;
+}
+
+/** Stops every node and restores the backup as `node`. Returns the end of the surviving history. */
+export async function restore(
+  cluster: SimulatedCluster,
+  node: SimulatedNode,
+  disk: MemoryDisk,
+): Promise<number> {
+  const { clock, random } = cluster;
+  await cluster.close();
+  node.disk = disk;
+  const names = { id: node.id, clusterName };
+  return clock.run(restoreBackup({ disk, clock, random }, backupDirectory, directory, names));
+}
+
+/** Stops every node and makes `node` the only member. Returns the end of the surviving history. */
+export async function recover(cluster: SimulatedCluster, node: SimulatedNode): Promise<number> {
+  const { clock, random } = cluster;
+  await cluster.close();
+  const environment = { disk: node.disk, clock, random };
+  const { endOffset } = await clock.run(recoverNode(environment, directory, node.id, clusterName));
+  return endOffset;
+}
+
+/** Starts a restored or recovered node. */
+export async function startAlone(cluster: SimulatedCluster, node: SimulatedNode): Promise<void> {
+  await cluster.clock.run(node.start({ peers: { [node.id]: node.peerAddress } }));
+  await cluster.leader();
+}
