@@ -75,7 +75,7 @@ async function openStreams(
       return await Streams.open(log, options);
     } catch (error) {
       if (!(error instanceof LogLogError) || error.retry === 'no') throw error;
-      options.logger.warn({ reason: error.message }, 'streams wait for a leader');
+      options.logger.warn({ reason: error.message }, 'waiting for a leader to open streams');
       await sleep(retryMs);
     }
   }

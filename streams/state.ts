@@ -73,16 +73,19 @@ function carryOut(step: Step, command: StreamCommand): Reply {
       removeStream(store, path, existingStream(store, path));
       return { status: 204 };
     default:
-      throw new LogLogError('FORMAT_UNKNOWN', `streams have no command '${String(op)}'; upgrade`);
+      throw new LogLogError(
+        'FORMAT_UNKNOWN',
+        `unknown stream command '${String(op)}'; upgrade LogLog on this node`,
+      );
   }
 }
 
 /** Throws 404 or 410 if there is none. */
 export function existingStream(store: KeyValues, path: string): StreamRecord {
   const stream = streamAt(store, path);
-  if (stream === undefined) throw new Rejected(404, 'there is no such stream');
+  if (stream === undefined) throw new Rejected(404, 'stream not found; create it with PUT');
   if (!stream.isGone) return stream;
-  throw new Rejected(410, 'the stream was deleted; streams that were forked from it remain');
+  throw new Rejected(410, 'the stream was deleted; its forks are still readable');
 }
 
 function write(store: KeyValues, path: string, stream: StreamRecord): StreamRecord {
@@ -108,7 +111,12 @@ function create(step: Step, command: CreateCommand): Reply {
     write(store, source.path, { ...source.stream, forks: source.stream.forks + 1 });
   }
   const stream = write(store, path, {
-    ...{ id, contentType, wish, ttlSeconds, expiresMs, isClosed },
+    id,
+    contentType,
+    wish,
+    ttlSeconds,
+    expiresMs,
+    isClosed,
     usedMs: timeMs,
     start: source?.stream.start ?? 0,
     tail: cut + bytes.length,
@@ -125,7 +133,10 @@ function create(step: Step, command: CreateCommand): Reply {
 /** Fine if the same is asked for as then. The state of the stream since then does not matter, except for its end. */
 function createAgain(stream: StreamRecord, command: CreateCommand): Reply {
   if (stream.isGone) {
-    throw new Rejected(409, 'the path was deleted; streams that were forked from it remain');
+    throw new Rejected(
+      409,
+      'the path belongs to a deleted stream that still has forks; delete them or use another path',
+    );
   }
   const { contentType, anchor, skip = 0 } = command;
   const { wish } = stream;
@@ -139,7 +150,11 @@ function createAgain(stream: StreamRecord, command: CreateCommand): Reply {
     (anchor === undefined || anchor === wish.anchor) &&
     skip === (wish.skip ?? 0);
   if (isSame) return { status: 200, stream };
-  throw new Rejected(409, 'the stream exists with other properties', { stream });
+  throw new Rejected(
+    409,
+    'the stream already exists with a different content type, expiry, fork source or closed state',
+    { stream },
+  );
 }
 
 function isSameType(one: string, other: string): boolean {
@@ -155,13 +170,20 @@ interface Source {
 function sourceOf(store: KeyValues, command: CreateCommand, path: string): Source {
   const { contentType, anchor, skip = 0 } = command;
   const stream = streamAt(store, path);
-  if (stream === undefined) throw new Rejected(404, 'there is no stream to fork from at this path');
-  if (stream.isGone) throw new Rejected(409, 'the stream to fork from was deleted');
+  if (stream === undefined)
+    throw new Rejected(404, 'source stream not found; check Stream-Forked-From');
+  if (stream.isGone) throw new Rejected(409, 'the source stream was deleted and cannot be forked');
   if (contentType !== undefined && !isSameType(contentType, stream.contentType)) {
-    throw new Rejected(409, `a fork must have the type of its source, ${stream.contentType}`);
+    throw new Rejected(
+      409,
+      `Content-Type ${contentType} does not match the source stream's ${stream.contentType}`,
+    );
   }
   if (stream.depth >= forksNestedMax) {
-    throw new Rejected(400, `forks can be nested ${forksNestedMax} times`);
+    throw new Rejected(
+      400,
+      `the fork exceeds the nesting limit of ${forksNestedMax}; copy the data to a new stream`,
+    );
   }
   const from = anchor === undefined ? stream.tail : positionOf(store, stream, anchor);
   return { path, stream, cut: skip === 0 ? from : cutInside(store, stream, from, skip) };
@@ -172,7 +194,10 @@ function cutInside(store: KeyValues, stream: StreamRecord, from: number, skip: n
   const { bytes } = readPage(store, stream, from, 1);
   const length = isJson(stream.contentType) ? endOfMessages(bytes, skip) : skip;
   if (length !== undefined && length <= bytes.length) return from + length;
-  throw new Rejected(400, `the append at the offset to fork from is shorter than ${skip}`);
+  throw new Rejected(
+    400,
+    `Stream-Fork-Sub-Offset ${skip} is past the end of the append at Stream-Fork-Offset`,
+  );
 }
 
 function append(
@@ -186,16 +211,24 @@ function append(
     return appendToClosed(store, stream, command, bytes);
   }
   if (bytes.length > 0 && !isSameType(contentType, stream.contentType)) {
-    throw new Rejected(409, `the stream has the type ${stream.contentType}`, { stream });
+    throw new Rejected(
+      409,
+      `Content-Type ${contentType} does not match the stream's ${stream.contentType}`,
+      { stream },
+    );
   }
   if (ifMatch !== undefined && ifMatch !== offsetToken(stream, stream.tail)) {
-    throw new Rejected(412, 'the stream does not end at the offset of If-Match', { stream });
+    throw new Rejected(
+      412,
+      'If-Match does not match the end of the stream; read the new data and retry',
+      { stream },
+    );
   }
   if (producer !== undefined && isRepeated(store, stream, producer, timeMs)) {
     return repeated(store, stream, producer);
   }
   if (sequence !== undefined && stream.sequence !== undefined && sequence <= stream.sequence) {
-    const message = `Stream-Seq must rise: the last one was '${stream.sequence}'`;
+    const message = `Stream-Seq '${sequence}' must sort after '${stream.sequence}'; values are compared as strings, so pad numbers with zeros`;
     throw new Rejected(409, message, { stream });
   }
   const { trimBefore } = command;
@@ -232,7 +265,7 @@ function appendToClosed(
     producer.sequence === closedBy.sequence;
   if (isRepetition) return repeated(store, stream, producer);
   if (closes && bytes.length === 0 && producer === undefined) return { status: 204, stream };
-  throw new Rejected(409, 'the stream is closed', { stream });
+  throw new Rejected(409, 'the stream is closed and accepts no more appends', { stream });
 }
 
 function repeated(store: KeyValues, stream: StreamRecord, { id, epoch }: ProducerRequest): Reply {

@@ -54,7 +54,10 @@ export function decodeCommand(entry: Buffer): { command: StreamCommand; bytes: B
   const { version: written, ...command } = line;
   // Skipping it would make this node differ from the others.
   if (written !== version) {
-    throw new LogLogError('FORMAT_UNKNOWN', 'a later version has written to the streams; upgrade');
+    throw new LogLogError(
+      'FORMAT_UNKNOWN',
+      `stream command version ${written} is not supported (expected ${version}); upgrade LogLog on this node`,
+    );
   }
   return { command, bytes: entry.subarray(end + 1) };
 }

@@ -51,20 +51,25 @@ export function positionOf(store: KeyValues, stream: StreamRecord, token: string
   if (token === '-1') return stream.start;
   const [, id, digits] = /^(\d{16})_(\d{16})$/.exec(token) ?? [];
   const position = Number(digits);
-  if (id === undefined) throw new Rejected(400, `offset '${token}' is not one of this server`);
+  if (id === undefined)
+    throw new Rejected(400, `invalid offset '${token}'; use -1 or a value of Stream-Next-Offset`);
   if (Number(id) === 0 && position === 0) return stream.start;
   const part = partsOf(store, stream).find((each) => each.id === Number(id));
   if (part === undefined) {
     throw Number(id) < stream.id
-      ? new Rejected(410, 'the offset belongs to a stream that was deleted')
-      : new Rejected(400, 'the offset belongs to another stream');
+      ? new Rejected(410, `offset ${token} belongs to a deleted stream; read again from -1`)
+      : new Rejected(400, `offset ${token} belongs to another stream`);
   }
-  if (position > part.to) throw new Rejected(400, 'the offset is beyond the end of the stream');
+  if (position > part.to)
+    throw new Rejected(400, `offset ${token} is beyond the end of the stream`);
   if (position < stream.start) {
-    throw new Rejected(410, 'the stream has been trimmed beyond this offset');
+    throw new Rejected(410, `the data at offset ${token} was trimmed; read again from -1`);
   }
   if (isJson(stream.contentType) && !isBetweenAppends(store, stream, position)) {
-    throw new Rejected(400, 'the offset is inside a message');
+    throw new Rejected(
+      400,
+      `offset ${token} is inside a message; use a value of Stream-Next-Offset`,
+    );
   }
   return position;
 }

@@ -55,15 +55,15 @@ export function isRepeated(
   const last = lastOf(store, stream, producer.id, timeMs);
   const expected = expectedSequence(store, stream, producer, timeMs);
   if (expected === undefined) {
-    const message = `a producer with the newer epoch ${last?.epoch} has taken over`;
+    const message = `Producer-Epoch ${epoch} is stale: the current epoch is ${last?.epoch}`;
     throw new Rejected(403, message, { producer: { epoch: last?.epoch ?? 0 } });
   }
   if (sequence < expected) return true;
   if (sequence === expected) return false;
   if (last !== undefined && epoch > last.epoch) {
-    throw new Rejected(400, `a new epoch must begin with sequence 0, got ${sequence}`);
+    throw new Rejected(400, `a new Producer-Epoch must start with Producer-Seq 0, got ${sequence}`);
   }
-  const message = `expected sequence ${expected} of the producer, got ${sequence}`;
+  const message = `expected Producer-Seq ${expected}, got ${sequence}; send the missing appends first`;
   throw new Rejected(409, message, { producer: { expected, received: sequence } });
 }
 

@@ -20,7 +20,7 @@ export interface StreamsOptions {
   readonly authorize?: (access: StreamAccess) => Permission | Promise<Permission>;
   /** How long a long poll waits for something new; 20 s by default. */
   readonly longPollMs?: number;
-  /** Hears of requests that could not be answered. */
+  /** Logger for failed requests. */
   readonly logger?: Logger;
 }
 
@@ -93,7 +93,7 @@ export class Streams {
       },
     });
     machine.on('stopped', ({ code, message }) => {
-      logger?.error({ code, reason: message }, 'streams have stopped');
+      logger?.error({ code, reason: message }, 'streams state machine stopped');
     });
     const world = { clock: systemClock, random: systemRandom };
     return new Streams(

@@ -15,7 +15,9 @@ const { ID: id = 'n1', PORT = '8080', PEERS } = process.env;
 const peers = PEERS === undefined ? undefined : JSON.parse(PEERS);
 
 const node = await Node.start({
-  ...{ id, clusterName: 'key-value', directory: `key-value-data/${id}` },
+  id,
+  clusterName: 'key-value',
+  directory: `key-value-data/${id}`,
   ...(peers && { peers }),
 });
 

@@ -21,7 +21,9 @@ let registers;
 /** @param {Request} request */
 async function open({ node_id: id, node_ids: ids }) {
   const node = await Node.start({
-    ...{ id, clusterName: 'maelstrom', directory: await mkdtemp(join(tmpdir(), 'maelstrom-')) },
+    id,
+    clusterName: 'maelstrom',
+    directory: await mkdtemp(join(tmpdir(), 'maelstrom-')),
     peers: Object.fromEntries(ids.map((each, i) => [each, `127.0.0.1:${firstPort + i}`])),
   });
   registers = await Machine.open(node, {

@@ -116,7 +116,8 @@ export class Gateway {
 
   async authorize(access: StreamAccess): Promise<Permission> {
     const permission = await this.parts.authorize(access);
-    if (permission === false) throw new Rejected(403, `not allowed: ${access.action}`);
+    if (permission === false)
+      throw new Rejected(403, `permission denied for action '${access.action}'`);
     return permission;
   }
 }

@@ -35,7 +35,8 @@ export function requestHandler(gateway: Gateway, base: string): RequestHandler {
     const host = request.headers.host ?? 'localhost';
     const origin = `${'encrypted' in request.socket ? 'https' : 'http'}://${host}`;
     const respond = async () => {
-      if (!URL.canParse(originalUrl, origin)) throw new Rejected(400, 'the URL is not valid');
+      if (!URL.canParse(originalUrl, origin))
+        throw new Rejected(400, 'invalid request URL or Host header');
       const url = new URL(originalUrl, origin);
       return answerTo({ gateway, base, url, request, response });
     };
@@ -55,7 +56,7 @@ async function answerTo(given: StreamRequest): Promise<Answer | undefined> {
   const { method = '', headers } = request;
   if (method === 'OPTIONS') return preflight;
   const path = pathBelow(base, url.pathname);
-  if (path === undefined) throw new Rejected(404, `streams are below ${base}/`);
+  if (path === undefined) throw new Rejected(404, `not found; streams are served under ${base}/`);
   const query = url.searchParams;
   if (path === '' && method === 'GET') {
     const prefix = query.get('prefix') ?? '';
@@ -100,7 +101,7 @@ function append({ gateway, request }: StreamRequest, path: string): Promise<Answ
     const command = appendCommand(request, path, body.length === 0);
     const bytes = contentOf(body, command.contentType);
     if (body.length > 0 && bytes.length === 0) {
-      throw new Rejected(400, 'an append needs at least one message, got an empty array');
+      throw new Rejected(400, 'an append requires at least one message, got an empty array');
     }
     return answerOf(await gateway.append(command, bytes));
   });
@@ -113,9 +114,12 @@ function isMethod(method: string): method is keyof typeof actions {
 function answerToError({ parts }: Gateway, error: unknown): Answer {
   if (error instanceof Rejected) return answerOf(error.reply);
   if (error instanceof LogLogError) {
-    parts.logger?.warn({ code: error.code, reason: error.message }, 'request not answered');
+    parts.logger?.warn(
+      { code: error.code, reason: error.message },
+      'stream request failed: log unavailable',
+    );
     return answerOf({ status: 503, message: `${error.code}: ${error.message}` });
   }
-  parts.logger?.error({ err: error }, 'request failed');
-  return answerOf({ status: 500, message: 'the server has failed; its log says why' });
+  parts.logger?.error({ err: error }, 'stream request failed');
+  return answerOf({ status: 500, message: 'internal server error; see the server log' });
 }

@@ -36,7 +36,10 @@ export class RequestBodies {
         chunks.push(chunk);
         if (length > requestBytesMax) problem = tooLarge();
         else if (this.#bytes > bytesMax)
-          problem = new Rejected(503, 'too many long requests at once');
+          problem = new Rejected(
+            503,
+            `concurrent request bodies exceed ${bytesMax} bytes; retry later`,
+          );
         if (problem !== undefined) chunks.length = 0;
       }
       if (problem !== undefined) throw problem;
@@ -49,12 +52,16 @@ export class RequestBodies {
 
   async #room(): Promise<void> {
     while (this.#bytes > bytesAtOnce) {
-      if (this.#waiting.length >= waitingMax) throw new Rejected(503, 'too many requests wait');
+      if (this.#waiting.length >= waitingMax)
+        throw new Rejected(503, `${waitingMax} requests are already queued; retry later`);
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
   }
 }
 
 function tooLarge(): Rejected {
-  return new Rejected(413, `a request can have ${requestBytesMax} bytes; split the append`);
+  return new Rejected(
+    413,
+    `the request body exceeds the limit of ${requestBytesMax} bytes; split the append`,
+  );
 }

@@ -18,7 +18,7 @@ export function pathBelow(base: string, pathname: string): string | undefined {
   if (pathname !== base && !pathname.startsWith(`${base}/`)) return undefined;
   const path = pathname.slice(base.length + 1);
   if (Buffer.byteLength(path) <= textBytesMax) return path;
-  throw new Rejected(400, `the path of a stream can have ${textBytesMax} bytes`);
+  throw new Rejected(400, `the stream path exceeds the limit of ${textBytesMax} bytes`);
 }
 
 export function createCommand(request: IncomingMessage, base: string, path: string): CreateCommand {
@@ -28,14 +28,14 @@ export function createCommand(request: IncomingMessage, base: string, path: stri
   if (from === undefined && (anchor ?? skip) !== undefined) {
     throw new Rejected(
       400,
-      'Stream-Fork-Offset and Stream-Fork-Sub-Offset need Stream-Forked-From',
+      'Stream-Fork-Offset and Stream-Fork-Sub-Offset require Stream-Forked-From',
     );
   }
   if (skip !== undefined && !isWhole(skip)) {
-    throw new Rejected(400, `Stream-Fork-Sub-Offset must be a whole number, got '${skip}'`);
+    throw new Rejected(400, `Stream-Fork-Sub-Offset must be a non-negative integer, got '${skip}'`);
   }
   if (Number(skip ?? 0) > 0 && anchor === undefined) {
-    throw new Rejected(400, 'Stream-Fork-Sub-Offset needs Stream-Fork-Offset');
+    throw new Rejected(400, 'Stream-Fork-Sub-Offset requires Stream-Fork-Offset');
   }
   return {
     op: 'create',
@@ -60,21 +60,16 @@ export function appendCommand(
   const producer = producerOf(request);
   const ifMatch = header(request, 'if-match');
   if (isEmpty && !command.closes && trimBefore === undefined) {
-    throw new Rejected(
-      400,
-      'an append needs a body, unless it closes the stream with Stream-Closed',
-    );
+    throw new Rejected(400, 'an append requires a body, Stream-Closed: true or Stream-Trim-Before');
   }
-  if (!isEmpty && contentType === undefined) throw new Rejected(400, 'Content-Type is missing');
+  if (!isEmpty && contentType === undefined)
+    throw new Rejected(400, 'an append requires a Content-Type header');
   if (ifMatch !== undefined && producer !== undefined) {
-    throw new Rejected(
-      400,
-      'If-Match and Producer-Id exclude each other: a retry would mean two things',
-    );
+    throw new Rejected(400, 'If-Match cannot be combined with Producer-Id; send only one of them');
   }
   const tag = ifMatch === undefined ? undefined : /^"?([\w-]+)"?$/.exec(ifMatch)?.[1];
   if (ifMatch !== undefined && tag === undefined) {
-    throw new Rejected(400, `If-Match must be one offset, got '${ifMatch}'`);
+    throw new Rejected(400, `If-Match must be a single offset, got '${ifMatch}'`);
   }
   const sequence = header(request, 'stream-seq');
   return { ...command, contentType, producer, ifMatch: tag, sequence };
@@ -90,7 +85,7 @@ export function header(request: IncomingMessage, name: string): string | undefin
   const value = request.headers[name];
   const text = Array.isArray(value) ? value.join(', ') : value;
   if (text === undefined || text.length <= textBytesMax) return text;
-  throw new Rejected(400, `the header ${name} can have ${textBytesMax} bytes`);
+  throw new Rejected(400, `header ${name} exceeds the limit of ${textBytesMax} bytes`);
 }
 
 function closes(request: IncomingMessage): boolean {
@@ -109,7 +104,10 @@ function lifetime(request: IncomingMessage): Pick<CreateCommand, 'ttlSeconds' | 
   }
   if (ttl !== undefined) {
     if (isWhole(ttl) && ttl.length <= ttlDigitsMax) return { ttlSeconds: Number(ttl) };
-    throw new Rejected(400, `Stream-TTL must be whole seconds, such as 3600, got '${ttl}'`);
+    throw new Rejected(
+      400,
+      `Stream-TTL must be an integer number of seconds, such as 3600, got '${ttl}'`,
+    );
   }
   if (expires === undefined) return {};
   const expiresMs = /^\d{4}-\d\d-\d\dT/i.test(expires) ? Date.parse(expires) : Number.NaN;
@@ -126,7 +124,7 @@ function sourcePath(base: string, from: string): string {
   if (path !== undefined && path !== '') return path;
   throw new Rejected(
     400,
-    `Stream-Forked-From must be the path of a stream below ${base}, got '${from}'`,
+    `Stream-Forked-From must be the path of a stream under ${base}/, got '${from}'`,
   );
 }
 
@@ -136,14 +134,17 @@ function producerOf(request: IncomingMessage): ProducerRequest | undefined {
   const sequence = header(request, 'producer-seq');
   if (id === undefined && epoch === undefined && sequence === undefined) return undefined;
   if (id === undefined || epoch === undefined || sequence === undefined) {
-    throw new Rejected(400, 'Producer-Id, Producer-Epoch and Producer-Seq belong together');
+    throw new Rejected(400, 'Producer-Id, Producer-Epoch and Producer-Seq must be sent together');
   }
   if (id === '' || Buffer.byteLength(id) > producerBytesMax) {
-    throw new Rejected(400, `Producer-Id must have 1 to ${producerBytesMax} bytes`);
+    throw new Rejected(400, `Producer-Id must be 1 to ${producerBytesMax} bytes long`);
   }
   if (!isWhole(epoch) || !isWhole(sequence)) {
     const got = `'${epoch}' and '${sequence}'`;
-    throw new Rejected(400, `Producer-Epoch and Producer-Seq must be whole numbers, got ${got}`);
+    throw new Rejected(
+      400,
+      `Producer-Epoch and Producer-Seq must be non-negative integers, got ${got}`,
+    );
   }
   return { id, epoch: Number(epoch), sequence: Number(sequence) };
 }

@@ -40,7 +40,8 @@ export async function read(given: ReadRequest): Promise<Answer | undefined> {
   if (live !== 'long-poll' && live !== 'sse') {
     throw new Rejected(400, `live must be long-poll or sse, got '${live}'`);
   }
-  if (offset === undefined) throw new Rejected(400, `live=${live} needs an offset`);
+  if (offset === undefined)
+    throw new Rejected(400, `live=${live} requires the offset parameter; use -1 or now`);
   if (live === 'long-poll') return longPoll(given, offset);
   const { stream, position } = partFrom(gateway, await gateway.current(access.path, true), offset);
   const at = { access, stream, position, cursor: query.get('cursor') };
@@ -191,7 +192,8 @@ async function compressed(request: IncomingMessage, answer: Answer): Promise<Ans
 /** Undefined if there is none. */
 function offsetIn(query: URLSearchParams): string | undefined {
   const [offset, ...others] = query.getAll('offset');
-  if (others.length > 0) throw new Rejected(400, 'there can be one offset');
-  if (offset === '') throw new Rejected(400, 'the offset is empty');
+  if (others.length > 0) throw new Rejected(400, 'the offset parameter must not be repeated');
+  if (offset === '')
+    throw new Rejected(400, 'the offset parameter is empty; use -1 to read from the start');
   return offset;
 }

@@ -21,7 +21,10 @@ export class Watchers {
   /** `onChange` is called after changes until the returned function is. */
   add(path: string, onChange: () => void): () => void {
     if (this.#count >= watchersMax) {
-      throw new Rejected(429, `this node has ${watchersMax} live readers; try another one`);
+      throw new Rejected(
+        429,
+        `this node has reached its limit of ${watchersMax} live readers; retry on another node`,
+      );
     }
     const watchers = this.#byPath.get(path) ?? new Set();
     this.#byPath.set(path, watchers);
@@ -57,7 +60,8 @@ export class Watchers {
     signal?.removeEventListener('abort', end);
     timer.cancel();
     remove();
-    if (this.#isClosed) throw new Rejected(503, 'this node is stopping; try another one');
+    if (this.#isClosed)
+      throw new Rejected(503, 'this node is shutting down; retry on another node');
   }
 
   /** Watchers hear of it later: at the moment, the change is being made. Many changes in one turn are one for them. */

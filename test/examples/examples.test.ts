@@ -8,8 +8,10 @@ import { runExample } from './run-example.js';
 
 t.test('leader-election: when the leader is killed, another candidate takes over', async (t) => {
   const node = await Node.start({
-    ...{ id: 'n1', directory: await temporaryDirectory(t) },
-    ...{ listen: '127.0.0.1:0', clusterName: 'election' },
+    id: 'n1',
+    directory: await temporaryDirectory(t),
+    listen: '127.0.0.1:0',
+    clusterName: 'election',
   });
   t.teardown(() => node.stop());
   const env = { LOGLOG_CLUSTER: node.address };

@@ -82,11 +82,11 @@ t.test('a repeated append changes nothing, and a gap is rejected', async (t) => 
     });
   t.same(
     [send(0), send(1), send(0), send(3), send(0, 1), send(1)].map(({ status }) => status),
-    [...[200, 200, 204, 409, 200, 403]],
+    [200, 200, 204, 409, 200, 403],
   );
   t.same(
     [send(1, 1, true), send(1, 1, true), send(2, 1)].map(({ status }) => status),
-    [...[200, 204, 409]],
+    [200, 204, 409],
   );
   t.same(model.read('a'), ['0.0 0.1 1.0 1.1 ']);
 });
