@@ -2,30 +2,33 @@
  * Streams of JSON keep messages, not bytes. Each is stored as it was sent, followed by a comma. So a page is `[`, the
  * bytes without the last comma, and `]`, and no number loses digits on its way.
  */
-import { isUtf8 } from 'node:buffer';
-import { Rejected } from './rejected.js';
+import { checkJson } from './json-syntax.js';
+
+/** Nesting limit for request bodies. Readers with recursive parsers, such as Python's, fail at about 1,000 levels. */
+export const jsonDepthMax = 512;
 
 const comma = Buffer.from(',');
 const quote = '"'.charCodeAt(0);
 const backslash = '\\'.charCodeAt(0);
+const openArray = '['.charCodeAt(0);
 const openings = new Set(Buffer.from('[{'));
 const closings = new Set(Buffer.from(']}'));
 const spaces = new Set(Buffer.from(' \t\r\n'));
 
-/** As they are stored. An array is a batch: each of its elements is a message. Throws if the text is not JSON. */
-export function messagesIn(text: Buffer): Buffer {
-  if (!isUtf8(text)) throw new Rejected(400, 'the body is not valid JSON: it is not UTF-8');
-  let value: unknown;
-  try {
-    value = JSON.parse(text.toString());
-  } catch (error) {
-    throw new Rejected(400, `the body is not valid JSON: ${String(error)}`);
-  }
+/**
+ * Returns the messages in their stored form. An array is a batch: each of its elements is a message. Throws if the text
+ * is not JSON. The state machine passes no depth limit, so that it accepts the same commands in every release.
+ */
+export function messagesIn(text: Buffer, depthMax = Infinity): Buffer {
+  checkJson(text, depthMax);
   const whole = trimmed(text);
-  if (!Array.isArray(value)) return Buffer.concat([whole, comma]);
-  return value.length === 0
-    ? Buffer.alloc(0)
-    : Buffer.concat([trimmed(whole.subarray(1, -1)), comma]);
+  const messages = whole[0] === openArray ? trimmed(whole.subarray(1, -1)) : whole;
+  return messages.length === 0 ? messages : Buffer.concat([messages, comma]);
+}
+
+/** RFC 8259 lets parsers ignore a byte order mark. */
+export function withoutByteOrderMark(text: Buffer): Buffer {
+  return text[0] === 0xef && text[1] === 0xbb && text[2] === 0xbf ? text.subarray(3) : text;
 }
 
 export function asArray(messages: Buffer): Buffer {
