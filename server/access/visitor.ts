@@ -1,6 +1,7 @@
 /** A client on one connection: what it may do, and what it does. */
 import type { Clock } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
+import { canonicalName } from '../../common/stream-names.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { ClientRules, Right } from './client-rules.js';
 import type { ClientUsage } from './client-usage.js';
@@ -81,7 +82,7 @@ export class Visitor {
   demandNamed(call: string, right: Right, path: string): void {
     this.#demand(call, (rules) => {
       const { name, streams = [''] } = rules;
-      if (!streams.some((prefix) => path.startsWith(prefix))) {
+      if (!streams.some((prefix) => canonicalName(path).startsWith(canonicalName(prefix)))) {
         throw new LogLogError('PERMISSION_DENIED', `client ${name} cannot use stream ${path}`);
       }
       checkRight(rules, call, right);

@@ -1,0 +1,50 @@
+/**
+ * Percent-encoding in stream names. `u/a@b` and `u/a%40b` are two spellings of one name. `%2F` is not a path separator,
+ * so it is never equivalent to `/`.
+ */
+
+/** One percent-encoded byte, or one character that has a percent-encoded spelling in common use. */
+const escapable = /%[\dA-Fa-f]{2}|[^\w./-]/gu;
+
+const unreserved = /^[\w.~-]$/;
+
+/** Characters that the URL parser leaves unescaped in a path. */
+const literal = /^[!$&'()*+,:;=@[\]^|~]$/;
+
+/** True if the name consists of characters that clients do not escape. */
+export function isPlainName(name: string): boolean {
+  return /^[\w./-]*$/.test(name);
+}
+
+/** The same string for every spelling of a name. It preserves prefixes, so it can be used to compare them. */
+export function canonicalName(name: string): string {
+  return name.replace(escapable, canonicalUnit);
+}
+
+/** Normalizes as in RFC 3986, section 6.2.2. Reserved characters such as `@` stay as they were written. */
+export function normalizedName(name: string): string {
+  return name.replace(escapable, (unit) => (literal.test(unit) ? unit : canonicalUnit(unit)));
+}
+
+/** Splits a name into consecutive parts, and returns the possible spellings of each. */
+export function spellingsByPart(name: string): string[][] {
+  const parts = canonicalName(name).match(/%..|~|[^%~]+/g) ?? [];
+  return parts.map((part) => {
+    if (isPlainName(part)) return [part];
+    const [, high = '', low = ''] = part === '~' ? '%7E' : part;
+    const escapes = bothCases(high).flatMap((a) => bothCases(low).map((b) => `%${a}${b}`));
+    const character = String.fromCharCode(Number.parseInt(high + low, 16));
+    return literal.test(character) ? [character, ...escapes] : escapes;
+  });
+}
+
+function bothCases(digit: string): string[] {
+  return [...new Set([digit, digit.toLowerCase()])];
+}
+
+function canonicalUnit(unit: string): string {
+  const bytes = unit.length === 3 ? Buffer.from(unit.slice(1), 'hex') : Buffer.from(unit);
+  const character = bytes.toString('latin1');
+  if (unreserved.test(character)) return character;
+  return bytes.toString('hex').toUpperCase().replace(/../g, '%$&');
+}
