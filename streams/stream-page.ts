@@ -3,7 +3,7 @@ import type { KeyValues } from '../machine/key-value-store.js';
 import { chunksBetween } from './chunks.js';
 import { Rejected } from './rejected.js';
 import type { StreamRecord } from './stream-record.js';
-import { isJson, streamAt } from './stream-record.js';
+import { isJson, isOffsetOf, offsetToken, streamAt } from './stream-record.js';
 
 /** A page is longer only if a single append is. */
 export const pageBytesMax = 2 ** 20;
@@ -41,6 +41,42 @@ export function readPage(
     if (next > from && start + bytes.length - from >= bytesMax) break;
   }
   return pageOf(pieces, from, next);
+}
+
+/** The bytes between two positions, regardless of where appends end. */
+export function readBytes(
+  store: KeyValues,
+  stream: StreamRecord,
+  from: number,
+  to: number,
+): Buffer {
+  const pieces: Buffer[] = [];
+  for (const { bytes, start } of piecesFrom(store, stream, from)) {
+    pieces.push(bytes.subarray(Math.max(0, from - start), to - start));
+    if (start + bytes.length >= to) break;
+  }
+  return Buffer.concat(pieces);
+}
+
+/**
+ * The offset that clients receive for a position. Up to and including its cut, a fork has the offsets of its source
+ * (section 8 of the protocol). Earlier releases used the fork's id there; if `previous` is such an offset, the result
+ * keeps that id, so that the reader's offsets never decrease.
+ */
+export function issuedOffset(
+  store: KeyValues,
+  stream: StreamRecord,
+  position: number,
+  previous = '',
+): string {
+  let owner = stream;
+  while (owner.source !== undefined && position <= owner.source.cut) {
+    const source = streamAt(store, owner.source.path);
+    // The source is missing or newer only if the fork has been deleted since the caller read it.
+    if (source === undefined || source.id >= owner.id || isOffsetOf(owner, previous)) break;
+    owner = source;
+  }
+  return offsetToken(owner, position);
 }
 
 /**

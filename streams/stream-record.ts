@@ -82,6 +82,11 @@ export function offsetToken({ id }: StreamRecord, position: number): string {
   return `${padded(id)}_${padded(position)}`;
 }
 
+/** True if the token has this stream's own id, not that of a source or of an earlier stream at the same path. */
+export function isOffsetOf({ id }: StreamRecord, token: string): boolean {
+  return token.startsWith(padded(id));
+}
+
 /** `application/json` of `Application/JSON; charset=utf-8`. */
 export function mediaType(contentType: string): string {
   return contentType.split(';', 1).join('').trim().toLowerCase();

@@ -9,6 +9,7 @@ import type { Permission, StreamAccess } from './http/gateway.js';
 import { Gateway } from './http/gateway.js';
 import type { RequestHandler } from './http/http.js';
 import { requestHandler } from './http/http.js';
+import { checkOrigins } from './http/origins.js';
 import { Watchers } from './http/watchers.js';
 import type { Applied } from './state.js';
 import { applyCommand } from './state.js';
@@ -16,10 +17,15 @@ import { applyCommand } from './state.js';
 export interface StreamsOptions {
   /** Where this node keeps the streams. Without it, they are in memory, and a restart reads the log again. */
   readonly directory?: string;
-  /** Decides about every request, before anything is looked up. Without it, everything is allowed. */
+  /** Authorizes every request, whether or not the stream exists. Without it, everything is allowed. */
   readonly authorize?: (access: StreamAccess) => Permission | Promise<Permission>;
   /** How long a long poll waits for something new; 20 s by default. */
   readonly longPollMs?: number;
+  /**
+   * A catch-up response ends with the append that reaches this size, and the client continues at `Stream-Next-Offset`.
+   * 256 MiB by default; `Infinity` for no limit. Server memory does not depend on it.
+   */
+  readonly catchUpBytesMax?: number;
   /** Logger for failed requests. */
   readonly logger?: Logger;
 }
@@ -28,17 +34,32 @@ const streamsOptionTypes: OptionTypes<StreamsOptions> = {
   directory: optionTypes.text,
   authorize: optionTypes.callback,
   longPollMs: optionTypes.milliseconds,
+  catchUpBytesMax: optionTypes.limit,
   logger: optionTypes.object,
 };
 
 const longPollMsDefault = 20_000;
 
+/** JavaScript clients decode a response into one string, which V8 limits to 512 MiB. */
+const catchUpBytesMaxDefault = 256 * 2 ** 20;
+
 export interface HandlerOptions {
   /** The path above all streams; `/v1/stream` by default. */
   readonly base?: string;
+  /**
+   * Other origins whose pages may use the streams, with credentials: `['https://app.example.com']`. By default, all
+   * origins are allowed without credentials (`'*'`), unless CORS middleware in front of the handler restricts them.
+   */
+  readonly origins?: '*' | readonly string[];
 }
 
-const handlerOptionTypes: OptionTypes<HandlerOptions> = { base: optionTypes.text };
+const handlerOptionTypes: OptionTypes<HandlerOptions> = {
+  base: optionTypes.text,
+  origins: {
+    what: "'*' or an array of origins",
+    accepts: (value) => value === '*' || Array.isArray(value),
+  },
+};
 
 /**
  * Named streams that every node of the cluster serves.
@@ -82,6 +103,7 @@ export class Streams {
   static async open(log: MachineLog, options: StreamsOptions = {}): Promise<Streams> {
     checkOptions('Streams.open', options, streamsOptionTypes);
     const { directory, authorize = () => true, longPollMs = longPollMsDefault, logger } = options;
+    const { catchUpBytesMax = catchUpBytesMaxDefault } = options;
     const watchers = new Watchers(systemClock);
     const machine = await Machine.open<Applied>(log, {
       name: 'streams',
@@ -95,10 +117,18 @@ export class Streams {
     machine.on('stopped', ({ code, message }) => {
       logger?.error({ code, reason: message }, 'streams state machine stopped');
     });
-    const world = { clock: systemClock, random: systemRandom };
     return new Streams(
       machine,
-      new Gateway({ machine, watchers, ...world, longPollMs, authorize, logger }),
+      new Gateway({
+        machine,
+        watchers,
+        clock: systemClock,
+        random: systemRandom,
+        longPollMs,
+        catchUpBytesMax,
+        authorize,
+        logger,
+      }),
     );
   }
 
@@ -125,7 +155,12 @@ export class Streams {
    */
   handler(options: HandlerOptions = {}): RequestHandler {
     checkOptions('handler', options, handlerOptionTypes);
-    return requestHandler(this.#gateway, (options.base ?? '/v1/stream').replace(/\/+$/, ''));
+    const { base = '/v1/stream', origins } = options;
+    return requestHandler(
+      this.#gateway,
+      base.replace(/\/+$/, ''),
+      origins && checkOrigins(origins),
+    );
   }
 
   /**

@@ -2,6 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
+import { isPlainName } from '../../common/stream-names.js';
 import type { KeyValues } from '../../machine/key-value-store.js';
 import type { Machine } from '../../machine/machine.js';
 import type { Reply } from '../rejected.js';
@@ -10,11 +11,20 @@ import type { Applied } from '../state.js';
 import { existingStream } from '../state.js';
 import type { AppendCommand, StreamCommand } from '../stream-command.js';
 import { encodeCommand } from '../stream-command.js';
+import { issuedOffset } from '../stream-page.js';
 import { expectedSequence } from '../stream-producers.js';
 import type { StreamRecord } from '../stream-record.js';
-import { deadlineMs, renewalFraction, streamAt } from '../stream-record.js';
+import {
+  deadlineMs,
+  isOffsetOf,
+  offsetToken,
+  renewalFraction,
+  streamAt,
+} from '../stream-record.js';
 import { DataEvents } from './data-events.js';
 import { RequestBodies } from './request-bodies.js';
+import { storedPath } from './stored-names.js';
+import { TtlRenewals } from './ttl-renewals.js';
 import type { Watchers } from './watchers.js';
 
 /** While there is no leader, requests are held: not every client sends a request again after an error. */
@@ -28,7 +38,7 @@ const noBytes: Buffer = Buffer.alloc(0);
 /** What `authorize` decides about. */
 export interface StreamAccess {
   readonly action: 'create' | 'append' | 'read' | 'delete' | 'list';
-  /** Below the base; for `list`, the prefix. */
+  /** Relative to the base, and percent-encoded as it was when the stream was created. For `list`, the prefix. */
   readonly path: string;
   /** The stream to fork from. */
   readonly source?: string | undefined;
@@ -46,6 +56,7 @@ export interface GatewayParts {
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly longPollMs: number;
+  readonly catchUpBytesMax: number;
   readonly authorize: (access: StreamAccess) => Permission | Promise<Permission>;
   readonly logger: Logger | undefined;
 }
@@ -54,9 +65,13 @@ export class Gateway {
   readonly parts: GatewayParts;
   readonly bodies = new RequestBodies();
   readonly events = new DataEvents();
+  readonly renewals: TtlRenewals;
+  /** Paths with a background `touch` command in flight. */
+  readonly #touching = new Set<string>();
 
   constructor(parts: GatewayParts) {
     this.parts = parts;
+    this.renewals = new TtlRenewals(parts.clock, (path) => void this.touchIfDue(path));
   }
 
   get store(): KeyValues {
@@ -69,10 +84,37 @@ export class Gateway {
     return reply;
   }
 
-  async append(command: AppendCommand, bytes: Buffer): Promise<Reply> {
+  /** The path under which the stream with this name is stored, or would be. */
+  async resolve(path: string): Promise<string> {
+    if (isPlainName(path) || streamAt(this.store, path) !== undefined) return path;
+    await this.barrier();
+    return storedPath(this.store, path);
+  }
+
+  /** Like `current`, but returns undefined for a missing stream and does not check expiry. */
+  async find(path: string): Promise<StreamRecord | undefined> {
+    await this.barrier();
+    return streamAt(this.store, path);
+  }
+
+  async append(requested: AppendCommand, bytes: Buffer): Promise<Reply> {
+    const { path, ifMatch } = requested;
+    const command =
+      ifMatch === undefined
+        ? requested
+        : { ...requested, ifMatch: await this.#ownOffset(path, ifMatch) };
     const reply = await this.submit(command, bytes);
     const isEarly = reply.producer?.expected !== undefined && (await this.#isDue(command));
     return isEarly ? this.submit(command, bytes) : reply;
+  }
+
+  /** A new fork ends at an offset of its source, but the state machine compares `If-Match` with the fork's own id. */
+  async #ownOffset(path: string, offset: string): Promise<string> {
+    const known = streamAt(this.store, path);
+    if (known !== undefined && isOffsetOf(known, offset)) return offset;
+    const stream = await this.find(path);
+    const isTail = stream !== undefined && offset === issuedOffset(this.store, stream, stream.tail);
+    return isTail ? offsetToken(stream, stream.tail) : offset;
   }
 
   /** Resolves with true when the requests before this one have been applied. */
@@ -103,6 +145,21 @@ export class Gateway {
     const reply = await this.submit({ op: 'touch', path, isRead });
     if (reply.stream !== undefined && reply.status < 300) return reply.stream;
     throw new Rejected(reply.status, reply.message ?? '');
+  }
+
+  /** Renews or expires a stream on behalf of its live readers. Never rejects: the callers retry periodically. */
+  async touchIfDue(path: string): Promise<void> {
+    if (this.parts.watchers.isClosed || this.#touching.has(path)) return;
+    this.#touching.add(path);
+    try {
+      const stream = streamAt(this.store, path);
+      if (stream === undefined || !this.needsTouch(stream, true)) return;
+      await this.submit({ op: 'touch', path, isRead: true });
+    } catch (error) {
+      this.parts.logger?.debug({ err: error }, 'stream TTL renewal failed');
+    } finally {
+      this.#touching.delete(path);
+    }
   }
 
   /** Only the log knows whether a stream has expired: clocks differ. */

@@ -1,16 +1,29 @@
 /** The Durable Streams protocol: from a request to its response. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import { LogLogError } from '../../proto/errors.js';
+import { jsonDepthMax, withoutByteOrderMark } from '../json-messages.js';
+import { checkJson } from '../json-syntax.js';
+import type { Reply } from '../rejected.js';
 import { Rejected } from '../rejected.js';
+import type { CreateCommand } from '../stream-command.js';
+import { isJson } from '../stream-record.js';
 import type { Gateway, StreamAccess } from './gateway.js';
+import type { AllowedOrigins } from './origins.js';
+import { allowedMethods, applyCors, preflight, requestOrigin } from './origins.js';
 import { appendCommand, contentOf, createCommand, pathBelow } from './request-headers.js';
 import type { Answer } from './responses.js';
-import { answerOf, preflight, send } from './responses.js';
+import { answerOf, send } from './responses.js';
+import { reconnectLater } from './sse.js';
+import { list } from './stream-list.js';
 import type { ReadRequest } from './stream-reads.js';
-import { head, list, read } from './stream-reads.js';
+import { head, read } from './stream-reads.js';
 
-/** For `http.createServer`, and for frameworks on top of it. */
-export type RequestHandler = (request: IncomingMessage, response: ServerResponse) => void;
+/** A request listener for `node:http`, `node:https`, `node:http2`, and frameworks built on them. */
+export type RequestHandler = (
+  request: IncomingMessage | Http2ServerRequest,
+  response: ServerResponse | Http2ServerResponse,
+) => void;
 
 const actions = {
   GET: 'read',
@@ -28,47 +41,69 @@ interface StreamRequest {
   readonly response: ServerResponse;
 }
 
-export function requestHandler(gateway: Gateway, base: string): RequestHandler {
-  return (request, response) => {
-    // Express takes away the beginning of `url` where the handler is mounted.
-    const { originalUrl = request.url ?? '' } = request as { originalUrl?: string };
-    const host = request.headers.host ?? 'localhost';
-    const origin = `${'encrypted' in request.socket ? 'https' : 'http'}://${host}`;
-    const respond = async () => {
-      if (!URL.canParse(originalUrl, origin))
-        throw new Rejected(400, 'invalid request URL or Host header');
-      const url = new URL(originalUrl, origin);
-      return answerTo({ gateway, base, url, request, response });
-    };
-    respond()
-      // Nobody waits for an answer if the request has broken off.
-      .catch((error: unknown) => (request.errored ? undefined : answerToError(gateway, error)))
-      .then((answer) => {
-        if (answer !== undefined && !response.headersSent) send(response, answer);
-      })
-      // The client has gone, or the headers of `authorize` make no sense: nothing can be sent.
-      .catch(() => response.destroy());
+export function requestHandler(
+  gateway: Gateway,
+  base: string,
+  origins: AllowedOrigins | undefined,
+): RequestHandler {
+  const respond = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+    let answer: Answer | undefined;
+    try {
+      applyCors(request, response, origins);
+      answer = await answerTo({ gateway, base, url: urlOf(request), request, response });
+    } catch (error) {
+      // The client has disconnected.
+      if (request.errored) return;
+      const reply = replyToError(gateway, error);
+      const isTemporary = reply.status === 429 || reply.status === 503;
+      answer =
+        isTemporary && isSseReconnect(request) ? reconnectLater : answerOf(gateway.store, reply);
+    }
+    if (answer !== undefined && !response.headersSent) await send(response, answer);
   };
+  // The compatibility API of node:http2 has everything that the handler uses.
+  return (request, response) => {
+    // Destroying the response with an error tells the client that the body is incomplete.
+    respond(request as IncomingMessage, response as ServerResponse).catch((error: Error) =>
+      response.destroy(error),
+    );
+  };
+}
+
+function urlOf(request: IncomingMessage): URL {
+  // Express removes the mount path from `url`.
+  const { originalUrl = request.url ?? '' } = request as { originalUrl?: string };
+  const origin = requestOrigin(request);
+  if (URL.canParse(originalUrl, origin)) return new URL(originalUrl, origin);
+  throw new Rejected(400, 'invalid request URL or Host header');
+}
+
+function isSseReconnect(request: IncomingMessage): boolean {
+  const { method, headers } = request;
+  return (
+    method === 'GET' &&
+    'last-event-id' in headers &&
+    urlOf(request).searchParams.get('live') === 'sse'
+  );
 }
 
 async function answerTo(given: StreamRequest): Promise<Answer | undefined> {
   const { gateway, base, url, request } = given;
   const { method = '', headers } = request;
-  if (method === 'OPTIONS') return preflight;
-  const path = pathBelow(base, url.pathname);
-  if (path === undefined) throw new Rejected(404, `not found; streams are served under ${base}/`);
+  if (method === 'OPTIONS') return preflight(request);
+  const name = pathBelow(base, url.pathname);
+  if (name === undefined) throw new Rejected(404, `not found; streams are served under ${base}/`);
   const query = url.searchParams;
-  if (path === '' && method === 'GET') {
-    const prefix = query.get('prefix') ?? '';
-    const access = { action: 'list', path: prefix, headers, request } as const;
-    return list({ ...given, query, access, permission: await gateway.authorize(access) });
+  if (name === '') {
+    if (method === 'GET' || method === 'HEAD') return list(gateway, request, query);
+    return { status: 405, headers: { allow: 'GET, HEAD, OPTIONS' } };
   }
-  if (!isMethod(method) || path === '') {
-    return { status: 405, headers: { allow: 'GET, HEAD, PUT, POST, DELETE, OPTIONS' } };
-  }
+  if (!isMethod(method)) return { status: 405, headers: { allow: allowedMethods } };
+  const path = await gateway.resolve(name);
   const access: StreamAccess = { action: actions[method], path, headers, request };
   if (method === 'PUT') return create(given, access);
   const permission = await gateway.authorize(access);
+  await checkNotReserved(gateway, path);
   const reading: ReadRequest = { ...given, query, access, permission };
   switch (method) {
     case 'GET':
@@ -78,22 +113,48 @@ async function answerTo(given: StreamRequest): Promise<Answer | undefined> {
     case 'POST':
       return append(given, path);
     case 'DELETE':
-      return answerOf(await gateway.submit({ op: 'delete', path }));
+      return answerOf(gateway.store, await gateway.submit({ op: 'delete', path }));
   }
 }
 
 async function create(given: StreamRequest, access: StreamAccess): Promise<Answer> {
   const { gateway, base, url, request } = given;
-  const command = createCommand(request, base, access.path);
-  await gateway.authorize({ ...access, source: command.source });
+  const requested = createCommand(request, base, access.path);
+  const source = requested.source && (await gateway.resolve(requested.source));
+  const command = { ...requested, source };
+  await gateway.authorize({ ...access, source });
+  await checkNotReserved(gateway, access.path);
   return gateway.bodies.with(request, async (body) => {
-    const reply = await gateway.submit(command, contentOf(body, command.contentType));
-    const answer = answerOf(reply);
+    const reply = await gateway.submit(command, await initialContent(gateway, command, body));
+    const answer = answerOf(gateway.store, reply);
     if (reply.stream === undefined || reply.status >= 300) return answer;
     const location = reply.status === 201 && { location: url.origin + url.pathname };
     const type = { 'content-type': reply.stream.contentType };
     return { ...answer, headers: { ...answer.headers, ...type, ...location } };
   });
+}
+
+/** A fork without Content-Type inherits it. The state machine then splits the JSON, but enforces no limits. */
+async function initialContent(
+  gateway: Gateway,
+  { contentType, source }: CreateCommand,
+  body: Buffer,
+): Promise<Buffer> {
+  const inherits = contentType === undefined && source !== undefined;
+  if (!inherits || body.length === 0) return contentOf(body, contentType);
+  if (!isJson((await gateway.find(source))?.contentType ?? '')) return body;
+  const text = withoutByteOrderMark(body);
+  checkJson(text, jsonDepthMax);
+  return text;
+}
+
+/** Section 6 of the protocol reserves `__ds`. Streams that an earlier release created there remain usable. */
+async function checkNotReserved(gateway: Gateway, path: string): Promise<void> {
+  if (!/^__ds(\/|$)/.test(path) || (await gateway.find(path)) !== undefined) return;
+  throw new Rejected(
+    501,
+    'the prefix __ds is reserved for subscriptions, which this server does not implement; use another path for streams',
+  );
 }
 
 function append({ gateway, request }: StreamRequest, path: string): Promise<Answer> {
@@ -103,7 +164,7 @@ function append({ gateway, request }: StreamRequest, path: string): Promise<Answ
     if (body.length > 0 && bytes.length === 0) {
       throw new Rejected(400, 'an append requires at least one message, got an empty array');
     }
-    return answerOf(await gateway.append(command, bytes));
+    return answerOf(gateway.store, await gateway.append(command, bytes));
   });
 }
 
@@ -111,15 +172,12 @@ function isMethod(method: string): method is keyof typeof actions {
   return Object.hasOwn(actions, method);
 }
 
-function answerToError({ parts }: Gateway, error: unknown): Answer {
-  if (error instanceof Rejected) return answerOf(error.reply);
+function replyToError({ parts }: Gateway, error: unknown): Reply {
+  if (error instanceof Rejected) return error.reply;
   if (error instanceof LogLogError) {
-    parts.logger?.warn(
-      { code: error.code, reason: error.message },
-      'stream request failed: log unavailable',
-    );
-    return answerOf({ status: 503, message: `${error.code}: ${error.message}` });
+    parts.logger?.warn({ code: error.code, reason: error.message }, 'stream request failed');
+    return { status: 503, message: `${error.code}: ${error.message}` };
   }
   parts.logger?.error({ err: error }, 'stream request failed');
-  return answerOf({ status: 500, message: 'internal server error; see the server log' });
+  return { status: 500, message: 'internal server error; see the server log' };
 }

@@ -23,12 +23,14 @@ export class RequestBodies {
     use: (body: Buffer) => Promise<Result>,
   ): Promise<Result> {
     if (Number(request.headers['content-length'] ?? 0) > requestBytesMax) throw tooLarge();
+    checkEncoding(request);
     await this.#room();
+    const source = unreadBody(request);
     const chunks: Buffer[] = [];
     let length = 0;
     let problem: Rejected | undefined;
     try {
-      for await (const chunk of request as AsyncIterable<Buffer>) {
+      for await (const chunk of source) {
         // The rest is read and dropped: a client that still sends does not read the response.
         if (problem !== undefined) continue;
         length += chunk.length;
@@ -43,6 +45,8 @@ export class RequestBodies {
         if (problem !== undefined) chunks.length = 0;
       }
       if (problem !== undefined) throw problem;
+      // Over HTTP/2, the body of a reset request ends without an error.
+      if (request.aborted) throw new Rejected(400, 'the request was aborted during the upload');
       return await use(Buffer.concat(chunks));
     } finally {
       this.#bytes -= length;
@@ -57,6 +61,30 @@ export class RequestBodies {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
   }
+}
+
+function checkEncoding({ headers }: IncomingMessage): void {
+  const encoding = headers['content-encoding'] ?? '';
+  if (/^(identity)?$/i.test(encoding)) return;
+  throw new Rejected(
+    415,
+    `Content-Encoding '${encoding}' is not supported; send the body uncompressed`,
+  );
+}
+
+/**
+ * If middleware has read the body, only a Buffer that it kept is usable: serializing a parsed body again would alter
+ * numbers, duplicate keys and incomplete characters. The status is 4xx because clients retry 5xx without reporting it.
+ */
+function unreadBody(request: IncomingMessage): AsyncIterable<Buffer> | Iterable<Buffer> {
+  if (!request.readableDidRead && request.readableEncoding === null) return request;
+  const { rawBody, body } = request as { rawBody?: unknown; body?: unknown };
+  const kept = [rawBody, body].find((each) => Buffer.isBuffer(each));
+  if (kept !== undefined) return [kept];
+  throw new Rejected(
+    400,
+    'the request body was already consumed by other middleware, and nothing was stored; mount the streams handler before body parsers such as express.json()',
+  );
 }
 
 function tooLarge(): Rejected {

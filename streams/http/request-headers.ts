@@ -1,6 +1,7 @@
 /** Turns the headers of a request into a command, and rejects what does not depend on any stream. */
 import type { IncomingMessage } from 'node:http';
-import { messagesIn } from '../json-messages.js';
+import { parseIsoTime, parseRfc3339 } from '../../common/parse/time.js';
+import { jsonDepthMax, messagesIn, withoutByteOrderMark } from '../json-messages.js';
 import { Rejected } from '../rejected.js';
 import type { AppendCommand, CreateCommand } from '../stream-command.js';
 import type { ProducerRequest } from '../stream-record.js';
@@ -68,7 +69,8 @@ export function appendCommand(
     throw new Rejected(400, 'If-Match cannot be combined with Producer-Id; send only one of them');
   }
   const tag = ifMatch === undefined ? undefined : /^"?([\w-]+)"?$/.exec(ifMatch)?.[1];
-  if (ifMatch !== undefined && tag === undefined) {
+  // `*` matches any existing stream, and an append requires one anyway.
+  if (ifMatch !== undefined && ifMatch !== '*' && tag === undefined) {
     throw new Rejected(400, `If-Match must be a single offset, got '${ifMatch}'`);
   }
   const sequence = header(request, 'stream-seq');
@@ -77,7 +79,9 @@ export function appendCommand(
 
 /** JSON as messages, other bytes as they are. */
 export function contentOf(body: Buffer, contentType: string | undefined): Buffer {
-  return body.length > 0 && isJson(contentType ?? '') ? messagesIn(body) : body;
+  return body.length > 0 && isJson(contentType ?? '')
+    ? messagesIn(withoutByteOrderMark(body), jsonDepthMax)
+    : body;
 }
 
 /** Undefined if there is none. */
@@ -110,10 +114,15 @@ function lifetime(request: IncomingMessage): Pick<CreateCommand, 'ttlSeconds' | 
     );
   }
   if (expires === undefined) return {};
-  const expiresMs = /^\d{4}-\d\d-\d\dT/i.test(expires) ? Date.parse(expires) : Number.NaN;
-  if (expiresMs >= 0) return { expiresMs };
+  // Earlier releases also accepted the unambiguous ISO 8601 forms `12:00Z` and `+0100`.
+  const hasZone = /T.*(Z|[+-]\d\d:?\d\d)$/i.test(expires);
+  const expiresMs = parseRfc3339(expires) ?? (hasZone ? parseIsoTime(expires) : undefined);
+  if (expiresMs !== undefined && expiresMs >= 0) return { expiresMs };
   const example = '2030-01-01T00:00:00Z';
-  throw new Rejected(400, `Stream-Expires-At must be a time such as ${example}, got '${expires}'`);
+  throw new Rejected(
+    400,
+    `Stream-Expires-At must be a valid RFC 3339 timestamp with a time zone, such as ${example}, got '${expires}'`,
+  );
 }
 
 function sourcePath(base: string, from: string): string {

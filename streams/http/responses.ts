@@ -1,72 +1,77 @@
 /** What responses have in common. */
 import type { ServerResponse } from 'node:http';
+import { pipeline } from 'node:stream/promises';
+import { constants, createGzip } from 'node:zlib';
 import type { Clock, RandomSource } from '../../common/clock.js';
+import type { KeyValues } from '../../machine/key-value-store.js';
 import type { Reply } from '../rejected.js';
+import { issuedOffset } from '../stream-page.js';
 import type { StreamRecord } from '../stream-record.js';
-import { offsetToken } from '../stream-record.js';
 
 export type Headers = Record<string, string>;
 
 export interface Answer {
   readonly status: number;
   readonly headers?: Headers | undefined;
-  readonly body?: Buffer | string;
+  readonly body?: Buffer | string | StreamedBody;
 }
 
-const exposed = [
-  ...['Stream-Next-Offset', 'Stream-Cursor', 'Stream-Up-To-Date', 'Stream-Closed', 'Stream-TTL'],
-  ...['Stream-Expires-At', 'Stream-SSE-Data-Encoding', 'Producer-Epoch', 'Producer-Seq'],
-  ...['Producer-Expected-Seq', 'Producer-Received-Seq', 'ETag', 'Location', 'Retry-After'],
-];
+/** A body that is produced on demand. It is compressed if the headers have `content-encoding: gzip`. */
+export interface StreamedBody {
+  /** In bytes, before compression. */
+  readonly length: number;
+  readonly pieces: AsyncIterable<Buffer>;
+}
 
-const accepted = [
-  ...['Content-Type', 'Authorization', 'If-Match', 'If-None-Match', 'Stream-Seq', 'Stream-TTL'],
-  ...['Stream-Expires-At', 'Stream-Closed', 'Stream-Trim-Before', 'Stream-Forked-From'],
-  ...['Stream-Fork-Offset', 'Stream-Fork-Sub-Offset'],
-  ...['Producer-Id', 'Producer-Epoch', 'Producer-Seq'],
-];
-
-/** Browsers neither guess another type nor run what is in a stream. */
-const always: Headers = {
+/** Stream content is untrusted: browsers must not sniff its type or run its scripts in the application's origin. */
+const securityHeaders: Headers = {
   'x-content-type-options': 'nosniff',
-  'cross-origin-resource-policy': 'cross-origin',
-  'access-control-allow-origin': '*',
-  'access-control-expose-headers': exposed.join(', '),
+  'content-security-policy': "sandbox; default-src 'none'",
 };
 
-export const preflight: Answer = {
-  status: 204,
-  headers: {
-    'access-control-allow-methods': 'GET, HEAD, PUT, POST, DELETE, OPTIONS',
-    'access-control-allow-headers': accepted.join(', '),
-    'access-control-max-age': '86400',
-  },
-};
-
-export function writeHead(response: ServerResponse, status: number, headers: Headers): void {
-  response.writeHead(status, { ...always, ...headers });
+/** Keeps the names that middleware has already added. */
+export function addVary(response: ServerResponse, names: string): void {
+  const earlier = response.getHeader('vary');
+  response.setHeader('vary', earlier === undefined ? names : `${String(earlier)}, ${names}`);
 }
 
-export function send(response: ServerResponse, { status, headers, body }: Answer): void {
-  const length = Buffer.byteLength(body ?? '');
-  const hasLength = status !== 204 && status !== 304;
+export function writeHead(
+  response: ServerResponse,
+  status: number,
+  { vary, ...headers }: Headers,
+): void {
+  if (vary !== undefined) addVary(response, vary);
+  response.writeHead(status, { ...securityHeaders, ...headers });
+}
+
+/** Rejects if a streamed body fails or the client disconnects. */
+export async function send(
+  response: ServerResponse,
+  { status, headers, body }: Answer,
+): Promise<void> {
+  const isGzip = headers?.['content-encoding'] === 'gzip';
+  const length = typeof body === 'string' ? Buffer.byteLength(body) : (body?.length ?? 0);
+  // In a response to HEAD, Content-Length would have to be that of GET.
+  const hasLength = status !== 204 && status !== 304 && response.req.method !== 'HEAD' && !isGzip;
   writeHead(response, status, {
     'cache-control': 'no-store',
     ...headers,
     ...(hasLength && { 'content-length': String(length) }),
   });
-  response.end(body);
+  if (typeof body !== 'object' || Buffer.isBuffer(body)) response.end(body);
+  else if (!isGzip) await pipeline(body.pieces, response);
+  else await pipeline(body.pieces, createGzip({ level: constants.Z_BEST_SPEED }), response);
 }
 
-/** Those of a request that changes a stream, or cannot. */
-export function answerOf({ status, message, stream, producer }: Reply): Answer {
+/** The response to a write, or to a rejected request. */
+export function answerOf(store: KeyValues, { status, message, stream, producer }: Reply): Answer {
   return {
     status,
     headers: {
       ...(stream !== undefined && {
-        ...positionHeaders(stream, stream.tail),
+        ...positionHeaders(store, stream, stream.tail),
         // The protocol's pull request 243: so the next If-Match needs no request in between.
-        etag: `"${offsetToken(stream, stream.tail)}"`,
+        etag: `"${issuedOffset(store, stream, stream.tail)}"`,
       }),
       ...(producer?.epoch !== undefined && { 'producer-epoch': String(producer.epoch) }),
       ...(producer?.sequence !== undefined && { 'producer-seq': String(producer.sequence) }),
@@ -76,6 +81,7 @@ export function answerOf({ status, message, stream, producer }: Reply): Answer {
       ...(producer?.received !== undefined && {
         'producer-received-seq': String(producer.received),
       }),
+      ...(status === 415 && { 'accept-encoding': 'identity' }),
       ...(status === 429 || status === 503 ? { 'retry-after': '1' } : {}),
       ...(message !== undefined && { 'content-type': 'text/plain; charset=utf-8' }),
     },
@@ -84,10 +90,15 @@ export function answerOf({ status, message, stream, producer }: Reply): Answer {
 }
 
 /** Of a response that ends at this position. */
-export function positionHeaders(stream: StreamRecord, position: number): Headers {
+export function positionHeaders(
+  store: KeyValues,
+  stream: StreamRecord,
+  position: number,
+  previous?: string,
+): Headers {
   const isAtEnd = position === stream.tail;
   return {
-    'stream-next-offset': offsetToken(stream, position),
+    'stream-next-offset': issuedOffset(store, stream, position, previous),
     ...(isAtEnd && stream.isClosed && { 'stream-closed': 'true' }),
   };
 }

@@ -4,10 +4,13 @@
  */
 import type { ServerResponse } from 'node:http';
 import type { Timer } from '../../common/clock.js';
+import { issuedOffset } from '../stream-page.js';
 import type { StreamRecord } from '../stream-record.js';
-import { isJson, offsetToken, streamAt } from '../stream-record.js';
-import { eventOf, isText } from './data-events.js';
+import { isJson, streamAt } from '../stream-record.js';
+import type { DataEvent } from './data-events.js';
 import type { Gateway, StreamAccess } from './gateway.js';
+import { isText } from './live-page.js';
+import type { Answer, Headers } from './responses.js';
 import { nextCursor, writeHead } from './responses.js';
 
 /** Then the client connects again. So caches can share the connections of new clients. */
@@ -19,20 +22,41 @@ const checkIntervalMs = 4000;
 /** Proxies drop connections that are silent for a minute. */
 const checksPerComment = 4;
 
+/** How long an `EventSource` waits before it reconnects, in milliseconds. */
+const retryField = 'retry:1000\n';
+
+/** Ends the id of the event that reports a closed stream. A client that returns this id has received everything. */
+export const finalIdSuffix = ':closed';
+
+/** `no-transform` keeps compression middleware from buffering events, and `X-Accel-Buffering` does so for nginx. */
+const sseHeaders: Headers = {
+  'content-type': 'text/event-stream',
+  'cache-control': 'no-cache, no-transform',
+  'x-accel-buffering': 'no',
+  vary: 'Authorization, Cookie, Last-Event-ID',
+};
+
+/** Replaces a temporary error for a reconnecting `EventSource`, which gives up after any status other than 200. */
+export const reconnectLater: Answer = { status: 200, headers: sseHeaders, body: retryField };
+
 export class SseReader {
   readonly #gateway: Gateway;
   readonly #response: ServerResponse;
   readonly #access: StreamAccess;
   readonly #id: number;
   readonly #cursor: string;
+  readonly #firstOffset: string;
   #position: number;
   #isFull = false;
-  /** The first event tells where the reader is. */
+  /** Whether the last control event said so. */
+  #isUpToDate = false;
   #hasBegun = false;
   #lifetime: Timer | null = null;
   #nextCheck: Timer | null = null;
   #checks = 0;
+  #isStopped = false;
   #stopWatching = () => {};
+  #stopRenewing = () => {};
 
   constructor(
     gateway: Gateway,
@@ -40,6 +64,7 @@ export class SseReader {
     at: {
       readonly access: StreamAccess;
       readonly stream: StreamRecord;
+      readonly offset: string;
       readonly position: number;
       readonly cursor: string | null;
     },
@@ -48,6 +73,7 @@ export class SseReader {
     this.#response = response;
     this.#access = at.access;
     this.#id = at.stream.id;
+    this.#firstOffset = at.offset;
     this.#position = at.position;
     this.#cursor = nextCursor(gateway.parts.clock, gateway.parts.random, at.cursor);
   }
@@ -57,19 +83,21 @@ export class SseReader {
     this.#stopWatching = watchers.add(this.#access.path, () => this.#advance());
     const isBinary = !isText(stream) && !isJson(stream.contentType);
     writeHead(this.#response, 200, {
-      'content-type': 'text/event-stream',
-      'cache-control': 'no-cache',
-      'x-accel-buffering': 'no',
+      ...sseHeaders,
       ...(isBinary && { 'stream-sse-data-encoding': 'base64' }),
     });
+    this.#stopRenewing = this.#gateway.renewals.hold(this.#access.path, stream);
     this.#response.once('close', () => {
       this.#stop();
       this.#lifetime?.cancel();
     });
-    this.#response.on('drain', () => {
-      this.#isFull = false;
-      this.#advance();
-    });
+    // A fast client drains within the same turn, and would otherwise hold the event loop until it has caught up.
+    this.#response.on('drain', () =>
+      clock.soon(() => {
+        this.#isFull = false;
+        this.#advance();
+      }),
+    );
     this.#lifetime = clock.after(connectionMsMax, () => {
       // Otherwise what a client does not take would stay in memory.
       if (this.#isFull) this.#response.destroy();
@@ -82,28 +110,35 @@ export class SseReader {
   #advance(): void {
     const { store, events, parts } = this.#gateway;
     if (parts.watchers.isClosed) return this.#end();
-    while (!this.#isFull && !this.#response.writableEnded) {
+    while (!this.#isFull && !this.#isStopped) {
       const stream = streamAt(store, this.#access.path);
-      if (stream?.id !== this.#id || stream.isGone) return this.#end();
+      // The client learns the reason from the status of its next request.
+      if (stream?.id !== this.#id || stream.isGone || stream.start > this.#position)
+        return this.#end();
       const event = events.read(store, stream, this.#position);
-      const isOver = stream.isClosed && (event?.next ?? this.#position) === stream.tail;
-      if (event === undefined && this.#hasBegun && !isOver) return;
-      this.#position = event?.next ?? this.#position;
+      const isOver = stream.isClosed && event.next === stream.tail;
+      const isNew = event.next > this.#position || !this.#isUpToDate || isOver;
+      if (!isNew) return;
+      this.#isFull = !this.#response.write(this.#encode(stream, event, isOver));
+      this.#position = event.next;
+      this.#isUpToDate = event.isUpToDate;
       this.#hasBegun = true;
-      const isUpToDate = events.read(store, stream, this.#position) === undefined;
-      const text = (event?.text ?? '') + this.#control(stream, isUpToDate, isOver);
-      this.#isFull = !this.#response.write(text);
       if (isOver) return this.#end();
+      if (event.isUpToDate) return;
     }
   }
 
-  #control(stream: StreamRecord, isUpToDate: boolean, isOver: boolean): string {
-    const control = {
-      streamNextOffset: offsetToken(stream, this.#position),
+  /** The data event has its own id, because the connection can break before the control event that follows it. */
+  #encode(stream: StreamRecord, { fields, next, isUpToDate }: DataEvent, isOver: boolean): string {
+    const offset = issuedOffset(this.#gateway.store, stream, next, this.#firstOffset);
+    const control = JSON.stringify({
+      streamNextOffset: offset,
       ...(isOver ? { streamClosed: true } : { streamCursor: this.#cursor }),
       ...(isUpToDate && { upToDate: true }),
-    };
-    return eventOf('control', JSON.stringify(control));
+    });
+    const data = fields === '' ? '' : `event: data\n${fields}id:${offset}\n\n`;
+    const id = isOver ? offset + finalIdSuffix : offset;
+    return `${data}event: control\ndata:${control}\nid:${id}\n${this.#hasBegun ? '' : retryField}\n`;
   }
 
   #checkLater(): void {
@@ -117,14 +152,10 @@ export class SseReader {
     });
   }
 
-  /** Reading live also keeps a stream with a time to live, and ends with the permission. */
+  /** A live read ends when its permission is revoked or the stream expires. */
   async #check(): Promise<void> {
     await this.#gateway.authorize(this.#access);
-    const stream = streamAt(this.#gateway.store, this.#access.path);
-    if (stream === undefined || !this.#gateway.needsTouch(stream, true)) return;
-    const touch = { op: 'touch', path: this.#access.path, isRead: true } as const;
-    // Without a leader, there is another chance in a while.
-    await this.#gateway.submit(touch).catch(() => undefined);
+    await this.#gateway.touchIfDue(this.#access.path);
   }
 
   #end(): void {
@@ -133,7 +164,10 @@ export class SseReader {
   }
 
   #stop(): void {
+    if (this.#isStopped) return;
+    this.#isStopped = true;
     this.#stopWatching();
+    this.#stopRenewing();
     this.#nextCheck?.cancel();
   }
 }

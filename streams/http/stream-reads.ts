@@ -1,26 +1,20 @@
-/** GET and HEAD: what is there, what comes next, and which streams exist. */
+/** GET and HEAD of a stream: catch-up reads, long polls, and the start of Server-Sent Events. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { promisify } from 'node:util';
-import { gzip } from 'node:zlib';
-import { asArray } from '../json-messages.js';
 import { Rejected } from '../rejected.js';
 import { existingStream } from '../state.js';
-import type { Page } from '../stream-page.js';
-import { positionOf, readPage } from '../stream-page.js';
+import { pageBytesMax, positionOf, readPage } from '../stream-page.js';
 import type { StreamRecord } from '../stream-record.js';
-import { isJson, mediaType, offsetToken, padded, streamAt, streamKey } from '../stream-record.js';
+import { isJson, isOffsetOf, offsetToken, streamAt } from '../stream-record.js';
+import { cacheHeaders, isNotModified, prefersGzip } from './caching.js';
+import type { StreamRange } from './catch-up-body.js';
+import { catchUpBody, catchUpRange, pageBody, pieceBytes } from './catch-up-body.js';
 import type { Gateway, Permission, StreamAccess } from './gateway.js';
+import type { LivePage } from './live-page.js';
+import { isText, readLivePage } from './live-page.js';
 import { header } from './request-headers.js';
 import type { Answer, Headers } from './responses.js';
 import { nextCursor, positionHeaders } from './responses.js';
-import { SseReader } from './sse.js';
-
-/** Smaller pages are not compressed. */
-const compressedBytesMin = 1024;
-
-const listedMax = 1000;
-
-const compress = promisify(gzip);
+import { finalIdSuffix, SseReader } from './sse.js';
 
 export interface ReadRequest {
   readonly gateway: Gateway;
@@ -33,7 +27,7 @@ export interface ReadRequest {
 
 /** Undefined if the response is a stream of events, which goes on. */
 export async function read(given: ReadRequest): Promise<Answer | undefined> {
-  const { gateway, query, access } = given;
+  const { query } = given;
   const offset = offsetIn(query);
   const live = query.get('live');
   if (live === null) return catchUp(given, offset ?? '-1');
@@ -42,11 +36,7 @@ export async function read(given: ReadRequest): Promise<Answer | undefined> {
   }
   if (offset === undefined)
     throw new Rejected(400, `live=${live} requires the offset parameter; use -1 or now`);
-  if (live === 'long-poll') return longPoll(given, offset);
-  const { stream, position } = partFrom(gateway, await gateway.current(access.path, true), offset);
-  const at = { access, stream, position, cursor: query.get('cursor') };
-  new SseReader(gateway, given.response, at).start(stream);
-  return undefined;
+  return live === 'sse' ? follow(given, offset) : longPoll(given, offset);
 }
 
 export async function head({ gateway, access }: ReadRequest): Promise<Answer> {
@@ -56,7 +46,7 @@ export async function head({ gateway, access }: ReadRequest): Promise<Answer> {
     status: 200,
     headers: {
       'content-type': contentType,
-      ...positionHeaders(stream, tail),
+      ...positionHeaders(gateway.store, stream, tail),
       ...(expiresMs !== undefined
         ? { 'stream-expires-at': new Date(expiresMs).toISOString() }
         : ttlSeconds !== undefined && { 'stream-ttl': String(ttlSeconds) }),
@@ -64,128 +54,156 @@ export async function head({ gateway, access }: ReadRequest): Promise<Answer> {
   };
 }
 
-/** In the order of their paths. */
-export async function list({ gateway, query, access }: ReadRequest): Promise<Answer> {
-  await gateway.barrier();
-  const after = query.get('after');
-  const range = {
-    prefix: streamKey(access.path),
-    from: after === null ? undefined : `${streamKey(after)}\0`,
-    limit: listedMax,
-  };
-  const found = [...gateway.store.entries<StreamRecord>(range)];
-  const streams = found
-    .filter(([, { isGone }]) => !isGone)
-    .map(([key, stream]) => ({
-      path: key.slice(streamKey('').length),
-      contentType: stream.contentType,
-      nextOffset: offsetToken(stream, stream.tail),
-      closed: stream.isClosed,
-    }));
-  const last = found.at(-1)?.[0].slice(streamKey('').length);
-  const body = JSON.stringify({ streams, ...(found.length === listedMax && { after: last }) });
-  return { status: 200, headers: { 'content-type': 'application/json' }, body };
-}
-
-/** What a response has of a stream. */
-interface Part {
-  readonly stream: StreamRecord;
-  readonly position: number;
-  readonly page: Page;
+async function follow(given: ReadRequest, requested: string): Promise<Answer | undefined> {
+  const { gateway, request, response, query, access } = given;
+  // An EventSource reconnects to its original URL, and sends its position in this header.
+  const lastId = header(request, 'last-event-id') || requested;
+  const offset = lastId.replace(finalIdSuffix, '');
+  const stream = await gateway.current(access.path, true);
+  const position = startOf(gateway, stream, offset);
+  // 204 tells an EventSource to stop reconnecting.
+  if (lastId !== offset && stream.isClosed && position === stream.tail) {
+    return { status: 204, headers: positionHeaders(gateway.store, stream, position, offset) };
+  }
+  const at = { access, stream, offset, position, cursor: query.get('cursor') };
+  new SseReader(gateway, response, at).start(stream);
+  return undefined;
 }
 
 async function catchUp(given: ReadRequest, offset: string): Promise<Answer> {
-  const { gateway, request, access, permission } = given;
-  const settled = settledPart(gateway, access.path, offset);
-  const part = settled ?? partFrom(gateway, await gateway.current(access.path, true), offset);
-  if (offset === 'now') return pageAnswer(part, { 'cache-control': 'no-store' });
-  const { stream, position, page } = part;
-  const end = page.next === stream.tail && stream.isClosed ? ':closed' : '';
-  const etag = `"${stream.id}:${position}:${page.next}${end}"`;
-  // A stream that expires must hear of its readers.
-  const isForever = settled !== undefined && (stream.ttlSeconds ?? stream.expiresMs) === undefined;
-  const scope = permission === 'public' ? 'public' : 'private';
-  const caching = isForever ? 'max-age=31536000, immutable' : 'no-cache';
-  const answer = pageAnswer(part, { etag, 'cache-control': `${scope}, ${caching}` });
-  const known = header(request, 'if-none-match')?.split(',') ?? [];
-  if (known.some((tag) => tag.trim().replace(/^W\//, '') === etag)) {
-    return { status: 304, headers: answer.headers };
-  }
-  return isForever ? compressed(request, answer) : answer;
+  const { gateway, request, access } = given;
+  const range =
+    settledRange(gateway, access.path, offset) ??
+    rangeFrom(gateway, await gateway.current(access.path, true), offset);
+  const { stream, from, to } = range;
+  const isCompressible = to - from > pieceBytes && (isText(stream) || isJson(stream.contentType));
+  return dataAnswer(given, offset, range, {
+    body: catchUpBody(gateway, access.path, range),
+    isUpToDate: to === stream.tail,
+    isReusable: to < stream.tail || stream.isClosed,
+    isGzip: isCompressible && prefersGzip(request),
+  });
 }
 
-/** A page below the end never changes, so the leader need not be asked whether there is more. */
-function settledPart(gateway: Gateway, path: string, offset: string): Part | undefined {
+/** A range that ends before the tail never changes, so it needs no round trip to the leader. */
+function settledRange(gateway: Gateway, path: string, offset: string): StreamRange | undefined {
   const stream = streamAt(gateway.store, path);
   if (stream === undefined || stream.isGone || gateway.needsTouch(stream, true)) return undefined;
   // Other tokens mean something else when the stream has been created again.
-  if (!offset.startsWith(padded(stream.id)) || offset > offsetToken(stream, stream.tail)) {
-    return undefined;
-  }
-  const part = partFrom(gateway, stream, offset);
-  return part.page.next < stream.tail ? part : undefined;
+  if (!isOffsetOf(stream, offset) || offset > offsetToken(stream, stream.tail)) return undefined;
+  const range = rangeFrom(gateway, stream, offset);
+  return range.to < stream.tail ? range : undefined;
 }
 
-function partFrom({ store }: Gateway, stream: StreamRecord, offset: string): Part {
-  const position = offset === 'now' ? stream.tail : positionOf(store, stream, offset);
-  return { stream, position, page: readPage(store, stream, position) };
+function rangeFrom(gateway: Gateway, stream: StreamRecord, offset: string): StreamRange {
+  return catchUpRange(gateway, stream, startOf(gateway, stream, offset));
+}
+
+function startOf({ store }: Gateway, stream: StreamRecord, offset: string): number {
+  return offset === 'now' ? stream.tail : positionOf(store, stream, offset);
 }
 
 async function longPoll(given: ReadRequest, offset: string): Promise<Answer> {
-  const { gateway, query, response, access, permission } = given;
-  const { clock, random, watchers, longPollMs } = gateway.parts;
+  const { gateway, query, response, access } = given;
+  const { clock, random, longPollMs } = gateway.parts;
   const gone = new AbortController();
   response.once('close', () => gone.abort());
   const endMs = clock.monotonicMs() + longPollMs;
-  let part = partFrom(gateway, await gateway.current(access.path, true), offset);
-  const { id } = part.stream;
-  const token = offsetToken(part.stream, part.position);
-  while (part.page.bytes.length === 0 && !part.stream.isClosed && !gone.signal.aborted) {
+  const first = await gateway.current(access.path, true);
+  const from = startOf(gateway, first, offset);
+  const release = gateway.renewals.hold(access.path, first);
+  const { stream, page } = await waitForPage(given, first, from, endMs, gone.signal).finally(
+    release,
+  );
+  const range = { stream, from, to: page.next };
+  const { bytes, isUpToDate } = page;
+  const answer =
+    bytes.length === 0
+      ? {
+          status: 204,
+          headers: {
+            'content-type': stream.contentType,
+            ...rangeHeaders(gateway, offset, range, isUpToDate),
+          },
+        }
+      : dataAnswer(given, offset, range, {
+          body: pageBody(stream, bytes),
+          isUpToDate,
+          isReusable: true,
+          isGzip: false,
+        });
+  const cursor = nextCursor(clock, random, query.get('cursor'));
+  return { ...answer, headers: { ...answer.headers, 'stream-cursor': cursor } };
+}
+
+/** Resolves when there is data after `from`, the stream is closed, the time is up, or the client has disconnected. */
+async function waitForPage(
+  { gateway, access: { path } }: ReadRequest,
+  first: StreamRecord,
+  from: number,
+  endMs: number,
+  gone: AbortSignal,
+): Promise<{ stream: StreamRecord; page: LivePage }> {
+  const { clock, watchers } = gateway.parts;
+  for (;;) {
     const leftMs = endMs - clock.monotonicMs();
-    if (leftMs > 0) await watchers.wait(access.path, leftMs, gone.signal);
-    // Before it says that there is nothing new, this node must know that.
-    const stream =
-      leftMs > 0
-        ? existingStream(gateway.store, access.path)
-        : await gateway.current(access.path, false);
-    if (stream.id !== id) throw new Rejected(410, 'the stream was deleted');
-    part = partFrom(gateway, stream, token);
-    if (leftMs <= 0) break;
+    // Reporting that there is no new data requires a linearizable read.
+    if (leftMs <= 0) await gateway.current(path, false);
+    const stream = existingStream(gateway.store, path);
+    if (stream.id !== first.id || stream.start > from) {
+      throw new Rejected(
+        410,
+        'the stream was deleted or trimmed during the read; read again from -1',
+      );
+    }
+    const page = readLivePage(gateway.store, stream, from, pageBytesMax);
+    if (page.bytes.length > 0 || stream.isClosed || gone.aborted) return { stream, page };
+    // An incomplete character is acknowledged data too, and its remainder may never arrive.
+    if (leftMs <= 0)
+      return { stream, page: { ...readPage(gateway.store, stream, from), isUpToDate: true } };
+    await watchers.wait(path, leftMs, gone);
   }
-  const cursor = { 'stream-cursor': nextCursor(clock, random, query.get('cursor')) };
-  if (part.page.bytes.length === 0) {
-    return { status: 204, headers: { ...pageAnswer(part, cursor).headers } };
-  }
-  const scope = permission === 'public' ? 'public' : 'private';
-  return pageAnswer(part, { ...cursor, 'cache-control': `${scope}, max-age=60` });
 }
 
-function pageAnswer({ stream, page }: Part, more: Headers): Answer {
-  return {
-    status: 200,
-    headers: {
-      'content-type': stream.contentType,
-      ...positionHeaders(stream, page.next),
-      ...(page.next === stream.tail && { 'stream-up-to-date': 'true' }),
-      ...more,
-    },
-    body: isJson(stream.contentType) ? asArray(page.bytes) : page.bytes,
+interface Content {
+  readonly body: NonNullable<Answer['body']>;
+  readonly isUpToDate: boolean;
+  /** True if a cache may serve the response after further appends. */
+  readonly isReusable: boolean;
+  readonly isGzip: boolean;
+}
+
+function dataAnswer(
+  { gateway, request, permission }: ReadRequest,
+  offset: string,
+  range: StreamRange,
+  { body, isUpToDate, isReusable, isGzip }: Content,
+): Answer {
+  const { stream, from, to } = range;
+  const position = rangeHeaders(gateway, offset, range, isUpToDate);
+  const content = {
+    'content-type': stream.contentType,
+    ...(isGzip && { 'content-encoding': 'gzip' }),
   };
+  if (offset === 'now') return { status: 200, headers: { ...position, ...content }, body };
+  // A 304 cannot remove a header from the cached response, so the ETag covers Stream-Up-To-Date too.
+  const state = !isUpToDate ? ':partial' : stream.isClosed ? ':closed' : '';
+  const etag = `"${stream.id}:${from}:${to}${state}${isGzip ? ':gzip' : ''}"`;
+  const caching = cacheHeaders(permission, stream, isReusable && isOffsetOf(stream, offset));
+  const headers = { ...position, ...caching, etag };
+  if (isNotModified(request, etag)) return { status: 304, headers };
+  return { status: 200, headers: { ...headers, ...content }, body };
 }
 
-/** Only what is kept by caches: the rest is read once. */
-async function compressed(request: IncomingMessage, answer: Answer): Promise<Answer> {
-  const { headers = {}, body = '' } = answer;
-  const type = mediaType(headers['content-type'] ?? '');
-  const isText = type.startsWith('text/') || type === 'application/json';
-  if (!isText || body.length < compressedBytesMin) return answer;
-  const vary = { ...headers, vary: 'accept-encoding' };
-  if (!/\bgzip\b/.test(header(request, 'accept-encoding') ?? ''))
-    return { ...answer, headers: vary };
+function rangeHeaders(
+  { store }: Gateway,
+  offset: string,
+  { stream, to }: StreamRange,
+  isUpToDate: boolean,
+): Headers {
   return {
-    ...answer,
-    headers: { ...vary, 'content-encoding': 'gzip' },
-    body: await compress(body),
+    ...positionHeaders(store, stream, to, offset),
+    ...(isUpToDate && { 'stream-up-to-date': 'true' }),
   };
 }
 

@@ -71,7 +71,7 @@ async function follow(stream: string, onTicks: (ticks: readonly number[]) => Pro
       const events = (text + Buffer.from(chunk).toString()).split('\n\n');
       text = events.pop() ?? '';
       for (const event of events) {
-        const data = JSON.parse(event.replace(/^event:.*\n/, '').replaceAll(/^data: ?/gm, ''));
+        const data = JSON.parse(/^data:(.*)$/m.exec(event)?.[1] ?? '[]');
         if (!Array.isArray(data)) offset = data.streamNextOffset;
         else if (await onTicks(data.map(({ tick }) => tick as number))) return;
       }

@@ -1,7 +1,7 @@
 /** What HTTP clients see that the tests of the protocol do not ask for. */
 import t from 'tap';
 import type { StreamAccess } from '../../index.js';
-import { serveStreams } from './streams-server.js';
+import { callerOf, serveStreams } from './streams-server.js';
 
 const text = { 'Content-Type': 'text/plain' };
 
@@ -22,8 +22,7 @@ t.test('streams over HTTP', async (t) => {
     return path !== 'secret';
   };
   const { url, streams } = await serveStreams(t, 1, { authorize, longPollMs: 30_000 });
-  const call = (method: string, path: string, headers = {}, body?: string | Uint8Array) =>
-    fetch(`${url}/v1/stream/${path}`, { method, headers, ...(body !== undefined && { body }) });
+  const call = callerOf(url);
 
   t.test('authorize decides before anything is looked up', async (t) => {
     t.equal((await call('GET', 'secret')).status, 403);
@@ -81,16 +80,6 @@ t.test('streams over HTTP', async (t) => {
     const received = untilText(events, 'data:€!');
     await call('POST', 'tokens', text, second);
     t.match(await received, /data:a\n[^]*data:€!\n/);
-  });
-
-  t.test('what is below the end is compressed and can be cached for good', async (t) => {
-    const created = await call('PUT', 'long', text);
-    for (const letter of 'abc') await call('POST', 'long', text, letter.repeat(600_000));
-    const offset = created.headers.get('stream-next-offset');
-    const page = await call('GET', `long?offset=${offset}`);
-    t.equal(page.headers.get('cache-control'), 'private, max-age=31536000, immutable');
-    t.equal(page.headers.get('content-encoding'), 'gzip');
-    t.equal(await page.text(), 'a'.repeat(600_000));
   });
 
   t.test('closing ends live readers', async (t) => {

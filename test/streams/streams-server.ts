@@ -1,5 +1,5 @@
 /** Streams of a cluster in this process, behind one address: each request goes to the next node. */
-import type { Server } from 'node:http';
+import type { RequestListener, Server } from 'node:http';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -13,6 +13,7 @@ export interface StreamsServer {
   /** Without a path. */
   readonly url: string;
   readonly streams: readonly Streams[];
+  readonly cluster: EmbeddedCluster;
 }
 
 export async function serveStreams(
@@ -42,5 +43,33 @@ export async function serveStreams(
   server.keepAliveTimeout = 60_000;
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
-  return { url: `http://127.0.0.1:${port}`, streams };
+  return { url: `http://127.0.0.1:${port}`, streams, cluster };
+}
+
+/** Serves `listener` on a free port until the test ends, and returns the URL without a path. */
+export async function serveListener(
+  t: Pick<Test, 'teardown'>,
+  listener: RequestListener,
+): Promise<string> {
+  const server = createServer({ keepAliveTimeout: 60_000 }, listener);
+  t.teardown(() => server.close().closeAllConnections());
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+export type Call = (
+  method: string,
+  path: string,
+  headers?: Record<string, string>,
+  body?: string | Uint8Array,
+) => Promise<Response>;
+
+/** Sends requests to paths under the default base of the server at `url`. */
+export function callerOf(url: string): Call {
+  return (method, path, headers = {}, body) =>
+    fetch(`${url}/v1/stream/${path}`, { method, headers, ...(body !== undefined && { body }) });
+}
+
+export function nextOffset(response: Response): string {
+  return response.headers.get('stream-next-offset') ?? 'missing';
 }

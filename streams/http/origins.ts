@@ -1,0 +1,112 @@
+/** The origin of a request, and cross-origin access (CORS). */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { shown } from '../../common/option-types.js';
+import { LogLogError } from '../../proto/errors.js';
+import { Rejected } from '../rejected.js';
+import type { Answer } from './responses.js';
+import { addVary } from './responses.js';
+
+/** Origins such as `https://app.example.com`, or `*` for all. */
+export type AllowedOrigins = '*' | readonly string[];
+
+export const allowedMethods = 'GET, HEAD, PUT, POST, DELETE, OPTIONS';
+
+const exposedHeaders = [
+  'Stream-Next-Offset',
+  'Stream-Cursor',
+  'Stream-Up-To-Date',
+  'Stream-Closed',
+  'Stream-TTL',
+  'Stream-Expires-At',
+  'Stream-SSE-Data-Encoding',
+  'Producer-Epoch',
+  'Producer-Seq',
+  'Producer-Expected-Seq',
+  'Producer-Received-Seq',
+  'ETag',
+  'Location',
+  'Retry-After',
+].join(', ');
+
+/** Returns the origins as browsers serialize them. Throws INVALID_ARGUMENT for anything that is not an origin. */
+export function checkOrigins(origins: AllowedOrigins): AllowedOrigins {
+  if (origins === '*' || origins.includes('*')) return '*';
+  return origins.map((origin) => {
+    if (/^[a-z][\w+.-]*:\/\/[^/?#@*]+\/?$/i.test(origin) && URL.canParse(origin)) {
+      const { protocol, host } = new URL(origin);
+      return `${protocol}//${host}`;
+    }
+    throw new LogLogError(
+      'INVALID_ARGUMENT',
+      `invalid origin ${shown(origin)}: use a scheme and host without a path or wildcard, such as https://app.example.com`,
+    );
+  });
+}
+
+/**
+ * The origin that the client addressed, which differs from the connection's behind a reverse proxy. A client that forges
+ * these headers changes only the `Location` of its own response.
+ */
+export function requestOrigin({ headers, socket }: IncomingMessage): string {
+  const first = (name: string): string | undefined =>
+    headers[name]?.toString().split(',', 1)[0]?.trim();
+  const forwarded = first('forwarded') ?? '';
+  const proto = /\bproto="?(\w+)/i.exec(forwarded)?.[1] ?? first('x-forwarded-proto');
+  const isSecure = proto === undefined ? 'encrypted' in socket : proto.toLowerCase() === 'https';
+  const host =
+    /\bhost="?([^";]+)/i.exec(forwarded)?.[1] ||
+    first('x-forwarded-host') ||
+    first(':authority') ||
+    headers.host ||
+    'localhost';
+  return `${isSecure ? 'https' : 'http'}://${host}`;
+}
+
+/** Sets the CORS headers. Throws 403 for an origin that is not allowed, because a simple POST has no preflight. */
+export function applyCors(
+  request: IncomingMessage,
+  response: ServerResponse,
+  origins: AllowedOrigins | undefined,
+): void {
+  const exposed = response.getHeader('access-control-expose-headers');
+  response.setHeader(
+    'access-control-expose-headers',
+    exposed === undefined ? exposedHeaders : `${String(exposed)}, ${exposedHeaders}`,
+  );
+  const isOpen = origins === '*' || (origins === undefined && !hasOriginPolicy(response));
+  response.setHeader('cross-origin-resource-policy', isOpen ? 'cross-origin' : 'same-origin');
+  if (isOpen) response.setHeader('access-control-allow-origin', '*');
+  if (origins === undefined || origins === '*') return;
+  addVary(response, 'Origin');
+  const { origin, 'sec-fetch-site': site } = request.headers;
+  if (origin !== undefined && origins.includes(origin)) {
+    response.setHeader('access-control-allow-origin', origin);
+    response.setHeader('access-control-allow-credentials', 'true');
+  } else if (origin !== undefined && site !== 'same-origin' && origin !== requestOrigin(request)) {
+    throw new Rejected(
+      403,
+      `origin ${origin} is not allowed; add it to the server's allowed origins`,
+    );
+  }
+}
+
+/** Allows every requested header: applications send their own, for example for authentication and tracing. */
+export function preflight({ headers }: IncomingMessage): Answer {
+  return {
+    status: 204,
+    headers: {
+      allow: allowedMethods,
+      'access-control-allow-methods': allowedMethods,
+      'access-control-allow-headers': headers['access-control-request-headers'] ?? '*',
+      'access-control-max-age': '86400',
+      vary: 'Access-Control-Request-Headers',
+    },
+  };
+}
+
+/** True if CORS middleware has restricted the origins. When it refuses one, it sets only `Vary`. */
+function hasOriginPolicy(response: ServerResponse): boolean {
+  const allowed = response.getHeader('access-control-allow-origin');
+  if (allowed !== undefined) return allowed !== '*';
+  return /(^|,)\s*origin\s*(,|$)/i.test(String(response.getHeader('vary')));
+}
