@@ -12,9 +12,6 @@ import { parseDuration } from './command-options.js';
 /** The protocol's own. */
 export const streamsPort = 4437;
 
-/** Proxies keep idle connections for a minute. Whoever closes one first may lose a request. */
-const idleMsMax = 75_000;
-
 const retryMs = 1000;
 
 export interface StreamsFlags {
@@ -53,7 +50,6 @@ export async function serveStreams(
   const server = door.createServer((request, response) => {
     handling.then((handle) => handle(request, response)).catch(() => response.destroy());
   });
-  server.keepAliveTimeout = idleMsMax;
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/[[\]]/g, '');
   const port = Number(address.slice(colon + 1));

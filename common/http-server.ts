@@ -1,10 +1,19 @@
 /** An HTTP server, with TLS if there are certificates. */
 import type { RequestListener, Server, ServerOptions } from 'node:http';
 import { createServer } from 'node:http';
+import type { Http2SecureServer, ServerHttp2Session } from 'node:http2';
+import { createSecureServer as createHttp2SecureServer } from 'node:http2';
 import { createServer as createSecureServer } from 'node:https';
+import type { Socket } from 'node:net';
 import type { Certificates } from './certificates.js';
 import { renewCertificates, serverOptions } from './certificates.js';
 import type { LiveFiles } from './live-files.js';
+
+/** Concurrent requests on one HTTP/2 connection. */
+const concurrentStreamsMax = 1000;
+
+/** Megabytes of unsent responses above which a connection refuses new requests. One event can exceed the default, 10. */
+const sessionMegabytesMax = 128;
 
 export function createHttpServer(
   options: ServerOptions,
@@ -17,4 +26,29 @@ export function createHttpServer(
   const server = createSecureServer(secured, onRequest);
   renewCertificates(server, certificates);
   return server as Server;
+}
+
+/** Offers HTTP/2 and HTTP/1.1 over TLS. `onRequest` must also accept the compatibility objects of `node:http2`. */
+export function createHttp2Server(
+  idleMsMax: number,
+  onRequest: RequestListener,
+  certificates: LiveFiles<Certificates>,
+  mustCertify: boolean,
+): Http2SecureServer {
+  const server = createHttp2SecureServer({
+    ...serverOptions(certificates.content, mustCertify),
+    allowHTTP1: true,
+    noDelay: true,
+    maxSessionMemory: sessionMegabytesMax,
+    settings: { maxConcurrentStreams: concurrentStreamsMax },
+  });
+  server.on('request', onRequest as (request: unknown, response: unknown) => void);
+  server.on('session', (session) => session.setTimeout(idleMsMax));
+  // By default an idle session is destroyed; closing it lets a pending long poll finish.
+  server.on('timeout', (session: ServerHttp2Session | Socket) =>
+    'close' in session ? session.close() : session.destroy(),
+  );
+  renewCertificates(server, certificates);
+  // Node.js reads this property for HTTP/1.1 connections, but has no option for it here.
+  return Object.assign(server, { keepAliveTimeout: idleMsMax });
 }

@@ -1,6 +1,8 @@
 /** Who may use the named streams that `loglog serve` offers over HTTP: the same clients as the node itself. */
-import type { IncomingMessage, RequestListener, Server } from 'node:http';
-import { createHttpServer } from '../common/http-server.js';
+import type { IncomingMessage, RequestListener } from 'node:http';
+import { createServer } from 'node:http';
+import type { Server } from 'node:net';
+import { createHttp2Server } from '../common/http-server.js';
 import type { Logger } from '../common/logger.js';
 import type { StreamRequest } from './access/stream-access.js';
 import { authorizeWith } from './access/stream-access.js';
@@ -8,6 +10,9 @@ import { parseHostPort } from './identity/host-port.js';
 import type { SecurityOptions } from './identity/security-options.js';
 import { checkSecurity } from './identity/security-options.js';
 import { openSecurity } from './security.js';
+
+/** Proxies keep idle connections for a minute. Closing one before they do may fail a request. */
+const idleMsMax = 75_000;
 
 export interface StreamsDoor {
   /** For `Streams.open`. */
@@ -28,7 +33,10 @@ export async function openStreamsDoor(
   const asksNobody = tls?.ca === undefined && file === undefined && !insecure;
   return {
     authorize: (asked) => (asksNobody && !isLocal(asked.request) ? false : authorize(asked)),
-    createServer: (onRequest) => createHttpServer({}, onRequest, certificates, file === undefined),
+    createServer: (onRequest) =>
+      certificates === undefined
+        ? createServer({ keepAliveTimeout: idleMsMax }, onRequest)
+        : createHttp2Server(idleMsMax, onRequest, certificates, file === undefined),
   };
 }
 
@@ -36,7 +44,9 @@ export async function openStreamsDoor(
  * Whether a program or page on this machine sends the request. A local browser may also show a page of another site,
  * whose host name may even point here.
  */
-function isLocal({ headers: { origin = 'http://localhost', host } }: IncomingMessage): boolean {
+function isLocal({ headers }: IncomingMessage): boolean {
+  const { origin = 'http://localhost' } = headers;
+  const host = String(headers[':authority'] ?? headers.host);
   return [origin, `http://${host}`].every(
     (url) => URL.canParse(url) && /^(localhost|127\.[\d.]+|\[::1\])$/.test(new URL(url).hostname),
   );

@@ -1,5 +1,7 @@
 /** The same rights for named streams over HTTP. */
 import type { IncomingMessage } from 'node:http';
+import { Http2ServerRequest } from 'node:http2';
+import type { Socket } from 'node:net';
 import { LogLogError } from '../../proto/errors.js';
 import type { Right } from './client-rules.js';
 import type { Access } from './access.js';
@@ -22,9 +24,12 @@ const needed: Readonly<Record<StreamRequest['action'], Right>> = {
 
 /** For the option `authorize` of `Streams.open`. */
 export function authorizeWith(access: Access): (asked: StreamRequest) => Promise<boolean> {
-  return async ({ action, path, source, request: { socket, headers } }) => {
+  return async ({ action, path, source, request }) => {
     try {
-      const visitor = await access.identify({ socket, authorization: headers.authorization });
+      const visitor = await access.identify({
+        socket: connectionOf(request),
+        authorization: request.headers.authorization,
+      });
       visitor.demandNamed(`${action} a stream`, needed[action], path);
       if (source !== undefined) visitor.demandNamed('fork a stream', 'read', source);
       return true;
@@ -33,6 +38,12 @@ export function authorizeWith(access: Access): (asked: StreamRequest) => Promise
       throw error;
     }
   };
+}
+
+/** With HTTP/2, `request.socket` is a new object for each request, and would count against the connection limit. */
+function connectionOf(request: IncomingMessage | Http2ServerRequest): Socket {
+  const session = request instanceof Http2ServerRequest ? request.stream.session : undefined;
+  return session?.socket ?? request.socket;
 }
 
 function isDenial({ code }: LogLogError): boolean {
