@@ -18,8 +18,8 @@ import {
   withClient,
 } from './command-options.js';
 import type { Framing } from './frames.js';
-import { entriesOf, inputFrames } from './frames.js';
-import { Output, startProgress } from './output.js';
+import { entriesOf, inputFrames, lineWarning } from './frames.js';
+import { Output, startProgress, warn } from './output.js';
 
 /** How long an entry may wait for its acknowledgement without --timeout. */
 const entryTimeoutMs = 30_000;
@@ -45,7 +45,10 @@ export function appendCommand(): Command {
     .argument('[entries...]', 'what to append (default: each line of standard input)')
     .option('--file <paths...>', 'append these files')
     .addOption(
-      new Option('--frame <frame>', 'an entry is a line, a whole file, or has a length prefix')
+      new Option(
+        '--frame <frame>',
+        'one entry per line, per line without CR and byte order mark (text), per file (whole), or per length prefix (u32)',
+      )
         .choices(inputFrames)
         .default('line'),
     )
@@ -67,16 +70,32 @@ export function appendCommand(): Command {
       'after',
       examples('loglog append hello', 'loglog append --split 64KiB --file backup.tar'),
     )
-    .action((texts: readonly string[], options: AppendCommandOptions, command: Command) => {
-      const isSplit = ['frame', 'split'].some(
-        (name) => command.getOptionValueSource(name) === 'cli',
-      );
-      if (texts.length > 0 && (isSplit || options.file !== undefined)) {
-        const message = `'${texts[0]}' is an entry of its own; for the name of a file, use --file`;
-        throw new LogLogError('CONFIG_INVALID', message);
-      }
-      return runAppend(texts, options);
-    });
+    .action(appendArguments);
+}
+
+/** Arguments are entries. Early builds read them as file names, which still works where it is unambiguous. */
+async function appendArguments(
+  texts: readonly string[],
+  options: AppendCommandOptions,
+  command: Command,
+): Promise<void> {
+  const stats = await Promise.all(texts.map((text) => stat(text).catch(() => undefined)));
+  const files = texts.filter((_, index) => stats[index]?.isDirectory() === false);
+  const isFramed = ['frame', 'split'].some((name) => command.getOptionValueSource(name) === 'cli');
+  if (texts.length === 0 || (!isFramed && options.file === undefined)) {
+    const [file] = files;
+    if (file !== undefined)
+      warn(`appending the text '${file}'; to append the contents of that file, use --file`);
+    return runAppend(texts, options);
+  }
+  if (options.file !== undefined || files.length < texts.length) {
+    throw new LogLogError(
+      'CONFIG_INVALID',
+      'entries given as arguments cannot be combined with --file, --frame or --split; to append a file, use --file',
+    );
+  }
+  warn('file names as arguments are deprecated; use --file');
+  return runAppend([], { ...options, file: files });
 }
 
 type Print = (position: Position) => Promise<void>;
@@ -174,7 +193,14 @@ async function* entriesIn(
   framing: Framing,
 ): AsyncGenerator<Buffer, void> {
   for (const file of files.length === 0 ? [undefined] : files) {
-    yield* entriesOf(chunksOf(file), framing);
+    let warning: string | undefined;
+    for await (const entry of entriesOf(chunksOf(file), framing)) {
+      if (framing.type === 'line' && warning === undefined) {
+        warning = lineWarning(entry);
+        if (warning !== undefined) warn(file === undefined ? warning : `${file}: ${warning}`);
+      }
+      yield entry;
+    }
   }
 }
 

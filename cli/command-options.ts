@@ -1,7 +1,7 @@
 /** What commands share: their options, and a client for the time of one command. */
 import { Option } from 'commander';
 import { invalidAddress, splitAddress, splitList } from '../common/parse/address.js';
-import { parseDurationMs } from '../common/parse/duration.js';
+import { lacksUnit, parseDurationMs } from '../common/parse/duration.js';
 import { parseSizeBytes } from '../common/parse/size.js';
 import { parseTimeOrAge } from '../common/parse/time.js';
 import type { Client } from '../index.js';
@@ -237,6 +237,14 @@ export function parseDurationOrZero(text: string): number {
   // The longest delay that setTimeout supports.
   if (milliseconds !== undefined && milliseconds < 2 ** 31) return milliseconds;
   throw invalid(`invalid duration '${text}': use 500ms, 5s or 1h30m, at most 24 days`);
+}
+
+/** A bare number means seconds, but `retain-age: 90` is usually meant as days. */
+export function missingUnitWarning(option: Option, text: string): string | undefined {
+  if (!option.flags.endsWith('<duration>') || !lacksUnit(text) || Number(text) === 0)
+    return undefined;
+  const count = text.trim();
+  return `${option.name()} has no unit and is read as ${count} seconds; add one, as in ${count}ms, ${count}s or ${count}d`;
 }
 
 /** Milliseconds, without the upper limit of a timer. */

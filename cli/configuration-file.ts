@@ -1,9 +1,11 @@
 /** The file of `--config`: YAML, of which JSON is a part. Its keys are flags without their dashes. */
 import type { Option } from 'commander';
-import { Command, CommanderError } from 'commander';
 import { readFileSync } from 'node:fs';
-import { isMap, isScalar, isSeq, LineCounter, parseDocument } from 'yaml';
+import { isMap, isScalar, isSeq } from 'yaml';
+import type { YamlFile } from '../common/parse/yaml-file.js';
+import { parseYamlFile } from '../common/parse/yaml-file.js';
 import { LogLogError } from '../proto/errors.js';
+import { similarNames } from './variables.js';
 
 /** A value as a flag takes it, and where somebody has written it. */
 export interface Setting {
@@ -16,14 +18,21 @@ export function readConfigurationFile(
   path: string,
   options: readonly Option[],
 ): ReadonlyMap<Option, Setting> {
-  const lineCounter = new LineCounter();
-  // Repeated keys are found below, where they have names.
-  const document = parseDocument(textOf(path), {
-    lineCounter,
-    prettyErrors: false,
-    uniqueKeys: false,
-  });
-  const placeOf = (offset = 0) => `${path}:${lineCounter.linePos(offset).line}`;
+  // Duplicate keys are reported below, by name.
+  const file = parseYamlFile(bytesOf(path), { uniqueKeys: false });
+  try {
+    return settingsIn(file, path, options);
+  } catch (error) {
+    throw error instanceof LogLogError ? invalid(error.message + file.hint) : error;
+  }
+}
+
+function settingsIn(
+  { document, lineAt }: YamlFile,
+  path: string,
+  options: readonly Option[],
+): ReadonlyMap<Option, Setting> {
+  const placeOf = (offset = 0) => `${path}:${lineAt(offset)}`;
   const [error] = document.errors;
   if (error !== undefined) throw invalid(`${placeOf(error.pos[0])}: ${error.message}`);
   const settings = new Map<Option, Setting>();
@@ -41,14 +50,15 @@ export function readConfigurationFile(
     if (earlier !== undefined) throw invalid(`${from}: '${name}' is already at ${earlier.from}`);
     const text = flagText(value, option);
     if (text === undefined) throw invalid(`${from}: '${name}' must be ${expected(option)}`);
+    if (/^[\u2018\u201c]/.test(text)) throw invalid(`${from}: '${name}' is incorrectly quoted`);
     settings.set(option, { text, from });
   }
   return settings;
 }
 
-function textOf(path: string): string {
+function bytesOf(path: string): Buffer {
   try {
-    return readFileSync(path, 'utf8');
+    return readFileSync(path);
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     throw new LogLogError('CONFIG_INVALID', `cannot read --config: ${reason}`, { cause: error });
@@ -91,17 +101,12 @@ function expected(option: Option): string {
   return takesList(option) ? `${value} or a list` : `a single value, ${value}`;
 }
 
-/** Commander knows which flags are similar. */
 function suggestion(name: string, options: readonly Option[]): string {
-  const command = new Command().exitOverride().configureOutput({ outputError: () => undefined });
-  for (const option of options) command.addOption(option);
-  try {
-    command.parse([`--${name}`], { from: 'user' });
-  } catch (error) {
-    if (!(error instanceof CommanderError)) throw error;
-    const [, similar] = /\(Did you mean (.*)\?\)/.exec(error.message) ?? [];
-    if (similar !== undefined) return `; did you mean ${similar.replaceAll('--', '')}?`;
-  }
+  const similar = similarNames(
+    name,
+    options.map((option) => option.name()),
+  );
+  if (similar.length > 0) return `; did you mean ${similar.join(' or ')}?`;
   return "; 'loglog serve --help' lists all";
 }
 

@@ -6,9 +6,13 @@ import type { Command } from 'commander';
 import { Option } from 'commander';
 import { stringify } from 'yaml';
 import { parseBoolean } from '../common/parse/boolean.js';
+import { lacksUnit } from '../common/parse/duration.js';
 import { LogLogError } from '../proto/errors.js';
+import { missingUnitWarning } from './command-options.js';
 import type { Setting } from './configuration-file.js';
 import { readConfigurationFile } from './configuration-file.js';
+import { parsePath } from './paths.js';
+import { clientSettings, unknownVariables, variableName } from './variables.js';
 
 /** Options of a command by the names that a call has for them; one that is an object has options inside. */
 export interface NamedOptions {
@@ -19,8 +23,7 @@ export interface NamedOptions {
 const configOption = new Option('--config <file>', 'read settings from this file, YAML or JSON');
 const checkOption = new Option('--check', 'check the settings, print them, and exit');
 
-export const variableOf = (option: Option) =>
-  `LOGLOG_${option.name().toUpperCase().replaceAll('-', '_')}`;
+export const variableOf = (option: Option) => variableName(option.name());
 
 /** The settings of one command. */
 export class Configuration {
@@ -47,9 +50,13 @@ export class Configuration {
    */
   complete(required: readonly string[], variables: NodeJS.ProcessEnv = process.env): void {
     // An empty variable says nothing: that is how container files leave a setting out.
-    const textIn = (option: Option) => variables[variableOf(option)] || undefined;
+    const textIn = (option: Option) => {
+      const text = variables[variableOf(option)];
+      return text?.trim() === '' ? undefined : text;
+    };
     const path = this.#file ?? textIn(configOption);
-    const inFile = path === undefined ? undefined : readConfigurationFile(path, this.options);
+    const inFile =
+      path === undefined ? undefined : readConfigurationFile(parsePath(path), this.options);
     for (const option of this.options) {
       const text = textIn(option);
       this.#add(option, 'config', inFile?.get(option));
@@ -61,6 +68,24 @@ export class Configuration {
         );
       }
     }
+  }
+
+  /** Settings that are valid but probably unintended. Call after `complete`. */
+  warnings(variables: NodeJS.ProcessEnv = process.env): string[] {
+    const names = [...this.options, configOption].map((option) => option.name());
+    const warnings = unknownVariables(variables, [...names, ...clientSettings]).map(
+      ({ warning }) => warning,
+    );
+    for (const [option, { text, from }] of this.#settings) {
+      const unitWarning = missingUnitWarning(option, text);
+      if (unitWarning !== undefined) warnings.push(`${from}: ${unitWarning}`);
+      if (isPath(option) && parsePath(text).startsWith('~')) {
+        warnings.push(
+          `${from}: using the existing path ./${text}, not the home directory; move it, or write its absolute path`,
+        );
+      }
+    }
+    return warnings;
   }
 
   #add(option: Option, source: 'config' | 'env', setting: Setting | undefined): void {
@@ -91,12 +116,27 @@ export class Configuration {
     const found = this.options.flatMap((option) => {
       const setting = this.#settings.get(option) ?? defaultOf(option);
       if (setting === undefined) return [];
-      const line = stringify({ [option.name()]: setting.text }, { lineWidth: 0 }).trim();
+      const line = stringify(
+        { [option.name()]: interpreted(option, setting) },
+        { lineWidth: 0 },
+      ).trim();
       return [{ line, from: setting.from }];
     });
     const width = Math.max(...found.map(({ line }) => line.length));
     return found.map(({ line, from }) => `${line.padEnd(width)}  # ${from}`);
   }
+}
+
+function isPath(option: Option): boolean {
+  return option.parseArg === parsePath;
+}
+
+/** The value with implicit units, hosts and home directories spelled out. */
+function interpreted(option: Option, setting: Setting): string | boolean {
+  const value = parsed(option, setting) ?? false;
+  if (typeof value === 'string' || typeof value === 'boolean') return value;
+  const text = setting.text.trim();
+  return option.flags.endsWith('<duration>') && lacksUnit(text) ? `${text}s` : text;
 }
 
 function defaultOf({ defaultValue, defaultValueDescription }: Option): Setting | undefined {
@@ -118,7 +158,7 @@ function parsed(option: Option, { text, from }: Setting): unknown {
     if (option.isBoolean()) throw invalid(`${from}: use true or false, not '${text}'`);
   }
   try {
-    return parse(text);
+    return parse(isPath(option) ? text : text.trim());
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     throw new LogLogError('CONFIG_INVALID', `${from}: ${reason}`, { cause: error });

@@ -10,6 +10,7 @@ import {
   defaultCluster,
   examples,
   logLevelOption,
+  missingUnitWarning,
   orDeadline,
   parseDuration,
   parseNodes,
@@ -26,8 +27,9 @@ import {
   untilLeader,
   untilStatus,
 } from './local-cluster.js';
-import { exitCodes, Output } from './output.js';
+import { exitCodes, Output, warn } from './output.js';
 import { openStreamsDoor } from '../server/index.js';
+import { parsePath } from './paths.js';
 import type { ServedStreams, StreamsFlags } from './serve-streams.js';
 import { longPollOption, serveStreams, streamsPort } from './serve-streams.js';
 import { createLogger } from './serve.js';
@@ -56,7 +58,12 @@ export function devCommand(): Command {
       'Run a cluster on this machine until Ctrl-C. Started again, it continues with its data.',
     )
     .addOption(new Option('--nodes <count>', '1, 3, 5 or 7').argParser(parseNodes).default(3))
-    .option('--data <directory>', 'directory for the data of all nodes', defaultDirectory)
+    .option(
+      '--data <directory>',
+      'directory for the data of all nodes',
+      parsePath,
+      defaultDirectory,
+    )
     .addOption(
       new Option('--port <port>', 'port of n1 for clients; n2 uses this port plus 10, and so on')
         .argParser(parsePort)
@@ -81,6 +88,12 @@ export function devCommand(): Command {
         .default(startTimeoutMs, '30s'),
     );
   for (const option of Object.values(retentionOptions())) command.addOption(option);
+  for (const option of command.options) {
+    command.on(`option:${option.name()}`, (text: string | null) => {
+      const warning = missingUnitWarning(option, text ?? '');
+      if (warning !== undefined) warn(warning);
+    });
+  }
   return command
     .addHelpText(
       'after',

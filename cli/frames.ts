@@ -6,7 +6,7 @@ import { assert, LogLogError } from '../proto/errors.js';
 import { entryBytesMax } from '../proto/limits.js';
 
 /** `u32` puts the length before each entry: four bytes, little-endian. */
-export const inputFrames = ['line', 'whole', 'u32'] as const;
+export const inputFrames = ['line', 'text', 'whole', 'u32'] as const;
 export const outputFrames = ['none', 'line', 'u32'] as const;
 export type OutputFrame = (typeof outputFrames)[number];
 
@@ -17,6 +17,8 @@ export type Framing =
 type Chunks = AsyncIterable<Buffer>;
 
 const newline = 0x0a;
+const carriageReturn = 0x0d;
+const utf8Mark = Buffer.from('\ufeff');
 const u32Bytes = 4;
 
 /** Throws ENTRY_TOO_LARGE, and BAD_FRAMING for truncated `u32` input. */
@@ -24,6 +26,8 @@ export function entriesOf(chunks: Chunks, framing: Framing): AsyncGenerator<Buff
   switch (framing.type) {
     case 'line':
       return lines(chunks);
+    case 'text':
+      return textLines(chunks);
     case 'whole':
       return whole(chunks);
     case 'u32':
@@ -62,6 +66,34 @@ async function* lines(chunks: Chunks): AsyncGenerator<Buffer, void> {
     checkLength(line.length);
   }
   if (line.length > 0) yield line.take(line.length);
+}
+
+/** Like `lines`, but strips the CR of CRLF and a leading byte order mark. Rejects UTF-16. */
+async function* textLines(chunks: Chunks): AsyncGenerator<Buffer, void> {
+  let isFirst = true;
+  for await (const line of lines(chunks)) {
+    if (isFirst && hasUtf16Mark(line)) throw new LogLogError('BAD_FRAMING', utf16Advice);
+    const start = isFirst && hasUtf8Mark(line) ? utf8Mark.length : 0;
+    isFirst = false;
+    yield line.subarray(start, line.at(-1) === carriageReturn ? -1 : undefined);
+  }
+}
+
+const utf16Advice = 'the input is UTF-16, which cannot be split into lines; convert it to UTF-8';
+
+/** A warning if an entry of `--frame line` has bytes that are probably not meant as content. */
+export function lineWarning(line: Buffer): string | undefined {
+  if (hasUtf16Mark(line)) return utf16Advice;
+  if (!hasUtf8Mark(line) && line.at(-1) !== carriageReturn) return undefined;
+  return 'the input has CRLF line endings or a byte order mark, which become part of the entries; use --frame text to strip them';
+}
+
+function hasUtf8Mark(line: Buffer): boolean {
+  return line[0] === utf8Mark[0] && utf8Mark.equals(line.subarray(0, utf8Mark.length));
+}
+
+function hasUtf16Mark(line: Buffer): boolean {
+  return (line[0] === 0xff && line[1] === 0xfe) || (line[0] === 0xfe && line[1] === 0xff);
 }
 
 /** The whole input as one entry. Empty input has none. */

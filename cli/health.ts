@@ -1,5 +1,6 @@
 /** `loglog health`: whether nodes are ready, for scripts. */
 import { Command, Option } from 'commander';
+import { printable } from '../common/printable.js';
 import type { ClusterStatus } from '../index.js';
 import { readinessOf } from '../common/node-checks.js';
 import { LogLogError } from '../proto/errors.js';
@@ -45,7 +46,7 @@ export function healthCommand(): Command {
       const nodes = status.nodes.map(healthOf);
       const lines = nodes.map(
         ({ id, ready, problems }) =>
-          `${id} ${ready ? 'ready' : `not ready: ${problems.join('; ')}`}`,
+          `${id} ${ready ? 'ready' : `not ready: ${printable(problems.join('; '))}`}`,
       );
       await printLines(...(options.json ? nodes.map((node) => JSON.stringify(node)) : lines));
       const unready = nodes.flatMap(({ id, ready }) => (ready ? [] : [id]));

@@ -2,6 +2,8 @@
 import type { Command } from 'commander';
 import { Option } from 'commander';
 import type { ClientIdentity } from '../client/transport.js';
+import { parsePath } from './paths.js';
+import { variableName } from './variables.js';
 
 export interface IdentityOptions {
   readonly tlsCa?: string;
@@ -26,8 +28,8 @@ export function addIdentityOptions(command: Command): void {
   if (!command.options.some(({ long }) => long === '--cluster')) return;
   for (const [flags, what] of Object.entries(described)) {
     const option = new Option(flags, what).helpGroup('Security:');
-    const variable = `LOGLOG_${option.name().toUpperCase().replaceAll('-', '_')}`;
-    command.addOption(option.env(variable));
+    option.argParser(flags.endsWith('<file>') ? parsePath : (text: string) => text.trim());
+    command.addOption(option.env(variableName(option.name())));
   }
 }
 

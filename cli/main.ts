@@ -5,8 +5,9 @@ import { LogLogError } from '../proto/errors.js';
 import { packageVersion } from '../proto/generated.js';
 import { examples } from './command-options.js';
 import { addIdentityOptions } from './identity-options.js';
-import { exitCodeOf, exitCodes, reportError } from './output.js';
+import { exitCodeOf, exitCodes, reportError, warn } from './output.js';
 import { tuneV8 } from './v8.js';
+import { clientSettings, unknownVariables, unsetBlankVariables } from './variables.js';
 
 /** Loaded on demand: without the server, a client command starts in half the time. */
 const commands = new Map<string, () => Promise<Command>>([
@@ -46,6 +47,7 @@ async function createProgram([name = '']: readonly string[] = []): Promise<Comma
     .version(packageVersion, '-V, --version', 'show the version')
     .helpOption('-h, --help', 'show this help')
     .helpCommand('help [command]', 'show the help of a command')
+    .hook('preAction', (_program, command) => warnOfMisspelledVariables(command))
     .exitOverride()
     // main() reports errors, all in one form.
     .configureOutput({ outputError: () => undefined })
@@ -60,6 +62,20 @@ async function createProgram([name = '']: readonly string[] = []): Promise<Comma
     program.addCommand(command);
   }
   return program;
+}
+
+/** For client commands, which would otherwise fall back to another cluster or identity silently. */
+async function warnOfMisspelledVariables(command: Command): Promise<void> {
+  if (!command.options.some(({ long }) => long === '--cluster')) return;
+  const misspelled = (settings: readonly string[]) =>
+    unknownVariables(process.env, settings).filter(({ similar }) =>
+      similar.some((name) => clientSettings.includes(name)),
+    );
+  if (misspelled(clientSettings).length === 0) return;
+  // The variables of `serve` are not typos. Loading it is slow, so this check comes second.
+  const { options } = (await import('./serve.js')).serveCommand();
+  const settings = [...clientSettings, ...options.map((option) => option.name())];
+  for (const { warning } of misspelled(settings)) warn(warning);
 }
 
 /** Returns the exit status. */
@@ -79,9 +95,10 @@ async function main(args: readonly string[]): Promise<number> {
 function usageError({ code, message }: CommanderError): LogLogError {
   const isHelp = code === 'commander.help';
   const text = isHelp ? 'no command given; choose one above' : message.replace(/^error: /, '');
-  return new LogLogError('CONFIG_INVALID', text);
+  return new LogLogError('CONFIG_INVALID', text.replace('\n(Did you mean', ' (Did you mean'));
 }
 
 tuneV8();
+unsetBlankVariables(process.env);
 // Ends the process even if a socket or timer is still open.
 process.exit(await main(process.argv.slice(2)));

@@ -1,5 +1,6 @@
 /** `loglog members`: shows and changes who is in the cluster. */
 import { Command } from 'commander';
+import { splitList } from '../common/parse/address.js';
 import type { Client, MemberChange } from '../index.js';
 import type { ClusterOptions, JsonOption } from './command-options.js';
 import {
@@ -51,7 +52,7 @@ export function membersCommand(): Command {
       .addHelpText('after', examples('loglog members voters n1,n2,n3,n4,n5'))
       .argument('<ids>', '1, 3, 5 or 7 nodes, such as n1,n2,n3')
       .action((ids: string, _options: unknown, self: Command) =>
-        run(self, { type: 'voters', voters: ids.split(',') }),
+        run(self, { type: 'voters', voters: splitList(ids) }),
       ),
     change('remove', 'remove a node that does not vote')
       .addHelpText('after', examples('loglog members remove n4'))

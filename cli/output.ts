@@ -2,6 +2,7 @@
 import { Presets, SingleBar } from 'cli-progress';
 import type { Writable } from 'node:stream';
 import { styleText } from 'node:util';
+import { printable } from '../common/printable.js';
 import type { ErrorExtras, ExitKind, Retry } from '../proto/errors.js';
 import { errorCodes, LogLogError } from '../proto/errors.js';
 
@@ -58,9 +59,13 @@ export function describeError(error: unknown): ErrorDescription {
 export function reportError(error: unknown, json: boolean): void {
   const description = describeError(error);
   const text = json
-    ? JSON.stringify({ error: description })
-    : `${colour(process.stderr, 'red', 'error:')} ${description.code} ${description.message}`;
+    ? printable(JSON.stringify({ error: description }))
+    : `${colour(process.stderr, 'red', 'error:')} ${description.code} ${printable(description.message)}`;
   process.stderr.write(`${text}\n`);
+}
+
+export function warn(message: string): void {
+  process.stderr.write(`${colour(process.stderr, 'yellow', 'warning:')} ${printable(message)}\n`);
 }
 
 /** Coloured on a terminal, unless NO_COLOR is set (no-color.org). */
@@ -139,7 +144,8 @@ export async function printLines(...lines: readonly string[]): Promise<void> {
 }
 
 /** Aligns columns: the first to the left, the others to the right. */
-export function formatTable(rows: readonly (readonly string[])[]): string[] {
+export function formatTable(cells: readonly (readonly string[])[]): string[] {
+  const rows = cells.map((row) => row.map(printable));
   const widths: number[] = [];
   for (const row of rows) {
     row.forEach((cell, column) => {

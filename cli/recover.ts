@@ -7,6 +7,7 @@ import { recoverNode, systemDisk } from '../server/index.js';
 import type { JsonOption } from './command-options.js';
 import { examples, jsonOption } from './command-options.js';
 import { printLines } from './output.js';
+import { parsePath } from './paths.js';
 
 interface RecoverCommandOptions extends JsonOption {
   readonly data: string;
@@ -22,7 +23,7 @@ export function recoverCommand(): Command {
         'lost, even if they were acknowledged, and the other nodes cannot come back with their data. ' +
         "Take the node that 'loglog survey' calls the furthest.",
     )
-    .requiredOption('--data <directory>', 'data directory of the node')
+    .requiredOption('--data <directory>', 'data directory of the node', parsePath)
     .requiredOption('--id <id>', 'name of the node')
     .requiredOption('--accept-loss-of <cluster>', 'name of the cluster whose other nodes are lost')
     .addOption(jsonOption())

@@ -6,6 +6,7 @@ import { restoreBackup, systemDisk } from '../server/index.js';
 import type { JsonOption } from './command-options.js';
 import { examples, jsonOption } from './command-options.js';
 import { printLines } from './output.js';
+import { parsePath } from './paths.js';
 
 interface RestoreCommandOptions extends JsonOption {
   readonly data: string;
@@ -21,7 +22,7 @@ export function restoreCommand(): Command {
         'stays as it is.',
     )
     .argument('<backup>', "the directory that 'loglog backup' has written")
-    .requiredOption('--data <directory>', 'data directory of the node; it must be empty')
+    .requiredOption('--data <directory>', 'data directory of the node; it must be empty', parsePath)
     .requiredOption('--id <id>', 'name of the node')
     .requiredOption('--cluster-name <name>', 'name of the new cluster')
     .addOption(jsonOption())

@@ -16,6 +16,7 @@ import {
   timeoutOption,
 } from './command-options.js';
 import type { NamedOptions } from './configuration.js';
+import { parsePath } from './paths.js';
 import type { StreamsFlags } from './serve-streams.js';
 import { longPollOption, streamsPort } from './serve-streams.js';
 
@@ -39,7 +40,7 @@ const tuning: readonly (readonly [name: Tuning, flags: string, what: string])[] 
 export const nodeOptions: NamedOptions = {
   id: new Option('--id <id>', 'name of this node, such as n1'),
   clusterName: new Option('--cluster-name <name>', 'name of the cluster, the same on every node'),
-  directory: new Option('--data <directory>', 'data directory of this node'),
+  directory: new Option('--data <directory>', 'data directory of this node').argParser(parsePath),
   listen: address('--listen <host:port>', 'listen here for clients'),
   peers: new Option(
     '--peers <id=host:port,...>',
@@ -95,7 +96,8 @@ function address(flags: string, what: string): Option {
 }
 
 function security(flags: string, what: string): Option {
-  return new Option(flags, what).helpGroup('Security:');
+  const option = new Option(flags, what).helpGroup('Security:');
+  return option.required ? option.argParser(parsePath) : option;
 }
 
 function tuningOption(name: Tuning, flags: string, what: string): Option {

@@ -3,6 +3,7 @@ import { Command } from 'commander';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import pino from 'pino';
+import { printable } from '../common/printable.js';
 import type { Logger, NodeOptions } from '../index.js';
 import { Node } from '../index.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
@@ -10,7 +11,7 @@ import { checkNode, openStreamsDoor } from '../server/index.js';
 import type { LogLevel } from './command-options.js';
 import { examples, orDeadline } from './command-options.js';
 import { Configuration } from './configuration.js';
-import { colour, exitCodes, printLines } from './output.js';
+import { colour, exitCodes, printLines, warn } from './output.js';
 import type { ProcessOptions } from './serve-options.js';
 import { nodeOptions, processOptions } from './serve-options.js';
 import type { ServedStreams } from './serve-streams.js';
@@ -45,13 +46,16 @@ export function serveCommand(): Command {
       configuration.complete(required);
       // Node.start checks the types, as it does for every caller.
       const options = configuration.valuesOf(nodeOptions) as unknown as NodeOptions;
-      return check ? checkServe(configuration, options) : runServe(options, command.opts());
+      return check
+        ? checkServe(configuration, options)
+        : runServe(options, command.opts(), configuration.warnings());
     });
 }
 
 /** Exits with status 2 whatever is wrong: `serve` itself tells a wrong node from a wrong flag. */
 async function checkServe(configuration: Configuration, options: NodeOptions): Promise<void> {
   await printLines(...configuration.lines(), '');
+  for (const warning of configuration.warnings()) warn(warning);
   await checkNode(options).catch((error: unknown) => {
     const reason = error instanceof Error ? error.message : String(error);
     throw new LogLogError('CONFIG_INVALID', reason, { cause: error });
@@ -59,10 +63,15 @@ async function checkServe(configuration: Configuration, options: NodeOptions): P
   await printLines(`${options.id} can be started with these settings`);
 }
 
-async function runServe(options: NodeOptions, flags: ProcessOptions): Promise<void> {
+async function runServe(
+  options: NodeOptions,
+  flags: ProcessOptions,
+  warnings: readonly string[],
+): Promise<void> {
   const { id } = options;
   const { logLevel, timeout } = flags;
   const logger = createLogger(id, logLevel);
+  for (const warning of warnings) logger.warn({}, warning);
   const startsNoLonger = endBeforeServing();
   limitGarbage();
   const starting = Node.start({ ...options, logger, thread: false });
@@ -192,7 +201,8 @@ export function readable(json: string): string {
       ? colour(process.stderr, colours[level], level)
       : String(level);
   const shownFields = Object.entries(fields).map(([name, value]) => `${name}=${shown(value)}`);
-  return `${[String(time).slice(11, 23), shownLevel, node, msg, ...shownFields].join(' ')}\n`;
+  const text = printable([node, msg, ...shownFields].join(' '));
+  return `${String(time).slice(11, 23)} ${shownLevel} ${text}\n`;
 }
 
 /** Errors are shown without their stack, which the JSON has. */

@@ -1,5 +1,6 @@
 /** Commands of one call: `loglog status`, `end`, `transfer`, `trim`, `cursors` and `upgrade`. */
 import { Command } from 'commander';
+import { printable } from '../common/printable.js';
 import type { Client, ClusterStatus } from '../index.js';
 import { LogLogError } from '../proto/errors.js';
 import type { ClusterOptions, JsonOption } from './command-options.js';
@@ -146,7 +147,7 @@ function ask(
 ): Promise<void> {
   return withClient(options, async (client) => {
     const { json, lines } = await work(client);
-    await printLines(...(options.json ? [JSON.stringify(json)] : lines));
+    await printLines(...(options.json ? [printable(JSON.stringify(json))] : lines));
   });
 }
 
@@ -214,7 +215,7 @@ function statusLines(status: ClusterStatus): string[] {
     `${leader === null ? 'no leader' : `${leader} leads`}, term ${term}`,
     '',
     ...table,
-    ...nodes.flatMap(problemOf).map((problem) => colour(process.stdout, 'red', problem)),
+    ...nodes.flatMap(problemOf).map((problem) => colour(process.stdout, 'red', printable(problem))),
   ];
 }
 

@@ -1,5 +1,6 @@
 /** `loglog tail`: prints entries as lines or JSON. */
 import { Command, Option } from 'commander';
+import { printable } from '../common/printable.js';
 import type { Client, ReadOptions } from '../index.js';
 import type { ClusterOptions, JsonOption, NodeOption } from './command-options.js';
 import {
@@ -72,6 +73,8 @@ export function tailCommand(): Command {
               await output.line(
                 JSON.stringify({ offset, end, time, data: data.toString('base64') }),
               );
+            } else if (process.stdout.isTTY) {
+              await output.line(data.toString().split('\t').map(printable).join('\t'));
             } else {
               for (const part of frameEntry(data, 'line')) await output.write(part);
             }

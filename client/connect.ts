@@ -3,6 +3,7 @@ import { checkOptions, optionTypes } from '../common/option-types.js';
 import { systemClock, systemRandom } from '../common/system.js';
 import { loadTracing } from '../common/tracing.js';
 import { parseAddresses } from './arguments.js';
+import { checkedTokenSource } from './bearer-token.js';
 import type { Client } from './client.js';
 import { createTracedClient } from './traced-client.js';
 import type { ClientIdentity } from './transport.js';
@@ -48,7 +49,7 @@ export async function connect(
   const client = createTracedClient({
     transport: grpcTransportAs({
       ...(tls !== undefined && { tls }),
-      ...(token !== undefined && { token }),
+      ...(token !== undefined && { token: checkedTokenSource(token) }),
     }),
     clock: systemClock,
     random: systemRandom,

@@ -97,6 +97,7 @@ export function checkOptions<Options extends object>(
 export function shown(value: unknown): string {
   if (typeof value === 'string') return `'${printable(value)}'`;
   if (Array.isArray(value)) return 'an array';
+  if (value instanceof Map) return 'a Map';
   if (typeof value === 'function') return 'a function';
   return typeof value === 'object' && value !== null ? 'an object' : String(value);
 }

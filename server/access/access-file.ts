@@ -1,8 +1,11 @@
 /** The file of `access`: which clients there are, how they prove it, and what each may do. */
 import { readFileSync } from 'node:fs';
-import { parse } from 'yaml';
+import { isPair, visit } from 'yaml';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
+import { parseSizeBytes } from '../../common/parse/size.js';
+import type { YamlFile } from '../../common/parse/yaml-file.js';
+import { parseYamlFile } from '../../common/parse/yaml-file.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { AccessRules, ClientLimits, ClientRules, JwtRules } from './client-rules.js';
 import { isRight, rights } from './client-rules.js';
@@ -48,10 +51,19 @@ type LimitName = keyof typeof limitNames;
 
 const limit = { what: 'a number above 0', accepts: (value: unknown) => Number(value) > 0 };
 
+const byteLimit = {
+  what: 'a size above 0, such as 1MB',
+  accepts: (value: unknown) => limitValue(value) > 0,
+};
+
+function limitValue(value: unknown): number {
+  return (typeof value === 'string' ? parseSizeBytes(value) : undefined) ?? Number(value);
+}
+
 const limitTypes: OptionTypes<Record<LimitName, number>> = {
   connections: limit,
   streams: limit,
-  'bytes-per-second': limit,
+  'bytes-per-second': byteLimit,
   'appends-per-second': limit,
 };
 
@@ -59,12 +71,30 @@ const tokenPattern = /^sha256:([0-9a-f]{64})$/;
 
 /** Throws CONFIG_INVALID with the place of the mistake. */
 export function readAccessFile(path: string): AccessRules {
+  let file: YamlFile | undefined;
   try {
-    return parseAccessRules(parse(readFileSync(path, 'utf8')));
+    file = parseYamlFile(readFileSync(path), { uniqueKeys: true });
+    return parseAccessRules(contentOf(file));
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    throw new LogLogError('CONFIG_INVALID', `access file ${path}: ${reason}`, { cause: error });
+    throw new LogLogError('CONFIG_INVALID', `access file ${path}: ${reason}${file?.hint ?? ''}`, {
+      cause: error,
+    });
   }
+}
+
+/** Only limits are numbers. Names and prefixes stay as written: `007` must not become `7`. */
+function contentOf({ document, lineAt }: YamlFile): unknown {
+  const [error] = document.errors;
+  if (error !== undefined) throw invalid(`line ${lineAt(error.pos[0])}: ${error.message}`);
+  visit(document, {
+    Scalar(_key, scalar, ancestors) {
+      const [, , clientField] = ancestors.filter(isPair);
+      const isConverted = typeof scalar.value === 'number' || typeof scalar.value === 'boolean';
+      if (isConverted && String(clientField?.key) !== 'limits') scalar.value = scalar.source;
+    },
+  });
+  return document.toJS();
 }
 
 export function parseAccessRules(value: unknown): AccessRules {
@@ -79,7 +109,7 @@ export function parseAccessRules(value: unknown): AccessRules {
       const [, hash] = tokenPattern.exec(String(token)) ?? [];
       if (hash === undefined) {
         throw invalid(
-          `clients.${name}.tokens must have hashes that 'loglog token' prints, not ${shown(token)}`,
+          `clients.${name}.tokens must contain the sha256: hashes printed by 'loglog token', not the tokens themselves`,
         );
       }
       const owner = tokens.get(hash);
@@ -97,7 +127,9 @@ function clientRules(name: string, shape: ClientShape): ClientRules {
   checkOptions(place, shape, clientTypes, ['rights'], 'CONFIG_INVALID');
   const unknown = shape.rights.find((right) => !isRight(right));
   if (unknown !== undefined) {
-    throw invalid(`${place}.rights takes ${rights.join(', ')}, not ${shown(unknown)}`);
+    throw invalid(
+      `${place}.rights has the unknown permission ${shown(unknown)}; use ${rights.join(', ')}`,
+    );
   }
   const { limits = {}, streams } = shape;
   checkOptions(
@@ -112,7 +144,10 @@ function clientRules(name: string, shape: ClientShape): ClientRules {
     rights: new Set(shape.rights.filter(isRight)),
     ...(streams !== undefined && { streams: streams.map(String) }),
     limits: Object.fromEntries(
-      Object.entries(limits).map(([limit, value]) => [limitNames[limit as LimitName], value]),
+      Object.entries(limits).map(([limit, value]) => [
+        limitNames[limit as LimitName],
+        limitValue(value),
+      ]),
     ),
   };
 }

@@ -78,8 +78,11 @@ const nodeOptionTypes: OptionTypes<NodeOptions> = {
   directory: optionTypes.text,
   listen: optionTypes.text,
   peerListen: optionTypes.text,
-  peers: optionTypes.object,
-  join: optionTypes.object,
+  peers: {
+    what: "an object such as { n1: 'db1:7601', n2: 'db2:7601', n3: 'db3:7601' }",
+    accepts: (value) => optionTypes.object.accepts(value) && !hasItems(value),
+  },
+  join: { what: "an array such as ['db1:7601', 'db2:7601']", accepts: Array.isArray },
   advertise: optionTypes.text,
   http: optionTypes.text,
   logger: optionTypes.object,
@@ -100,6 +103,11 @@ const nodeOptionTypes: OptionTypes<NodeOptions> = {
   retainAgeMs: optionTypes.number,
   retainFreeBytes: optionTypes.number,
 };
+
+/** A Map has no enumerable properties, so it would silently configure a single-node cluster. */
+function hasItems(value: unknown): boolean {
+  return Array.from(value as Iterable<unknown>).length > 0;
+}
 
 /** Options with every default filled in. */
 export interface NodeSettings extends Pick<SecurityOptions, 'tls' | 'access'> {

@@ -17,11 +17,11 @@ t.test('a mistake in the access file is named, with its place', async (t) => {
     [client({ rights: 'read' }), /option rights of clients.app must be a list/],
     [
       client({ rights: ['write'] }),
-      /clients.app.rights takes read, append, admin, observe, not 'write'/,
+      /clients.app.rights has the unknown permission 'write'; use read, append, admin, observe/,
     ],
     [
       client({ tokens: ['secret'] }),
-      /clients.app.tokens must have hashes that 'loglog token' prints/,
+      /clients.app.tokens must contain the sha256: hashes(?!.*secret)/,
     ],
     [client({ limits: { bytes: 1 } }), /clients.app.limits has no option 'bytes'/],
     [
@@ -52,4 +52,18 @@ t.test('a file that is missing or is no YAML is named', async (t) => {
   t.throws(() => readAccessFile(path), { code: 'CONFIG_INVALID', message: /access.yml: ENOENT/ });
   await writeFile(path, 'clients: [');
   t.throws(() => readAccessFile(path), { code: 'CONFIG_INVALID', message: /access.yml: / });
+});
+
+t.test('names stay as written and byte limits take units, in UTF-8 and UTF-16', async (t) => {
+  const path = join(await temporaryDirectory(t), 'access.yml');
+  const client =
+    'rights: [read], streams: [007, 1.10, True], limits: { bytes-per-second: 1MB, streams: 0x10 }';
+  for (const encoding of ['utf8', 'utf16le'] as const) {
+    await writeFile(path, `\ufeffclients:\r\n  042: { ${client} }\r\n`, encoding);
+    const rules = readAccessFile(path).clients.get('042');
+    t.strictSame(rules?.streams, ['007', '1.10', 'True']);
+    t.strictSame(rules?.limits, { bytesPerSecond: 1_000_000, streams: 16 });
+  }
+  await writeFile(path, `clients:\n\u00a0 app: { ${client} }`);
+  t.throws(() => readAccessFile(path), /line 2 contains a no-break space/);
 });

@@ -1,5 +1,6 @@
 import { Command, Option } from 'commander';
-import { writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
@@ -9,6 +10,7 @@ import { nodeOptions, processOptions } from '../../cli/serve-options.js';
 import { serveCommand } from '../../cli/serve.js';
 import { checkNode } from '../../server/index.js';
 import { TestAuthority } from '../harness/certificates.js';
+import { temporaryDirectory } from '../harness/temporary.js';
 import { readText } from '../project/repository.js';
 import { Shell } from './shell.js';
 
@@ -34,7 +36,7 @@ const exampleOf = ({ flags }: Option) => examples[/[<[].*|$/.exec(flags)?.[0] ??
 interface Given {
   readonly args?: readonly string[];
   readonly variables?: Readonly<Record<string, string>>;
-  readonly file?: string;
+  readonly file?: string | Buffer;
 }
 
 /** The settings of `loglog serve` under a command line, variables and a file. */
@@ -47,7 +49,12 @@ async function configured(t: Test, { args = [], variables = {}, file }: Given) {
   configuration.complete([], variables);
   // The directory is another one in each test.
   const lines = configuration.lines().map((line) => line.replace(path, 'FILE'));
-  return { values: configuration.valuesOf(nodeOptions), flags: command.opts(), lines };
+  return {
+    values: configuration.valuesOf(nodeOptions),
+    flags: command.opts(),
+    lines,
+    warnings: configuration.warnings(variables),
+  };
 }
 
 t.test('every flag of serve is also a variable and a key, with the same meaning', async (t) => {
@@ -151,6 +158,9 @@ t.test('a mistake in a file is found with its line, and the key that was meant',
     'log-level: loud': /:2: .*debug, info/,
     'join: { n1: a:1 }': /:2: 'join' must be <host:port,...> or a list/,
     'peers: { n1: [a:1] }': /:2: 'peers' must be <id=host:port,...>, a list .*, or a key for each/,
+    'listen: [::1]:7600': /line 2 has an IPv6 address that needs quotes/,
+    'data:\u00a0here': /line 2 contains a no-break space/,
+    'data: \u201chere\u201d': /line 2 has typographic quotes/,
     'id: "n1': /:2: .*quote/,
   };
   for (const [line, message] of Object.entries(wrong)) {
@@ -218,4 +228,62 @@ t.test('serve --check says whether a node could be started, and starts none', as
     t.equal(status, 2, args.join(' '));
     t.match(stderr, reason);
   }
+});
+
+t.test('common spellings are accepted, with surrounding whitespace', async (t) => {
+  const variables = {
+    LOGLOG_ID: 'n1\r',
+    LOGLOG_RETAIN_AGE: '30d\r',
+    LOGLOG_JOIN: '\r',
+    LOGLOG_INSECURE: '1',
+    LOGLOG_LOG_LEVEL: 'WARN',
+  };
+  const text = '\ufeffdata: ~/loglog\r\nretain-free: 0\r\nreference-wait: 0\r\nstreams: 4438\r\n';
+  const { values, flags, warnings } = await configured(t, {
+    variables,
+    file: Buffer.from(text, 'utf16le'),
+  });
+  t.strictSame(values, {
+    id: 'n1',
+    directory: join(homedir(), 'loglog'),
+    insecure: true,
+    retainAgeMs: 30 * 86_400_000,
+    retainFreeBytes: 0,
+    referenceWaitMs: 0,
+  });
+  t.has(flags, { logLevel: 'warn', streams: '127.0.0.1:4438' });
+  t.same(warnings, []);
+  await t.rejects(configured(t, { file: '{\n// node\n"id": "n1"\n}' }), /line 2 has a \/\/ /);
+});
+
+t.test('missing units and misspelled variables cause warnings', async (t) => {
+  const harmless = [
+    'PORT',
+    'SERVICE_HOST',
+    'PEERS_SERVICE_PORT_GRPC',
+    'PORT_7600_TCP_ADDR',
+    'TOKEN',
+  ];
+  const variables = Object.fromEntries(
+    [...harmless, 'RETAIN_AGES'].map((name) => [`LOGLOG_${name}`, '30d']),
+  );
+  const { warnings, lines } = await configured(t, { variables, file: 'retain-age: 90' });
+  t.equal(warnings.length, 2);
+  t.match(warnings, [
+    /LOGLOG_RETAIN_AGES; did you mean LOGLOG_RETAIN_AGE\?/,
+    /:1: retain-age has no unit and is read as 90 seconds/,
+  ]);
+  t.match(lines.join('\n'), /^retain-age: 90s /m);
+});
+
+t.test('a data directory that 0.1.0 created under a literal ~ stays in use', async (t) => {
+  const directory = await temporaryDirectory(t);
+  await mkdir(join(directory, '~', 'loglog'), { recursive: true });
+  const previous = process.cwd();
+  process.chdir(directory);
+  const { values, warnings } = await configured(t, { file: 'data: ~/loglog' }).finally(() =>
+    process.chdir(previous),
+  );
+  t.equal(values['directory'], '~/loglog');
+  t.match(warnings, [/not the home directory/]);
 });

@@ -1,0 +1,100 @@
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import t from 'tap';
+import { readable } from '../../cli/serve.js';
+import type { NodeOptions } from '../../index.js';
+import { connect, Node } from '../../index.js';
+import { hashOf } from '../access/access-fixture.js';
+import { temporaryDirectory } from '../harness/temporary.js';
+import { resultOf, Shell } from './shell.js';
+
+const directory = await temporaryDirectory(t);
+const access = join(directory, 'access.json');
+const app = { rights: ['read', 'append', 'admin'], tokens: [hashOf('secret')] };
+await writeFile(access, JSON.stringify({ clients: { app } }));
+const options = { id: 'n1', clusterName: 'input', directory: join(directory, 'data') };
+const node = await Node.start({ ...options, listen: '127.0.0.1:0', access, thread: false });
+const client = node.client();
+t.teardown(async () => {
+  await client.close();
+  await node.stop();
+});
+process.env['LOGLOG_TOKEN'] = 'secret\r\n';
+const shell = new Shell([node.address, '\r']);
+
+/** The entries that `loglog append` adds, and its standard error. */
+async function appended(...args: string[]): Promise<{ entries: string[]; stderr: string }> {
+  const { end: from } = await client.end();
+  const { stderr } = await shell.run(['append', ...args]);
+  const entries: string[] = [];
+  for await (const { data } of client.read({ from })) entries.push(data.toString());
+  return { entries, stderr };
+}
+
+t.test('tokens are trimmed, and invalid ones are rejected without being shown', async (t) => {
+  for (const token of ['\ufeffsecret\n', () => 'secret\r\n']) {
+    await using remote = await connect(node.address, { token });
+    await t.resolves(remote.append('entry'));
+  }
+  const message = /^(?!.*secret).*invalid character at position 7/;
+  await t.rejects(connect(node.address, { token: 'secret\nx' }), {
+    code: 'INVALID_ARGUMENT',
+    message,
+  });
+  await t.rejects(connect(node.address, { token: () => 'secret\nx' }), {
+    code: 'UNAUTHENTICATED',
+    message,
+  });
+});
+
+t.test('a token that becomes invalid fails the next write', async (t) => {
+  let token = 'secret';
+  await using remote = await connect(node.address, { token: () => token });
+  token = 'secret\nx';
+  const { durable } = await remote.writer().write('entry');
+  await t.rejects(durable, { code: 'UNAUTHENTICATED' });
+});
+
+t.test('control characters are escaped for people and exact in pipes', async (t) => {
+  const [raw, escaped] = ['a\u001b[2J\nb\u009b', String.raw`a\u001b[2J\nb\u009b`];
+  const { offset, end } = await client.append(raw);
+  await client.cursor(raw).save(end);
+  t.match((await shell.lines('cursors'))[1], escaped);
+  t.match((await shell.run(['transfer', raw])).stderr, escaped);
+  t.match(readable(JSON.stringify({ msg: 'denied', client: raw })), escaped);
+  const tail = ['tail', '--from', String(offset)];
+  t.equal(String(await shell.output(tail)), `${raw}\n`);
+  const terminal = { NODE_OPTIONS: '--import=data:text/javascript,process.stdout.isTTY=true' };
+  t.equal(String((await resultOf(shell.start(tail, terminal))).stdout), `${escaped}\n`);
+});
+
+t.test('append warns about file names, CRLF and byte order marks', async (t) => {
+  const file = join(directory, 'orders.txt');
+  await writeFile(file, '\ufeffa\r\nb\r\n');
+  t.match(await appended(file), { entries: [file], stderr: /^warning: .*--file\n$/ });
+  t.match(await appended('--file', file), {
+    entries: ['\ufeffa\r', 'b\r'],
+    stderr: /^warning: .*--frame text.*\n$/,
+  });
+  t.same(await appended('--frame', 'text', file), {
+    entries: ['a', 'b'],
+    stderr: 'warning: file names as arguments are deprecated; use --file\n',
+  });
+});
+
+t.test('client commands ignore an empty variable and report a misspelled one', async (t) => {
+  const variables = { LOGLOG_CLUSTR: node.address, LOGLOG_LISTEN: node.address };
+  // The missing file ends the command before it connects to the default cluster.
+  const args = ['append', '--file', join(directory, 'missing')];
+  const { stderr } = await resultOf(new Shell([]).start(args, variables));
+  t.match(stderr, /^warning: .*LOGLOG_CLUSTR; did you mean LOGLOG_CLUSTER\?\nerror: ENOENT/);
+});
+
+t.test('peers in another form are rejected with the expected one', async (t) => {
+  for (const peers of [[node.address], new Map([['n1', node.address]])]) {
+    await t.rejects(Node.start({ ...options, peers, thread: false } as unknown as NodeOptions), {
+      code: 'CONFIG_INVALID',
+      message: /must be an object such as \{ n1: /,
+    });
+  }
+});
