@@ -4,7 +4,7 @@ import { Client, Metadata } from '@grpc/grpc-js';
 import { tracing } from '../common/tracing.js';
 import { errorFromGrpc } from '../proto/grpc.js';
 import type { Outcome } from '../proto/errors.js';
-import { LogLogError } from '../proto/errors.js';
+import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { batchBytesMax } from '../proto/limits.js';
 import type { LogLogService } from '../proto/service.js';
 import { reasonOf } from './call-scope.js';
@@ -100,11 +100,18 @@ class GrpcService extends RemoteService {
     outcome: Outcome,
     handlers: StreamHandlers,
   ): MessageStream<Request, Reply> {
+    let metadata: Metadata;
+    try {
+      metadata = this.#metadata();
+    } catch (error) {
+      // The token function failed. Streams are opened from timers, where a throw would end the process.
+      return failedStream(asLogLogError(error), handlers);
+    }
     const stream = this.#client.makeBidiStreamRequest(
       path,
       requestSerialize,
       responseDeserialize,
-      this.#metadata(),
+      metadata,
     );
     return new GrpcStream(stream, outcome, handlers);
   }
@@ -135,6 +142,14 @@ class GrpcService extends RemoteService {
       signal.addEventListener('abort', cancel, { once: true });
     });
   }
+}
+
+function failedStream<Request, Reply>(
+  error: LogLogError,
+  handlers: StreamHandlers,
+): MessageStream<Request, Reply> {
+  setImmediate(() => handlers.onClose(error));
+  return { isClosed: true, onMessage() {}, write() {}, finish() {}, close() {} };
 }
 
 class GrpcStream<Request, Reply> implements MessageStream<Request, Reply> {

@@ -49,10 +49,11 @@ t.test('tokens are trimmed, and invalid ones are rejected without being shown', 
 
 t.test('a token that becomes invalid fails the next write', async (t) => {
   let token = 'secret';
-  await using remote = await connect(node.address, { token: () => token });
+  const remote = await connect(node.address, { token: () => token });
   token = 'secret\nx';
   const { durable } = await remote.writer().write('entry');
   await t.rejects(durable, { code: 'UNAUTHENTICATED' });
+  await t.rejects(remote.close(), { code: 'UNAUTHENTICATED' });
 });
 
 t.test('control characters are escaped for people and exact in pipes', async (t) => {
