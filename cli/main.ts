@@ -27,6 +27,7 @@ const commands = new Map<string, () => Promise<Command>>([
   ['verify', async () => (await import('./verify.js')).verifyCommand()],
   ['backup', async () => (await import('./backup.js')).backupCommand()],
   ['restore', async () => (await import('./restore.js')).restoreCommand()],
+  ['migrate', async () => (await import('./migrate.js')).migrateCommand()],
   ['survey', async () => (await import('./survey.js')).surveyCommand()],
   ['recover', async () => (await import('./recover.js')).recoverCommand()],
   ['certs', async () => (await import('./certs.js')).certsCommand()],

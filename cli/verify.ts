@@ -4,6 +4,7 @@ import { access } from 'node:fs/promises';
 import type { VerifyReport } from '../index.js';
 import { verifyDirectory } from '../index.js';
 import { LogLogError } from '../proto/errors.js';
+import { checkMigrated, systemDisk } from '../server/index.js';
 import type { JsonOption } from './command-options.js';
 import { examples, jsonOption, timeoutOption, withinDeadline } from './command-options.js';
 import type { Progress } from './output.js';
@@ -43,6 +44,7 @@ export async function verifyWithProgress(
   directory: string,
   signal: AbortSignal,
 ): Promise<VerifyReport> {
+  await checkMigrated(systemDisk, directory);
   let progress: Progress | undefined;
   try {
     return await verifyDirectory(

@@ -16,3 +16,6 @@ export { NodeThread } from './node-thread.js';
 export type { NodeOptions } from './identity/options.js';
 export { checkName, defaults } from './identity/options.js';
 export { nodeUri } from './identity/node-certificates.js';
+export { checkMigrated } from './identity/migration-state.js';
+export type { Migrated } from './offline/migration.js';
+export { migrateDirectory } from './offline/migration.js';

@@ -4,11 +4,13 @@
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
+import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { asCount, asFields, asList, asText } from '../disk/json-file.js';
 import { createSlots, readSlots, SlotFile } from '../disk/slot-file.js';
 import type { NodeId } from '../raft/types.js';
 import type { ClusterKey, Founders } from './founding.js';
+import { checkMigrated } from './migration-state.js';
 
 /** What the nodes of a cluster are started with; the same for all of them. */
 export interface ClusterDefinition {
@@ -63,7 +65,15 @@ export async function saveIdentity(
 export async function loadIdentity(disk: Disk, directory: string): Promise<Identity | undefined> {
   if (!(await hasIdentity(disk, directory))) return undefined;
   const path = join(directory, format.fileName);
-  const fields = asFields(await readSlots(disk, directory, format), path);
+  let value: unknown;
+  try {
+    value = await readSlots(disk, directory, format);
+  } catch (error) {
+    if (error instanceof LogLogError && error.code === 'FORMAT_UNKNOWN')
+      await checkMigrated(disk, directory);
+    throw error;
+  }
+  const fields = asFields(value, path);
   const members = asList(fields['members'], `${path}: members`);
   const founders = asFields(fields['founders'], `${path}: founders`);
   return {
