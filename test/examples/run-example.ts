@@ -1,7 +1,8 @@
-/** Runs an example from the clone, in an empty folder. */
+/** Runs an example, or another program given by its absolute path. */
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { spawn } from 'node:child_process';
-import { join } from 'node:path';
+import { once } from 'node:events';
+import { resolve } from 'node:path';
 import type { Test } from 'tap';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { repositoryRoot } from '../project/repository.js';
@@ -9,18 +10,24 @@ import { repositoryRoot } from '../project/repository.js';
 interface Run {
   readonly args?: readonly string[];
   readonly env?: NodeJS.ProcessEnv;
+  /** An empty directory by default. */
+  readonly cwd?: string;
+  /** The Node.js executable; that of this process by default. */
+  readonly node?: string;
 }
 
 export async function runExample(
   t: Test,
   file: string,
-  { args = [], env = {} }: Run = {},
+  { args = [], env = {}, cwd, node = process.execPath }: Run = {},
 ): Promise<ChildProcessWithoutNullStreams> {
-  const script = join(repositoryRoot, 'examples', file);
-  const child = spawn(process.execPath, [script, ...args], {
-    cwd: await temporaryDirectory(t),
+  const script = resolve(repositoryRoot, 'examples', file);
+  const child = spawn(node, [script, ...args], {
+    cwd: cwd ?? (await temporaryDirectory(t)),
     env: { ...process.env, ...env },
   });
-  t.teardown(() => void child.kill('SIGKILL'));
+  t.teardown(async () => {
+    if (child.kill('SIGKILL')) await once(child, 'exit');
+  });
   return child;
 }

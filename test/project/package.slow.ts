@@ -1,47 +1,18 @@
 /** The package as a stranger gets it: packed, installed into an empty folder, the examples in the documents run. */
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { Test } from 'tap';
 import t from 'tap';
-import { filesBelow, readText, repositoryRoot } from './repository.js';
+import { installPacked } from '../harness/installed-package.js';
+import { filesBelow, readText } from './repository.js';
 import { runSnippet, snippetsIn } from './snippets.js';
 
 const snippetTimeoutMs = 30_000;
 const run = promisify(execFile);
 
-interface Packed {
-  readonly filename: string;
-  readonly files: readonly { readonly path: string }[];
-}
-
-async function pack(into: string): Promise<Packed> {
-  // What `dist` holds has been built by what runs the tests.
-  const args = ['pack', '--ignore-scripts', '--json', '--pack-destination', into];
-  const { stdout } = await run('npm', args, { cwd: repositoryRoot });
-  const [packed] = JSON.parse(stdout) as Packed[];
-  if (packed === undefined) throw new Error(`npm pack says ${stdout}`);
-  return packed;
-}
-
-/** An empty folder with the package installed, and what else a program needs. */
-async function install(
-  t: Test,
-  ...others: string[]
-): Promise<{ directory: string; packed: Packed }> {
-  const directory = await mkdtemp(join(tmpdir(), 'loglog-package-'));
-  t.teardown(() => rm(directory, { recursive: true, force: true }));
-  const packed = await pack(directory);
-  await writeFile(join(directory, 'package.json'), '{ "private": true }\n');
-  const args = ['install', '--prefer-offline', '--no-audit', '--no-fund'];
-  await run('npm', [...args, join(directory, packed.filename), ...others], { cwd: directory });
-  return { directory, packed };
-}
-
 t.test('the packed package installs, and the examples in the documents run with it', async (t) => {
-  const { directory, packed } = await install(t);
+  const { directory, packed } = await installPacked(t);
   const paths = packed.files.map(({ path }) => path);
   for (const needed of [
     'LICENSE',
@@ -73,7 +44,7 @@ t.test('the packed package installs, and the examples in the documents run with 
 });
 
 t.test('its types compile with TypeScript 5.1, which looks into every one of them', async (t) => {
-  const { directory } = await install(t, 'typescript@5.1', '@types/node@20');
+  const { directory } = await installPacked(t, 'typescript@5.1', '@types/node@20');
   const program = `
     import { connect } from '@loglog/loglog/client';
     import { Machine, Node, Streams } from '@loglog/loglog';

@@ -4,6 +4,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
+import { installInto } from '../harness/installed-package.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { serveStreams } from './streams-server.js';
 
@@ -30,12 +31,9 @@ interface Results {
 }
 
 const directory = await temporaryDirectory(t);
-await writeFile(join(directory, 'package.json'), '{ "private": true }\n');
 await writeFile(join(directory, 'suite.mjs'), suite);
 await writeFile(join(directory, 'vitest.config.mjs'), config);
-await run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', ...packages], {
-  cwd: directory,
-});
+await installInto(directory, ...packages);
 
 for (const count of [1, 3]) {
   t.test(`the protocol holds with requests to ${count} of ${count} nodes`, async (t) => {
