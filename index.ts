@@ -9,8 +9,20 @@ import { systemClock, systemRandom } from './common/system.js';
 import { loadTracing } from './common/tracing.js';
 import { LogLogError } from './proto/errors.js';
 import type { LeaderChange, LogLogService, NodeStatus } from './proto/service.js';
-import type { NodeEvent, NodeOptions, VerifyReport } from './server/index.js';
-import { NodeThread, ServerNode, systemDisk, verifyDirectory as verify } from './server/index.js';
+import { withProtocolVersion } from './proto/service.js';
+import type {
+  DeprecatedNodeOptions,
+  NodeEvent,
+  NodeOptions,
+  VerifyReport,
+} from './server/index.js';
+import {
+  currentOptions,
+  NodeThread,
+  ServerNode,
+  systemDisk,
+  verifyDirectory as verify,
+} from './server/index.js';
 
 export * from './client/index.js';
 export type { KeyValues, Value } from './machine/key-value-store.js';
@@ -84,7 +96,8 @@ export class Node extends EventEmitter<NodeEvents> {
    * await node.stop();
    * ```
    */
-  static async start(options: NodeOptions): Promise<Node> {
+  static async start(given: NodeOptions | DeprecatedNodeOptions): Promise<Node> {
+    const options = await currentOptions(given);
     await loadTracing();
     let node: Node | undefined;
     // Nobody listens before the node has been returned.
@@ -173,7 +186,7 @@ export class Node extends EventEmitter<NodeEvents> {
    * ```
    */
   status(): Promise<NodeStatus> {
-    return this.#service.status({}, new AbortController().signal);
+    return this.#service.status({}, new AbortController().signal).then(withProtocolVersion);
   }
 
   /**

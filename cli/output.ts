@@ -31,6 +31,8 @@ export interface ErrorDescription extends ErrorExtras {
   readonly code: string;
   readonly message: string;
   readonly retry: Retry;
+  /** @deprecated Use `retry`. */
+  readonly retryable: boolean;
 }
 
 export function describeError(error: unknown): ErrorDescription {
@@ -40,6 +42,7 @@ export function describeError(error: unknown): ErrorDescription {
       code,
       message,
       retry,
+      retryable: error.retryable,
       outcome,
       ...(leader !== undefined && { leader }),
       ...(firstOffset !== undefined && { firstOffset }),
@@ -52,7 +55,7 @@ export function describeError(error: unknown): ErrorDescription {
   const known = error instanceof Error && 'code' in error && typeof error.code === 'string';
   const code = known ? String(error.code) : 'INTERNAL';
   const text = message.startsWith(`${code}: `) ? message.slice(code.length + 2) : message;
-  return { code, message: text, retry: 'no', outcome: 'none' };
+  return { code, message: text, retry: 'no', retryable: false, outcome: 'none' };
 }
 
 /** `error: CODE message`, or the same as one line of JSON. */

@@ -1,5 +1,5 @@
 /** `loglog serve`: runs one node until a signal or a failure ends it. */
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import pino from 'pino';
@@ -7,7 +7,8 @@ import { printable } from '../common/printable.js';
 import type { Logger, NodeOptions } from '../index.js';
 import { Node } from '../index.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
-import { checkNode, openStreamsDoor } from '../server/index.js';
+import type { DeprecatedNodeOptions } from '../server/index.js';
+import { checkNode, currentOptions, openStreamsDoor } from '../server/index.js';
 import type { LogLevel } from './command-options.js';
 import { examples, orDeadline } from './command-options.js';
 import { Configuration } from './configuration.js';
@@ -22,7 +23,7 @@ import { limitGarbage } from './v8.js';
 const stopTimeoutMs = 5000;
 
 /** Each can also come from a variable or the configuration file. */
-const required = ['id', 'cluster-name', 'data', 'listen'];
+const required = ['id', 'data', 'listen'];
 
 const configurationHelp = `
 Each of these can also be a variable, such as LOGLOG_RETAIN_BYTES for --retain-bytes, or a key in the file of
@@ -34,6 +35,7 @@ export function serveCommand(): Command {
     .description('Run one node of a cluster, or a cluster of one. Ctrl-C stops it cleanly.');
   const configuration = new Configuration(command, nodeOptions, processOptions);
   return command
+    .addOption(new Option('--new-cluster <name>', 'deprecated: use --cluster-name').hideHelp())
     .addHelpText('after', configurationHelp)
     .addHelpText(
       'after',
@@ -42,10 +44,13 @@ export function serveCommand(): Command {
         'loglog serve --config /etc/loglog.yaml --check',
       ),
     )
-    .action(({ check }: { readonly check?: true }) => {
+    .action(({ check, newCluster }: { readonly check?: true; readonly newCluster?: string }) => {
       configuration.complete(required);
       // Node.start checks the types, as it does for every caller.
-      const options = configuration.valuesOf(nodeOptions) as unknown as NodeOptions;
+      const options = {
+        ...configuration.valuesOf(nodeOptions),
+        newCluster,
+      } as DeprecatedNodeOptions;
       return check
         ? checkServe(configuration, options)
         : runServe(options, command.opts(), configuration.warnings());
@@ -53,28 +58,34 @@ export function serveCommand(): Command {
 }
 
 /** Exits with status 2 whatever is wrong: `serve` itself tells a wrong node from a wrong flag. */
-async function checkServe(configuration: Configuration, options: NodeOptions): Promise<void> {
+async function checkServe(
+  configuration: Configuration,
+  options: DeprecatedNodeOptions,
+): Promise<void> {
   await printLines(...configuration.lines(), '');
   for (const warning of configuration.warnings()) warn(warning);
-  await checkNode(options).catch((error: unknown) => {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new LogLogError('CONFIG_INVALID', reason, { cause: error });
-  });
+  await currentOptions(options)
+    .then(checkNode)
+    .catch((error: unknown) => {
+      const reason = error instanceof Error ? error.message : String(error);
+      throw new LogLogError('CONFIG_INVALID', reason, { cause: error });
+    });
   await printLines(`${options.id} can be started with these settings`);
 }
 
 async function runServe(
-  options: NodeOptions,
+  given: DeprecatedNodeOptions,
   flags: ProcessOptions,
   warnings: readonly string[],
 ): Promise<void> {
-  const { id } = options;
+  const { id } = given;
   const { logLevel, timeout } = flags;
   const logger = createLogger(id, logLevel);
   for (const warning of warnings) logger.warn({}, warning);
   const startsNoLonger = endBeforeServing();
   limitGarbage();
-  const starting = Node.start({ ...options, logger, thread: false });
+  const options = await currentOptions({ ...given, logger });
+  const starting = Node.start({ ...options, thread: false });
   const node = await orDeadline(timeout, `starting ${id}`, starting);
   const stopping = stopReason(node);
   startsNoLonger();

@@ -12,6 +12,7 @@ import type {
   LogLogService,
   NodeStatus,
 } from '../proto/service.js';
+import { withProtocolVersion } from '../proto/service.js';
 import type { ClusterView, KnownLeader, Member } from './cluster-view.js';
 import { Backoff, explained, reasonOf, Scope, sleep, untilAborted } from './call-scope.js';
 
@@ -318,7 +319,8 @@ async function nodeStatus(
       },
       signal,
     );
-    if (status.nodeId === id) return { ...status, id, votes, address, reachable: true };
+    if (status.nodeId === id)
+      return { ...withProtocolVersion(status), id, votes, address, reachable: true };
     const message = `node ${status.nodeId} answers at ${address}, the address of node ${id}`;
     throw new LogLogError('WRONG_NODE', message);
   } catch (error) {

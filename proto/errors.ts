@@ -45,12 +45,20 @@ interface CodeFacts {
   /** While the outcome is `none`. */
   readonly retry: 'safe' | 'no';
   readonly exit: ExitKind;
+  /** @deprecated Use `retry`. */
+  readonly retryable: boolean;
 }
 
-const facts = (status: GrpcStatus, retry: CodeFacts['retry'], exit: ExitKind): CodeFacts => ({
+const facts = (
+  status: GrpcStatus,
+  retry: CodeFacts['retry'],
+  exit: ExitKind,
+  { retryable = retry === 'safe' } = {},
+): CodeFacts => ({
   status,
   retry,
   exit,
+  retryable,
 });
 
 /**
@@ -92,7 +100,7 @@ export const errorCodes = {
   /** Others have appended since: the data ends at `end`, not at `expect`. Read up to `end`, then decide. */
   CONDITION_FAILED: facts('FAILED_PRECONDITION', 'no', 'conflict'),
   /** `expect` is after the end of the log, at `end`. Use an offset that this log returned. */
-  CONDITION_AHEAD: facts('FAILED_PRECONDITION', 'no', 'conflict'),
+  CONDITION_AHEAD: facts('FAILED_PRECONDITION', 'no', 'conflict', { retryable: true }),
   /** Another fencing token is in force: this process has lost its lease. Stop writing. */
   TOKEN_MISMATCH: facts('FAILED_PRECONDITION', 'no', 'denied'),
   /**
@@ -167,12 +175,12 @@ export const errorCodes = {
   // The node's disk, directory and sockets.
 
   /** Stored bytes do not match their checksums. Other nodes repair them; run `loglog verify`. */
-  DATA_CORRUPT: facts('DATA_LOSS', 'safe', 'failed'),
+  DATA_CORRUPT: facts('DATA_LOSS', 'safe', 'failed', { retryable: false }),
   /**
    * A read, write or sync has failed, and the node stops. Check the disk, then start the node again.
    * Entries that were being written have the outcome `unknown`.
    */
-  DISK_FAILED: facts('INTERNAL', 'safe', 'failed'),
+  DISK_FAILED: facts('INTERNAL', 'safe', 'failed', { retryable: false }),
   /** Another process uses this data directory. Stop it first, or use another directory. */
   DIRECTORY_IN_USE: facts('FAILED_PRECONDITION', 'safe', 'failed'),
   /** The data directory has other files, and no LogLog data. Use an empty one. */
@@ -187,7 +195,7 @@ export const errorCodes = {
   /** Another process listens on this port. Stop it, or choose another port. */
   ADDRESS_IN_USE: facts('FAILED_PRECONDITION', 'safe', 'failed'),
   /** A defect in LogLog. Please report it. The outcome may be `unknown`. */
-  INTERNAL: facts('INTERNAL', 'safe', 'failed'),
+  INTERNAL: facts('INTERNAL', 'safe', 'failed', { retryable: false }),
 } as const satisfies Record<string, CodeFacts>;
 export type ErrorCode = keyof typeof errorCodes;
 
@@ -250,6 +258,11 @@ export class LogLogError extends Error {
     if (extras.firstOffset !== undefined) this.firstOffset = extras.firstOffset;
     if (extras.end !== undefined) this.end = extras.end;
     if (extras.limit !== undefined) this.limit = extras.limit;
+  }
+
+  /** @deprecated Use `retry`, which also says whether a retry can create duplicates. */
+  get retryable(): boolean {
+    return errorCodes[this.code].retryable;
   }
 }
 

@@ -230,6 +230,8 @@ export interface NodeAddress {
 
 export interface NodeStatus extends InLineage {
   readonly versions: VersionRange;
+  /** @deprecated Use `versions.max`. */
+  readonly protocolVersion?: number;
   /** Of LogLog. */
   readonly version: string;
   /** The protocol between nodes that all members are known to speak: an upgrade raises it at its end. */
@@ -361,4 +363,9 @@ export interface LogLogService {
   /** Includes everything that was saved before the call. */
   readCursors(request: { clusterId?: string }, signal: AbortSignal): Promise<ReadCursorsReply>;
   readBase(request: ReadBaseRequest, signal: AbortSignal): Promise<BasePiece>;
+}
+
+/** Adds the deprecated field, which is not sent over the wire. */
+export function withProtocolVersion(status: NodeStatus): NodeStatus {
+  return { ...status, protocolVersion: status.versions.max };
 }

@@ -19,3 +19,5 @@ export { nodeUri } from './identity/node-certificates.js';
 export { checkMigrated } from './identity/migration-state.js';
 export type { Migrated } from './offline/migration.js';
 export { migrateDirectory } from './offline/migration.js';
+export type { DeprecatedNodeOptions } from './deprecated-options.js';
+export { currentOptions } from './deprecated-options.js';
