@@ -26,12 +26,18 @@ import {
 
 export * from './client/index.js';
 export type { KeyValues, Value } from './machine/key-value-store.js';
-export type { Command, MachineOptions } from './machine/machine-options.js';
+export type { Divergence } from './machine/comparison.js';
+export type {
+  Command,
+  MachineOptions,
+  Migration,
+  VersionedCommand,
+} from './machine/machine-options.js';
 export type { MachineEvents } from './machine/machine.js';
 export { Machine } from './machine/machine.js';
 export { sqliteStore } from './machine/sqlite-store.js';
 export type { SqliteDatabase } from './machine/sqlite-store.js';
-export type { StateStore } from './machine/state-store.js';
+export type { StateMetadata, StateStore } from './machine/state-store.js';
 export type { NodeOptions, VerifyReport } from './server/index.js';
 export type { Permission, StreamAccess } from './streams/http/gateway.js';
 export type { HandlerOptions, StreamsOptions } from './streams/streams.js';
@@ -66,13 +72,16 @@ export interface NodeEvents {
  * ```
  */
 export class Node extends EventEmitter<NodeEvents> {
+  /** The option `logger`. Machines and streams on this node use it by default. */
+  readonly logger: NodeOptions['logger'];
   readonly #server: RunningNode;
   readonly #service: LogLogService;
   /** To them, a client of this node shows its certificate. */
   readonly #others: Transport;
 
-  private constructor(server: RunningNode, service: LogLogService, { tls }: NodeOptions) {
+  private constructor(server: RunningNode, service: LogLogService, { tls, logger }: NodeOptions) {
     super();
+    this.logger = logger;
     this.#others = grpcTransportAs(tls === undefined ? {} : { tls });
     this.#server = server;
     this.#service = service;

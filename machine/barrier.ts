@@ -2,6 +2,10 @@
 import type { Deferred } from '../client/call-scope.js';
 import { deferred } from '../client/call-scope.js';
 import type { LogLogError } from '../proto/errors.js';
+import type { EndReply } from '../proto/service.js';
+import { lineagesDiffer } from '../proto/service.js';
+
+type LogEnd = Pick<EndReply, 'end' | 'lineage'>;
 
 interface Wait {
   readonly offset: number;
@@ -10,30 +14,38 @@ interface Wait {
 
 export class Barrier {
   /** Asks the leader where the log ends. */
-  readonly #ask: () => Promise<number>;
-  #applied: number;
+  readonly #ask: () => Promise<LogEnd>;
+  #applied = 0;
+  #lineage: number | undefined;
   #waits: Wait[] = [];
   /** Why nothing is applied any more. */
   #failure: LogLogError | null = null;
   /** The least offset of `#waits`. */
   #nextOffset = Infinity;
-  /** The question that is on its way. Whoever comes now needs a later one, and shares it with all others who do. */
+  /** The ReadIndex request in flight. Callers that arrive now need a later one, which they share. */
   #current: Promise<unknown> = Promise.resolve();
-  #next: Promise<number> | null = null;
+  #next: Promise<LogEnd> | null = null;
 
-  constructor(ask: () => Promise<number>, applied: number) {
+  constructor(ask: () => Promise<LogEnd>) {
     this.#ask = ask;
-    this.#applied = applied;
   }
 
   async pass(): Promise<void> {
-    this.#next ??= this.#current.then(() => {
-      const question = this.#ask();
-      this.#current = question.catch(() => undefined);
-      this.#next = null;
-      return question;
-    });
-    await this.#reach(await this.#next);
+    for (;;) {
+      const own = this.#lineage;
+      const { end, lineage } = await this.#sharedEnd();
+      if (own !== this.#lineage) continue;
+      // Offsets of different lineages cannot be compared: wait until the state is reset.
+      await this.#reach(lineagesDiffer(own, lineage) ? Infinity : end);
+      if (own === this.#lineage) return;
+    }
+  }
+
+  /** The state is now at this offset of this lineage. If the lineage has changed, waiting callers start over. */
+  reset(offset: number, lineage: number | undefined): void {
+    if (lineage !== this.#lineage) this.advance(Infinity);
+    this.#lineage = lineage;
+    this.advance(offset);
   }
 
   /** Everything before the offset has been applied. */
@@ -43,7 +55,7 @@ export class Barrier {
     if (offset < this.#nextOffset) return;
     const reached = this.#waits.filter((wait) => wait.offset <= offset);
     this.#waits = this.#waits.filter((wait) => wait.offset > offset);
-    this.#nextOffset = Math.min(...this.#waits.map((wait) => wait.offset));
+    this.#nextOffset = this.#waits.reduce((least, wait) => Math.min(least, wait.offset), Infinity);
     for (const wait of reached) wait.reached.resolve();
   }
 
@@ -53,6 +65,16 @@ export class Barrier {
     for (const { reached } of this.#waits) reached.reject(error);
     this.#waits = [];
     this.#nextOffset = Infinity;
+  }
+
+  #sharedEnd(): Promise<LogEnd> {
+    this.#next ??= this.#current.then(() => {
+      const request = this.#ask();
+      this.#current = request.catch(() => undefined);
+      this.#next = null;
+      return request;
+    });
+    return this.#next;
   }
 
   #reach(offset: number): Promise<void> {

@@ -2,29 +2,37 @@
  * What machines write into the log. Each entry says for which machine it is, because several share one log, and who
  * waits for its result:
  *
- * | bytes | field                                                                      |
- * | ----- | -------------------------------------------------------------------------- |
- * | 4     | `LLm1`                                                                     |
- * | 1     | length of the machine's name                                               |
- * | n     | the name                                                                   |
- * | 1     | 0: a command; 1, 2, 3: the begin, a piece and the end of a copy of the state; 4: a skipped command |
- * | 8     | session: who wrote it, at random                                           |
- * | 4     | number of the command or copy in this session, little-endian               |
- * | rest  | the command, the piece, or the offset of the skipped command as decimal text |
+ * | bytes | field                                                            |
+ * | ----- | ---------------------------------------------------------------- |
+ * | 4     | `LLm1`, or `LLa1` for an advisory entry                          |
+ * | 1     | length of the machine's name                                     |
+ * | n     | the name                                                         |
+ * | 1     | index into `kinds` or `advisoryKinds`                            |
+ * | 8     | session: a random id of the replica that wrote it                |
+ * | 4     | number of the command or snapshot in this session, little-endian |
+ * | rest  | the payload                                                      |
+ *
+ * A replica stops at an unknown kind of `LLm1`, because it would compute a different state. Advisory entries do not
+ * affect the state, so it ignores unknown ones; version 0.1.0 ignores them all.
  */
 import { LogLogError } from '../proto/errors.js';
 
 const magic = Buffer.from('LLm1');
+const advisoryMagic = Buffer.from('LLa1');
 
 /** There is a cursor `machine/NAME`, and cursors have at most 256 bytes. */
 const nameBytesMax = 200;
 
-const kinds = ['command', 'begin', 'piece', 'end', 'skip'] as const;
+/** `begin`, `piece` and `end` make a snapshot. `skip` has an offset and `upgrade` a version, as decimal text. */
+const kinds = ['command', 'begin', 'piece', 'end', 'skip', 'upgrade'] as const;
+
+/** `digest` has the offset of its `compare` entry, a space, and the digest. */
+const advisoryKinds = ['compare', 'digest'] as const;
 
 export const sessionBytes = 8;
 
 export interface Sent {
-  readonly kind: (typeof kinds)[number];
+  readonly kind: (typeof kinds | typeof advisoryKinds)[number];
   readonly session: Buffer;
   readonly number: number;
   readonly data: Buffer;
@@ -37,6 +45,7 @@ const fieldsBytes = 1 + sessionBytes + 4;
 export class CommandCodec {
   /** How its entries begin. */
   readonly #start: Buffer;
+  readonly #advisoryStart: Buffer;
 
   /** Throws INVALID_ARGUMENT for a name that is empty or too long. */
   constructor(name: string) {
@@ -46,13 +55,15 @@ export class CommandCodec {
       throw new LogLogError('INVALID_ARGUMENT', message);
     }
     this.#start = Buffer.concat([magic, Buffer.of(bytes.length), bytes]);
+    this.#advisoryStart = Buffer.concat([advisoryMagic, this.#start.subarray(magic.length)]);
   }
 
   encode({ kind, session, number, data }: Sent): Buffer {
     const at = this.#start.length;
     const entry = Buffer.allocUnsafe(at + fieldsBytes + data.length);
-    this.#start.copy(entry);
-    entry.writeUInt8(kinds.indexOf(kind), at);
+    const isAdvisory = kind === 'compare' || kind === 'digest';
+    (isAdvisory ? this.#advisoryStart : this.#start).copy(entry);
+    entry.writeUInt8(isAdvisory ? advisoryKinds.indexOf(kind) : kinds.indexOf(kind), at);
     session.copy(entry, at + 1);
     entry.writeUInt32LE(number, at + 1 + sessionBytes);
     data.copy(entry, at + fieldsBytes);
@@ -62,21 +73,26 @@ export class CommandCodec {
   /** Undefined for what this machine did not write. */
   decode(entry: Buffer): Sent | undefined {
     const at = this.#start.length;
-    if (entry.length < at + fieldsBytes || entry.compare(this.#start, 0, at, 0, at) !== 0) {
-      return undefined;
-    }
-    const kind = kinds[entry.readUInt8(at)];
-    if (kind === undefined) {
-      throw new LogLogError(
-        'FORMAT_UNKNOWN',
-        'a later version has written to this machine; upgrade',
-      );
-    }
+    const kind = entry.length < at + fieldsBytes ? undefined : this.#kindOf(entry);
+    if (kind === undefined) return undefined;
     return {
       kind,
       session: entry.subarray(at + 1, at + 1 + sessionBytes),
       number: entry.readUInt32LE(at + 1 + sessionBytes),
       data: entry.subarray(at + fieldsBytes),
     };
+  }
+
+  #kindOf(entry: Buffer): Sent['kind'] | undefined {
+    const at = this.#start.length;
+    const index = entry.readUInt8(at);
+    if (entry.compare(this.#start, 0, at, 0, at) !== 0) {
+      return entry.compare(this.#advisoryStart, 0, at, 0, at) === 0
+        ? advisoryKinds[index]
+        : undefined;
+    }
+    if (index < kinds.length) return kinds[index];
+    const message = 'a later version of LogLog has written to this machine; upgrade this replica';
+    throw new LogLogError('FORMAT_UNKNOWN', message);
   }
 }

@@ -2,15 +2,19 @@
  * The state of a machine as keys and values. All keys are in memory, in order. Without a directory, the values are as
  * well. With one, they are on the disk, and in memory while they are new or in use.
  */
+import { createHash } from 'node:crypto';
 import { LogLogError } from '../proto/errors.js';
+import { StoreFailure } from './failures.js';
 import type { StateDisk, StoredValue } from './state-disk.js';
 import type { KeyRange } from './sorted-keys.js';
 import { SortedKeys } from './sorted-keys.js';
 import { decodeRecords, encodeRecord } from './state-records.js';
-import type { StateStore } from './state-store.js';
+import type { StateMetadata, StateStore } from './state-store.js';
+import { initialMetadata } from './state-store.js';
+import type { Value } from './store-values.js';
+import { canonicalKey, checkedKey, storedOf, valueOf } from './store-values.js';
 
-/** A value of JSON, or bytes. Changing one does not change the store. */
-export type Value = string | number | boolean | null | Uint8Array | readonly unknown[] | object;
+export type { Value };
 
 export interface Entries extends KeyRange {
   /** Only keys that begin like this. */
@@ -54,6 +58,7 @@ const overheadBytes = 100;
 export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
   readonly state: KeyValues = this;
   applied: number;
+  metadata: StateMetadata;
   readonly #disk: StateDisk | null;
   #keys: SortedKeys;
   /** The least recently used first. Has at least what is not on the disk. */
@@ -65,15 +70,21 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
   /** Being written. */
   #leaving: ReadonlySet<string> = new Set();
   #writing: Promise<void> | null = null;
-  /** A write has failed: nothing may be written after it. */
+  /** A read or write has failed: nothing may be applied or written after it. */
   #failure: LogLogError | null = null;
   /** Values before the change that is being made; null while there is none. */
   #undo: Map<string, StoredValue | undefined> | null = null;
-  #copying: Copying | null = null;
+  /** At most a snapshot and a digest. */
+  readonly #copies = new Set<Copying>();
 
   static async open(disk: StateDisk | null): Promise<KeyValueStore> {
     const keys = new SortedKeys();
-    for await (const some of disk?.keys() ?? []) for (const key of some) keys.add(key);
+    try {
+      for await (const some of disk?.keys() ?? []) for (const key of some) keys.add(key);
+    } catch (error) {
+      await disk?.close();
+      throw error;
+    }
     return new KeyValueStore(disk, keys);
   }
 
@@ -81,6 +92,7 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
     this.#disk = disk;
     this.#keys = keys;
     this.applied = disk?.applied ?? 0;
+    this.metadata = disk?.metadata ?? initialMetadata;
   }
 
   get size(): number {
@@ -88,27 +100,38 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
   }
 
   has(key: string): boolean {
-    return this.#keys.has(key);
+    const canonical = canonicalKey(key);
+    return canonical !== undefined && this.#keys.has(canonical);
   }
 
   get<Kind extends Value = Value>(key: string): Kind | undefined {
-    const stored = this.#stored(key);
-    return stored === undefined ? undefined : (valueOf(stored) as Kind);
+    const canonical = canonicalKey(key);
+    const stored = canonical === undefined ? undefined : this.#stored(canonical);
+    try {
+      return stored === undefined ? undefined : (valueOf(stored) as Kind);
+    } catch (cause) {
+      // Only valid JSON was written.
+      throw cause instanceof SyntaxError ? this.#fail('a stored value is corrupt') : cause;
+    }
   }
 
   set(key: string, value: Value): void {
-    this.#change(key, storedOf(key, value));
+    const canonical = checkedKey(key);
+    this.#change(canonical, storedOf(canonical, value));
   }
 
   delete(key: string): void {
-    if (this.#keys.has(key)) this.#change(key, undefined);
+    if (this.has(key)) this.#change(checkedKey(key), undefined);
   }
 
   *entries<Kind extends Value = Value>(range: Entries = {}): IterableIterator<[string, Kind]> {
-    const { prefix = '', from = prefix, to, reverse = false, limit = Infinity } = range;
-    const isInside = (key: string) =>
-      key >= from && (to === undefined || key < to) && key.startsWith(prefix);
-    let key = reverse ? this.#keys.previous(endOf(prefix, to)) : this.#keys.next(from);
+    const { reverse = false, limit = Infinity } = range;
+    const prefix = checkedKey(range.prefix ?? '');
+    const first = checkedKey(range.from ?? '');
+    const from = first > prefix ? first : prefix;
+    const to = lesser(endOf(prefix), range.to === undefined ? undefined : checkedKey(range.to));
+    const isInside = (key: string) => key >= from && (to === undefined || key < to);
+    let key = reverse ? this.#keys.previous(to) : this.#keys.next(from);
     for (let count = 0; count < limit && key !== undefined && isInside(key); count += 1) {
       const value = this.get<Kind>(key);
       if (value !== undefined) yield [key, value];
@@ -120,18 +143,22 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
     const undo = new Map<string, StoredValue | undefined>();
     this.#undo = undo;
     try {
-      return change();
+      const result = change();
+      // `apply` may have caught the error of a read, and taken a path that other replicas do not take.
+      if (this.#failure !== null) throw this.#failure;
+      return result;
     } catch (error) {
       for (const [key, before] of undo) this.#put(key, before);
-      throw error;
+      throw this.#failure ?? error;
     } finally {
       this.#undo = null;
     }
   }
 
-  advance(offset: number): Promise<void> | undefined {
+  advance(offset: number, metadata = this.metadata): Promise<void> | undefined {
     if (this.#failure !== null) throw this.#failure;
     this.applied = offset;
+    this.metadata = metadata;
     if (this.#disk === null || this.#dirtyBytes < dirtyBytesMax) return undefined;
     const isLate = this.#writing !== null;
     const written = this.#write();
@@ -140,8 +167,18 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
   }
 
   copy(): Generator<Buffer, void> {
-    this.#copying = { from: '', before: new Map(), changed: new SortedKeys() };
-    return this.#copyRest(this.#copying);
+    const copying: Copying = { from: '', before: new Map(), changed: new SortedKeys() };
+    this.#copies.add(copying);
+    return this.#copyRest(copying);
+  }
+
+  *digest(): Generator<void, string> {
+    const hash = createHash('sha256');
+    for (const record of this.copy()) {
+      hash.update(record);
+      yield;
+    }
+    return hash.digest('hex');
   }
 
   *#copyRest(copying: Copying): Generator<Buffer, void> {
@@ -150,36 +187,47 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
         const key = lesser(this.#keys.next(copying.from), copying.changed.next(copying.from));
         if (key === undefined) return;
         const { before } = copying;
-        const value = before.has(key) ? before.get(key) : this.#stored(key);
+        // A scan does not fill the cache: it would evict the working set.
+        const value = before.has(key)
+          ? before.get(key)
+          : (this.#values.get(key) ?? this.#read(key));
         copying.from = `${key}\0`;
         before.delete(key);
         if (value !== undefined) yield encodeRecord(key, value);
       }
     } finally {
-      if (this.#copying === copying) this.#copying = null;
+      this.#copies.delete(copying);
     }
   }
 
-  async restore(pieces: AsyncIterable<Buffer>, applied: number): Promise<void> {
-    await this.#writing;
-    await this.#disk?.clear();
+  async restore(
+    pieces: AsyncIterable<Buffer>,
+    applied: number,
+    metadata = initialMetadata,
+  ): Promise<void> {
+    // Before the first await: neither a reader nor a pending flush may combine the old keys with the cleared disk.
+    this.applied = 0;
     this.#keys = new SortedKeys();
     this.#values.clear();
     this.#valueBytes = 0;
     this.#dirty.clear();
-    this.applied = 0;
+    await this.#writing;
+    await this.#disk?.clear();
     for await (const [key, value] of decodeRecords(pieces)) {
       this.#put(key, value);
       // Not yet as the state of any offset: a restart in the middle begins again.
       if (this.#dirtyBytes >= dirtyBytesMax) await this.#write();
     }
     this.applied = applied;
+    this.metadata = metadata;
     await this.flush();
   }
 
   async flush(): Promise<void> {
     await this.#writing;
-    if (this.#disk !== null && this.applied > this.#disk.applied) await this.#write();
+    const disk = this.#disk;
+    if (disk === null || this.applied === 0) return;
+    if (this.applied > disk.applied || this.metadata !== disk.metadata) await this.#write();
   }
 
   async close(): Promise<void> {
@@ -202,8 +250,8 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
   }
 
   #put(key: string, value: StoredValue | undefined): void {
-    const copying = this.#copying;
-    if (copying !== null && key >= copying.from && !copying.before.has(key)) {
+    for (const copying of this.#copies) {
+      if (key < copying.from || copying.before.has(key)) continue;
       copying.before.set(key, this.#stored(key));
       copying.changed.add(key);
     }
@@ -218,9 +266,26 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
   #stored(key: string): StoredValue | undefined {
     const cached = this.#values.get(key);
     if (this.#disk === null || (cached === undefined && !this.#keys.has(key))) return cached;
-    const stored = cached ?? this.#disk.read(key);
+    const stored = cached ?? this.#read(key);
     this.#cache(key, stored);
     return stored;
+  }
+
+  /** The value of an existing key that is not cached. */
+  #read(key: string): StoredValue {
+    let stored: StoredValue | undefined;
+    try {
+      stored = this.#disk?.read(key);
+    } catch (cause) {
+      throw this.#fail(cause);
+    }
+    if (stored === undefined) throw this.#fail('a key is missing on disk');
+    return stored;
+  }
+
+  #fail(cause: unknown): LogLogError {
+    this.#failure ??= new StoreFailure(cause);
+    return this.#failure;
   }
 
   /** As the one that was used last. */
@@ -250,16 +315,16 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
   }
 
   async #writeDirty(): Promise<void> {
+    // A later write would record an offset whose changes the failed one has lost.
+    if (this.#failure !== null) throw this.#failure;
     const changes = [...this.#dirty].map((key) => [key, this.#values.get(key)] as const);
     this.#leaving = this.#dirty;
     this.#dirty = new Set();
     this.#dirtyBytes = 0;
     try {
-      await this.#disk?.write(changes, this.applied);
+      await this.#disk?.write(changes, this.applied, this.metadata);
     } catch (cause) {
-      const message = `state of a machine cannot be written: ${String(cause)}`;
-      this.#failure = new LogLogError('DISK_FAILED', message, { cause });
-      throw this.#failure;
+      throw this.#fail(cause);
     }
     this.#leaving = new Set();
   }
@@ -270,21 +335,11 @@ function lesser(one: string | undefined, other: string | undefined): string | un
   return one < other ? one : other;
 }
 
-/** What comes after every key that begins like this and is before `to`. */
-function endOf(prefix: string, to: string | undefined): string | undefined {
-  if (prefix === '') return to;
-  const last = `${prefix}\uffff`;
-  return to === undefined || to > last ? last : to;
-}
-
-/** JSON as text, bytes as they are. */
-function storedOf(key: string, value: Value): StoredValue {
-  if (value instanceof Uint8Array) return Buffer.from(value);
-  const text = JSON.stringify(value) as string | undefined;
-  if (text !== undefined) return text;
-  throw new LogLogError('INVALID_ARGUMENT', `value of ${key} is neither JSON nor bytes`);
-}
-
-function valueOf(stored: StoredValue): Value {
-  return typeof stored === 'string' ? (JSON.parse(stored) as Value) : Buffer.from(stored);
+/** The least string after all that begin with the prefix; undefined if there is none. */
+function endOf(prefix: string): string | undefined {
+  for (let last = prefix.length - 1; last >= 0; last -= 1) {
+    const unit = prefix.charCodeAt(last);
+    if (unit < 0xffff) return prefix.slice(0, last) + String.fromCharCode(unit + 1);
+  }
+  return undefined;
 }

@@ -1,11 +1,20 @@
-/** Keys and values in LevelDB. It writes atomically, and loses at most the last writes when the power fails. */
+/**
+ * Keys and values in LevelDB, written in atomic, synced batches.
+ *
+ * LevelDB drops corrupt blocks of its write-ahead log silently, and applies the batches after them. To detect that,
+ * each batch adds a numbered marker and deletes the previous one: a lost batch leaves two markers behind.
+ */
 import type { ClassicLevel } from 'classic-level';
 import { LogLogError } from '../proto/errors.js';
 import type { StateDisk, StoredValue } from './state-disk.js';
+import type { StateMetadata } from './state-store.js';
+import { initialMetadata } from './state-store.js';
 
 /** Whose state it is, and how far it goes: a key that is before those of the state. */
 const headKey = 'head';
 const keyPrefix = 'k:';
+const markerPrefix = 'batch:';
+const markerRange = { gte: markerPrefix, lt: 'batch;' };
 
 /** Of the head. */
 const format = 1;
@@ -14,6 +23,8 @@ interface Head {
   readonly format: number;
   readonly owner: string;
   readonly applied: number;
+  /** Absent if version 0.1.0 wrote the head. */
+  readonly metadata?: StateMetadata;
 }
 
 /** The first byte of a value. */
@@ -24,28 +35,30 @@ type Database = ClassicLevel<string, Buffer>;
 export class LevelDisk implements StateDisk {
   readonly #database: Database;
   readonly #owner: string;
+  #lastBatch: number;
   applied: number;
+  metadata: StateMetadata;
 
-  /** `owner` is the cluster and the machine. Throws WRONG_CLUSTER if the directory has the state of another. */
+  /** `owner` is the cluster and the machine. Throws WRONG_CLUSTER for the state of another, and DATA_CORRUPT. */
   static async open(directory: string, owner: string): Promise<LevelDisk> {
     const database = await openDatabase(directory);
     try {
-      const head = await database.get(headKey);
-      return new LevelDisk(
-        database,
-        owner,
-        head === undefined ? 0 : appliedIn(head, owner, directory),
-      );
+      const bytes = await database.get(headKey);
+      const head =
+        bytes === undefined ? { format, owner, applied: 0 } : checkedHead(bytes, owner, directory);
+      return new LevelDisk(database, head, await checkedMarker(database));
     } catch (error) {
       await database.close();
-      throw error;
+      throw isCorruption(error) ? corrupt(directory, error) : error;
     }
   }
 
-  private constructor(database: Database, owner: string, applied: number) {
+  private constructor(database: Database, head: Head, lastBatch: number) {
     this.#database = database;
-    this.#owner = owner;
-    this.applied = applied;
+    this.#owner = head.owner;
+    this.#lastBatch = lastBatch;
+    this.applied = head.applied;
+    this.metadata = head.metadata ?? initialMetadata;
   }
 
   async *keys(): AsyncGenerator<readonly string[], void> {
@@ -56,13 +69,18 @@ export class LevelDisk implements StateDisk {
         if (some.length === 0) return;
         yield some.map((key) => key.slice(keyPrefix.length));
       }
+    } catch (error) {
+      throw isCorruption(error) ? corrupt(this.#database.location, error) : error;
     } finally {
       await keys.close();
     }
   }
 
   read(key: string): StoredValue | undefined {
-    const bytes = this.#database.getSync(keyPrefix + key);
+    // classic-level 3.0.0 truncates a string key if a multi-byte character crosses the end of its reused buffer.
+    const bytes = this.#database.getSync<Buffer, Buffer>(Buffer.from(keyPrefix + key), {
+      keyEncoding: 'buffer',
+    });
     if (bytes === undefined) return undefined;
     return bytes[0] === kinds.json ? bytes.toString('utf8', 1) : bytes.subarray(1);
   }
@@ -70,23 +88,28 @@ export class LevelDisk implements StateDisk {
   async write(
     changes: readonly (readonly [key: string, value: StoredValue | undefined])[],
     applied: number,
+    metadata: StateMetadata = this.metadata,
   ): Promise<void> {
     const batch = this.#database.batch();
     for (const [key, value] of changes) {
       if (value === undefined) batch.del(keyPrefix + key);
       else batch.put(keyPrefix + key, bytesOf(value));
     }
-    const head: Head = { format, owner: this.#owner, applied };
+    const head: Head = { format, owner: this.#owner, applied, metadata };
     batch.put(headKey, Buffer.from(JSON.stringify(head)));
-    await batch.write();
+    batch.del(markerPrefix + this.#lastBatch);
+    this.#lastBatch += 1;
+    batch.put(markerPrefix + this.#lastBatch, Buffer.alloc(0));
+    await batch.write({ sync: true });
     this.applied = applied;
+    this.metadata = metadata;
   }
 
   async clear(): Promise<void> {
     // First the head, so that no half of a state counts as one.
-    await this.#database.del(headKey);
-    await this.#database.clear();
-    this.applied = 0;
+    await this.write([], 0, initialMetadata);
+    await this.#database.clear({ gte: keyPrefix });
+    await flushWriteAheadLog(this.#database);
   }
 
   close(): Promise<void> {
@@ -94,7 +117,7 @@ export class LevelDisk implements StateDisk {
   }
 }
 
-/** An optional dependency: whoever keeps state in memory does not need it. */
+/** An optional dependency: state in memory does not need it. */
 async function openDatabase(directory: string): Promise<Database> {
   const { ClassicLevel: Level } = await import('classic-level').catch((cause: unknown) => {
     const message =
@@ -106,6 +129,7 @@ async function openDatabase(directory: string): Promise<Database> {
     await database.open();
   } catch (error) {
     const { cause } = error as Error;
+    if (isCorruption(cause)) throw corrupt(directory, cause);
     const code = isLocked(cause) ? 'DIRECTORY_IN_USE' : 'DISK_FAILED';
     throw new LogLogError(code, `state in ${directory} cannot be opened: ${String(cause)}`, {
       cause,
@@ -114,11 +138,35 @@ async function openDatabase(directory: string): Promise<Database> {
   return database;
 }
 
+/** The number of the last batch. */
+async function checkedMarker(database: Database): Promise<number> {
+  const [marker, another] = await database.keys({ ...markerRange, limit: 2 }).all();
+  if (another !== undefined) throw corrupt(database.location, 'LevelDB has lost a write');
+  if (marker !== undefined) return Number(marker.slice(markerPrefix.length));
+  await database.put(`${markerPrefix}0`, Buffer.alloc(0));
+  await flushWriteAheadLog(database);
+  return 0;
+}
+
+/** Moves writes that no marker protects into a table file. Any compaction begins with that. */
+function flushWriteAheadLog(database: Database): Promise<void> {
+  return database.compactRange(markerRange.gte, markerRange.lt);
+}
+
+function corrupt(directory: string, cause: unknown): LogLogError {
+  const message = `state in ${directory} is corrupt: ${String(cause)}; move the directory away to rebuild it from the log`;
+  return new LogLogError('DATA_CORRUPT', message, { cause });
+}
+
+function isCorruption(error: unknown): boolean {
+  return error instanceof SyntaxError || String(error).includes('Corruption');
+}
+
 function isLocked(cause: unknown): boolean {
   return cause instanceof Error && 'code' in cause && cause.code === 'LEVEL_LOCKED';
 }
 
-function appliedIn(bytes: Buffer, owner: string, directory: string): number {
+function checkedHead(bytes: Buffer, owner: string, directory: string): Head {
   const head = JSON.parse(bytes.toString()) as Head;
   if (head.format !== format) {
     const message = `state in ${directory} has the unknown format ${head.format}; run a later version`;
@@ -128,7 +176,7 @@ function appliedIn(bytes: Buffer, owner: string, directory: string): number {
     const message = `state in ${directory} belongs to ${head.owner}, and this is ${owner}; check the directory`;
     throw new LogLogError('WRONG_CLUSTER', message);
   }
-  return head.applied;
+  return head;
 }
 
 function bytesOf(value: StoredValue): Buffer {

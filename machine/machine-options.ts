@@ -1,6 +1,8 @@
 /** What a machine is opened with. */
+import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { optionTypes } from '../common/option-types.js';
+import { LogLogError } from '../proto/errors.js';
 import type { KeyValues } from './key-value-store.js';
 import { KeyValueStore } from './key-value-store.js';
 import { LevelDisk } from './level-disk.js';
@@ -17,6 +19,15 @@ export interface Command<State = KeyValues> {
   readonly store: State;
 }
 
+/** A command with the version of the state that it is applied to. */
+export interface VersionedCommand<State = KeyValues> extends Command<State> {
+  /** 1 before the first upgrade. A replica that replays old commands sees the version they had. */
+  readonly version: number;
+}
+
+/** One step of an upgrade: the state has `version - 1`, and is to be converted to `version`. */
+export type Migration<State = KeyValues> = Omit<VersionedCommand<State>, 'command'>;
+
 export interface MachineOptions<Result, State = KeyValues> {
   /** Machines with different names share one log. */
   readonly name: string;
@@ -24,34 +35,64 @@ export interface MachineOptions<Result, State = KeyValues> {
    * Changes the state, and returns the result for whoever submitted the command. It must do the same on every node:
    * no clock, no random numbers, nothing that waits. If it throws, the machine stops at this command.
    */
-  readonly apply: (command: Command<State>) => Result;
+  readonly apply: (command: VersionedCommand<State>) => Result;
+  /** The highest version of the state that this code supports; 1 by default. See `Machine.upgrade`. */
+  readonly version?: number;
+  /** Converts the state to the next version, at the same offset on every replica. The rules of `apply` hold. */
+  readonly migrate?: (migration: Migration<State>) => void;
+  /** Offsets of commands to skip on all replicas if they fail here, for a machine that cannot be opened. */
+  readonly skip?: readonly number[];
+  /** How long after a change replicas compare digests; 60 s by default. Infinity excludes this replica. */
+  readonly compareIntervalMs?: number;
+  /** Logger for divergence, rebuilds and failures; by default that of the node or client. */
+  readonly logger?: Logger;
   /** Where this node keeps the state. Without it, the state is in memory, and a restart reads the log again. */
   readonly directory?: string;
   /**
-   * How much the log grows before a copy of the state is written into it; 64 MiB by default. A state of more than a
-   * quarter of that is copied less often.
+   * How much the log grows before a snapshot is written into it; 64 MiB by default. A state of more than a
+   * quarter of that gets fewer snapshots.
    */
   readonly snapshotBytes?: number;
   /** Opens another kind of state, given whose it is. */
   readonly store?: (owner: string) => Promise<StateStore<State>>;
 }
 
+/** An upgrade appends one entry per version, so versions count up from 1 and are not dates. */
+const versionMax = 10_000;
+
 export const machineOptionTypes: OptionTypes<MachineOptions<unknown, unknown>> = {
   name: optionTypes.text,
   apply: optionTypes.callback,
+  version: {
+    what: `an integer from 1 to ${versionMax}`,
+    accepts: (value) => optionTypes.limit.accepts(value) && Number(value) <= versionMax,
+  },
+  migrate: optionTypes.callback,
+  skip: {
+    what: 'an array of offsets',
+    accepts: (value) => Array.isArray(value) && value.every(optionTypes.offset.accepts),
+  },
+  compareIntervalMs: optionTypes.limit,
+  logger: optionTypes.object,
   directory: optionTypes.text,
   snapshotBytes: optionTypes.limit,
   store: optionTypes.callback,
 };
 
-export function openStore<Result, State>(
-  { store, directory }: MachineOptions<Result, State>,
+export async function openStore<Result, State>(
+  { store, directory, version = 1 }: MachineOptions<Result, State>,
   owner: string,
 ): Promise<StateStore<State>> {
-  if (store !== undefined) return store(owner);
-  return openKeyValues(directory, owner) as Promise<StateStore<unknown>> as Promise<
-    StateStore<State>
-  >;
+  if (store === undefined) {
+    return (await openKeyValues(directory, owner)) as StateStore<unknown> as StateStore<State>;
+  }
+  const opened = await store(owner);
+  if (version === 1 || opened.metadata !== undefined) return opened;
+  await opened.close();
+  throw new LogLogError(
+    'CONFIG_INVALID',
+    'the option version requires a store that saves metadata',
+  );
 }
 
 async function openKeyValues(directory: string | undefined, owner: string): Promise<KeyValueStore> {

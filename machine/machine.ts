@@ -1,18 +1,21 @@
 /**
  * State that is the same on every node, because each node applies the same commands in the same order. Start reading
- * here: `submit` appends a command to the log, `#follow` applies what the log has.
+ * here: `submit` appends a command to the log, applier.ts applies what the log has.
  */
 import { EventEmitter } from 'node:events';
 import type { Client } from '../client/client.js';
 import type { CallOptions } from '../client/call-scope.js';
 import { callOptionTypes, deferred, Scope, untilAborted } from '../client/call-scope.js';
 import type { Deferred } from '../client/call-scope.js';
-import { checkOptions } from '../common/option-types.js';
-import type { Entry } from '../proto/entries.js';
+import type { Logger } from '../common/logger.js';
+import { checkOptions, shown } from '../common/option-types.js';
 import { asLogLogError, LogLogError, withOutcome } from '../proto/errors.js';
+import { Applier } from './applier.js';
 import { Barrier } from './barrier.js';
+import type { Sent } from './command.js';
 import { CommandCodec, sessionBytes } from './command.js';
-import { FailedCommand } from './failed-command.js';
+import type { Divergence } from './comparison.js';
+import { Comparison } from './comparison.js';
 import type { KeyValues } from './key-value-store.js';
 import type { MachineOptions } from './machine-options.js';
 import { machineOptionTypes, openStore } from './machine-options.js';
@@ -20,12 +23,15 @@ import { Snapshots } from './snapshots.js';
 import type { StateStore } from './state-store.js';
 
 /** A node in this process, or a client of a cluster elsewhere. */
-export type MachineLog = Client | { readonly id: string; client(): Client };
+export type MachineLog =
+  Client | { readonly id: string; readonly logger?: Logger | undefined; client(): Client };
 
 export interface MachineEvents {
-  /** A copy of the state could not be written into the log. Another follows. */
+  /** The machine continues, but is retrying a command, is rebuilding its store, or could not write a snapshot. */
   warning: [reason: LogLogError];
-  /** `apply` has thrown, or the log cannot be read any more. */
+  /** This replica and another have different states at the same offset. */
+  diverged: [divergence: Divergence];
+  /** `apply` has thrown, the store has failed, or the log cannot be read any more. */
   stopped: [reason: LogLogError];
 }
 
@@ -38,9 +44,8 @@ interface Stop {
 
 const submitTimeoutMsDefault = 30_000;
 const snapshotBytesDefault = 64 * 2 ** 20;
-
-/** Commands are applied for so long before other work of the process gets its turn. */
-const turnMsMax = 2;
+const compareIntervalMsDefault = 60_000;
+const snapshotTimeoutMsDefault = 600_000;
 
 /**
  * A replicated state machine: your function and the state that it changes.
@@ -76,6 +81,8 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   #lastNumber = 0;
   readonly #barrier: Barrier;
   readonly #snapshots: Snapshots<State>;
+  readonly #applier: Applier<Result, State>;
+  readonly #logger: Logger | undefined;
   readonly #scope: Scope;
   readonly #following: Promise<void>;
   #stopped: Stop | null = null;
@@ -109,16 +116,18 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     ]);
     const codec = new CommandCodec(options.name);
     const client = 'client' in log ? log.client() : log;
-    const { clusterId } = await client.status();
-    const store = await openStore(options, `${options.name} of cluster ${clusterId}`);
-    const machine = new Machine(log, client, options, codec, store);
+    let machine: Machine<Result, State> | undefined;
     try {
+      const { clusterId } = await client.status();
+      const store = await openStore(options, `${options.name} of cluster ${clusterId}`);
+      machine = new Machine(log, client, options, codec, store);
       await machine.barrier();
+      return machine;
     } catch (error) {
-      await machine.close();
+      if (machine !== undefined) await machine.close();
+      else if (client !== log) await client.close();
       throw error;
     }
-    return machine;
   }
 
   private constructor(
@@ -137,15 +146,47 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#store = store;
     this.#session = random.bytes(sessionBytes);
     this.#scope = new Scope(clock, `machine ${options.name}`, {});
-    this.#barrier = new Barrier(async () => (await client.end()).end, store.applied);
+    this.#logger = options.logger ?? ('client' in log ? log.logger : client.environment.logger);
+    this.#barrier = new Barrier(() => client.end());
     this.#snapshots = new Snapshots({
-      ...{ client, codec, store, name: options.name, session: this.#session },
+      client,
+      codec,
+      store,
+      name: options.name,
+      session: this.#session,
       bytesMin: options.snapshotBytes ?? snapshotBytesDefault,
+      onFailed: (error) => this.#warn(error),
+    });
+    const comparison = new Comparison({
+      store,
+      clock,
+      random,
+      intervalMs: options.compareIntervalMs ?? compareIntervalMsDefault,
+      append: (kind, text) => this.#append(kind, text),
+      onDiverged: (divergence) => this.#reportDivergence(divergence),
       onFailed: (error) => {
-        if (this.#scope.reason === undefined) this.emit('warning', asLogLogError(error));
+        // A read-only replica cannot publish digests, but still checks those of the others.
+        if (asLogLogError(error).code !== 'PERMISSION_DENIED') this.#warn(error);
       },
     });
-    this.#following = this.#follow();
+    this.#applier = new Applier({
+      options,
+      client,
+      codec,
+      store,
+      comparison,
+      node: 'client' in log ? log.id : undefined,
+      session: this.#session,
+      barrier: this.#barrier,
+      snapshots: this.#snapshots,
+      signal: this.#scope.signal,
+      appendSkip: (offset) => this.#append('skip', String(offset)),
+      onResult: (number, result) => this.#pending.get(number)?.resolve(result),
+      onWarning: (reason) => this.#warn(reason),
+      onStopped: (reason) => this.#stop(reason),
+      onResumed: () => this.#resume(),
+    });
+    this.#following = this.#applier.run();
   }
 
   get name(): string {
@@ -160,6 +201,11 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   /** The state has every command before this offset of the log. */
   get applied(): number {
     return this.#store.applied;
+  }
+
+  /** The version of the state, which `upgrade` raises. */
+  get version(): number {
+    return this.#applier.version;
   }
 
   /**
@@ -182,7 +228,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     const result = deferred<Result>();
     this.#pending.set(number, result);
     try {
-      const data = Buffer.from(command);
+      const data = bytesOf(command);
       const entry = this.#codec.encode({ kind: 'command', session: this.#session, number, data });
       const appended = this.#client.append(entry, { timeoutMs, signal: scope.signal });
       // This node may apply the command before the leader's reply arrives.
@@ -198,7 +244,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
 
   /**
    * Resolves when the state has every command that anybody's `submit` had resolved for before this call. Reading the
-   * store after it is linearizable. All that wait at the same time share one question to the leader.
+   * store after it is linearizable. Concurrent calls share one ReadIndex round trip.
    *
    * ```js
    * await counter.barrier();
@@ -226,17 +272,54 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     checkOptions('skip', options, callOptionTypes);
     const stopped = this.#stopped;
     if (stopped?.reason.code !== 'MACHINE_STOPPED' || stopped.reason.end !== offset) {
-      const message = `machine ${this.name} has not stopped at offset ${offset}`;
+      const message = `machine ${this.name} has not stopped at a failed command at offset ${offset}`;
       throw new LogLogError('INVALID_ARGUMENT', message);
     }
-    const data = Buffer.from(String(offset));
-    const entry = this.#codec.encode({ kind: 'skip', session: this.#session, number: 0, data });
     await this.#within('skipping a command', options, async () => {
-      await this.#client.append(entry);
+      await this.#append('skip', String(offset));
       await stopped.over.promise;
     }).catch((error: unknown) => {
       throw withOutcome(asLogLogError(error), 'unknown');
     });
+  }
+
+  /**
+   * Raises the version of the state to the option `version`, and does nothing if it is there already. Every replica
+   * runs `migrate` at the same offset. Replicas with older code stop, so call it after all have been deployed.
+   *
+   * ```js
+   * await counter.upgrade();
+   * console.log(`the state has version ${counter.version}`);
+   * ```
+   */
+  async upgrade(options: CallOptions = {}): Promise<void> {
+    checkOptions('upgrade', options, callOptionTypes);
+    this.#checkRunning();
+    await this.#within('the upgrade', options, async (signal) => {
+      while (this.version < (this.#options.version ?? 1)) {
+        await this.#append('upgrade', String(this.version + 1), signal);
+        await this.#barrier.pass();
+      }
+    }).catch((error: unknown) => {
+      throw withOutcome(asLogLogError(error), 'unknown');
+    });
+  }
+
+  /**
+   * Writes a snapshot of this replica to the log. Replicas without a store start from it, and do not replay the
+   * commands before it. The default timeout is 10 minutes.
+   *
+   * ```js
+   * await counter.snapshot();
+   * ```
+   */
+  async snapshot(options: CallOptions = {}): Promise<void> {
+    checkOptions('snapshot', options, callOptionTypes);
+    this.#checkRunning();
+    const timeoutMs = options.timeoutMs ?? snapshotTimeoutMsDefault;
+    await this.#within('the snapshot', { ...options, timeoutMs }, (signal) =>
+      this.#snapshots.take(signal),
+    );
   }
 
   /**
@@ -262,124 +345,46 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     await this.close();
   }
 
-  async #follow(): Promise<void> {
-    const { signal } = this.#scope;
-    try {
-      if (this.#store.applied === 0) await this.#restore(signal);
-      for (;;) {
-        const failure = await this.#applyAll().catch(asLogLogError);
-        if (failure === undefined) return;
-        await this.#recover(failure, signal);
-        this.#stopped?.over.resolve();
-        this.#stopped = null;
-      }
-    } catch (error) {
-      if (this.#scope.reason === undefined) this.#stop(asLogLogError(error));
-    }
+  async #append(kind: Sent['kind'], text: string, signal = this.#scope.signal): Promise<void> {
+    const data = Buffer.from(text);
+    await this.#client.append(
+      this.#codec.encode({ kind, session: this.#session, number: 0, data }),
+      { signal },
+    );
   }
 
-  /** So that the rest of the log can be applied. Throws a failure that lasts. */
-  async #recover(failure: LogLogError, signal: AbortSignal): Promise<void> {
-    if (failure instanceof FailedCommand) {
-      await this.#untilSkipped(failure).catch((error: unknown) =>
-        this.#recover(asLogLogError(error), signal),
-      );
-    } else if (failure.code === 'OFFSET_TRIMMED') {
-      // This node was off for so long that the log begins later now.
-      await this.#restore(signal);
-    } else {
-      throw failure;
-    }
+  #warn(error: unknown): void {
+    if (this.#scope.reason !== undefined) return;
+    const reason = asLogLogError(error);
+    this.#logger?.warn(
+      { machine: this.name, code: reason.code, reason: reason.message },
+      'state machine warning',
+    );
+    this.emit('warning', reason);
   }
 
-  /** Looks for a `skip` in the rest of the log, and stops the machine while there is none. */
-  async #untilSkipped(failure: FailedCommand): Promise<void> {
-    const { offset, end } = failure.entry;
-    const entries = this.#read(end, () => {
-      if (this.#stopped === null) this.#stop(failure);
-    });
-    for await (const { data } of entries) {
-      const sent = this.#codec.decode(data);
-      if (sent?.kind !== 'skip' || Number(sent.data) !== offset) continue;
-      await this.#advance(end);
-      return;
-    }
-  }
-
-  async #restore(signal: AbortSignal): Promise<void> {
-    // Meanwhile the state is empty, so nobody who waits for it may read it.
-    this.#barrier.advance(0);
-    for (;;) {
-      try {
-        await this.#snapshots.restore(signal);
-        this.#barrier.advance(this.#store.applied);
-        return;
-      } catch (error) {
-        // Without a leader, calls end after 30 s. Following the log has no such limit, so this must not have one.
-        if (!(error instanceof LogLogError && error.code === 'DEADLINE')) throw error;
-      }
-    }
-  }
-
-  /** Until the machine is closed. */
-  async #applyAll(): Promise<undefined> {
-    const { clock } = this.#client.environment;
-    const entries = this.#read(this.#store.applied, (end) => {
-      void this.#advance(end);
-      this.#snapshots.caughtUp(end);
-    });
-    let turnEndMs = clock.monotonicMs() + turnMsMax;
-    for await (const entry of entries) {
-      this.#apply(entry);
-      await this.#advance(entry.end);
-      if (clock.monotonicMs() < turnEndMs) continue;
-      await new Promise<void>((resolve) => clock.soon(resolve));
-      turnEndMs = clock.monotonicMs() + turnMsMax;
-    }
-    return undefined;
-  }
-
-  #read(from: number, onCaughtUp: (end: number) => void): AsyncIterable<Entry> {
-    const node = 'client' in this.#log ? this.#log.id : undefined;
-    return this.#client.read({ from, follow: true, node, signal: this.#scope.signal, onCaughtUp });
-  }
-
-  #apply(entry: Entry): void {
-    const sent = this.#codec.decode(entry.data);
-    // A machine that needs a `skip` looks for it.
-    if (sent === undefined || sent.kind === 'skip') return;
-    if (sent.kind !== 'command') {
-      this.#snapshots.received(sent, entry);
-      return;
-    }
-    const { session, number } = sent;
-    // `apply` may keep it, and would keep the page with it.
-    const command = Buffer.from(sent.data);
-    const { offset, time } = entry;
-    let result: Result;
-    try {
-      result = this.#store.transact(() => {
-        const returned = this.#options.apply({ command, time, offset, store: this.store });
-        if (returned instanceof Promise) throw new TypeError('apply must not be asynchronous');
-        return returned;
-      });
-    } catch (cause) {
-      throw new FailedCommand(this.name, entry, cause);
-    }
-    if (session.equals(this.#session)) this.#pending.get(number)?.resolve(result);
-  }
-
-  #advance(offset: number): Promise<void> | undefined {
-    const written = this.#store.advance(offset);
-    this.#barrier.advance(offset);
-    return written;
+  /** Divergence must not go unnoticed because the application has no logger. */
+  #reportDivergence(divergence: Divergence): void {
+    const logger: Logger = this.#logger ?? console;
+    logger.error({ machine: this.name, ...divergence }, 'state machine replicas have diverged');
+    this.emit('diverged', divergence);
   }
 
   #stop(reason: LogLogError): void {
-    this.#stopped = { reason, over: deferred() };
+    if (this.#stopped?.reason === reason) return;
+    this.#stopped = { reason, over: this.#stopped?.over ?? deferred() };
     this.#barrier.fail(reason);
     for (const result of this.#pending.values()) result.reject(withOutcome(reason, 'unknown'));
+    this.#logger?.error(
+      { machine: this.name, code: reason.code, reason: reason.message },
+      'state machine stopped',
+    );
     this.emit('stopped', reason);
+  }
+
+  #resume(): void {
+    this.#stopped?.over.resolve();
+    this.#stopped = null;
   }
 
   #checkRunning(): void {
@@ -387,14 +392,29 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     if (reason !== undefined) throw reason;
   }
 
-  async #within(what: string, options: CallOptions, work: () => Promise<void>): Promise<void> {
+  async #within(
+    what: string,
+    options: CallOptions,
+    work: (signal: AbortSignal) => Promise<void>,
+  ): Promise<void> {
     const { timeoutMs = submitTimeoutMsDefault, signal } = options;
     const { clock } = this.#client.environment;
     const scope = new Scope(clock, what, { timeoutMs, signal }, this.#scope.signal);
     try {
-      await untilAborted(work(), scope.signal);
+      await untilAborted(work(scope.signal), scope.signal);
     } finally {
       scope.end();
     }
+  }
+}
+
+function bytesOf(command: string | Uint8Array): Buffer {
+  try {
+    return Buffer.from(command);
+  } catch (cause) {
+    const message =
+      `a command must be a string or a Uint8Array, got ${shown(command)}; ` +
+      'encode it first, for example with submit(JSON.stringify(command))';
+    throw new LogLogError('INVALID_ARGUMENT', message, { cause });
   }
 }

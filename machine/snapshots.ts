@@ -8,12 +8,13 @@
  * cursor keeps its offset. The log is not removed from there on.
  */
 import { createHash } from 'node:crypto';
-import { reasonOf } from '../client/call-scope.js';
+import type { Deferred } from '../client/call-scope.js';
+import { deferred, reasonOf, sleep, untilAborted } from '../client/call-scope.js';
 import type { Client } from '../client/client.js';
 import type { Cursor } from '../client/cursor.js';
 import type { Timer } from '../common/clock.js';
 import type { Entry } from '../proto/entries.js';
-import { LogLogError } from '../proto/errors.js';
+import { asLogLogError, LogLogError } from '../proto/errors.js';
 import type { CommandCodec, Sent } from './command.js';
 import type { StateStore } from './state-store.js';
 
@@ -32,6 +33,21 @@ const delayMsMax = 2000;
 interface Ending {
   readonly bytes: number;
   readonly sha256: string;
+  /** The version of the state; absent in snapshots of LogLog 0.1.0. */
+  readonly version?: number;
+}
+
+/** What a rebuilt store starts with. */
+export interface Restored {
+  readonly version: number;
+  /** Commands that the other replicas have skipped. A fixed `apply` must not apply them either. */
+  readonly skipped: ReadonlySet<number>;
+}
+
+/** Reads of one restore must not mix histories. */
+interface Reading {
+  readonly signal: AbortSignal;
+  readonly lineage: number | undefined;
 }
 
 interface CopyId {
@@ -71,6 +87,8 @@ export class Snapshots<State> {
   #lastNumber = 0;
   #timer: Timer | null = null;
   #isClosed = false;
+  /** Explicit requests by their number: true when complete, false if another snapshot took precedence. */
+  readonly #requests = new Map<number, Deferred<boolean>>();
 
   constructor(parts: {
     client: Client;
@@ -99,19 +117,19 @@ export class Snapshots<State> {
    * Begins with a copy of the state, or with the first command. Throws OFFSET_TRIMMED if the log has lost commands that
    * no copy has.
    */
-  async restore(signal: AbortSignal): Promise<void> {
+  async restore(signal: AbortSignal, lineage?: number): Promise<Restored> {
     // A copy that is being written here would go on with the restored state.
     this.#writing = null;
     let from = (await this.#cursor.position({ signal })) ?? (await this.#begin(signal));
     let trimmed: LogLogError | undefined;
     for (;;) {
       try {
-        const copy = await this.#firstCopy(from, signal);
+        const { copy, version, skipped } = await this.#scan(from, { signal, lineage });
         if (copy === undefined && trimmed !== undefined) throw trimmed;
         this.#last = { offset: copy?.offset ?? from, bytes: 0 };
-        if (copy === undefined) await this.#store.restore(nothing(), from);
-        else await this.#store.restore(this.#pieces(copy, signal), copy.end);
-        return;
+        const pieces = copy === undefined ? nothing() : this.#pieces(copy, { signal, lineage });
+        await this.#store.restore(pieces, copy?.end ?? from, { lineage, version });
+        return { version, skipped };
       } catch (error) {
         const isTrimmed = error instanceof LogLogError && error.code === 'OFFSET_TRIMMED';
         if (!isTrimmed || error === trimmed) throw error;
@@ -134,30 +152,33 @@ export class Snapshots<State> {
   }
 
   /**
-   * The first complete copy at or after an offset. The cursor usually is at one, but not always: two machines that are
+   * Finds the first complete snapshot at or after an offset, and all skipped commands.
+   * The cursor usually is at one, but not always: two machines that are
    * opened for the first time may both save where the log begins, and one of them late.
    */
-  async #firstCopy(from: number, signal: AbortSignal): Promise<Copy | undefined> {
+  async #scan(from: number, reading: Reading): Promise<Restored & { copy: Copy | undefined }> {
+    const { signal } = reading;
     const begun: Copy[] = [];
+    const skipped = new Set<number>();
+    let copy: Copy | undefined;
+    let version = 1;
     // Without `follow`, reading may end earlier while there is no leader.
     const { end: to } = await this.#client.end({ signal });
-    for await (const { data, offset, end } of this.#client.read({
-      from,
-      to,
-      follow: true,
-      signal,
-    })) {
+    const entries = this.#client.read({ from, to, follow: true, ...reading });
+    for await (const { data, offset, end } of entries) {
       const sent = this.#codec.decode(data);
+      if (sent?.kind === 'skip') skipped.add(Number(sent.data));
+      if (copy !== undefined) continue;
       if (sent?.kind === 'begin') {
         begun.push({ session: Buffer.from(sent.session), number: sent.number, offset, end });
       } else if (sent?.kind === 'end') {
-        const copy = begun.find((each) => isPartOf(each, sent));
-        if (copy !== undefined) return copy;
+        copy = begun.find((each) => isPartOf(each, sent));
+        if (copy !== undefined) version = endingIn(sent.data).version ?? 1;
       }
     }
-    // An aborted loop just ends. Taking that for a log without copies would begin with an empty state.
+    // An aborted loop just ends. Taking that for a log without snapshots would begin with an empty state.
     if (signal.aborted) throw reasonOf(signal);
-    return undefined;
+    return { copy, version, skipped };
   }
 
   /** An entry of the machine that is no command. The state is that before it. */
@@ -166,16 +187,23 @@ export class Snapshots<State> {
     this.#heardMs = this.#client.environment.clock.monotonicMs();
     const current = this.#writing;
     const isCurrent = current !== null && isPartOf(current, { session, number });
+    const isOwn = session.equals(this.#session);
+    const request = isOwn ? this.#requests.get(number) : undefined;
+    const onFailed = (error: unknown) =>
+      request === undefined ? this.#onFailed(error) : request.reject(asLogLogError(error));
     if (kind === 'begin') {
-      if (current !== null && timeMs - current.timeMs < silenceMsMax) return;
+      const isBusy = current !== null && timeMs - current.timeMs < silenceMsMax;
+      if (isBusy) return request?.resolve(false);
       const writing = { session: Buffer.from(session), number, offset, timeMs };
       this.#writing = writing;
-      if (session.equals(this.#session)) this.#write(writing).catch(this.#onFailed);
+      if (isOwn) this.#write(writing).catch(onFailed);
     } else if (isCurrent) {
       current.timeMs = timeMs;
       if (kind !== 'end') return;
       this.#writing = null;
       this.#last = { offset: current.offset, bytes: endingIn(data).bytes };
+      // Only now is it certain that the whole snapshot is in one history.
+      if (isOwn) this.#cursor.save(current.offset).then(() => request?.resolve(true), onFailed);
     }
   }
 
@@ -195,8 +223,26 @@ export class Snapshots<State> {
     });
   }
 
+  /** Writes a snapshot of this replica, after any that is in progress. */
+  async take(signal: AbortSignal): Promise<void> {
+    for (;;) {
+      this.#lastNumber += 1;
+      const number = this.#lastNumber;
+      const request = deferred<boolean>();
+      this.#requests.set(number, request);
+      try {
+        await this.#append('begin', number, Buffer.alloc(0));
+        if (await untilAborted(request.promise, signal)) return;
+      } finally {
+        this.#requests.delete(number);
+      }
+      await sleep(this.#client.environment.clock, delayMsMax, signal);
+    }
+  }
+
   async #write(writing: Writing): Promise<void> {
-    const { number, offset } = writing;
+    const { number } = writing;
+    const version = this.#store.metadata?.version ?? 1;
     const hash = createHash('sha256');
     let bytes = 0;
     for (const piece of inPieces(this.#store.copy())) {
@@ -206,9 +252,10 @@ export class Snapshots<State> {
       // The state was replaced, or this copy was so slow that another took its place.
       if (this.#writing !== writing || this.#isClosed) return;
     }
-    const ending: Ending = { bytes, sha256: hash.digest('hex') };
+    // LogLog 0.1.0 would ignore the version in `end`, but stops at this entry.
+    if (version > 1) await this.#append('upgrade', number, Buffer.from(String(version)));
+    const ending: Ending = { bytes, sha256: hash.digest('hex'), version };
     await this.#append('end', number, Buffer.from(JSON.stringify(ending)));
-    await this.#cursor.save(offset);
   }
 
   async #append(kind: Sent['kind'], number: number, data: Buffer): Promise<void> {
@@ -216,9 +263,9 @@ export class Snapshots<State> {
     await this.#client.append(this.#codec.encode({ kind, session, number, data }));
   }
 
-  async *#pieces(copy: Copy, signal: AbortSignal): AsyncGenerator<Buffer, void> {
+  async *#pieces(copy: Copy, reading: Reading): AsyncGenerator<Buffer, void> {
     const hash = createHash('sha256');
-    for await (const { data } of this.#client.read({ from: copy.end, follow: true, signal })) {
+    for await (const { data } of this.#client.read({ from: copy.end, follow: true, ...reading })) {
       const sent = this.#codec.decode(data);
       if (sent === undefined || !isPartOf(copy, sent)) continue;
       if (sent.kind === 'piece') {
@@ -226,11 +273,11 @@ export class Snapshots<State> {
         yield sent.data;
       } else if (sent.kind === 'end') {
         if (endingIn(sent.data).sha256 === hash.digest('hex')) return;
-        const message = `the copy of the state at offset ${copy.offset} does not match its digest`;
+        const message = `the snapshot at offset ${copy.offset} does not match its digest`;
         throw new LogLogError('DATA_CORRUPT', message);
       }
     }
-    throw new LogLogError('CLOSED', 'reading the copy of the state was ended');
+    throw new LogLogError('CLOSED', 'reading the snapshot was cancelled');
   }
 }
 

@@ -2,33 +2,39 @@
  * State in SQLite: `apply` changes tables. Each command is a transaction, which also records the offset. Node.js has
  * SQLite from 22.13 on; before that, the package better-sqlite3 has the same calls.
  */
-import { closeSync, openSync, readSync, rmSync } from 'node:fs';
-import { rename, rm, writeFile } from 'node:fs/promises';
+import { closeSync, openSync, readSync, renameSync, rmSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { LogLogError } from '../proto/errors.js';
-import type { StateStore } from './state-store.js';
+import { CommitRejected, StoreFailure } from './failures.js';
+import type { SqliteConstructor, SqliteDatabase, SqliteStatement } from './sqlite-database.js';
+import { findLibrary, interceptCalls, localFailureOf } from './sqlite-database.js';
+import { digestOfRows } from './sqlite-digest.js';
+import type { StateMetadata, StateStore } from './state-store.js';
+import { initialMetadata } from './state-store.js';
 
-/** What both libraries have in common, and `apply` gets. */
-export interface SqliteDatabase {
-  exec(sql: string): unknown;
-  prepare(sql: string): SqliteStatement;
-  close(): void;
-}
-
-export interface SqliteStatement {
-  run(...values: unknown[]): unknown;
-  get(...values: unknown[]): unknown;
-  all(...values: unknown[]): unknown[];
-}
-
-type SqliteConstructor = new (path: string) => SqliteDatabase;
+export type { SqliteDatabase };
 
 const pieceBytes = 2 ** 20;
 
 /** The state is written in order, and a power failure costs the last commands, which the log has. */
 const settings = 'PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL';
 
-const schema =
-  'CREATE TABLE IF NOT EXISTS loglog_machine (id INTEGER PRIMARY KEY, owner TEXT, applied INTEGER)';
+/** Opening waits this long for a lock. Commands do not block the event loop: the machine retries them. */
+const openTimeoutMs = 5000;
+
+/** The metadata has a table of its own, because version 0.1.0 cannot write a head with more columns. */
+const schema = `
+  CREATE TABLE IF NOT EXISTS loglog_machine (id INTEGER PRIMARY KEY, owner TEXT, applied INTEGER);
+  CREATE TABLE IF NOT EXISTS loglog_metadata (id INTEGER PRIMARY KEY, metadata TEXT)`;
+
+const headQuery =
+  'SELECT owner, applied, metadata FROM loglog_machine LEFT JOIN loglog_metadata USING (id)';
+
+interface Head {
+  readonly owner: string;
+  readonly applied: number;
+  readonly metadata: string | null;
+}
 
 /**
  * Keeps the state of a machine in a SQLite database: the option `store` of `Machine.open`.
@@ -57,18 +63,28 @@ export function sqliteStore(path: string): (owner: string) => Promise<SqliteStor
 
 export class SqliteStore implements StateStore<SqliteDatabase> {
   applied: number;
+  metadata: StateMetadata;
   readonly #Database: SqliteConstructor;
   readonly #path: string;
   readonly #owner: string;
   #database: SqliteDatabase;
   /** Sets the offset. */
   #record: SqliteStatement;
-  /** A command has been applied, and its offset is still to come. */
-  #isOpen = false;
+  /** What the database has committed. Entries that are not commands advance the offset only in memory. */
+  #saved: { readonly applied: number; readonly metadata: StateMetadata } | undefined;
+  /** From `transact` until `advance` commits the command together with its offset. */
+  #isInTransaction = false;
+  /** The first local failure in this transaction, which `apply` may have caught. */
+  #failure: StoreFailure | undefined;
 
   /** Throws CONFIG_INVALID without a library, and WRONG_CLUSTER for the state of another machine. */
   static async open(path: string, owner: string): Promise<SqliteStore> {
-    return new SqliteStore(await findLibrary(), path, owner);
+    const Database = await findLibrary();
+    try {
+      return new SqliteStore(Database, path, owner);
+    } catch (error) {
+      throw localFailureOf(error) ?? error;
+    }
   }
 
   private constructor(Database: SqliteConstructor, path: string, owner: string) {
@@ -76,14 +92,14 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     this.#path = path;
     this.#owner = owner;
     this.#database = this.#openDatabase();
-    const head = this.#database.prepare('SELECT owner, applied FROM loglog_machine').get();
-    const found = head as { owner: string; applied: number } | undefined;
-    if (found !== undefined && found.owner !== owner) {
+    const head = this.#database.prepare(headQuery).get() as Head | undefined;
+    if (head !== undefined && head.owner !== owner) {
       this.#database.close();
-      const message = `${path} belongs to ${found.owner}, and this is ${owner}; check the path`;
+      const message = `${path} belongs to ${head.owner}, and this is ${owner}; check the path`;
       throw new LogLogError('WRONG_CLUSTER', message);
     }
-    this.applied = found?.applied ?? 0;
+    this.applied = head?.applied ?? 0;
+    this.metadata = head?.metadata ? (JSON.parse(head.metadata) as StateMetadata) : initialMetadata;
     this.#record = this.#prepareRecord();
   }
 
@@ -92,23 +108,21 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   }
 
   transact<Result>(change: () => Result): Result {
-    this.#database.exec('BEGIN IMMEDIATE');
+    this.#isInTransaction = true;
     try {
+      this.#database.exec('BEGIN IMMEDIATE');
       const result = change();
-      this.#isOpen = true;
+      if (this.#failure !== undefined) throw this.#failure;
       return result;
     } catch (error) {
-      this.#database.exec('ROLLBACK');
-      throw error;
+      throw this.#rollBack(error) ?? error;
     }
   }
 
-  advance(offset: number): undefined {
+  advance(offset: number, metadata = this.metadata): undefined {
+    if (this.#isInTransaction) this.#commit(offset, metadata);
     this.applied = offset;
-    if (!this.#isOpen) return undefined;
-    this.#record.run(this.#owner, offset);
-    this.#database.exec('COMMIT');
-    this.#isOpen = false;
+    this.metadata = metadata;
     return undefined;
   }
 
@@ -119,51 +133,112 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     return piecesOf(copy);
   }
 
+  /** A read transaction on a second connection keeps its view while commands are applied. */
+  *digest(): Generator<void, string> {
+    const reader = new this.#Database(this.#path);
+    try {
+      reader.exec('BEGIN');
+      reader.prepare(headQuery).get();
+      return yield* digestOfRows(reader);
+    } finally {
+      reader.close();
+    }
+  }
+
   /** The new database takes the place of the old one at once, with the offset that it reflects. */
-  async restore(pieces: AsyncIterable<Buffer>, applied: number): Promise<void> {
+  async restore(
+    pieces: AsyncIterable<Buffer>,
+    applied: number,
+    metadata = initialMetadata,
+  ): Promise<void> {
     const restored = `${this.#path}.restored`;
     await writeFile(restored, pieces, { flush: true });
     this.#database.close();
-    for (const suffix of ['', '-wal', '-shm']) await rm(this.#path + suffix, { force: true });
-    await rename(restored, this.#path);
+    for (const suffix of ['', '-wal', '-shm']) rmSync(this.#path + suffix, { force: true });
+    renameSync(restored, this.#path);
     this.#database = this.#openDatabase();
     this.#record = this.#prepareRecord();
+    this.#saved = undefined;
     this.applied = applied;
+    this.metadata = metadata;
     await this.flush();
   }
 
   async flush(): Promise<void> {
-    this.#record.run(this.#owner, this.applied);
+    if (this.#saved?.applied === this.applied && this.#saved.metadata === this.metadata) return;
+    try {
+      this.transact(() => undefined);
+      this.#commit(this.applied, this.metadata);
+    } catch (error) {
+      // Every command is committed already. With an older offset, a restart only reads more of the log.
+      if (!(error instanceof StoreFailure && error.isTransient)) throw error;
+    }
   }
 
   async close(): Promise<void> {
-    await this.flush();
-    this.#database.close();
+    try {
+      await this.flush();
+    } finally {
+      this.#database.close();
+    }
+  }
+
+  #commit(applied: number, metadata: StateMetadata): void {
+    try {
+      this.#record.run(this.#owner, applied);
+      if (metadata !== this.#saved?.metadata) {
+        this.#database
+          .prepare('INSERT OR REPLACE INTO loglog_metadata VALUES (1, ?)')
+          .run(JSON.stringify(metadata));
+      }
+      this.#database.exec('COMMIT');
+    } catch (cause) {
+      throw this.#rollBack(cause) ?? new CommitRejected(String(cause), { cause });
+    }
+    this.#isInTransaction = false;
+    this.#saved = { applied, metadata };
+  }
+
+  /** Ends a transaction that `cause` has failed. Returns the local failure, if there was one. */
+  #rollBack(cause: unknown): StoreFailure | undefined {
+    const failure = this.#failure ?? localFailureOf(cause);
+    this.#failure = undefined;
+    this.#isInTransaction = false;
+    try {
+      this.#database.exec('ROLLBACK');
+    } catch (error) {
+      // After some errors SQLite has rolled back already.
+      if (String(error).includes('no transaction is active')) return failure;
+      return new StoreFailure(`${String(cause)}, and ROLLBACK failed: ${String(error)}`);
+    }
+    return failure;
+  }
+
+  #intercept(call: () => unknown): unknown {
+    if (!this.#isInTransaction) return call();
+    // SQLite may have rolled back, and would commit each further statement on its own.
+    if (this.#failure !== undefined) throw this.#failure;
+    try {
+      return call();
+    } catch (error) {
+      this.#failure ??= localFailureOf(error);
+      throw error;
+    }
   }
 
   #openDatabase(): SqliteDatabase {
     const database = new this.#Database(this.#path);
+    database.exec(`PRAGMA busy_timeout = ${openTimeoutMs}`);
     database.exec(settings);
     database.exec(schema);
+    database.exec('PRAGMA busy_timeout = 0');
+    interceptCalls(database, (call) => this.#intercept(call));
     return database;
   }
 
   #prepareRecord(): SqliteStatement {
     return this.#database.prepare('INSERT OR REPLACE INTO loglog_machine VALUES (1, ?, ?)');
   }
-}
-
-async function findLibrary(): Promise<SqliteConstructor> {
-  // Neither has to be there, so the compiler must not look for them.
-  const [builtIn, installed] = ['node:sqlite', 'better-sqlite3'];
-  const library = await import(builtIn)
-    .catch(() => import(installed))
-    .catch((cause: unknown) => {
-      const message = 'sqliteStore needs Node.js 22.13 or later, or the package better-sqlite3';
-      throw new LogLogError('CONFIG_INVALID', message, { cause });
-    });
-  const { DatabaseSync, default: Database } = library as Record<string, SqliteConstructor>;
-  return (DatabaseSync ?? Database) as SqliteConstructor;
 }
 
 /** Of a file, which is removed then. */

@@ -1,4 +1,5 @@
 /** Keys and values on a disk. */
+import type { StateMetadata } from './state-store.js';
 
 /** Text is JSON. */
 export type StoredValue = string | Buffer;
@@ -6,6 +7,8 @@ export type StoredValue = string | Buffer;
 export interface StateDisk {
   /** The offset that was written last. */
   readonly applied: number;
+  /** The metadata that was written last. */
+  readonly metadata: StateMetadata;
   /** Many at a time: a promise for each would take longer than all else when a state is opened. */
   keys(): AsyncIterable<readonly string[]>;
   /** At once, so that `apply` need not wait. */
@@ -14,6 +17,7 @@ export interface StateDisk {
   write(
     changes: readonly (readonly [key: string, value: StoredValue | undefined])[],
     applied: number,
+    metadata: StateMetadata,
   ): Promise<void>;
   /** Removes everything. */
   clear(): Promise<void>;

@@ -40,5 +40,5 @@ export async function* decodeRecords(
     }
   }
   if (rest.length > 0)
-    throw new LogLogError('DATA_CORRUPT', 'the copy of a state ends in a record');
+    throw new LogLogError('DATA_CORRUPT', 'the snapshot ends in the middle of a record');
 }

@@ -1,24 +1,44 @@
 /** Where a machine keeps its state, and what that state reflects. */
 
+/** What a state was derived from, besides its offset. */
+export interface StateMetadata {
+  /** The history of the log. Absent in a new store, and in one written by version 0.1.0. */
+  readonly lineage?: number | undefined;
+  /** The version of the state: 1 until `Machine.upgrade` raises it. */
+  readonly version: number;
+}
+
+export const initialMetadata: StateMetadata = { version: 1 };
+
 export interface StateStore<State> {
   /** What `apply` reads and changes. */
   readonly state: State;
   /** The state has every command before this offset of the log, and no other. */
   readonly applied: number;
+  /**
+   * The value last passed to `advance` or `restore`, saved atomically with `applied`; `{ version: 1 }` in a
+   * new store. A store without it cannot be versioned, and must be deleted after a restore or recovery.
+   */
+  readonly metadata?: StateMetadata;
   /** Whatever `change` throws, the state is as before. */
   transact<Result>(change: () => Result): Result;
   /**
    * Every command before the offset has been applied. The store may write that later, and may return a promise
    * when it has to catch up with writing first.
    */
-  advance(offset: number): Promise<void> | undefined;
+  advance(offset: number, metadata?: StateMetadata): Promise<void> | undefined;
   /**
-   * The whole state as it is when this is called, in pieces that `restore` can read. Commands may be applied meanwhile.
-   * One copy is made at a time, and may be given up.
+   * A snapshot of the state as of this call, in pieces that `restore` can read. Commands may be applied meanwhile.
+   * One snapshot is taken at a time, and may be abandoned.
    */
   copy(): Generator<Buffer, void>;
+  /**
+   * Hashes the state as of the first step. Equal states return equal digests. Commands may be applied between
+   * steps, so each step must be short. Without it, replicas are not compared.
+   */
+  digest?(): Generator<void, string>;
   /** Replaces the state. Until it has resolved, also after a restart, the state is empty and `applied` is 0. */
-  restore(pieces: AsyncIterable<Buffer>, applied: number): Promise<void>;
+  restore(pieces: AsyncIterable<Buffer>, applied: number, metadata?: StateMetadata): Promise<void>;
   /** Resolves when everything that was applied is on the disk. Rejects if that has failed. */
   flush(): Promise<void>;
   close(): Promise<void>;

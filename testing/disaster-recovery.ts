@@ -8,10 +8,12 @@ import { clusterName, directory } from './simulated-cluster.js';
 
 const backupDirectory = '/backup';
 
-/** Returns a new disk with a backup of the leader's log. The cluster must be idle. */
-export async function backUp(cluster: SimulatedCluster): Promise<MemoryDisk> {
+/** Returns a new disk with a backup of the node's log. The cluster must be idle. */
+export async function backUp(
+  cluster: SimulatedCluster,
+  { service }: SimulatedNode,
+): Promise<MemoryDisk> {
   const { clock } = cluster;
-  const { service } = await cluster.leader();
   const { signal } = new AbortController();
   const disk = new MemoryDisk();
   const { piece: base, ...log } = await clock.run(service.readBase({ position: 0 }, signal));

@@ -1,11 +1,14 @@
 /** Keeps the state of a machine while its process ends and begins again. */
 import type { Clock } from '../common/clock.js';
 import type { StateDisk, StoredValue } from '../machine/state-disk.js';
+import type { StateMetadata } from '../machine/state-store.js';
+import { initialMetadata } from '../machine/state-store.js';
 
 const delayMs = 5;
 
 export class MemoryStateDisk implements StateDisk {
   applied: number;
+  metadata: StateMetadata;
   /** Of the process that uses it: when that has ended, nothing is written any more. */
   readonly #clock: Clock;
   readonly #values: Map<string, StoredValue>;
@@ -13,6 +16,7 @@ export class MemoryStateDisk implements StateDisk {
   constructor(clock: Clock, before?: MemoryStateDisk) {
     this.#clock = clock;
     this.applied = before?.applied ?? 0;
+    this.metadata = before?.metadata ?? initialMetadata;
     this.#values = new Map(before === undefined ? [] : before.#values);
   }
 
@@ -27,6 +31,7 @@ export class MemoryStateDisk implements StateDisk {
   async write(
     changes: readonly (readonly [key: string, value: StoredValue | undefined])[],
     applied: number,
+    metadata: StateMetadata,
   ): Promise<void> {
     await this.#wait();
     for (const [key, value] of changes) {
@@ -34,6 +39,7 @@ export class MemoryStateDisk implements StateDisk {
       else this.#values.set(key, value);
     }
     this.applied = applied;
+    this.metadata = metadata;
   }
 
   async clear(): Promise<void> {

@@ -1,4 +1,5 @@
 /** A machine in a simulated process, which can end and begin again with an empty memory. */
+import { quiet } from '../common/logger.js';
 import type { Value } from '../machine/key-value-store.js';
 import { KeyValueStore } from '../machine/key-value-store.js';
 import { Machine } from '../machine/machine.js';
@@ -21,8 +22,9 @@ interface Process<Result> {
 
 export class Replica<Result> {
   readonly #cluster: SimulatedCluster;
-  /** The node that it reads from. */
-  readonly #id: string;
+  /** The node that it reads from; without one, it is a client of the whole cluster. */
+  #id: string | undefined;
+  readonly #name: string;
   readonly #machineOptions: () => MachineOptions<Result>;
   readonly #witness: Witness;
   readonly #snapshotBytes: number;
@@ -40,6 +42,7 @@ export class Replica<Result> {
   ) {
     this.#cluster = cluster;
     this.#id = id;
+    this.#name = id;
     this.#machineOptions = machineOptions;
     this.#witness = witness;
     this.#snapshotBytes = snapshotBytes;
@@ -47,12 +50,21 @@ export class Replica<Result> {
 
   async open(): Promise<void> {
     this.#processes += 1;
-    const name = `process ${this.#processes} beside ${this.#id}`;
+    const name = `process ${this.#processes} beside ${this.#name}`;
     const clock = new ProcessClock(this.#cluster.clock, 0);
-    const log = { id: this.#id, client: () => this.#cluster.client(name, clock) };
+    const client = this.#cluster.client(name, clock);
+    const log = this.#id === undefined ? client : { id: this.#id, client: () => client };
     const machine = Machine.open(log, this.#optionsIn(clock));
     this.#process = { name, clock, machine };
-    (await machine).on('stopped', (reason) => this.#witness.fail(reason));
+    (await machine)
+      .on('stopped', (reason) => this.#witness.fail(reason))
+      .on('diverged', ({ offset }) => this.#witness.fail(`replicas differ at offset ${offset}`));
+  }
+
+  /** Opens as a client of any node, which can outlive the node that it was beside. */
+  openDetached(): Promise<void> {
+    this.#id = undefined;
+    return this.open();
   }
 
   /** An error says that the outcome is unknown, or that the process has ended: both happen. */
@@ -62,6 +74,11 @@ export class Replica<Result> {
       const result = await machine.submit(submission.bytes, { timeoutMs });
       this.#witness.answer(submission, result);
     });
+  }
+
+  /** Does nothing for a machine without versions. */
+  upgrade(): void {
+    this.#use((machine) => machine.upgrade({ timeoutMs }));
   }
 
   /** Must show everything that anybody was told before. */
@@ -104,7 +121,11 @@ export class Replica<Result> {
 
   #optionsIn(clock: ProcessClock): MachineOptions<Result> {
     const { directory, ...options } = this.#machineOptions();
-    const watched = this.#witness.watch({ ...options, snapshotBytes: this.#snapshotBytes });
+    const watched = this.#witness.watch({
+      logger: quiet,
+      ...options,
+      snapshotBytes: this.#snapshotBytes,
+    });
     if (directory === undefined) return watched;
     this.#disk = new MemoryStateDisk(clock, this.#disk);
     const disk = this.#disk;

@@ -1,12 +1,13 @@
 /**
  * Runs somebody's machine on three simulated nodes while everything goes wrong: nodes lose power, processes are killed,
- * links break, and one disk fails again and again. Time is virtual, so an hour takes a minute, and a run follows from its
- * seed.
+ * links break, and one disk fails again and again. At the end the cluster is lost, and restored from a backup or
+ * recovered from a lagging node. Time is virtual, so an hour takes a minute, and a run follows from its seed.
  */
 import type { KeyValues } from '../machine/key-value-store.js';
 import type { MachineOptions } from '../machine/machine-options.js';
 import type { RandomSource } from '../common/clock.js';
 import { BadDisk } from './bad-disk.js';
+import { backUp, recover, restore, startAlone } from './disaster-recovery.js';
 import { Replica } from './replica.js';
 import type { Dice } from './seeded-random.js';
 import { diceOf, seededRandom } from './seeded-random.js';
@@ -42,6 +43,7 @@ const pauseMsMean = 300;
 const faultMsMean = 4000;
 const outageMsMax = 8000;
 const superviseMs = 1000;
+const burstCommandsMax = 10;
 
 /** Small, so that the state is copied into the log, and the log is trimmed, within a run. */
 const segmentBytes = 64 * 1024;
@@ -89,9 +91,7 @@ class Simulation<Result> {
     this.#witness = new Witness(options.check);
     const { nodes, clock } = this.#cluster;
     this.#badDisk = new BadDisk(this.#dice.pick(nodes), clock, this.#dice);
-    this.#replicas = nodes.map(
-      ({ id }) => new Replica(this.#cluster, id, options.machine, this.#witness, 2 * segmentBytes),
-    );
+    this.#replicas = nodes.map(({ id }) => this.#createReplica(id));
   }
 
   async run(): Promise<Simulated> {
@@ -102,8 +102,11 @@ class Simulation<Result> {
       for (const replica of this.#replicas) this.#submitAfterPause(replica);
       this.#disturbAfterPause();
       this.#superviseAfterPause();
-      for (let left = this.#options.seconds ?? 60; left > 0; left -= 1) await this.#pass(1000);
+      const { seconds = 60 } = this.#options;
+      clock.after(seconds * 500, () => this.#replicas[0]?.upgrade());
+      for (let left = seconds; left > 0; left -= 1) await this.#pass(1000);
       await this.#end();
+      await this.#loseCluster();
     } finally {
       await this.#cluster.close();
     }
@@ -123,22 +126,74 @@ class Simulation<Result> {
   /** Everything works again. All replicas must come to the same state. */
   async #end(): Promise<void> {
     this.#isOver = true;
-    const { clock, peers, clients, nodes } = this.#cluster;
+    const { peers, clients, nodes } = this.#cluster;
     peers.heal();
     clients.heal();
     await this.#pass(outageMsMax);
     for (const node of nodes) this.#start(node);
-    const states = await clock.run(Promise.all(this.#replicas.map((replica) => replica.state())));
+    await this.#compareAndClose();
+  }
+
+  /** Commands are lost, while some replicas keep running and the others keep their stores. */
+  async #loseCluster(): Promise<void> {
+    const cluster = this.#cluster;
+    const { clock, nodes, peers } = cluster;
+    await clock.run(Promise.all(this.#replicas.map((replica) => replica.openDetached())));
+    await this.#pass(outageMsMax);
+    const survivor = this.#dice.pick(nodes.filter((node) => node !== this.#badDisk.node));
+    const backup = this.#dice.below(2) === 0 ? await backUp(cluster, survivor) : undefined;
+    if (backup === undefined)
+      peers.isolate(
+        survivor.id,
+        nodes.map(({ id }) => id),
+      );
+    await this.#submitSome(this.#replicas);
+    const closed = this.#replicas.slice(this.#dice.below(this.#replicas.length));
+    await clock.run(Promise.all(closed.map((replica) => replica.close())));
+    const end = await (backup === undefined
+      ? recover(cluster, survivor)
+      : restore(cluster, survivor, backup));
+    this.#witness.rewind(end);
+    await startAlone(cluster, survivor);
+    // The log may grow past the offsets of the closed stores before they are opened.
+    await this.#submitSome(this.#replicas.filter((replica) => !closed.includes(replica)));
+    await clock.run(Promise.all(closed.map((replica) => replica.open())));
+    await this.#compareAndClose();
+  }
+
+  async #submitSome(replicas: readonly Replica<Result>[]): Promise<void> {
+    for (const replica of replicas) {
+      for (let left = this.#dice.below(burstCommandsMax); left >= 0; left -= 1)
+        this.#submit(replica);
+    }
+    await this.#pass(2 * outageMsMax);
+  }
+
+  /** A replica without a store shows what follows from the log alone. */
+  async #compareAndClose(): Promise<void> {
+    const { clock } = this.#cluster;
+    const fresh = this.#createReplica(`no node at ${clock.monotonicMs()} ms`);
+    await clock.run(fresh.openDetached());
+    const replicas = [...this.#replicas, fresh];
+    const states = await clock.run(Promise.all(replicas.map((replica) => replica.state())));
     this.#witness.check();
     this.#witness.compare(states);
-    await clock.run(Promise.all(this.#replicas.map((replica) => replica.close())));
+    await clock.run(Promise.all(replicas.map((replica) => replica.close())));
+  }
+
+  #createReplica(id: string): Replica<Result> {
+    return new Replica(this.#cluster, id, this.#options.machine, this.#witness, 2 * segmentBytes);
+  }
+
+  #submit(replica: Replica<Result>): void {
+    replica.submit(this.#options.command(this.#dice));
+    replica.read();
+    this.#commands += 1;
   }
 
   #submitAfterPause(replica: Replica<Result>): void {
     this.#after(pauseMsMean, () => {
-      replica.submit(this.#options.command(this.#dice));
-      replica.read();
-      this.#commands += 1;
+      this.#submit(replica);
       this.#submitAfterPause(replica);
     });
   }

@@ -3,7 +3,7 @@
  * everybody outside it must look as if one machine had done each command once, between question and answer.
  */
 import type { Entries, KeyValues, Value } from '../machine/key-value-store.js';
-import type { Command, MachineOptions } from '../machine/machine-options.js';
+import type { MachineOptions, VersionedCommand } from '../machine/machine-options.js';
 
 /** Before each command: which one it is, since two may have the same bytes. */
 const numberBytes = 6;
@@ -76,6 +76,12 @@ export class Witness {
     if (applied < answeredEnd) this.fail('a read after a barrier misses a command');
   }
 
+  /** The log has lost everything from this offset on, and will reuse the offsets. */
+  rewind(end: number): void {
+    for (const offset of this.#effects.keys()) if (offset >= end) this.#effects.delete(offset);
+    this.#answeredEnd = Math.min(this.#answeredEnd, end);
+  }
+
   /** Throws if the states differ. */
   compare(states: readonly (readonly [string, Value][])[]): void {
     const [first = '', ...others] = states.map((state) => JSON.stringify(state));
@@ -88,7 +94,7 @@ export class Witness {
     return { ...options, apply: (command) => this.#apply(options, command) };
   }
 
-  #apply<Result>({ apply }: MachineOptions<Result>, sent: Command): Result {
+  #apply<Result>({ apply }: MachineOptions<Result>, sent: VersionedCommand): Result {
     const { offset, store } = sent;
     const number = sent.command.readUIntLE(0, numberBytes);
     const command = sent.command.subarray(numberBytes);

@@ -13,7 +13,7 @@ async function backedUp() {
     for (const text of numbered(count)) await clock.run(client.append(text));
   };
   await append(5);
-  const backup = await backUp(cluster);
+  const backup = await backUp(cluster, await cluster.leader());
   await append(5);
   const saved = await clock.run(client.end());
   const restoreNow = async () => {

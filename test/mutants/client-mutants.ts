@@ -84,8 +84,8 @@ export const clientMutations: readonly Mutation[] = [
     ['entriesOf(batch.value, wanted.from)', 'entriesOf(batch.value)', 'next'],
   ),
   breaks('reads are committed', 'reader-ends-early', 'ends where the log of any one node does', [
-    'const { end } = await this.end(true, scope.signal);',
-    'const { end } = await this.end(false, scope.signal);',
+    'this.end(true, scope.signal)',
+    'this.end(false, scope.signal)',
     'readable',
   ]),
   breaks('waiters wake', 'early-caught-up', 'says after each page that the reader has all', [

@@ -76,6 +76,7 @@ export const rules = {
   'certificates name their owner': 'a client is no node, and no node another',
   'commands are applied once': 'in the order of the log, and whoever submitted one gets its result',
   'state outlives its commands': 'copies in the log are whole, and kept until there is a newer one',
+  'replicas do not diverge silently': 'after a restore, a local failure, or a change of code',
   'clients keep order': 'each entry once, under one sequence, to the current leader',
 } as const;
 

@@ -1,0 +1,302 @@
+/** Follows the log and applies a machine's entries to its store. Rebuilds the store when the log requires it. */
+import { Backoff, sleep } from '../client/call-scope.js';
+import type { Client } from '../client/client.js';
+import type { Timer } from '../common/clock.js';
+import type { Entry } from '../proto/entries.js';
+import type { ErrorCode } from '../proto/errors.js';
+import { asLogLogError, LogLogError } from '../proto/errors.js';
+import { lineagesDiffer } from '../proto/service.js';
+import type { Barrier } from './barrier.js';
+import type { CommandCodec, Sent } from './command.js';
+import type { Comparison } from './comparison.js';
+import {
+  asStoreFailure,
+  CommitRejected,
+  FailedCommand,
+  isLocalFailure,
+  StoreFailure,
+} from './failures.js';
+import type { MachineOptions } from './machine-options.js';
+import type { Snapshots } from './snapshots.js';
+import type { StateMetadata, StateStore } from './state-store.js';
+import { initialMetadata } from './state-store.js';
+
+/** Commands are applied for so long before other work of the process gets its turn. */
+const turnMsMax = 2;
+
+/** A change is written to the store's disk after at most this long. */
+const flushDelayMs = 1000;
+
+/** After these, the store is compared with the log again. Without a leader, calls end with DEADLINE. */
+const retriedCodes: ReadonlySet<ErrorCode> = new Set([
+  'DEADLINE',
+  'HISTORY_CHANGED',
+  'OFFSET_BEYOND_END',
+]);
+
+export interface ApplierParts<Result, State> {
+  readonly options: MachineOptions<Result, State>;
+  readonly client: Client;
+  /** The node to read from; any node if undefined. */
+  readonly node: string | undefined;
+  readonly codec: CommandCodec;
+  readonly session: Buffer;
+  readonly store: StateStore<State>;
+  readonly barrier: Barrier;
+  readonly snapshots: Snapshots<State>;
+  readonly comparison: Comparison;
+  /** Aborted when the machine is closed. */
+  readonly signal: AbortSignal;
+  readonly appendSkip: (offset: number) => Promise<void>;
+  /** A command of this session has been applied. */
+  readonly onResult: (number: number, result: Result) => void;
+  readonly onWarning: (reason: LogLogError) => void;
+  readonly onStopped: (reason: LogLogError) => void;
+  readonly onResumed: () => void;
+}
+
+export class Applier<Result, State> {
+  readonly #parts: ApplierParts<Result, State>;
+  readonly #backoff: Backoff;
+  #metadata: StateMetadata;
+  /** The store is unusable until it has been rebuilt from the log. */
+  #mustRebuild: boolean;
+  /** Offsets of commands that were found to be skipped when the store was rebuilt. */
+  #skipped: ReadonlySet<number> = new Set();
+  /** Where the last transient failure was reported, so that its retries are not. */
+  #warnedOffset = -1;
+  #flushTimer: Timer | undefined;
+
+  constructor(parts: ApplierParts<Result, State>) {
+    this.#parts = parts;
+    this.#backoff = new Backoff(parts.client.environment.random);
+    this.#metadata = parts.store.metadata ?? initialMetadata;
+    this.#mustRebuild = parts.store.applied === 0;
+  }
+
+  get version(): number {
+    return this.#metadata.version;
+  }
+
+  /** Resolves when the machine is closed, or has stopped permanently. */
+  async run(): Promise<void> {
+    const { signal, onStopped } = this.#parts;
+    try {
+      while (!signal.aborted) await this.#follow().catch((error: unknown) => this.#recover(error));
+    } catch (error) {
+      if (!signal.aborted) onStopped(asLogLogError(error));
+    } finally {
+      this.#stopBackgroundWork();
+    }
+  }
+
+  async #follow(): Promise<void> {
+    await this.#synchronize();
+    const { client, store, snapshots, comparison } = this.#parts;
+    const { clock } = client.environment;
+    const entries = this.#read(store.applied, (end) => {
+      this.#advance(end)?.catch(() => undefined); // the store fails again with the next command
+      this.#backoff.reset();
+      snapshots.caughtUp(end);
+      comparison.start();
+    });
+    let turnEndMs = clock.monotonicMs() + turnMsMax;
+    for await (const entry of entries) {
+      await this.#apply(entry);
+      if (clock.monotonicMs() < turnEndMs) continue;
+      await new Promise<void>((resolve) => clock.soon(resolve));
+      turnEndMs = clock.monotonicMs() + turnMsMax;
+    }
+  }
+
+  /** Makes sure that the store reflects a prefix of the current log. */
+  async #synchronize(): Promise<void> {
+    const { client, store, barrier, signal, onWarning, onResumed } = this.#parts;
+    const { end, lineage } = await client.end({ signal });
+    const isForeign = store.applied > end || lineagesDiffer(this.#metadata.lineage, lineage);
+    if (isForeign && !this.#mustRebuild) {
+      const message =
+        `the cluster was restored or recovered after this store reached offset ${store.applied}; ` +
+        'rebuilding the store from the log';
+      onWarning(new LogLogError('HISTORY_CHANGED', message));
+      this.#mustRebuild = true;
+    }
+    if (this.#mustRebuild) await this.#rebuild(lineage);
+    // A store of version 0.1.0 has no lineage, and adopts the current one.
+    else this.#metadata = { ...this.#metadata, lineage: lineage ?? this.#metadata.lineage };
+    this.#checkVersion(this.version);
+    barrier.reset(store.applied, this.#metadata.lineage);
+    onResumed();
+  }
+
+  async #rebuild(lineage: number | undefined): Promise<void> {
+    const { barrier, snapshots, signal } = this.#parts;
+    barrier.reset(0, lineage);
+    this.#stopBackgroundWork();
+    const { version, skipped } = await snapshots.restore(signal, lineage);
+    this.#metadata = { lineage, version };
+    this.#skipped = skipped;
+    this.#mustRebuild = false;
+  }
+
+  /** Resolves when following can be retried. Throws a permanent failure. */
+  async #recover(error: unknown): Promise<void> {
+    const { client, store, signal, onWarning } = this.#parts;
+    const failure = isLocalFailure(error) ? asStoreFailure(error) : asLogLogError(error);
+    if (failure instanceof FailedCommand) {
+      return this.#untilSkipped(failure).catch((next: unknown) => this.#recover(next));
+    }
+    if (failure instanceof StoreFailure && failure.isTransient) {
+      if (this.#warnedOffset !== store.applied) onWarning(failure);
+      this.#warnedOffset = store.applied;
+    } else if (failure.code === 'OFFSET_TRIMMED' && !this.#mustRebuild) {
+      this.#mustRebuild = true;
+    } else if (failure.code === 'HISTORY_CHANGED' && this.#metadata.lineage === undefined) {
+      // Opened against nodes of version 0.1.0: adopting the new lineage would hide the change.
+      this.#mustRebuild = true;
+    } else if (!retriedCodes.has(failure.code)) {
+      throw failure;
+    }
+    await sleep(client.environment.clock, this.#backoff.next(), signal);
+  }
+
+  /** Looks for a `skip` in the rest of the log, and stops the machine while there is none. */
+  async #untilSkipped(failure: FailedCommand): Promise<void> {
+    const { options, codec, appendSkip, onStopped } = this.#parts;
+    const { offset, end } = failure.entry;
+    if (options.skip?.includes(offset) === true) {
+      await appendSkip(offset);
+      return this.#advance(end);
+    }
+    for await (const { data } of this.#read(end, () => onStopped(failure))) {
+      const sent = codec.decode(data);
+      if (sent?.kind === 'skip' && Number(sent.data) === offset) return this.#advance(end);
+    }
+  }
+
+  #read(from: number, onCaughtUp: (end: number) => void): AsyncIterable<Entry> {
+    const { client, node, signal } = this.#parts;
+    const { lineage } = this.#metadata;
+    return client.read({ from, lineage, follow: true, node, signal, onCaughtUp });
+  }
+
+  /** Returns a promise if the store must catch up with writing before the next entry. */
+  #apply(entry: Entry): Promise<void> | undefined {
+    const { codec, session, snapshots, comparison } = this.#parts;
+    const sent = this.#skipped.has(entry.offset) ? undefined : codec.decode(entry.data);
+    switch (sent?.kind) {
+      case 'command':
+        return this.#applyCommand(sent, entry);
+      case 'upgrade':
+        // Several replicas may have requested the same upgrade.
+        if (Number(sent.data) === this.version + 1) return this.#upgrade(entry);
+        break;
+      case 'compare':
+        comparison.begin(entry.offset, sent.session.equals(session));
+        break;
+      case 'digest':
+        comparison.received(sent);
+        break;
+      case 'begin':
+      case 'piece':
+      case 'end':
+        snapshots.received(sent, entry);
+        break;
+      case 'skip': // a replica that needs it reads ahead
+      case undefined:
+    }
+    return this.#advance(entry.end);
+  }
+
+  #applyCommand({ session, number, data }: Sent, entry: Entry): Promise<void> | undefined {
+    const { options, store, onResult } = this.#parts;
+    const { offset } = entry;
+    // `apply` may keep or modify them, and the originals are shared with the rest of the page.
+    const command = Buffer.from(data);
+    const time = new Date(entry.time);
+    const result = this.#transact('apply', entry, () =>
+      options.apply({ command, time, offset, version: this.version, store: store.state }),
+    );
+    const written = this.#commit(entry, this.#metadata);
+    if (session.equals(this.#parts.session)) onResult(number, result);
+    return written;
+  }
+
+  #upgrade(entry: Entry): Promise<void> | undefined {
+    const { options, store } = this.#parts;
+    const version = this.version + 1;
+    this.#checkVersion(version);
+    const migration = {
+      version,
+      offset: entry.offset,
+      time: new Date(entry.time),
+      store: store.state,
+    };
+    this.#transact('migrate', entry, () => options.migrate?.(migration));
+    return this.#commit(entry, { ...this.#metadata, version });
+  }
+
+  #checkVersion(version: number): void {
+    const { name, version: supported = 1 } = this.#parts.options;
+    if (version <= supported) return;
+    const message =
+      `machine ${name} was upgraded to version ${version}, but this replica supports version ` +
+      `${supported}; deploy the newer application`;
+    throw new LogLogError('FORMAT_UNKNOWN', message);
+  }
+
+  /** Only an error of the application's own function is deterministic; any other comes from the store. */
+  #transact<Value>(name: string, entry: Entry, change: () => Value): Value {
+    const { options, store } = this.#parts;
+    let failure: FailedCommand | undefined;
+    try {
+      return store.transact(() => {
+        try {
+          const value = change();
+          if (value instanceof Promise) throw new TypeError(`${name} must not be asynchronous`);
+          return value;
+        } catch (cause) {
+          if (!isLocalFailure(cause)) failure = new FailedCommand(options.name, entry, cause);
+          throw cause;
+        }
+      });
+    } catch (error) {
+      throw failure === undefined || isLocalFailure(error) ? asStoreFailure(error) : failure;
+    }
+  }
+
+  #commit(entry: Entry, metadata: StateMetadata): Promise<void> | undefined {
+    const { options, client, comparison } = this.#parts;
+    comparison.changed();
+    this.#flushTimer ??= client.environment.clock.after(flushDelayMs, () => void this.#flush());
+    try {
+      return this.#advance(entry.end, metadata);
+    } catch (error) {
+      if (error instanceof CommitRejected)
+        throw new FailedCommand(options.name, entry, error.cause);
+      throw asStoreFailure(error);
+    }
+  }
+
+  #advance(offset: number, metadata = this.#metadata): Promise<void> | undefined {
+    const written = this.#parts.store.advance(offset, metadata);
+    this.#metadata = metadata;
+    this.#parts.barrier.advance(offset);
+    return written;
+  }
+
+  async #flush(): Promise<void> {
+    this.#flushTimer = undefined;
+    try {
+      await this.#parts.store.flush();
+    } catch (error) {
+      this.#parts.onWarning(asStoreFailure(error));
+    }
+  }
+
+  #stopBackgroundWork(): void {
+    this.#parts.comparison.stop();
+    this.#flushTimer?.cancel();
+    this.#flushTimer = undefined;
+  }
+}

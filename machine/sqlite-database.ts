@@ -1,0 +1,87 @@
+/** The common subset of node:sqlite and better-sqlite3, and how both report failures. */
+import { LogLogError } from '../proto/errors.js';
+import { StoreFailure } from './failures.js';
+
+/** What both libraries have in common, and `apply` gets. */
+export interface SqliteDatabase {
+  exec(sql: string): unknown;
+  prepare(sql: string): SqliteStatement;
+  close(): void;
+}
+
+export interface SqliteStatement {
+  run(...values: unknown[]): unknown;
+  get(...values: unknown[]): unknown;
+  all(...values: unknown[]): unknown[];
+  iterate(...values: unknown[]): Iterable<unknown>;
+}
+
+export type SqliteConstructor = new (path: string) => SqliteDatabase;
+
+export async function findLibrary(): Promise<SqliteConstructor> {
+  // Neither has to be there, so the compiler must not look for them.
+  const [builtIn, installed] = ['node:sqlite', 'better-sqlite3'];
+  const library = await import(builtIn)
+    .catch(() => import(installed))
+    .catch((cause: unknown) => {
+      const message = 'sqliteStore needs Node.js 22.13 or later, or the package better-sqlite3';
+      throw new LogLogError('CONFIG_INVALID', message, { cause });
+    });
+  const { DatabaseSync, default: Database } = library as Record<string, SqliteConstructor>;
+  return (DatabaseSync ?? Database) as SqliteConstructor;
+}
+
+/** Primary result codes that depend on the host and not on the SQL (sqlite.org/rescode.html). */
+const localResults = {
+  PERM: 3,
+  BUSY: 5,
+  NOMEM: 7,
+  READONLY: 8,
+  IOERR: 10,
+  CORRUPT: 11,
+  FULL: 13,
+  CANTOPEN: 14,
+  PROTOCOL: 15,
+  NOTADB: 26,
+} as const;
+
+/** Undefined for an error that every replica gets, such as a constraint violation. */
+export function localFailureOf(error: unknown): StoreFailure | undefined {
+  // node:sqlite reports the extended code as a number, better-sqlite3 by its name.
+  const { errcode = 0, code } = Object(error) as { errcode?: number; code?: unknown };
+  for (const [name, primary] of Object.entries(localResults)) {
+    if (errcode % 256 !== primary && !String(code).startsWith(`SQLITE_${name}`)) continue;
+    return new StoreFailure(error, name === 'BUSY' || name === 'FULL');
+  }
+  return undefined;
+}
+
+/** Runs a call into SQLite, and may observe or prevent it. */
+export type Interceptor = (call: () => unknown) => unknown;
+
+/** The methods that execute SQL, each with those of the object that it returns. */
+interface Methods {
+  readonly [name: string]: Methods;
+}
+
+const executingMethods: Methods = {
+  exec: {},
+  prepare: { run: {}, get: {}, all: {}, iterate: { next: {} } },
+};
+
+/** Patches the instance instead of wrapping it, so that the rest of each library's API keeps working. */
+export function interceptCalls(
+  target: unknown,
+  intercept: Interceptor,
+  methods: Methods = executingMethods,
+): void {
+  for (const [name, ofResult] of Object.entries(methods)) {
+    const original = Reflect.get(target as object, name) as (...values: unknown[]) => unknown;
+    // Fails without throwing for the frozen iterators of better-sqlite3.
+    Reflect.set(target as object, name, (...values: unknown[]): unknown => {
+      const result = intercept(() => original.apply(target, values));
+      interceptCalls(result, intercept, ofResult);
+      return result;
+    });
+  }
+}

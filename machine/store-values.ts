@@ -1,0 +1,39 @@
+/** The canonical form of keys and values, which is the same in memory, on disk and in a snapshot. */
+import { shown } from '../common/option-types.js';
+import { LogLogError } from '../proto/errors.js';
+import type { StoredValue } from './state-disk.js';
+
+/** A value of JSON, or bytes. Changing one does not change the store. */
+export type Value = string | number | boolean | null | Uint8Array | readonly unknown[] | object;
+
+/** UTF-8 cannot encode these. */
+const loneSurrogates = /\p{Surrogate}/gu;
+
+/**
+ * The key as well-formed text. Undefined for symbols and objects, whose text may depend on the host: a Date
+ * prints its time zone.
+ */
+export function canonicalKey(key: unknown): string | undefined {
+  if (typeof key === 'string') return key.replace(loneSurrogates, '\ufffd');
+  if (Buffer.isBuffer(key)) return key.toString();
+  return typeof key === 'symbol' || Object(key) === key ? undefined : String(key);
+}
+
+/** Throws INVALID_ARGUMENT for a key without a canonical form. */
+export function checkedKey(key: unknown): string {
+  const canonical = canonicalKey(key);
+  if (canonical !== undefined) return canonical;
+  throw new LogLogError('INVALID_ARGUMENT', `a key must be a string, got ${shown(key)}`);
+}
+
+/** JSON as text, bytes as they are. */
+export function storedOf(key: string, value: Value): StoredValue {
+  if (value instanceof Uint8Array) return Buffer.from(value);
+  const text = JSON.stringify(value) as string | undefined;
+  if (text !== undefined) return text;
+  throw new LogLogError('INVALID_ARGUMENT', `value of ${shown(key)} is neither JSON nor bytes`);
+}
+
+export function valueOf(stored: StoredValue): Value {
+  return typeof stored === 'string' ? (JSON.parse(stored) as Value) : Buffer.from(stored);
+}
