@@ -65,7 +65,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: loglog
-          image: loglog:0.1.0
+          image: loglog:0.2.0
           env:
             - name: LOGLOG_ID
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
