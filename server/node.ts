@@ -139,10 +139,7 @@ async function startNode(
   open: Closable[],
   onEvent: OnNodeEvent = () => undefined,
 ): Promise<ServerNode> {
-  await systemDisk.makeDirectory(settings.directory);
-  const lock = await systemDisk.lock(settings.directory);
-  open.push({ close: () => lock.release() });
-  if (lock.limitation !== undefined) settings.logger.warn({ reason: lock.limitation }, noFileLock);
+  open.push(await lockData(settings));
   const security = await openSecurity(settings);
   const { access, certificates, nodeCertificates } = security;
   open.push({ close: async () => access.close() });
@@ -204,6 +201,13 @@ async function startNode(
   const addresses = { address: clientAddress, peerAddress, httpAddress };
   settings.logger.info({ id, clusterId, ...addresses, checksums: checksumLibrary.name }, 'serving');
   return node;
+}
+
+async function lockData({ directory, logger }: NodeSettings): Promise<Closable> {
+  await systemDisk.makeDirectory(directory);
+  const lock = await systemDisk.lock(directory);
+  if (lock.limitation !== undefined) logger.warn({ reason: lock.limitation }, noFileLock);
+  return { close: () => lock.release() };
 }
 
 async function serveClients(

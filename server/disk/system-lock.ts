@@ -33,7 +33,7 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const portable = await (process.platform === 'linux' ? lockBySocket : lockByFile)(directory);
   try {
     const kernel = lockInKernel(directory);
-    return { ...kernel, release: () => kernel.release().finally(() => portable.release()) };
+    return { ...kernel, release: () => kernel.release().then(() => portable.release()) };
   } catch (error) {
     await portable.release();
     throw error instanceof LogLogError ? error : toDiskError(`lock ${directory}`, error);
