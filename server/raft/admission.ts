@@ -29,6 +29,7 @@ export function connectPeer(core: Core, peer: NodeId, incarnation: number): Link
     version: 0,
     metTick: null,
     term: 0,
+    matchOffset: 0,
     superseded: false,
   };
   state.links = [...state.links.filter((other) => other !== known), link];
@@ -39,15 +40,15 @@ export function connectPeer(core: Core, peer: NodeId, incarnation: number): Link
  * Finds out whether a peer came back with an older copy of its disk. Say node c voted for a in term
  * 5, and its disk was then restored from a backup of term 4. It would vote for b in term 5 too, and
  * the term would have two leaders. But this node remembers that c was in term 5, and c's process
- * started with an earlier one. A leader notices in the same way that acknowledged batches are
+ * started with an earlier one. A present or former leader notices in the same way that acknowledged batches are
  * missing.
  */
-export function detectLostState(core: Core, link: Link, peerState: PeerState): void {
+export function detectLostState(link: Link, peerState: PeerState): void {
   const { process, startTerm } = peerState;
   // All that was heard before is from earlier processes: this one sends nothing before its
   // handshake.
   const isNew = process !== link.process;
-  link.superseded ||= (isNew && startTerm < link.term) || lacksMatched(core, link, peerState);
+  link.superseded ||= (isNew && startTerm < link.term) || lacksMatched(link, peerState);
   link.process = process;
 }
 
@@ -56,9 +57,14 @@ export function dropPeer(core: Core, peer: NodeId): void {
   if (link !== undefined) link.up = false;
 }
 
-/** Remembers the latest term of the peer, which had it on disk before it sent it. */
+/** Remembers the latest term and acknowledgement of the peer, which had them on disk before it sent them. */
 export function observeTerm(link: Link, message: Message): void {
-  if (!isHypothetical(message)) link.term = Math.max(link.term, message.term);
+  if (isHypothetical(message) || message.term < link.term) return;
+  // The leader of the new term may truncate what the peer has acknowledged before.
+  if (message.term > link.term) link.matchOffset = 0;
+  link.term = message.term;
+  if (message.type === 'appendReply')
+    link.matchOffset = Math.max(link.matchOffset, message.matchOffset);
 }
 
 /** A pre-vote and its grant carry a term that nobody has entered yet. */
@@ -106,12 +112,10 @@ export function leastMatched({ role, links }: RaftState): number {
   return Math.min(...answering.map(({ matchOffset }) => matchOffset));
 }
 
-/** Whether the peer's log ends before what it has acknowledged to this leader. */
-function lacksMatched(core: Core, known: Link, peerState: PeerState): boolean {
-  const { role, term } = core.state;
+/** Whether the peer's log ends before what it has acknowledged to this node. */
+function lacksMatched({ term, matchOffset }: Link, peerState: PeerState): boolean {
   // In a later term another leader may have cut its log back, and nothing is lost.
-  if (role.type !== 'leader' || peerState.term > term) return false;
-  const matchOffset = findProgress(role.peers, known.peer)?.matchOffset ?? 0;
+  if (peerState.term > term) return false;
   const { durableOffset } = peerState;
   return durableOffset !== null && durableOffset < matchOffset;
 }

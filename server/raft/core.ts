@@ -60,6 +60,8 @@ export interface Link {
   metTick: number | null;
   /** The latest term that this incarnation has sent. */
   term: number;
+  /** The end of what it has acknowledged in that term. Unlike `Progress`, this outlives leadership. */
+  matchOffset: number;
   /** It came back with an older disk, and must become a new incarnation before it counts. */
   superseded: boolean;
 }

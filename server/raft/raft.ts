@@ -178,7 +178,7 @@ function onLink(core: Core, id: NodeId, incarnation: number | null): void {
 function onHandshake(core: Core, id: NodeId, peerState: PeerState, version: number): void {
   const isKnown = findLink(core, id)?.incarnation === peerState.incarnation;
   const link = connectPeer(core, id, peerState.incarnation);
-  if (isKnown) detectLostState(core, link, peerState);
+  if (isKnown) detectLostState(link, peerState);
   else link.process = peerState.process;
   link.metTick ??= core.state.tick;
   link.version = version;

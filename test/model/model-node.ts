@@ -228,7 +228,9 @@ export function normalise(node: NodeState, scope: Scope): void {
   }
   core.links.sort((one, other) => (one.peer < other.peer ? -1 : 1));
   // It tells an older copy of a directory from the directory, and nothing else.
-  if (scope.copiesMax === 0) for (const link of core.links) link.term = 0;
+  if (scope.copiesMax === 0) {
+    for (const link of core.links) Object.assign(link, { term: 0, matchOffset: 0 });
+  }
   // The next tick is too late for whatever can expire.
   if (core.transfer !== null) core.transfer = { ...core.transfer, deadlineTick: nowTick + 1 };
   if (node.queue.length === 0 && node.reports.length === 0) {

@@ -183,4 +183,16 @@ export const incarnationMutations: readonly Mutation[] = [
     'Math.max(firstIncarnation + 1,',
     'Math.max(firstIncarnation + 2,',
   ]),
+  breaks(
+    'incarnations end',
+    'acknowledgement-forgotten',
+    'accepts a copy that lacks acknowledged batches',
+    ['Math.max(link.matchOffset, message.matchOffset)', '0'],
+  ),
+  breaks(
+    'incarnations end',
+    'truncation-taken-for-loss',
+    'holds a peer to an acknowledgement of an earlier term',
+    ['if (message.term > link.term) link.matchOffset = 0;', ''],
+  ),
 ];

@@ -335,3 +335,19 @@ t.test('a leader judges a copy by what was matched in its term', async (t) => {
   acknowledge(raft, 'c', 5);
   t.match(raft.progress('c'), { matchOffset: 0 }, 'nothing of it counts');
 });
+
+t.test('a leader that has stepped down still detects an older copy', async (t) => {
+  const isTold = (state: Parameters<typeof come>[2], laterTerm?: number): boolean => {
+    const raft = leadB();
+    acknowledge(raft, 'c', 5);
+    t.ok(typesOf(tick(raft, 10)).includes('role'), 'it steps down without a quorum');
+    if (laterTerm !== undefined) {
+      raft.step(from('c', { type: 'heartbeatReply', term: laterTerm, round: 0 }));
+      raft.step(from('c', { type: 'appendReply', term: 1, matchOffset: 5 }));
+    }
+    return sent(come(raft, 'c', state), 'superseded').length > 0;
+  };
+  t.equal(isTold({ term: 1, durableOffset: 4 }), true);
+  t.equal(isTold({ term: 1, durableOffset: 5 }), false);
+  t.equal(isTold({ term: 2, durableOffset: 4 }, 2), false, 'a later leader may have truncated it');
+});
