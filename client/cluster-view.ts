@@ -31,7 +31,7 @@ export interface Member {
   readonly id: string;
   readonly votes: boolean;
   readonly address?: string;
-  /** Whether it has answered, and not failed since. */
+  /** Whether it has answered, and not failed since. An unadmitted node counts only if no other does. */
   readonly answers: boolean;
 }
 
@@ -58,10 +58,14 @@ export class ClusterView {
   readonly #connections = new Map<string, Connection>();
   /** Addresses that owe a status reply. */
   readonly #polls = new Set<string>();
+  /** Addresses whose first status request has not ended. */
+  readonly #firstPolls = new Set<string>();
+  /** Whether the first replies have shown who the members are. */
+  #isInformed = false;
   readonly #failures = new Map<string, LogLogError>();
   readonly #places = new Map<string, Place>();
   /** By node: the last that it said about itself. */
-  readonly #reports = new Map<string, Pick<NodeStatus, 'role' | 'stalled'>>();
+  readonly #reports = new Map<string, Pick<NodeStatus, 'role' | 'stalled' | 'admitted'>>();
   readonly #listeners = new Set<() => void>();
   #clusterId: string | undefined;
   #lineage: number | undefined;
@@ -85,10 +89,20 @@ export class ClusterView {
 
   /** Empty until a node has answered. */
   get members(): readonly Member[] {
+    // A node that lost its disk has nothing to read until it is admitted, which requires a quorum.
+    const isAdmitted = (id: string): boolean => this.#reports.get(id)?.admitted === true;
+    const hasAdmitted = this.#nodes.some(
+      ({ id }) => isAdmitted(id) && this.#places.get(id)?.proven,
+    );
     return this.#nodes.map(({ id, votes }) => {
       const place = this.#places.get(id);
       if (place === undefined) return { id, votes, answers: false };
-      return { id, votes, address: place.address, answers: place.proven };
+      return {
+        id,
+        votes,
+        address: place.address,
+        answers: place.proven && (isAdmitted(id) || !hasAdmitted),
+      };
     });
   }
 
@@ -101,10 +115,13 @@ export class ClusterView {
     return this.#broken;
   }
 
-  /** Resolves once a node has answered; keeps asking until then. */
+  /**
+   * Resolves once a node has answered; keeps asking until then. A removed or empty node has an outdated member
+   * list, so after a reply that is not from an admitted node with a leader, the other addresses get one attempt.
+   */
   async ready(signal: AbortSignal): Promise<void> {
     const backoff = new Backoff(this.environment.random, pollBackoffMsMax);
-    const settled = () => this.#nodes.length > 0 || this.#broken !== undefined;
+    const settled = () => this.#isInformed || this.#broken !== undefined;
     while (!settled()) {
       this.refresh();
       await this.#until(settled, backoff.next(), signal);
@@ -212,6 +229,7 @@ export class ClusterView {
   async #poll(address: string): Promise<void> {
     if (this.#polls.has(address)) return;
     this.#polls.add(address);
+    if (!this.#connections.has(address)) this.#firstPolls.add(address);
     const options = { timeoutMs: statusTimeoutMs };
     const { clock } = this.environment;
     const scope = new Scope(clock, `status of ${address}`, options, this.#closing.signal);
@@ -224,6 +242,11 @@ export class ClusterView {
     } finally {
       scope.end();
       this.#polls.delete(address);
+      this.#firstPolls.delete(address);
+      if (!this.#isInformed && this.#nodes.length > 0 && this.#firstPolls.size === 0) {
+        this.#isInformed = true;
+        this.#changed();
+      }
     }
   }
 
@@ -250,6 +273,7 @@ export class ClusterView {
       this.#logger.info({ node: status.nodeId, address }, 'connected to a node');
     }
     this.#reports.set(status.nodeId, status);
+    this.#isInformed ||= status.admitted && status.leader.leader !== undefined;
     this.#dropConnections();
     this.noteLeader(status.leader);
     this.#changed();
