@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from './disk.js';
+import { DiskError } from './disk.js';
 
 export interface EnvelopeFormat {
   /** What the file is; one word. */
@@ -115,6 +116,10 @@ export async function replaceFile(
   const file = await disk.open(path, 'create');
   try {
     await file.write(parts, 0);
+  } catch (error) {
+    // The partial file would keep the last free space.
+    if (error instanceof DiskError && error.noSpace) await disk.remove(path);
+    throw error;
   } finally {
     await file.close();
   }

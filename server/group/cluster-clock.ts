@@ -10,7 +10,7 @@
  */
 import type { Clock } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
-import type { PeerMessage } from '../peers/peer-messages.js';
+import type { TimeMessage } from '../peers/peer-messages.js';
 import type { NodeId } from '../raft/types.js';
 
 /** Clocks that are synchronised differ by much less, and messages take less. */
@@ -34,7 +34,7 @@ export class ClusterClock {
   }
 
   /** What this node tells its peers. */
-  get message(): PeerMessage {
+  get message(): TimeMessage {
     return { type: 'time', term: 0, wallMs: this.#clock.wallMs() };
   }
 

@@ -13,6 +13,7 @@ import { noMetrics } from '../../common/metrics.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { Assembler } from './assembler.js';
 import { BaseTransfer } from './base-transfer.js';
+import { Capacity } from './capacity.js';
 import { createRaft, electionTicks } from './create-raft.js';
 import { ClusterClock } from './cluster-clock.js';
 import { CommitWaits } from './commit-waits.js';
@@ -20,7 +21,7 @@ import { exportFsyncs, exportGroup } from './group-metrics.js';
 import type { Directory } from '../identity/directory.js';
 import type { Disk } from '../disk/disk.js';
 import { PeerLinks } from '../peers/peer-links.js';
-import { foundedBy } from '../raft/membership.js';
+import { findMember, foundedBy } from '../raft/membership.js';
 import { MemberRequests } from './member-requests.js';
 import { Members } from './members.js';
 import type { OpenedStore } from './opening.js';
@@ -90,7 +91,11 @@ export class Group {
   readonly #trimmer: Trimmer;
   readonly #retention: Retention;
   readonly #bases: BaseTransfer;
+  readonly #capacity: Capacity;
   readonly #onEvent: OnNodeEvent;
+  /** Connected peers, including those that are not members. */
+  readonly #linked = new Set<NodeId>();
+  #isDegraded = false;
   #reportFailure: (error: LogLogError) => void = () => undefined;
   #chores: Timer | null = null;
   #state: 'running' | 'failed' | 'stopped' = 'running';
@@ -153,7 +158,9 @@ export class Group {
       logger: settings.logger,
       handlers: this.#replicaHandlers(),
     });
+    this.#capacity = this.#createCapacity();
     this.#orderer = new Orderer({
+      capacity: this.#capacity,
       replica: this.#replica,
       store,
       outbox: this.#outbox,
@@ -176,9 +183,7 @@ export class Group {
     const onTrimmed = (origin: Place) => this.#trimmed(origin);
     const trimmer = new Trimmer({ ...common, bases, onTrimmed });
     this.#trimmer = trimmer;
-    const nowMs = () => this.#clusterClock.nowMs();
-    const matched = () => leastMatched(raft.state);
-    this.#retention = new Retention({ ...common, settings, nowMs, matched, trimmer });
+    this.#retention = this.#createRetention(() => leastMatched(raft.state));
     this.service = new Service({
       ...{ directory, members, store, processStatus, repairedAtStart: repaired },
       replica: this.#replica,
@@ -192,6 +197,33 @@ export class Group {
     });
     const [orderer, pool, readers] = [this.#orderer, this.#pool, this.#readers];
     exportGroup(metrics, { clock, members, raft, store, orderer, pool, readers });
+  }
+
+  #createCapacity(): Capacity {
+    return new Capacity({
+      id: this.#settings.id,
+      retainBytes: this.#settings.retainBytes,
+      clock: this.#clock,
+      store: this.#store,
+      membership: () => this.#replica.membership,
+      isDeferred: () => this.#retention.isDeferred,
+      onResume: () => this.#orderer.resume(),
+    });
+  }
+
+  #createRetention(matched: () => number): Retention {
+    return new Retention({
+      settings: this.#settings,
+      clock: this.#clock,
+      nowMs: () => this.#clusterClock.nowMs(),
+      store: this.#store,
+      matched,
+      orderer: this.#orderer,
+      trimmer: this.#trimmer,
+      logger: this.#settings.logger,
+      onDeferred: () => this.#capacity.pacing.review(),
+      onFailed: (error) => this.#fail(error),
+    });
   }
 
   #replicaHandlers(): ReplicaHandlers {
@@ -221,7 +253,13 @@ export class Group {
         this.#donors.linkChanged(peer, incarnation !== null);
         this.#replica.step({ type: 'link', peer, incarnation });
         // Before a vote: a new leader has to know the time.
-        if (incarnation !== null) this.#links.send(peer, this.#clusterClock.message);
+        if (incarnation !== null) {
+          this.#linked.add(peer);
+          this.#report(peer);
+        } else {
+          this.#linked.delete(peer);
+          this.#capacity.update(peer, null);
+        }
       },
       onHandshake: (peer, state, version) =>
         this.#replica.step({ type: 'handshake', peer, state, version }),
@@ -235,6 +273,7 @@ export class Group {
     this.#dial();
     this.#replica.start(this.#settings.electionTimeoutMs / electionTicks);
     this.#scrubber.start();
+    this.#measure();
     this.#doChores();
   }
 
@@ -272,7 +311,10 @@ export class Group {
             .catch((error: unknown) => this.#fail(error));
           break;
         case 'time':
+          if (message.notMember === true) this.#noteRemoval(from);
+          if (!this.#members.ids.includes(from)) break;
           this.#clusterClock.heard(from, message.wallMs);
+          if (this.#linked.has(from)) this.#capacity.update(from, message);
           break;
         case 'repairRequest':
           void this.#donors.answer(from, message);
@@ -303,11 +345,50 @@ export class Group {
     this.#orderer.synced();
     this.#readers.advanced();
     this.#trimmer.advance();
+    this.#retention.advance();
   }
 
   #trimmed({ offset, chain }: Place): void {
     this.#replica.step({ type: 'trimmed', offset, chain });
     this.#retention.look();
+    this.#measure();
+  }
+
+  /** Measures the free disk space, and reports to the peers. */
+  #measure(): void {
+    this.#capacity
+      .measure()
+      .then(() => {
+        if (this.#state !== 'running') return;
+        for (const peer of this.#linked) this.#report(peer);
+        this.#reportDegradation();
+        if (!this.#isDegraded) this.#store.keepReserve();
+      })
+      .catch((error: unknown) => this.#fail(error));
+  }
+
+  #report(peer: NodeId): void {
+    const { leadingTerm, membership } = this.#replica;
+    const isCommitted = (this.#store.tip.memberships.at(-1)?.end ?? 0) <= this.#store.commitOffset;
+    const notMember =
+      leadingTerm !== null && isCommitted && findMember(membership, peer) === undefined;
+    this.#links.send(peer, {
+      ...this.#clusterClock.message,
+      ...this.#capacity.report,
+      ...(notMember && { notMember }),
+    });
+  }
+
+  /** A node that waits to be added is not a member either, but its own log does not list it. */
+  #noteRemoval(leader: NodeId): void {
+    const { id, logger } = this.#settings;
+    const wasMember = this.#store.endOffset > 0 && this.#members.ids.includes(id);
+    if (!wasMember || this.#replica.admitted || this.#members.isRemoved) return;
+    this.#members.isRemoved = true;
+    logger.warn(
+      { leader },
+      "this node was removed from the cluster; stop it, or add it again with 'loglog members add'",
+    );
   }
 
   async #installBase(base: LogSummary, generation: number): Promise<void> {
@@ -342,10 +423,17 @@ export class Group {
   }
 
   #stalled(reason: string | null): void {
+    this.#orderer.stall(reason);
+    this.#reportDegradation();
+  }
+
+  #reportDegradation(): void {
+    const reason = this.#orderer.stalled;
+    if (this.#isDegraded === (reason !== null)) return;
+    this.#isDegraded = reason !== null;
     const { logger } = this.#settings;
     if (reason === null) logger.info({}, 'disk has room again; accepting appends');
     else logger.warn({ reason }, 'disk is full; serving reads only');
-    this.#orderer.stall(reason);
     this.#onEvent(reason === null ? { type: 'recovered' } : { type: 'degraded', reason });
   }
 
@@ -364,6 +452,7 @@ export class Group {
 
   #end(error: LogLogError): void {
     this.#chores?.cancel();
+    this.#capacity.pacing.stop();
     this.#scrubber.stop();
     this.#trimmer.stop();
     this.#donors.stop();
@@ -380,10 +469,7 @@ export class Group {
       this.#dial();
       this.#bases.expire();
       this.#retention.look();
-      const { message } = this.#clusterClock;
-      for (const id of this.#members.ids) {
-        if (id !== this.#settings.id) this.#links.send(id, message);
-      }
+      this.#measure();
       this.#doChores();
     });
   }

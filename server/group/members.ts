@@ -20,6 +20,8 @@ export class Members {
   #term = 0;
   /** How often a leader was found that was not known before. */
   leaderChanges = 0;
+  /** A leader has reported that this node is no longer a member. Its own log never learns that. */
+  isRemoved = false;
 
   constructor(founding: Membership, ownId: NodeId) {
     this.#current = () => founding;
@@ -64,6 +66,7 @@ export class Members {
   setLeader(leader: NodeId | null, term: number): boolean {
     const changed = leader !== this.#leader || term !== this.#term;
     if (leader !== null && leader !== this.#leader) this.leaderChanges += 1;
+    if (leader !== null) this.isRemoved = false;
     this.#leader = leader;
     this.#term = term;
     return changed;
@@ -87,7 +90,8 @@ export class Members {
   notLeader(outcome: Outcome = 'none'): LogLogError {
     const { leader } = this;
     if (leader === undefined) {
-      return new LogLogError('NO_LEADER', 'this node knows of no leader', { outcome });
+      const reason = this.isRemoved ? 'was removed from the cluster' : 'knows of no leader';
+      return new LogLogError('NO_LEADER', `this node ${reason}`, { outcome });
     }
     if (leader.id === this.#ownId) {
       return new LogLogError('NO_LEADER', 'leadership is being handed over to another node', {

@@ -6,11 +6,12 @@ import type { Batch, KeyHash } from '../../proto/batch.js';
 import { batchEnd, noKey, sumsOf } from '../../proto/batch.js';
 import { encodeEntries } from '../../proto/entries.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
-import { cursorsMax } from '../../proto/limits.js';
+import { cursorsMax, headerBytes } from '../../proto/limits.js';
 import type { WriteHello } from '../../proto/service.js';
 import type { Producer, ProducerBatch } from '../log/producers.js';
 import { producerIdOf } from '../log/producers.js';
 import type { NodeId } from '../raft/types.js';
+import type { Capacity } from './capacity.js';
 import type { ClusterClock } from './cluster-clock.js';
 import type { CommitWaits } from './commit-waits.js';
 import { cursorBody } from '../log/cursors.js';
@@ -65,6 +66,7 @@ export class Orderer {
   readonly #members: Members;
   readonly #clusterClock: ClusterClock;
   readonly #waits: CommitWaits;
+  readonly #capacity: Capacity;
   /** Rejections that wait for a ReadIndex round. */
   #confirming = 0;
   #stalled: string | null = null;
@@ -77,6 +79,7 @@ export class Orderer {
     members: Members;
     clusterClock: ClusterClock;
     waits: CommitWaits;
+    capacity: Capacity;
   }) {
     this.#replica = parts.replica;
     this.#store = parts.store;
@@ -84,11 +87,13 @@ export class Orderer {
     this.#members = parts.members;
     this.#clusterClock = parts.clusterClock;
     this.#waits = parts.waits;
+    this.#capacity = parts.capacity;
   }
 
   /** False asks clients to wait for `onRoom`. A node that does not lead rejects appends at once. */
   get hasRoom(): boolean {
     if (this.#replica.leadingTerm === null) return true;
+    if (this.#capacity.pacing.mustPause()) return false;
     const pendingBytes = this.#store.endOffset - this.#store.readableOffset;
     return pendingBytes < pendingBytesMax && this.#waits.count < waitingMax;
   }
@@ -104,7 +109,7 @@ export class Orderer {
 
   /** Why the disk accepts no more writes for now; null if it does. */
   get stalled(): string | null {
-    return this.#stalled;
+    return this.#stalled ?? this.#capacity.quota.shortage;
   }
 
   /** The disk is full (a reason), or has room again (null). */
@@ -126,6 +131,8 @@ export class Orderer {
     const isNewName = hello.epoch === 0 && hello.producer !== undefined && known === undefined;
     const nameProblem = isNewName ? table.nameProblem(this.#clusterClock.nowMs()) : undefined;
     const isNew = hello.epoch === 0 && known?.session !== hello.session;
+    const spaceProblem = isNew ? this.#capacity.quota.check(headerBytes) : undefined;
+    if (spaceProblem !== undefined) throw spaceProblem;
     if (isNew && nameProblem === undefined) this.#openEpoch(hello);
     await this.#confirm();
     if (nameProblem !== undefined) throw nameProblem;
@@ -208,6 +215,11 @@ export class Orderer {
     this.#callIfRoom();
   }
 
+  /** Trimming has caught up with the appends. */
+  resume(): void {
+    this.#callIfRoom();
+  }
+
   /** Another leader may still commit what this node has ordered. */
   deposed(): void {
     this.#failWaiting(this.#members.notLeader('unknown'));
@@ -233,6 +245,8 @@ export class Orderer {
   }
 
   #order(append: Append): void {
+    const error = this.#capacity.quota.check(headerBytes + append.body.length);
+    if (error !== undefined) return append.done({ type: 'failed', error });
     const { kind, producer, epoch, sequence, entryCount, bodyChecksum, key, digest } = append;
     const sums = { entryCount, bodyChecksum, key, digest };
     const proposal = { kind, producer, epoch, sequence, ...sums };

@@ -7,7 +7,10 @@ import type { Logger } from '../../common/logger.js';
 import { decodeHeader } from '../../proto/batch.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { NodeSettings } from '../identity/options.js';
+import { apartMsMax } from './cluster-clock.js';
+import { reservedBytes } from './disk-quota.js';
 import type { Orderer } from './orderer.js';
+import { SegmentAges } from './segment-ages.js';
 import type { Store } from './store.js';
 import type { Trimmer } from './trimmer.js';
 
@@ -37,6 +40,8 @@ export interface RetentionParts {
   readonly orderer: Pick<Orderer, 'problem'>;
   readonly trimmer: Pick<Trimmer, 'trim'>;
   readonly logger: Logger;
+  /** Called when `isDeferred` becomes true. */
+  readonly onDeferred: () => void;
   readonly onFailed: (error: unknown) => void;
 }
 
@@ -48,7 +53,9 @@ interface Due {
 
 export class Retention {
   readonly #parts: RetentionParts;
+  readonly #ages: SegmentAges;
   #isBusy = false;
+  #isDeferred = false;
   #pausedUntilMs = 0;
   /** Since when a node gets the log from its beginning; null if none does. */
   #waitingSinceMs: number | null = null;
@@ -57,6 +64,17 @@ export class Retention {
 
   constructor(parts: RetentionParts) {
     this.#parts = parts;
+    this.#ages = new SegmentAges(parts.store.files, parts.settings.retainAgeMs);
+  }
+
+  /** Whether entries that are due are being kept: for a cursor or a node, or because a trim has failed. */
+  get isDeferred(): boolean {
+    return this.#isDeferred;
+  }
+
+  #defer(): void {
+    this.#isDeferred = true;
+    this.#parts.onDeferred();
   }
 
   /** More is committed. A fast writer adds hundreds of megabytes between two looks at the rest. */
@@ -102,6 +120,7 @@ export class Retention {
     } catch (error) {
       if (!(error instanceof LogLogError) || error.code === 'DISK_FAILED') throw error;
       this.#pausedUntilMs = clock.monotonicMs() + retryMs;
+      this.#defer();
       // Another leader goes on.
       if (orderer.problem !== undefined) return;
       logger.warn({ code: error.code, reason: error.message }, 'cannot remove old entries yet');
@@ -112,10 +131,12 @@ export class Retention {
   async #allowed(): Promise<Due | undefined> {
     const { clock, store } = this.#parts;
     const due = await this.#due(1);
+    this.#isDeferred = false;
     if (due === undefined) return undefined;
     const cursors = this.#cursorsBefore(due.before);
     const needed = Math.min(this.#neededByNode(due.before), ...cursors.map(([, offset]) => offset));
     if (needed >= due.before) return due;
+    this.#defer();
     const free = this.#bases.findLast((base) => base <= needed) ?? 0;
     const mayHurry = !cursors.some(([name]) => neededCursors.test(name));
     const urgent = mayHurry ? await this.#due(2) : undefined;
@@ -165,9 +186,10 @@ export class Retention {
     const { retainAgeMs } = settings;
     if (retainAgeMs === Infinity) return undefined;
     const oldestMs = nowMs() - factor * retainAgeMs;
+    await this.#observeAges();
     let due: Due | undefined;
     for (const before of this.#bases.slice(1)) {
-      const timeMs = await this.#lastTimeBefore(before);
+      const timeMs = await this.#writtenByMs(before);
       if (timeMs >= oldestMs) break;
       const newest = new Date(timeMs).toISOString();
       const reason = `the newest of them is from ${newest}, and retainAgeMs is ${retainAgeMs}`;
@@ -181,9 +203,14 @@ export class Retention {
     const { retainFreeBytes } = settings;
     if (retainFreeBytes === 0) return undefined;
     const freeBytes = await store.files.disk.freeBytes(store.files.directory);
-    if (freeBytes >= retainFreeBytes) return undefined;
+    // Appends stop at the reserved space, so a lower threshold would never be reached.
+    const wantedBytes = Math.max(
+      retainFreeBytes,
+      2 * reservedBytes(store.files.format.segmentBytesMax),
+    );
+    if (freeBytes >= wantedBytes) return undefined;
     const reason = `${freeBytes} bytes are free, and retainFreeBytes is ${retainFreeBytes}`;
-    return this.#dueFrom(store.log.firstOffset + retainFreeBytes - freeBytes, reason);
+    return this.#dueFrom(store.log.firstOffset + wantedBytes - freeBytes, reason);
   }
 
   /** Removes at least what is before `offset`, if there are enough segments. */
@@ -191,6 +218,22 @@ export class Retention {
     const bases = this.#bases;
     const before = bases.find((base) => base >= offset) ?? bases.at(-1);
     return before === undefined ? undefined : { before, reason };
+  }
+
+  async #observeAges(): Promise<void> {
+    const { store, nowMs } = this.#parts;
+    if (store.committed.lastTimeMs <= nowMs() + apartMsMax) return;
+    const newest = store.log.segments.findLast((base) => base <= store.readableOffset) ?? 0;
+    await this.#ages.observe(newest, nowMs());
+  }
+
+  /**
+   * Observations count only while the timestamp is in the future. If they were made by a clock that was behind,
+   * they would make recent entries look old once that clock is corrected.
+   */
+  async #writtenByMs(before: number): Promise<number> {
+    const timeMs = await this.#lastTimeBefore(before);
+    return timeMs > this.#parts.nowMs() + apartMsMax ? this.#ages.writtenByMs(before) : timeMs;
   }
 
   async #lastTimeBefore(before: number): Promise<number> {

@@ -10,9 +10,10 @@ import type { Clock } from '../../common/clock.js';
 import { asLogLogError, assert, LogLogError } from '../../proto/errors.js';
 import type { BaseFile } from '../log/base.js';
 import { beginInstall, finishInstall, loadBase } from '../log/base.js';
-import { loadCheckpoint, saveCheckpoint } from '../log/checkpoint.js';
+import { dropCheckpointsAfter, loadCheckpoint, saveCheckpoint } from '../log/checkpoint.js';
 import type { Disk } from '../disk/disk.js';
 import { DiskError } from '../disk/disk.js';
+import { createReserve, releaseReserve } from '../disk/reserve-file.js';
 import type { LogHandlers } from '../log/log-options.js';
 import { Log } from '../log/log.js';
 import type { RepairReport } from '../repair/log-repair.js';
@@ -84,6 +85,10 @@ export class Store {
   #tip: LogState;
   #checkpoint: { offset: number; batches: number; saving: Promise<void> | null };
   #onFailed: (error: LogLogError) => void = () => undefined;
+  /** Settles when the reserve file has been written; null while there is none. */
+  #reserving: Promise<void> | null = null;
+  /** Settles when the write that uses the reserve has ended; null if there is none. */
+  #reclaiming: Promise<void> | null = null;
   /** Since the node was started. */
   committedBatches = 0;
 
@@ -245,7 +250,7 @@ export class Store {
     await this.#checkpoint.saving;
     const { state } = base;
     const replaceFiles = async () => {
-      await beginInstall(this.files.disk, this.files.directory, base);
+      await this.withReserve(() => beginInstall(this.files.disk, this.files.directory, base));
       await finishInstall(this.files.disk, this.files.directory);
     };
     await this.repair.exclusively(() => this.log.replace(state.place, generation, replaceFiles));
@@ -258,6 +263,7 @@ export class Store {
   /** Remembers the committed state on disk, so that a restart need not read what is before it. */
   async saveCheckpoint(): Promise<void> {
     await this.#checkpoint.saving;
+    if (this.#reclaiming !== null) return;
     const offset = this.commitOffset;
     // A restart begins to read here. A majority of others may have committed this place while this
     // node's write is still in flight: after a power failure its log would end before the checkpoint.
@@ -267,7 +273,42 @@ export class Store {
     this.#checkpoint.saving = null;
   }
 
+  /** Creates the reserve file in the background, once the log has a segment that can be trimmed. */
+  keepReserve(): void {
+    if (this.log.segments.length < 2 || this.#reclaiming !== null) return;
+    const { disk, directory, format } = this.files;
+    this.#reserving ??= createReserve(disk, directory, format.segmentBytesMax).then(
+      (exists) => {
+        if (!exists) this.#reserving = null;
+      },
+      (error: unknown) => this.#onFailed(asLogLogError(error)),
+    );
+  }
+
+  /**
+   * Runs a write that allows segments to be deleted. On a full disk it gives up the reserve file, and then the
+   * checkpoints, which are a cache and about as large as a base.
+   */
+  async withReserve(write: () => Promise<void>): Promise<void> {
+    if (await fits(write)) return;
+    while (this.#reclaiming !== null) await this.#reclaiming.catch(() => undefined);
+    this.#reclaiming = this.#reclaimFor(write).finally(() => (this.#reclaiming = null));
+    await this.#reclaiming;
+  }
+
+  async #reclaimFor(write: () => Promise<void>): Promise<void> {
+    const { disk, directory } = this.files;
+    await this.#reserving;
+    this.#reserving = null;
+    await releaseReserve(disk, directory);
+    if (await fits(write)) return;
+    await this.#checkpoint.saving;
+    await dropCheckpointsAfter(disk, directory, -1);
+    await write();
+  }
+
   async close(): Promise<void> {
+    await this.#reserving;
     await this.log.close();
     await this.saveCheckpoint();
   }
@@ -304,6 +345,17 @@ async function statesIn(
   // The log may have been trimmed since.
   const isNewer = saved !== undefined && saved.offset > base.endOffset;
   return { base, committed: isNewer ? LogState.fromJson(saved.value) : base.clone() };
+}
+
+/** Returns false if `write` fails because the disk is full. */
+async function fits(write: () => Promise<void>): Promise<boolean> {
+  try {
+    await write();
+    return true;
+  } catch (error) {
+    if (error instanceof DiskError && error.noSpace) return false;
+    throw error;
+  }
 }
 
 function meaningOf(header: BatchHeader, body: Buffer): Uncommitted {

@@ -123,7 +123,7 @@ export class Trimmer {
     const { disk, directory } = store.files;
     try {
       const base = await this.#baseOf(trim);
-      await saveBase(disk, directory, base);
+      await store.withReserve(() => saveBase(disk, directory, base));
       await store.repair.exclusively(async () => {
         // Another node's base may have replaced the log meanwhile. That log begins later, and must not go back.
         if (trim.offset > store.log.firstOffset) await store.log.trim(base.place);

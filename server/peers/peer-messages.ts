@@ -29,8 +29,7 @@ export type PeerAppend = Omit<CoreAppend, 'marks'> & {
 export type PeerMessage =
   | Exclude<Message, { type: 'append' }>
   | PeerAppend
-  /** The sender's clock, in milliseconds since 1970. */
-  | { readonly type: 'time'; readonly term: number; readonly wallMs: number }
+  | TimeMessage
   /** From a follower that has references to these batches, but not their bodies. */
   | { readonly type: 'bodyRequest'; readonly term: number; readonly offsets: readonly number[] }
   | { readonly type: 'bodies'; readonly term: number; readonly items: readonly Item[] }
@@ -93,4 +92,22 @@ export interface PeerTransport {
   /** Drops the message if there is no link; closes a link on which too much waits. */
   send(to: NodeId, message: PeerMessage): void;
   close(): Promise<void>;
+}
+
+/** Advisory state of a node. Release 0.1.0 neither sends nor reads it. */
+export interface NodeReport {
+  /** Where the sender's log begins. */
+  readonly firstOffset?: number;
+  /** The offset up to which the sender can store appends and keep its reserved disk space. */
+  readonly offsetLimit?: number;
+}
+
+/** Sent to every connected peer once per second, and after each trim. */
+export interface TimeMessage extends NodeReport {
+  readonly type: 'time';
+  readonly term: number;
+  /** The sender's clock, in milliseconds since 1970. */
+  readonly wallMs: number;
+  /** From a leader: the receiver is not a member of the cluster. */
+  readonly notMember?: boolean;
 }

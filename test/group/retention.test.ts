@@ -168,3 +168,44 @@ t.test('without these options everything is kept', async (t) => {
   t.same(removals, []);
   await cluster.close();
 });
+
+t.test('a writer at full speed cannot outrun trimming on any node', async (t) => {
+  const retainBytes = 8 * segmentBytes;
+  const { cluster, client, clock } = await started({ retainBytes });
+  const [slow] = cluster.others(await cluster.leader());
+  slow.diskDelayMs = (operation) => (operation === 'read' ? 30 : 1);
+  const mostUsed = watchDisks(cluster);
+  for (let i = 0; i < 300; i += 1) await clock.run(client.append(Buffer.alloc(entryBytes)));
+  t.ok(mostUsed() <= retainBytes + 3 * segmentBytes + otherBytesMax, `used ${mostUsed()} bytes`);
+  await cluster.close();
+});
+
+const yearMs = 365 * 86_400_000;
+
+t.test('retention by age resumes after the clock was a year ahead, across restarts', async (t) => {
+  const cluster = await SimulatedCluster.start({ size: 1, node: { retainAgeMs: 60_000 } });
+  const [node, client, { clock }] = [cluster.node('n1'), cluster.client(), cluster];
+  node.clock.jump(yearMs);
+  await clock.run(append(cluster, client, 1));
+  node.clock.jump(-yearMs);
+  await clock.run(append(cluster, client, 19));
+  await clock.pass(50_000);
+  t.equal((await node.status()).firstOffset, 0, 'nothing is removed early');
+  node.crash();
+  await clock.run(node.start());
+  await clock.pass(20_000);
+  t.equal((await clock.run(collect(client.read()))).length, 2, 'only the newest segment is left');
+  await cluster.close();
+});
+
+t.test('a clock that was a year behind does not make recent entries expire', async (t) => {
+  const cluster = await SimulatedCluster.start({ size: 1, node: { retainAgeMs: 60_000 } });
+  const node = cluster.node('n1');
+  await cluster.clock.run(append(cluster, cluster.client(), 20));
+  for (const jumpMs of [-yearMs, yearMs]) {
+    node.clock.jump(jumpMs);
+    await cluster.clock.pass(5000);
+    t.equal((await node.status()).firstOffset, 0);
+  }
+  await cluster.close();
+});

@@ -70,6 +70,7 @@ export const areas: readonly Area[] = [
       'group/trim-crash.test.js',
       'group/trimming.test.js',
       'group/retention.test.js',
+      'group/disk-quota.test.js',
       'group/cursors.test.js',
       'raft/random.test.js',
       'log',

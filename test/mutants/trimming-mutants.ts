@@ -53,14 +53,14 @@ export const trimmingMutations: readonly Mutation[] = [
     'segments-before-base',
     'deletes segments before the base is saved',
     [
-      `await saveBase(disk, directory, base);
+      `await store.withReserve(() => saveBase(disk, directory, base));
     await store.repair.exclusively(async () => {
       if (trim.offset > store.log.firstOffset) await store.log.trim(base.place);
     });`,
       `await store.repair.exclusively(async () => {
       if (trim.offset > store.log.firstOffset) await store.log.trim(base.place);
     });
-    await saveBase(disk, directory, base);`,
+    await store.withReserve(() => saveBase(disk, directory, base));`,
     ],
   ),
   breaks('a base is everything', 'trim-goes-back', 'takes back a log that was replaced meanwhile', [
@@ -92,4 +92,26 @@ export const trimmingMutations: readonly Mutation[] = [
     'if (prevOffset < log.firstOffset) return sendBase(core, peer);',
     '',
   ]),
+  breaks('a full disk passes', 'quota-ignored', 'lets appends use the reserved space', [
+    'if (end <= this.#quorumLimit)',
+    'if (end <= Infinity)',
+  ]),
+  breaks('a full disk passes', 'quota-of-leader-only', 'ignores the disks of the followers', [
+    'reports.get(voter)?.offsetLimit ?? Infinity',
+    'Infinity',
+  ]),
+  breaks('a full disk passes', 'reserve-kept', 'cannot save a base on a full disk', [
+    'await releaseReserve(disk, directory);',
+    'return write();',
+  ]),
+  breaks('old entries go by themselves', 'trim-outrun', 'appends faster than the nodes trim', [
+    'if (this.#capacity.pacing.mustPause()) return false;',
+    '',
+  ]),
+  breaks(
+    'old entries go by themselves',
+    'ages-forgotten',
+    'restarts the age of future-dated segments',
+    ['this.#observations ??= await this.#load();', 'this.#observations ??= [];'],
+  ),
 ];

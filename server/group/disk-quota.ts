@@ -1,0 +1,96 @@
+/**
+ * Rejects appends before they fill the disks. An election and a trim are log writes too: behind a batch that does
+ * not fit they would wait forever, and the cluster could not free any space.
+ *
+ * Each node converts its free space to the offset up to which it can store the log, and reports that to its peers.
+ * Unlike a number of free bytes, the offset stays valid between two measurements, however fast clients write.
+ */
+import { LogLogError } from '../../proto/errors.js';
+import { blockBytes } from '../disk/disk.js';
+import type { DiskRoom } from '../disk/disk-room.js';
+import type { NodeReport } from '../peers/peer-messages.js';
+import { quorumValue } from '../raft/quorum.js';
+import type { Membership, NodeId } from '../raft/types.js';
+import type { Store } from './store.js';
+import { preallocateBytes } from './store.js';
+
+/** For control batches, the first chunk of a new segment, and both copies of a base. */
+const controlBytesMax = 4 * 2 ** 20;
+
+/** The file header and the index of a segment, each rounded up to whole blocks. */
+const segmentOverheadBytes = 4 * blockBytes;
+
+/** Free space that appends may not use: 12 MiB with the default segment size. */
+export function reservedBytes(segmentBytesMax: number): number {
+  return (
+    Math.min(preallocateBytes, segmentBytesMax) + Math.min(controlBytesMax, 2 * segmentBytesMax)
+  );
+}
+
+export interface DiskQuotaParts {
+  readonly id: NodeId;
+  readonly store: Store;
+  readonly room: DiskRoom;
+  /** The latest report of each connected peer. */
+  readonly reports: ReadonlyMap<NodeId, NodeReport>;
+  readonly membership: () => Membership;
+}
+
+export class DiskQuota {
+  readonly #parts: DiskQuotaParts;
+  #ownLimit = Infinity;
+  #quorumLimit = Infinity;
+  /** The last rejection: where the entries ended then, and where the batch would have ended. */
+  #rejected: { readonly dataEnd: number; readonly end: number } | null = null;
+
+  constructor(parts: DiskQuotaParts) {
+    this.#parts = parts;
+  }
+
+  /** The offset up to which this node can store appends; Infinity while it is unknown. */
+  get offsetLimit(): number {
+    return this.#ownLimit;
+  }
+
+  /** Why appends do not fit, for status and metrics; null if they do. */
+  get shortage(): string | null {
+    const { endOffset, tip } = this.#parts.store;
+    const wanted = this.#rejected?.dataEnd === tip.dataEnd ? this.#rejected.end : 0;
+    if (Math.max(endOffset, wanted) > this.#ownLimit) return `the disk is full, ${exceptReserve}`;
+    return wanted > this.#quorumLimit ? quorumIsFull : null;
+  }
+
+  /** Returns the error for a batch of this size if a quorum cannot store it. */
+  check(bytes: number): LogLogError | undefined {
+    const { endOffset, tip } = this.#parts.store;
+    const end = endOffset + bytes;
+    if (end <= this.#quorumLimit) return undefined;
+    this.#rejected = { dataEnd: tip.dataEnd, end };
+    const message = `${quorumIsFull}; remove old entries with 'loglog trim', or add disk space`;
+    return new LogLogError('RESOURCE_EXHAUSTED', message);
+  }
+
+  async measure(): Promise<void> {
+    const { store, room } = this.#parts;
+    const { segmentBytesMax } = store.files.format;
+    const { durableOffset } = store;
+    const usable = ((await room.freeBytes()) ?? Infinity) - reservedBytes(segmentBytesMax);
+    const share = segmentBytesMax / (segmentBytesMax + segmentOverheadBytes);
+    this.#ownLimit = Math.max(0, durableOffset + Math.floor(usable * share));
+    this.review();
+  }
+
+  /** Call when a report has changed. A peer that reports no limit, such as an older release, has none. */
+  review(): void {
+    const { id, reports, membership } = this.#parts;
+    const limit = quorumValue(membership(), (voter) => {
+      if (voter === id) return this.#ownLimit;
+      return reports.has(voter) ? (reports.get(voter)?.offsetLimit ?? Infinity) : -1;
+    });
+    // Without a connected quorum, disk space is not the reason to give to clients.
+    this.#quorumLimit = limit < 0 ? Infinity : limit;
+  }
+}
+
+const exceptReserve = 'except for the space reserved for elections and trimming';
+const quorumIsFull = `the disks needed for a quorum are full, ${exceptReserve}`;
