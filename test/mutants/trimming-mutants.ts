@@ -95,13 +95,14 @@ export const trimmingMutations: readonly Mutation[] = [
   breaks('a full disk passes', 'quota-ignored', 'lets appends use the reserved space', [
     'if (end <= this.#quorumLimit)',
     'if (end <= Infinity)',
+    'DiskQuota',
   ]),
   breaks('a full disk passes', 'quota-of-leader-only', 'ignores the disks of the followers', [
     'reports.get(voter)?.offsetLimit ?? Infinity',
     'Infinity',
   ]),
   breaks('a full disk passes', 'reserve-kept', 'cannot save a base on a full disk', [
-    'await releaseReserve(disk, directory);',
+    'this.#reserving = null; await releaseReserve(disk, directory);',
     'return write();',
   ]),
   breaks('old entries go by themselves', 'trim-outrun', 'appends faster than the nodes trim', [
