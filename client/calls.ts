@@ -288,12 +288,23 @@ export async function clusterStatus(
   signal: AbortSignal,
 ): Promise<ClusterStatus> {
   await cluster.ready(signal);
-  const { clusterId, members } = cluster;
+  const { clusterId } = cluster;
   assert(clusterId !== undefined, 'a cluster that is ready has an id');
   if (options.node !== undefined) cluster.checkMember(options.node);
-  const wanted = members.filter(({ id }) => (options.node ?? id) === id);
-  const asked = wanted.map((member) => nodeStatus(cluster, member, options.timeoutMs, signal));
-  const nodes = await Promise.all(asked);
+  const wanted = (): Member[] => cluster.members.filter(({ id }) => (options.node ?? id) === id);
+  const statusOf = (member: Member) => nodeStatus(cluster, member, options.timeoutMs, signal);
+  let nodes = await Promise.all(wanted().map(statusOf));
+  // The replies may show that the members have changed since this client last heard of them.
+  for (const node of nodes) if (node.reachable) cluster.noteMembers(node);
+  if (options.node === undefined) {
+    const known = new Map(nodes.map((node) => [node.id, node]));
+    nodes = await Promise.all(
+      wanted().map(async (member) => ({
+        ...(known.get(member.id) ?? (await statusOf(member))),
+        votes: member.votes,
+      })),
+    );
+  }
   // A node that has come up meanwhile may have an address that the others did not know yet.
   if (nodes.some(({ reachable }) => !reachable)) cluster.refresh();
   const { id: leader = null, term } = newestLeader(nodes);

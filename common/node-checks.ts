@@ -32,7 +32,13 @@ export function readinessOf(status: KnownStatus): readonly Check[] {
     { name: 'log' },
     { name: 'serving' },
     check('leader', status.leader.leader !== undefined, 'this node knows of no leader'),
-    check('admitted', status.admitted, 'the others have not admitted this node yet'),
+    check(
+      'admitted',
+      status.admitted,
+      status.removed === true
+        ? 'this node was removed from the cluster'
+        : 'the others have not admitted this node yet',
+    ),
   ];
 }
 

@@ -265,6 +265,8 @@ export interface NodeStatus extends InLineage {
   readonly repairs: RepairCounters;
   /** Why the node cannot write at the moment: its disk is full. */
   readonly stalled?: string;
+  /** Set if the node was removed from the cluster. Its list of nodes is outdated then. */
+  readonly removed?: boolean;
 }
 
 export interface TransferReply {

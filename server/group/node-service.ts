@@ -192,6 +192,7 @@ export class Service implements LogLogService {
       incarnation,
       admitted: replica.admitted,
       repairs: this.#repairs,
+      ...(members.isRemoved && { removed: true }),
       ...(orderer.stalled !== null && { stalled: orderer.stalled }),
     };
   }

@@ -17,10 +17,14 @@ async function started(options: ClusterOptions = {}) {
 
 t.test('a removed node reports its removal, and clients list the current members', async (t) => {
   const { cluster, client, clock, warnings } = await started({ spares: 1 });
+  const earlier = cluster.client('earlier');
+  await clock.run(earlier.status());
   await clock.run(client.changeMembers({ type: 'add', id: 'n4', address: 'n4:1' }));
   await clock.run(client.changeMembers({ type: 'replace', id: 'n1', by: 'n4' }));
   await clock.pass(5000);
   t.equal(warnings.filter((message) => /was removed/.test(message)).length, 1);
+  t.equal((await cluster.node('n1').status()).removed, true);
+  t.match((await clock.run(earlier.status())).nodes, [{ id: 'n2' }, { id: 'n3' }, { id: 'n4' }]);
   for (const node of cluster.nodes.slice(1)) node.pause(100);
   const { nodes } = await clock.run(cluster.client('new').status());
   t.same(
