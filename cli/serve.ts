@@ -17,6 +17,7 @@ import type { ProcessOptions } from './serve-options.js';
 import { nodeOptions, processOptions } from './serve-options.js';
 import type { ServedStreams } from './serve-streams.js';
 import { serveStreams } from './serve-streams.js';
+import { announce, writeOrDrop } from './service-output.js';
 import { limitGarbage } from './v8.js';
 
 /** A clean stop takes less. A disk that hangs must not keep the process. */
@@ -89,9 +90,9 @@ async function runServe(
   const node = await orDeadline(timeout, `starting ${id}`, starting);
   const stopping = stopReason(node);
   startsNoLonger();
-  await printLines(`${node.id} serves clients on ${node.address}`);
+  announce(`${node.id} serves clients on ${node.address}`);
   if (node.httpAddress !== undefined) {
-    await printLines(`${node.id} answers /metrics, /livez and /readyz on ${node.httpAddress}`);
+    announce(`${node.id} answers /metrics, /livez and /readyz on ${node.httpAddress}`);
   }
   const streams = startStreams(node, options, flags, logger);
   // Tells `loglog dev`, or another parent process, that the node serves.
@@ -160,7 +161,7 @@ function startStreams(
     open()
       .then((started) => {
         served = started;
-        return printLines(`${node.id} serves streams below ${started.url}`);
+        announce(`${node.id} serves streams below ${started.url}`);
       })
       .catch(async (error: unknown) => {
         await node.stop();
@@ -197,10 +198,10 @@ export function createLogger(node: string, level: LogLevel): pino.Logger {
     timestamp: pino.stdTimeFunctions.isoTime,
     formatters: { level: (label) => ({ level: label }) },
   };
-  // Synchronous: the last line before a process ends is often the one that matters.
-  return process.stderr.isTTY
-    ? pino(options, { write: (json) => void process.stderr.write(readable(json)) })
-    : pino(options, pino.destination({ fd: 2, sync: true }));
+  const { stderr } = process;
+  return pino(options, {
+    write: (json) => writeOrDrop(stderr, stderr.isTTY ? readable(json) : json),
+  });
 }
 
 /** `12:34:56.789 warn n1 what happened field=value` */

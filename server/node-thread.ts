@@ -6,6 +6,7 @@ import type { Logger } from '../common/logger.js';
 import { quiet } from '../common/logger.js';
 import { LogLogError } from '../proto/errors.js';
 import type { FromNode, Port, ToNode } from '../proto/port.js';
+import { isolated, isolatedLogger } from './application-callbacks.js';
 import type { OnNodeEvent } from './group/node-event.js';
 import type { NodeOptions } from './identity/options.js';
 import { resolveOptions } from './identity/options.js';
@@ -51,7 +52,11 @@ export class NodeThread {
       // A loader or a debugger of the application is not meant for the node.
       execArgv: [],
     });
-    const events = new ThreadEvents(worker, logger, onEvent);
+    const events = new ThreadEvents(
+      worker,
+      isolatedLogger(logger),
+      isolated('an event listener', onEvent),
+    );
     return new NodeThread(await events.serving, port1, events);
   }
 

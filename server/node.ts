@@ -9,6 +9,7 @@ import { checksumLibrary } from '../proto/checksum.js';
 import type { LogLogService } from '../proto/service.js';
 import { systemClock, systemRandom } from '../common/system.js';
 import { guard } from './access/guarded-service.js';
+import { isolated, isolatedLogger } from './application-callbacks.js';
 import type { Directory } from './identity/directory.js';
 import { checkDirectory, openDirectory } from './identity/directory.js';
 import { Group } from './group/group.js';
@@ -69,12 +70,13 @@ export class ServerNode {
 
   /** Starts a node. Throws a LogLogError, and leaves nothing open then. */
   static async start(options: NodeOptions, onEvent?: OnNodeEvent): Promise<ServerNode> {
-    const settings = resolveOptions(options);
+    const resolved = resolveOptions(options);
+    const settings = { ...resolved, logger: isolatedLogger(resolved.logger) };
     const { logger, isExposed } = settings;
     if (isExposed) logger.warn({}, 'insecure: anyone who can reach this node can do everything');
     const open: Closable[] = [];
     try {
-      return await startNode(settings, open, onEvent);
+      return await startNode(settings, open, onEvent && isolated('an event listener', onEvent));
     } catch (error) {
       await closeAll(open);
       throw asLogLogError(error);
@@ -160,7 +162,8 @@ async function startNode(
     metrics: observer.metrics,
   });
   open.push(peers ?? noPeers);
-  const directory = await openDirectory(systemDisk, settings, {
+  const disk = nodeDisk(settings);
+  const directory = await openDirectory(disk, settings, {
     random: systemRandom,
     clock: systemClock,
     neighbours: {
@@ -173,7 +176,7 @@ async function startNode(
   });
   open.push(directory.hardState);
   const group = await Group.open(settings, directory, {
-    disk: segmentsDisk(settings),
+    disk,
     clock: systemClock,
     random: systemRandom,
     transport: peers ?? noPeers,
@@ -226,9 +229,14 @@ function advertised({ advertise }: NodeSettings, bound: string): string {
   return advertise?.replace(/:0$/, port) ?? bound;
 }
 
-function segmentsDisk({ logger }: NodeSettings): Disk {
+function nodeDisk({ logger }: NodeSettings): Disk {
   let isTold = false;
   return systemDiskWith({
+    onNoDescriptors: (code) =>
+      logger.warn(
+        { code },
+        'out of file descriptors; waiting to open a file; raise the limit (ulimit -n)',
+      ),
     onCached: (path) => {
       if (!isTold)
         logger.info(

@@ -3,6 +3,7 @@ import { constants } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { mkdir, open, readdir, rename, stat, statfs, unlink } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { AlignedMemory } from './aligned-memory.js';
 import type { Disk, DiskFile, WriteUnit } from './disk.js';
 import { blockBytes } from './disk.js';
@@ -29,28 +30,29 @@ const openFlags = {
 export interface SystemDiskOptions {
   /** Called for a file whose file system has no O_DIRECT: its blocks go through the cache. */
   readonly onCached?: (path: string) => void;
+  /**
+   * With this callback, opening a file waits while the process has no free file descriptor. Client connections
+   * can use them all, which is not a disk failure. It is called once per wait.
+   */
+  readonly onNoDescriptors?: (code: string) => void;
 }
+
+const descriptorRetryMs = 50;
 
 const alignedMemory = new AlignedMemory();
 
-const names: Omit<Disk, 'open'> = {
-  async list(directory) {
-    const found = await unlessMissing(`list ${directory}`, readdir(directory));
-    return (found ?? []).toSorted();
-  },
-
+const names: Omit<Disk, 'open' | 'list' | 'syncDirectory'> = {
   async makeDirectory(directory) {
     const path = resolve(directory);
     const first = await attempt(`create directory ${path}`, mkdir(path, { recursive: true }));
     if (first === undefined) return;
     for (let made = path; made.length >= first.length; made = dirname(made)) {
-      await syncDirectory(dirname(made));
+      await syncDirectory(dirname(made), {});
     }
   },
 
   rename: (from, to) => attempt(`rename ${from} to ${to}`, rename(from, to)),
   remove: (path) => attempt(`remove ${path}`, unlink(path)),
-  syncDirectory,
 
   async lengthOf(path) {
     return (await unlessMissing(`stat ${path}`, stat(path)))?.size;
@@ -68,7 +70,32 @@ const names: Omit<Disk, 'open'> = {
 };
 
 export function systemDiskWith(options: SystemDiskOptions): Disk {
-  return { ...names, open: (path, mode, unit) => openFile(path, mode, unit ?? 'bytes', options) };
+  return {
+    ...names,
+    open: (path, mode, unit) => openFile(path, mode, unit ?? 'bytes', options),
+    syncDirectory: (directory) => syncDirectory(directory, options),
+    async list(directory) {
+      const listing = withDescriptor(options, () => readdir(directory));
+      return ((await unlessMissing(`list ${directory}`, listing)) ?? []).toSorted();
+    },
+  };
+}
+
+/** Retries only the allocation of a descriptor, never a write or a sync. */
+async function withDescriptor<T>(
+  { onNoDescriptors }: SystemDiskOptions,
+  allocate: () => Promise<T>,
+): Promise<T> {
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      return await allocate();
+    } catch (error) {
+      const code = codeOf(error);
+      if (onNoDescriptors === undefined || (code !== 'EMFILE' && code !== 'ENFILE')) throw error;
+      if (isFirst) onNoDescriptors(code);
+    }
+    await sleep(descriptorRetryMs);
+  }
 }
 
 export const systemDisk = systemDiskWith({});
@@ -77,13 +104,19 @@ async function openFile(
   path: string,
   mode: keyof typeof openFlags,
   unit: WriteUnit,
-  { onCached }: SystemDiskOptions,
+  options: SystemDiskOptions,
 ): Promise<DiskFile> {
-  const handle = await attempt(`open ${path}`, open(path, openFlags[mode]));
+  const handle = await attempt(
+    `open ${path}`,
+    withDescriptor(options, () => open(path, openFlags[mode])),
+  );
   if (unit === 'bytes') return new SystemFile(path, handle);
   try {
-    const direct = await attempt(`open ${path}`, openDirect(path));
-    if (direct === undefined) onCached?.(path);
+    const direct = await attempt(
+      `open ${path}`,
+      withDescriptor(options, () => openDirect(path)),
+    );
+    if (direct === undefined) options.onCached?.(path);
     else await handle.close();
     return new SystemFile(path, direct ?? handle, alignedMemory);
   } catch (error) {
@@ -176,8 +209,11 @@ function withoutFirst(parts: readonly Buffer[], count: number): readonly Buffer[
   return rest;
 }
 
-async function syncDirectory(directory: string): Promise<void> {
-  const handle = await attempt(`open ${directory}`, open(directory, constants.O_RDONLY));
+async function syncDirectory(directory: string, options: SystemDiskOptions): Promise<void> {
+  const handle = await attempt(
+    `open ${directory}`,
+    withDescriptor(options, () => open(directory, constants.O_RDONLY)),
+  );
   try {
     await attempt(`sync ${directory}`, handle.sync());
   } finally {

@@ -1,6 +1,7 @@
 /** Carries out what operators ask for the members of the cluster; only on the leader. */
 import type { Clock } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
+import { isDialable } from '../peers/peer-messages.js';
 import type { MemberChange } from '../raft/types.js';
 import type { Members } from './members.js';
 import type { Replica } from './replica.js';
@@ -32,6 +33,10 @@ export class MemberRequests {
   async change(change: MemberChange, signal: AbortSignal): Promise<void> {
     const readyEndMs = this.#clock.monotonicMs() + readyMsMax;
     if (change.type === 'add') {
+      if (!isDialable(change.address)) {
+        const reason = `the address of ${change.id} must be host:port, got ${JSON.stringify(change.address)}`;
+        throw new LogLogError('CHANGE_REJECTED', reason);
+      }
       this.#members.expect(change);
       this.#dial();
     }

@@ -111,3 +111,8 @@ export interface TimeMessage extends NodeReport {
   /** From a leader: the receiver is not a member of the cluster. */
   readonly notMember?: boolean;
 }
+
+/** Whether a connection to this address can be attempted. The WebSocket constructor throws for others. */
+export function isDialable(address: string): boolean {
+  return URL.canParse(`ws://${address}`) && !address.includes('#');
+}

@@ -20,6 +20,7 @@ import type { ConnectionOptions } from './peer-connections.js';
 import { PeerAcceptor, remoteEnd } from './peer-connections.js';
 import { PeerDialler } from './peer-dialler.js';
 import type { PeerHandlers, PeerMessage, PeerTransport } from './peer-messages.js';
+import { isDialable } from './peer-messages.js';
 
 export interface WebSocketPeersOptions extends Omit<
   ConnectionOptions,
@@ -84,7 +85,7 @@ export class WebSocketPeers implements PeerTransport {
   static async listen(options: WebSocketPeersOptions): Promise<WebSocketPeers> {
     assert(!options.peers.has(options.nodeId), 'a node is not its own peer');
     for (const [id, address] of options.peers) {
-      if (URL.canParse(`ws://${address}`)) continue;
+      if (isDialable(address)) continue;
       throw new LogLogError(
         'CONFIG_INVALID',
         `address of ${id} in peers must be host:port, got '${address}'`,
@@ -135,6 +136,8 @@ export class WebSocketPeers implements PeerTransport {
       if (!addresses.has(id) && !this.#guests.has(id)) this.#drop(id);
     }
     for (const [id, address] of addresses) {
+      // An older leader may have committed such an address. The peer is dialled back when it connects.
+      if (!isDialable(address)) continue;
       this.#guests.delete(id);
       if (this.#diallers.get(id)?.address === address) continue;
       this.#drop(id);
@@ -147,7 +150,7 @@ export class WebSocketPeers implements PeerTransport {
    * may even need the vote of this node, and can ask for it only on a connection that this node dials.
    */
   #dialBack({ nodeId, peerAddress }: PeerHello): void {
-    const isReachable = URL.canParse(`ws://${peerAddress}`);
+    const isReachable = isDialable(peerAddress);
     if (this.#diallers.has(nodeId) || !isReachable || this.#guests.size >= guestsMax) return;
     this.#guests.add(nodeId);
     this.#diallers.set(nodeId, this.#dial(nodeId, peerAddress));
