@@ -26,7 +26,7 @@ export interface StreamsOptions {
    * 256 MiB by default; `Infinity` for no limit. Server memory does not depend on it.
    */
   readonly catchUpBytesMax?: number;
-  /** Logger for failed requests. */
+  /** Logger for failed requests and for the state machine behind the streams. */
   readonly logger?: Logger;
 }
 
@@ -108,14 +108,12 @@ export class Streams {
     const machine = await Machine.open<Applied>(log, {
       name: 'streams',
       ...(directory !== undefined && { directory }),
+      ...(logger !== undefined && { logger }),
       apply(command) {
         const applied = applyCommand(command);
         watchers.notify(applied.changed);
         return applied;
       },
-    });
-    machine.on('stopped', ({ code, message }) => {
-      logger?.error({ code, reason: message }, 'streams state machine stopped');
     });
     return new Streams(
       machine,
