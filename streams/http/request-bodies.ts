@@ -45,7 +45,7 @@ export class RequestBodies {
         if (problem !== undefined) chunks.length = 0;
       }
       if (problem !== undefined) throw problem;
-      // Over HTTP/2, the body of a reset request ends without an error.
+      // An HTTP/2 request that was reset before reading began looks like one with an empty body.
       if (request.aborted) throw new Rejected(400, 'the request was aborted during the upload');
       return await use(Buffer.concat(chunks));
     } finally {

@@ -49,18 +49,31 @@ t.test('a body that middleware has consumed is rejected, unless its bytes were k
   t.equal(await read('parsed'), '[12345678901234567890]');
 });
 
-t.test('an interrupted HTTP/2 upload appends nothing', async (t) => {
+t.test('an interrupted HTTP/2 upload neither appends nor closes', async (t) => {
   await call('PUT', 'interrupted', text);
-  const server = createServer(handle).listen(0, '127.0.0.1');
+  const server = createServer().listen(0, '127.0.0.1');
   t.teardown(() => void server.close());
   await once(server, 'listening');
-  const session = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
-  const upload = session.request({ ':method': 'POST', ':path': '/v1/stream/interrupted', ...text });
-  upload.on('error', () => {}).write('partial');
-  const [request] = await once(server, 'request');
-  await until('the upload is being read', () => request.readableDidRead);
-  session.destroy();
-  await once(request, 'close');
+  for (const isReading of [true, false]) {
+    const session = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+    const upload = session.request({
+      ':method': 'POST',
+      ':path': '/v1/stream/interrupted',
+      'stream-closed': 'true',
+      ...text,
+    });
+    upload.on('error', () => {});
+    const [request, response] = await once(server, 'request');
+    if (isReading) {
+      handle?.(request, response);
+      upload.write('partial');
+      await until('the upload is being read', () => request.readableDidRead);
+    }
+    session.destroy();
+    await until('the request ends', () => request.readableEnded || request.destroyed);
+    // As after slow middleware.
+    if (!isReading) handle?.(request, response);
+  }
   await call('POST', 'interrupted', text, 'whole');
   t.equal(await read('interrupted'), 'whole');
 });
