@@ -9,7 +9,8 @@
 import { Node } from '@loglog/loglog';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { text } from 'node:stream/consumers';
+
+const bodyBytesMax = 2 ** 20;
 
 // One node in this process. For a cluster, use `await connect('host:port,host:port')`.
 const node = await Node.start({ id: 'n1', clusterName: 'audit', directory: 'audit-data' });
@@ -40,11 +41,33 @@ async function handle(request, response) {
   else response.writeHead(404).end();
 }
 
+/**
+ * Returns undefined if the body exceeds the limit.
+ * @param {import('node:http').IncomingMessage} request
+ */
+async function readBody(request) {
+  const chunks = [];
+  let length = 0;
+  for await (const chunk of request) {
+    length += chunk.length;
+    if (length <= bodyBytesMax) chunks.push(chunk);
+  }
+  return length <= bodyBytesMax ? Buffer.concat(chunks) : undefined;
+}
+
 /** @type {typeof handle} */
 async function append(request, response) {
+  const body = await readBody(request);
+  if (body === undefined) {
+    response.writeHead(413).end(`the body exceeds the limit of ${bodyBytesMax} bytes\n`);
+    return;
+  }
   let entry;
   try {
-    entry = JSON.stringify(JSON.parse(await text(request)));
+    const json = new TextDecoder('utf-8', { fatal: true }).decode(body);
+    JSON.parse(json);
+    // Keep the text, on one line: serializing the parsed value would round 64-bit ids.
+    entry = json.replace(/[\r\n]/g, '');
   } catch {
     response.writeHead(400).end('the body must be JSON\n');
     return;
@@ -61,6 +84,7 @@ async function stream(request, response) {
   const closed = new AbortController();
   response.on('close', () => closed.abort());
   response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
+  response.flushHeaders();
   try {
     const entries = log.read({ from, follow: true, signal: closed.signal });
     for await (const { offset, time, data } of entries) {

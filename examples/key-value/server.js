@@ -7,8 +7,10 @@
 // Start it once, or three times with ID=n1, ID=n2 and ID=n3, and PEERS as below.
 
 import { createServer } from 'node:http';
-import { text } from 'node:stream/consumers';
 import { Machine, Node } from '@loglog/loglog';
+
+/** In base64, a value must fit into one log entry. */
+const bodyBytesMax = 10 * 2 ** 20;
 
 const { ID: id = 'n1', PORT = '8080', PEERS } = process.env;
 /** Such as { "n1": "127.0.0.1:7701", "n2": "127.0.0.1:7702", "n3": "127.0.0.1:7703" }. */
@@ -21,18 +23,18 @@ const node = await Node.start({
   ...(peers && { peers }),
 });
 
-/** @typedef {{ value: string, version: number }} Stored */
+/** @typedef {{ value: string, encoding?: BufferEncoding, version: number }} Stored */
 
 /** @type {Machine<{ version: number, ok: boolean }>} */
 const keys = await Machine.open(node, {
   name: 'keys',
   directory: `key-value-data/${id}-state`,
   apply({ command, offset, store }) {
-    const { key, value, expected } = JSON.parse(command.toString());
+    const { key, value, encoding, expected } = JSON.parse(command.toString());
     const { version } = /** @type {Stored | undefined} */ (store.get(key)) ?? { version: 0 };
     if (expected !== undefined && expected !== version) return { ok: false, version };
     if (value === undefined) store.delete(key);
-    else store.set(key, { value, version: offset });
+    else store.set(key, { value, version: offset, ...(encoding && { encoding }) });
     return { ok: true, version: offset };
   },
 });
@@ -47,14 +49,34 @@ async function serve(request, response) {
     await keys.barrier(); // what others have written before is there
     const found = /** @type {Stored | undefined} */ (keys.store.get(key));
     response.writeHead(found ? 200 : 404, found && { etag: String(found.version) });
-    response.end(found?.value);
+    response.end(found && Buffer.from(found.value, found.encoding));
     return;
   }
-  const value = request.method === 'DELETE' ? undefined : await text(request);
+  const body = await readBody(request);
+  if (body === undefined) {
+    response.writeHead(413).end(`the body exceeds the limit of ${bodyBytesMax} bytes\n`);
+    return;
+  }
+  const value = request.method === 'DELETE' ? undefined : body.toString('base64');
   const match = request.headers['if-match'];
   const expected = match === undefined ? undefined : Number(match);
-  const { ok, version } = await keys.submit(JSON.stringify({ key, value, expected }));
+  const command = JSON.stringify({ key, value, encoding: 'base64', expected });
+  const { ok, version } = await keys.submit(command);
   response.writeHead(ok ? 204 : 412, { etag: String(version) }).end();
+}
+
+/**
+ * Returns undefined if the body exceeds the limit.
+ * @param {import('node:http').IncomingMessage} request
+ */
+async function readBody(request) {
+  const chunks = [];
+  let length = 0;
+  for await (const chunk of request) {
+    length += chunk.length;
+    if (length <= bodyBytesMax) chunks.push(chunk);
+  }
+  return length <= bodyBytesMax ? Buffer.concat(chunks) : undefined;
 }
 
 const server = createServer((request, response) => {

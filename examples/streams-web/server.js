@@ -27,17 +27,44 @@ const server = createServer((request, response) => {
 await new Promise((resolve) => server.listen(Number(PORT), '127.0.0.1', () => resolve(undefined)));
 const { port } = /** @type {import('node:net').AddressInfo} */ (server.address());
 const url = `http://127.0.0.1:${port}`;
+
+const ticks = `${url}/v1/stream/ticks`;
+const headers = { 'content-type': 'application/json', authorization: secret };
+await fetch(ticks, { method: 'PUT', headers });
 console.log(`open ${url}`);
 
-const headers = { 'content-type': 'application/json', authorization: secret };
-await fetch(`${url}/v1/stream/ticks`, { method: 'PUT', headers });
-const before = /** @type {unknown[]} */ (await (await fetch(`${url}/v1/stream/ticks`)).json());
-for (let tick = before.length + 1; ; tick += 1) {
+for (let tick = (await countTicks()) + 1; ; tick += 1) {
   const { leader } = await client.status();
-  const body = JSON.stringify({ tick, leader });
-  // The same number again has no effect, so a request without an answer can be repeated.
-  const producer = { 'producer-id': 'ticks', 'producer-epoch': '0', 'producer-seq': `${tick - 1}` };
-  const sent = { method: 'POST', headers: { ...headers, ...producer }, body };
-  while (!(await fetch(`${url}/v1/stream/ticks`, sent)).ok);
+  await append(tick, JSON.stringify({ tick, leader }));
   await sleep(200);
+}
+
+/** A long stream takes several responses. The last one has `Stream-Up-To-Date`. */
+async function countTicks() {
+  for (let count = 0, offset = '-1'; ;) {
+    const response = await fetch(`${ticks}?offset=${offset}`);
+    if (!response.ok) throw new Error(await response.text());
+    count += /** @type {unknown[]} */ (await response.json()).length;
+    if (response.headers.has('stream-up-to-date')) return count;
+    offset = response.headers.get('stream-next-offset') ?? offset;
+  }
+}
+
+/**
+ * Retries are safe: `Stream-Seq` must increase, so a tick that is already stored gets 409.
+ * @param {number} tick
+ * @param {string} body
+ */
+async function append(tick, body) {
+  const sequence = { 'stream-seq': String(tick).padStart(16, '0') }; // compared as a string
+  for (;;) {
+    const response = await fetch(ticks, {
+      method: 'POST',
+      headers: { ...headers, ...sequence },
+      body,
+    });
+    if (response.ok || response.status === 409) return;
+    if (response.status !== 503) throw new Error(await response.text());
+    await sleep(1000);
+  }
 }
