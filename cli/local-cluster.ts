@@ -81,17 +81,17 @@ export class LocalCluster {
     return this.nodes.map(({ address }) => address);
   }
 
-  /** Resolves when every node serves. */
-  async start(): Promise<void> {
-    const started = this.nodes.map((node) => this.#launch(node));
+  /** Resolves when every node serves. `program` is the entry point of the release to run. */
+  async start(program = mainFile): Promise<void> {
+    const started = this.nodes.map((node) => this.#launch(node, program));
     await Promise.all(started.map((node) => node.serving()));
   }
 
   /** Starts a node whose process has ended. */
-  async restart(id: string): Promise<void> {
+  async restart(id: string, program = mainFile): Promise<void> {
     const plan = this.nodes.find((node) => node.id === id);
     assert(plan !== undefined, 'only nodes of this cluster are restarted');
-    await this.#launch(plan).serving();
+    await this.#launch(plan, program).serving();
   }
 
   async stop(): Promise<void> {
@@ -109,10 +109,10 @@ export class LocalCluster {
     return [...serveArguments(name, node, this.nodes), ...flags, ...own];
   }
 
-  #launch(plan: NodePlan): NodeProcess {
+  #launch(plan: NodePlan, program: string): NodeProcess {
     const { logLevel } = this.#options;
     const args = [...this.argumentsOf(plan), '--log-level', logLevel];
-    const node = new NodeProcess(plan, args);
+    const node = new NodeProcess(plan, args, 'inherit', program);
     this.processes.set(plan.id, node);
     return node;
   }
@@ -141,10 +141,15 @@ export class NodeProcess {
   readonly #serving: Promise<unknown>;
 
   /** `log` is the file descriptor for what it logs, which goes to stderr otherwise. */
-  constructor(plan: NodePlan, args: readonly string[], log: number | 'inherit' = 'inherit') {
+  constructor(
+    plan: NodePlan,
+    args: readonly string[],
+    log: number | 'inherit' = 'inherit',
+    program = mainFile,
+  ) {
     // Its own process group keeps Ctrl-C from the node: this process stops it in order. If this
     // process is killed, the IPC channel closes and the node stops by itself.
-    this.#child = spawn(process.execPath, [mainFile, ...args], {
+    this.#child = spawn(process.execPath, [program, ...args], {
       detached: true,
       env: withoutSettings(process.env),
       stdio: ['ignore', 'ignore', log, 'ipc'],

@@ -1,0 +1,46 @@
+/** The current code and an earlier release built from git history, behind one interface. */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { mainFile } from '../../cli/local-cluster.js';
+import * as library from '../../index.js';
+import { repositoryRoot } from '../project/repository.js';
+
+const run = promisify(execFile);
+
+export interface Release {
+  readonly name: string;
+  /** Typed as the current API. Tests use only what both releases have. */
+  readonly library: typeof library;
+  /** The entry point of the command line. */
+  readonly program: string;
+}
+
+export const current: Release = { name: 'current', library, program: mainFile };
+
+/** Needs the full git history, and installs the release's locked dependencies into `directory`. */
+export async function buildRelease(
+  name: string,
+  commit: string,
+  directory: string,
+): Promise<Release> {
+  const archive = join(directory, 'source.tar');
+  await run('git', ['archive', '--output', archive, commit], { cwd: repositoryRoot });
+  await run('tar', ['-xf', archive], { cwd: directory });
+  await run('npm', ['ci', '--prefer-offline', '--ignore-scripts', '--include=dev'], {
+    cwd: directory,
+  });
+  await run(process.execPath, ['scripts/build.mjs'], { cwd: directory });
+  const entry = pathToFileURL(join(directory, 'dist/index.js')).href;
+  return {
+    name,
+    library: (await import(entry)) as typeof library,
+    program: join(directory, 'dist/cli/main.js'),
+  };
+}
+
+/** Returns standard output. Rejects if the command fails. */
+export async function loglog({ program }: Release, ...args: string[]): Promise<string> {
+  return (await run(process.execPath, [program, ...args])).stdout;
+}
