@@ -40,10 +40,10 @@ export function appendCommand(): Command {
   return new Command('append')
     .summary('append entries and print their offsets')
     .description(
-      'Append entries. Prints the offset of each one as soon as it is on a majority of disks.',
+      'Append entries. The offset of each entry is printed once a quorum has synced it to disk.',
     )
-    .argument('[entries...]', 'what to append (default: each line of standard input)')
-    .option('--file <paths...>', 'append these files')
+    .argument('[entries...]', 'entries as text (default: read standard input)')
+    .option('--file <paths...>', 'read entries from these files')
     .addOption(
       new Option(
         '--frame <frame>',
@@ -60,7 +60,7 @@ export function appendCommand(): Command {
     .addOption(
       new Option(
         '--expect <offset>',
-        "append all entries at once, and only if the log ends here (see 'loglog end')",
+        "append atomically, and only if the log ends at this offset (see 'loglog end')",
       ).argParser(parseOffset),
     )
     .addOption(jsonOption())
@@ -169,7 +169,7 @@ async function appendTogether(
   for await (const entry of entries) {
     bytes += entryLengthBytes + entry.length;
     if (bytes > bodyBytesMax) {
-      const message = `--expect appends one batch, which has at most ${bodyBytesMax} bytes`;
+      const message = `--expect appends one batch, which is limited to ${bodyBytesMax} bytes`;
       throw new LogLogError('BATCH_TOO_LARGE', message, { limit: bodyBytesMax });
     }
     batch.push(entry);
@@ -216,7 +216,10 @@ async function lengthOf(files: readonly string[]): Promise<number | undefined> {
   const stats = await Promise.all(files.map((file) => stat(file)));
   const directory = files.find((_, index) => stats[index]?.isDirectory());
   if (directory !== undefined) {
-    throw new LogLogError('CONFIG_INVALID', `${directory} is a directory; name the files in it`);
+    throw new LogLogError(
+      'CONFIG_INVALID',
+      `${directory} is a directory; pass individual files to --file`,
+    );
   }
   return stats.every((one) => one.isFile())
     ? stats.reduce((sum, one) => sum + one.size, 0)

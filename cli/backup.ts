@@ -23,15 +23,15 @@ const lateMsMax = 1000;
 
 export function backupCommand(): Command {
   return new Command('backup')
-    .summary('copy the log of a running cluster into a directory')
+    .summary('back up a running cluster')
     .description(
-      'Copy the log of a running cluster into a directory. Run again, it adds what is new. Every entry is ' +
-        'verified by digest and hash chain.',
+      'Back up the log of a running cluster to a directory. Later runs are incremental. All ' +
+        'data is verified against its digests and the hash chain.',
     )
-    .argument('<directory>', 'an empty one, or that of an earlier backup')
+    .argument('<directory>', 'empty directory, or an existing backup to update')
     .addOption(jsonOption())
     .addOption(clusterOption())
-    .addOption(timeoutOption('each answer of the cluster', '10s'))
+    .addOption(timeoutOption('each request', '10s'))
     .addHelpText('after', examples('loglog backup /backup/orders'))
     .action((directory: string, options: ClusterOptions & JsonOption) =>
       withClient(options, async (client) => {
@@ -39,7 +39,7 @@ export function backupCommand(): Command {
         await printLines(
           options.json
             ? JSON.stringify({ from, end })
-            : `${directory} has the log up to ${end}; ${end - from} bytes are new`,
+            : `backed up to offset ${end} in ${directory}; ${end - from} bytes copied`,
         );
       }),
     );
@@ -79,8 +79,8 @@ async function copyUpTo(
   if (from > end) {
     throw new LogLogError(
       'DATA_CORRUPT',
-      `the backup goes up to ${from}, but the log ends at ${end}: the cluster was recovered or restored ` +
-        'since; begin another backup in an empty directory',
+      `the backup ends at offset ${from}, but the log ends at ${end}: the cluster was recovered or restored ` +
+        'after it was taken; start a new backup in an empty directory',
     );
   }
   const progress = startProgress('copying', end - from);
@@ -99,7 +99,7 @@ async function copyUpTo(
 /** Asks one node after another, since any of them can tell. */
 async function describeLog(client: Client, timeoutMs: number): Promise<CopiedLog> {
   const { nodes } = await client.status({ timeoutMs });
-  let problem = new LogLogError('UNAVAILABLE', 'no node answers');
+  let problem = new LogLogError('UNAVAILABLE', 'no node is reachable');
   for (const { address, reachable } of nodes) {
     if (!reachable || address === undefined) continue;
     const connection = client.environment.transport.open(address);
@@ -123,7 +123,10 @@ async function readBase(service: LogLogService, timeoutMs: number): Promise<Copi
     position += piece.length;
     if (position === length) return { ...log, base: Buffer.concat(pieces) };
     if (piece.length === 0) {
-      throw new LogLogError('UNAVAILABLE', 'the log was trimmed meanwhile; run the command again');
+      throw new LogLogError(
+        'UNAVAILABLE',
+        'the log was trimmed during the backup; run the command again',
+      );
     }
   }
 }

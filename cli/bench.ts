@@ -46,10 +46,10 @@ interface BenchOptions extends JsonOption {
 
 export function benchCommand(): Command {
   return new Command('bench')
-    .summary('measure a cluster')
+    .summary('benchmark a cluster')
     .description(
-      'Measure a cluster, and check that the log then holds what was appended. Without ' +
-        '--cluster it starts three nodes on this machine and removes them afterwards.',
+      'Benchmark a cluster, then verify the appended entries. Without --cluster, a temporary ' +
+        'local cluster is used.',
     )
     .addCommand(appendBenchCommand())
     .addCommand(readBenchCommand())
@@ -66,7 +66,7 @@ interface AppendOptions extends BenchOptions {
 
 function appendBenchCommand(): Command {
   return withCommonOptions(new Command('append'))
-    .summary('measure appends')
+    .summary('measure append throughput and latency')
     .description('Measure the throughput and latency of appends.')
     .addOption(
       new Option('--concurrency <count>', 'entries in flight, or max for as many as possible')
@@ -112,12 +112,12 @@ interface ReadOptions extends BenchOptions {
 
 function readBenchCommand(): Command {
   return withCommonOptions(new Command('read'))
-    .summary('measure reading the whole log')
-    .description('Measure reading the whole log, once or for --seconds.')
+    .summary('measure read throughput')
+    .description('Measure read throughput over the whole log, in one pass or for --seconds.')
     .addOption(
       new Option(
         '--total <bytes>',
-        'fill a temporary cluster with this much (default: 256MiB)',
+        'data to load into the temporary cluster (default: 256MiB)',
       ).argParser(parseBytes),
     )
     .addOption(secondsOption('one pass over the log'))
@@ -167,13 +167,15 @@ interface TailOptions extends BenchOptions {
 
 function tailBenchCommand(): Command {
   return withCommonOptions(new Command('tail'))
-    .summary('measure how soon readers see an entry')
-    .description('Measure how soon a reader on a follower sees an entry. Appends one at a time.')
+    .summary('measure end-to-end latency')
+    .description(
+      'Measure the latency from an append to its delivery to a reader on a follower, with one ' +
+        'append in flight.',
+    )
     .addOption(
-      new Option(
-        '--rate <count>',
-        'at most this many appends per second (default: no limit)',
-      ).argParser((text) => parseCount('rate', text, rateMax)),
+      new Option('--rate <count>', 'maximum appends per second (default: no limit)').argParser(
+        (text) => parseCount('rate', text, rateMax),
+      ),
     )
     .addOption(secondsOption('10'))
     .addHelpText('after', examples('loglog bench tail --rate 100'))
@@ -231,7 +233,7 @@ function withCommonOptions(command: Command): Command {
     )
     .addOption(clusterOption().default(undefined))
     .addOption(jsonOption())
-    .addOption(timeoutOption('connecting, and for electing a leader', '10s'));
+    .addOption(timeoutOption('connecting and leader election', '10s'));
 }
 
 /** Prints the report. Throws DATA_CORRUPT if the log does not hold what was appended. */
@@ -278,7 +280,7 @@ function withLeader<T>(
 function parseEntryBytes(text: string): number {
   const bytes = parseBytes(text);
   if (bytes <= entryBytesMax) return bytes;
-  throw invalid(`an entry has at most ${entryBytesMax} bytes, got ${text}`);
+  throw invalid(`--size must be at most ${entryBytesMax} bytes, got ${text}`);
 }
 
 function parseConcurrency(text: string): number | 'max' {

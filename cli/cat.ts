@@ -28,7 +28,7 @@ export function catCommand(): Command {
     .summary('write entries as raw bytes')
     .description('Write entries to standard output, byte for byte as they were appended.')
     .addOption(
-      new Option('--from <offset>', 'first offset, or start')
+      new Option('--from <offset>', "start offset, or 'start'")
         .argParser(parsePosition)
         .default('start'),
     )
@@ -38,11 +38,14 @@ export function catCommand(): Command {
       ),
     )
     .addOption(
-      new Option('--frame <frame>', 'separate entries by nothing, a newline, or a length prefix')
+      new Option(
+        '--frame <frame>',
+        'entry framing: none, a trailing newline, or a 32-bit length prefix',
+      )
         .choices(outputFrames)
         .default('none'),
     )
-    .option('--verify', 'verify digests and the hash chain, which nobody can forge')
+    .option('--verify', 'verify SHA-256 digests and the hash chain')
     .addOption(nodeOption())
     .addOption(clusterOption())
     .addOption(timeoutOption('the whole command'))

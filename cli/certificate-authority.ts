@@ -58,7 +58,7 @@ export class CertificateAuthority {
     const names = parsed.getExtension(x509.SubjectAlternativeNameExtension)?.names.items ?? [];
     const uri = names.map(({ value }) => value).find((name) => name.startsWith(clusterUri('')));
     if (uri === undefined) {
-      throw new LogLogError('CONFIG_INVALID', "the authority was not made by 'loglog certs ca'");
+      throw new LogLogError('CONFIG_INVALID', "the CA was not created by 'loglog certs ca'");
     }
     const [bytes] = x509.PemConverter.decode(key);
     const signingKey = await webcrypto.subtle.importKey(

@@ -9,6 +9,7 @@ import type { CertifiedKey } from './certificate-authority.js';
 import { CertificateAuthority } from './certificate-authority.js';
 import { examples, parseLimit } from './command-options.js';
 import { printLines } from './output.js';
+import { parsePath } from './paths.js';
 
 const authorityName = 'ca';
 const daysDefault = 1825;
@@ -20,10 +21,10 @@ interface CertsOptions {
 
 export function certsCommand(): Command {
   const command = new Command('certs')
-    .summary('make certificates for the nodes and clients of a cluster')
+    .summary('create a CA and issue TLS certificates')
     .description(
-      'Make an authority, and certificates for the nodes and clients of a cluster. Keep ca-key.pem away from ' +
-        'the nodes: whoever has it can join the cluster.',
+      'Create a certificate authority (CA) and issue node and client certificates. Do not store ' +
+        'ca-key.pem on the nodes: it can issue certificates with full access to the cluster.',
     )
     .addHelpText(
       'after',
@@ -34,8 +35,8 @@ export function certsCommand(): Command {
       ),
     );
   const parts = [
-    part('ca', 'make the authority of a cluster', 'ca prod')
-      .argument('<cluster-name>', 'as in --cluster-name of its nodes')
+    part('ca', 'create the CA of a cluster', 'ca prod')
+      .argument('<cluster-name>', 'must match --cluster-name of the nodes')
       .action(async (clusterName: string, options: CertsOptions) => {
         checkName('cluster name', clusterName);
         checkNoAuthority(options);
@@ -43,9 +44,9 @@ export function certsCommand(): Command {
         const certified = await CertificateAuthority.create(clusterName, options.days);
         await save(options, authorityName, certified);
       }),
-    part('node', 'make the certificate of a node', 'node n1 db1.example.com 10.0.0.1')
-      .argument('<ids>', 'as in --id of the node; n1,n2 for nodes that share a certificate')
-      .argument('<hosts...>', 'names or IP addresses where clients reach it')
+    part('node', 'issue or renew a node certificate', 'node n1 db1.example.com 10.0.0.1')
+      .argument('<ids>', 'node id, or comma-separated ids for a shared certificate')
+      .argument('<hosts...>', 'host names or IP addresses that clients connect to')
       .action(async (text: string, hosts: readonly string[], options: CertsOptions) => {
         const ids = text.split(',');
         for (const id of ids) checkName('id', id);
@@ -53,8 +54,8 @@ export function certsCommand(): Command {
         const certified = await authority.certifyNodes(ids, hosts, options.days);
         await save(options, ids.join('_'), certified);
       }),
-    part('client', 'make the certificate of a client', 'client billing')
-      .argument('<name>', 'as in the file of --access')
+    part('client', 'issue or renew a client certificate', 'client billing')
+      .argument('<name>', 'client name in the access control file')
       .action(async (name: string, options: CertsOptions) => {
         const authority = await openAuthority(options);
         await save(options, name, await authority.certifyClient(name, options.days));
@@ -68,9 +69,9 @@ function part(name: string, summary: string, example: string): Command {
   return new Command(name)
     .summary(summary)
     .description(`${summary[0]?.toUpperCase()}${summary.slice(1)}.`)
-    .option('--directory <directory>', 'where the files are', 'certs')
+    .option('--directory <directory>', 'directory for certificates and keys', parsePath, 'certs')
     .addOption(
-      new Option('--days <number>', 'how long it is valid')
+      new Option('--days <number>', 'validity period in days')
         .argParser(parseLimit)
         .default(daysDefault),
     )
@@ -86,7 +87,7 @@ async function openAuthority({ directory }: CertsOptions): Promise<CertificateAu
     });
   } catch (error) {
     if (error instanceof LogLogError) throw error;
-    const message = `cannot read the authority in ${directory}: ${String(error)}; make one with 'loglog certs ca'`;
+    const message = `cannot read the CA in ${directory}: ${String(error)}; create one with 'loglog certs ca'`;
     throw new LogLogError('CONFIG_INVALID', message, { cause: error });
   }
 }
@@ -116,7 +117,7 @@ function checkNoAuthority({ directory }: CertsOptions): void {
   const { certificate, key } = pathsOf(directory, authorityName);
   const existing = [certificate, key].find((path) => existsSync(path));
   if (existing === undefined) return;
-  const message = `${existing} exists: the certificates that it has signed would be worthless with a new authority; use another --directory`;
+  const message = `${existing} exists, and replacing the CA would invalidate its certificates; use another --directory`;
   throw new LogLogError('CONFIG_INVALID', message);
 }
 
@@ -124,6 +125,6 @@ function pathsOf(directory: string, name: string): CertifiedKey {
   if (/^[\w.@-]+$/.test(name)) {
     return { certificate: join(directory, `${name}.pem`), key: join(directory, `${name}-key.pem`) };
   }
-  const message = `name must have letters, digits and . _ @ - only, got '${name}'`;
+  const message = `name may contain only letters, digits and . _ @ -, got '${name}'`;
   throw new LogLogError('CONFIG_INVALID', message);
 }

@@ -37,9 +37,9 @@ export interface NodeOption {
 }
 
 export const clusterOption = () =>
-  new Option('--cluster <host:port,...>', 'addresses of the cluster, at least one')
+  new Option('--cluster <host:port,...>', 'client addresses of one or more nodes')
     .env('LOGLOG_CLUSTER')
-    .default(defaultCluster, "the cluster of 'loglog dev'")
+    .default(defaultCluster, "the 'loglog dev' cluster")
     .argParser(parseAddresses);
 
 export const nodeOption = () => new Option('--node <id>', 'read from this node only');
@@ -50,14 +50,14 @@ export const jsonOption = () => new Option('--json', 'print one JSON object per 
 export const timeoutOption = (limits: string, byDefault = 'none') =>
   new Option(
     '--timeout <duration>',
-    `time limit for ${limits}, such as 500ms or 2m (default: ${byDefault})`,
+    `timeout for ${limits}, such as 500ms or 2m (default: ${byDefault})`,
   ).argParser(parseDuration);
 
 export const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
 
 export const logLevelOption = (level: LogLevel) =>
-  new Option('--log-level <level>', 'what nodes log to standard error')
+  new Option('--log-level <level>', 'minimum level of log messages on standard error')
     .choices(logLevels)
     .argParser(parseLogLevel)
     .default(level);
@@ -82,11 +82,15 @@ export function retentionOptions() {
   const option = (flags: string, what: string, parse: (text: string) => number) =>
     new Option(flags, what)
       .argParser(parse)
-      .helpGroup('Remove the oldest entries beyond this (default: never):');
+      .helpGroup('Retention (by default, entries are kept forever):');
   return {
-    retainBytes: option('--retain-bytes <size>', 'length of the log, such as 100GB', parseBytes),
-    retainAgeMs: option('--retain-age <duration>', 'age of an entry, such as 30d', parseAge),
-    retainFreeBytes: option('--retain-free <size>', 'room to leave on the disk', parseBytesOrZero),
+    retainBytes: option('--retain-bytes <size>', 'maximum log size, such as 100GB', parseBytes),
+    retainAgeMs: option('--retain-age <duration>', 'maximum entry age, such as 30d', parseAge),
+    retainFreeBytes: option(
+      '--retain-free <size>',
+      'trim the log to keep this much disk space free',
+      parseBytesOrZero,
+    ),
   };
 }
 
@@ -122,7 +126,7 @@ async function connectTo({ cluster, timeout, ...identity }: ClusterOptions): Pro
     const given = { ...identityOf(identity), ...(signal !== undefined && { signal }) };
     return await connect(cluster, { ...given, timeoutMs });
   } catch (error) {
-    const reason = `nothing listens at ${cluster.join(', ')}`;
+    const reason = `connection refused by ${cluster.join(', ')}`;
     throw withAdvice(signal?.aborted ? new LogLogError('UNAVAILABLE', reason) : error);
   } finally {
     refusal?.stop();
@@ -133,7 +137,7 @@ async function connectTo({ cluster, timeout, ...identity }: ClusterOptions): Pro
 function withAdvice(error: unknown): unknown {
   if (!(error instanceof LogLogError) || error.code !== 'UNAVAILABLE') return error;
   const advice =
-    "start a cluster with 'loglog dev', name a running one with --cluster, " +
+    "start a cluster with 'loglog dev', select a running one with --cluster, " +
     'or wait for one with --timeout 30s';
   return new LogLogError('UNAVAILABLE', `${error.message}; ${advice}`, { cause: error });
 }
@@ -149,7 +153,9 @@ export async function withinDeadline<T>(
     return await work(signal);
   } catch (error) {
     if (!signal.aborted) throw error;
-    throw new LogLogError('DEADLINE', `not done after ${timeoutMs} ms`, { cause: error });
+    throw new LogLogError('DEADLINE', `the command timed out after ${timeoutMs} ms`, {
+      cause: error,
+    });
   }
 }
 
@@ -166,7 +172,7 @@ export async function orDeadline<T>(
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_resolve, reject) => {
     timer = setTimeout(() => {
-      reject(new LogLogError('DEADLINE', `${what} took longer than ${timeoutMs} ms`));
+      reject(new LogLogError('DEADLINE', `${what} timed out after ${timeoutMs} ms`));
     }, timeoutMs);
   });
   return Promise.race([promise, late]).finally(() => clearTimeout(timer));
@@ -216,7 +222,7 @@ export function parseNodes(text: string): number {
 export function parseCount(name: string, text: string, max: number): number {
   const count = /^\d+$/.test(text) ? Number(text) : 0;
   if (count >= 1 && count <= max) return count;
-  throw invalid(`${name} must be a whole number between 1 and ${max}, got '${text}'`);
+  throw invalid(`${name} must be an integer between 1 and ${max}, got '${text}'`);
 }
 
 export function parseSeconds(text: string): number {
@@ -278,7 +284,7 @@ export function parseBytesOrZero(text: string): number {
 export function parseOffset(text: string): number {
   const offset = /^\d+$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(offset)) return offset;
-  const message = `offset must be a whole number between 0 and 2^53 - 1, got '${text}'`;
+  const message = `offset must be an integer between 0 and 2^53 - 1, got '${text}'`;
   throw new LogLogError('OFFSET_INVALID', message);
 }
 
@@ -289,7 +295,7 @@ export function parsePosition(text: string): number | 'start' | 'end' {
 export function parseLimit(text: string): number {
   const limit = /^\d+$/.test(text) ? Number(text) : 0;
   if (Number.isSafeInteger(limit) && limit >= 1) return limit;
-  throw new LogLogError('LIMIT_INVALID', `limit must be a whole number above 0, got '${text}'`);
+  throw new LogLogError('LIMIT_INVALID', `limit must be a positive integer, got '${text}'`);
 }
 
 function invalid(message: string): LogLogError {

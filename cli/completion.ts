@@ -21,11 +21,8 @@ type Shell = keyof typeof scripts;
 /** `createProgram` makes `loglog` with all of its commands. */
 export function completionCommand(createProgram: () => Promise<Command>): Command {
   return new Command('completion')
-    .summary('print a script with which a shell completes commands')
-    .description(
-      'Print a script with which a shell completes the commands and options of loglog. Load it when the ' +
-        'shell starts.',
-    )
+    .summary('print a shell completion script')
+    .description('Print a completion script to load from your shell profile.')
     .addArgument(new Argument('<shell>').choices(Object.keys(scripts)))
     .addHelpText(
       'after',

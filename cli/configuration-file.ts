@@ -38,7 +38,8 @@ function settingsIn(
   const settings = new Map<Option, Setting>();
   const { contents } = document;
   if (contents === null) return settings;
-  if (!isMap(contents)) throw invalid(`${path} must have keys with values, such as 'id: n1'`);
+  if (!isMap(contents))
+    throw invalid(`${path} must be a mapping of keys to values, such as 'id: n1'`);
   for (const { key, value } of contents.items) {
     const from = placeOf(key.range[0]);
     const name = String(key);
@@ -47,7 +48,8 @@ function settingsIn(
       throw invalid(`${from}: unknown key '${name}'${suggestion(name, options)}`);
     }
     const earlier = settings.get(option);
-    if (earlier !== undefined) throw invalid(`${from}: '${name}' is already at ${earlier.from}`);
+    if (earlier !== undefined)
+      throw invalid(`${from}: '${name}' is already set at ${earlier.from}`);
     const text = flagText(value, option);
     if (text === undefined) throw invalid(`${from}: '${name}' must be ${expected(option)}`);
     if (/^[\u2018\u201c]/.test(text)) throw invalid(`${from}: '${name}' is incorrectly quoted`);
@@ -97,7 +99,7 @@ function joined(parts: readonly (string | undefined)[]): string | undefined {
 function expected(option: Option): string {
   if (option.isBoolean()) return 'true or false';
   const [value = ''] = /[<[].*/.exec(option.flags) ?? [];
-  if (takesMap(option)) return `${value}, a list of these, or a key for each id`;
+  if (takesMap(option)) return `${value}, a list of such items, or a mapping of ids to addresses`;
   return takesList(option) ? `${value} or a list` : `a single value, ${value}`;
 }
 
@@ -107,7 +109,7 @@ function suggestion(name: string, options: readonly Option[]): string {
     options.map((option) => option.name()),
   );
   if (similar.length > 0) return `; did you mean ${similar.join(' or ')}?`;
-  return "; 'loglog serve --help' lists all";
+  return "; see 'loglog serve --help' for valid keys";
 }
 
 function invalid(message: string): LogLogError {

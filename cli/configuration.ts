@@ -20,8 +20,8 @@ export interface NamedOptions {
 }
 
 /** These say where settings are and what to do with them, so they are none themselves. */
-const configOption = new Option('--config <file>', 'read settings from this file, YAML or JSON');
-const checkOption = new Option('--check', 'check the settings, print them, and exit');
+const configOption = new Option('--config <file>', 'configuration file in YAML or JSON');
+const checkOption = new Option('--check', 'validate and print the effective settings, then exit');
 
 export const variableOf = (option: Option) => variableName(option.name());
 
@@ -64,7 +64,7 @@ export class Configuration {
       if (required.includes(option.name()) && !this.#settings.has(option)) {
         throw invalid(
           `${option.name()} is missing: use --${option.name()}, the variable ${variableOf(option)}, or ` +
-            `the key '${option.name()}' in the file of --config`,
+            `the key '${option.name()}' in the configuration file`,
         );
       }
     }

@@ -53,24 +53,22 @@ interface DevCommandOptions extends RetentionOptions, Pick<StreamsFlags, 'longPo
 
 export function devCommand(): Command {
   const command = new Command('dev')
-    .summary('run a cluster on this machine')
-    .description(
-      'Run a cluster on this machine until Ctrl-C. Started again, it continues with its data.',
-    )
+    .summary('run a local development cluster')
+    .description('Run a local development cluster until Ctrl-C. Data persists across runs.')
     .addOption(new Option('--nodes <count>', '1, 3, 5 or 7').argParser(parseNodes).default(3))
     .option(
       '--data <directory>',
-      'directory for the data of all nodes',
+      'parent directory of the data directories',
       parsePath,
       defaultDirectory,
     )
     .addOption(
-      new Option('--port <port>', 'port of n1 for clients; n2 uses this port plus 10, and so on')
+      new Option('--port <port>', 'client port of n1; each further node adds 10')
         .argParser(parsePort)
         .default(defaultPort),
     )
     .addOption(
-      new Option('--http <port>', 'answer /metrics, /livez and /readyz of n1 here').argParser(
+      new Option('--http <port>', 'port for /metrics, /livez and /readyz of n1').argParser(
         parsePort,
       ),
     )
@@ -83,7 +81,7 @@ export function devCommand(): Command {
     .addOption(longPollOption())
     .addOption(logLevelOption('error'))
     .addOption(
-      new Option('--timeout <duration>', 'time limit for the start, such as 5s or 2m')
+      new Option('--timeout <duration>', 'timeout for startup, such as 5s or 2m')
         .argParser(parseDuration)
         .default(startTimeoutMs, '30s'),
     );
@@ -106,7 +104,7 @@ async function runDev(given: DevCommandOptions): Promise<void> {
   const { nodes: count, data, port, http, logLevel, timeout } = given;
   const used = await firstPortInUse(port, count);
   if (used !== undefined) {
-    const message = `${localHost}:${used} is in use; stop the program there or choose --port`;
+    const message = `${localHost}:${used} is in use; stop the process that uses it or set --port`;
     throw new LogLogError('ADDRESS_IN_USE', message);
   }
   const flags = retentionFlags(given);
@@ -246,7 +244,9 @@ function suggestions({ nodes, addresses }: LocalCluster): string[] {
     `  ${command('tail', '--follow')}`,
     `  ${command('append', 'hello')}`,
     `  ${command('status')}`,
-    ...(nodes.length > 1 ? ['Stop any one process with kill -9: the others carry on.'] : []),
+    ...(nodes.length > 1
+      ? ['Stop any one process with kill -9: the cluster stays available.']
+      : []),
     'Ctrl-C stops the cluster.',
     '',
   ];

@@ -140,7 +140,7 @@ async function* slices(chunks: Chunks, size: number): AsyncGenerator<Buffer, voi
 
 function checkLength(bytes: number): void {
   if (bytes <= entryBytesMax) return;
-  const message = `an entry has at most ${entryBytesMax} bytes; split the input with --split`;
+  const message = `entry exceeds the limit of ${entryBytesMax} bytes; split the input with --split`;
   throw new LogLogError('ENTRY_TOO_LARGE', message, { limit: entryBytesMax });
 }
 

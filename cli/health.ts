@@ -34,7 +34,7 @@ export function healthCommand(): Command {
     .addOption(jsonOption())
     .addOption(clusterOption())
     .addOption(new Option('--node <id>', 'check this node only'))
-    .addOption(timeoutOption('the answer of each node', '3s'))
+    .addOption(timeoutOption('each node', '3s'))
     .addHelpText(
       'after',
       examples('loglog health', 'loglog health --node n1 || echo n1 has a problem'),

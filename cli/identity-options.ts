@@ -1,4 +1,4 @@
-/** How a command proves to the cluster who it is. */
+/** TLS and authentication options of client commands. */
 import type { Command } from 'commander';
 import { Option } from 'commander';
 import type { ClientIdentity } from '../client/transport.js';
@@ -14,12 +14,12 @@ export interface IdentityOptions {
 }
 
 const described = {
-  '--tls-ca <file>': 'authority of the nodes, PEM',
-  '--tls-cert <file>': 'certificate of this client',
-  '--tls-key <file>': 'its key',
-  '--tls-server-name <name>': 'name in the certificates of the nodes, if it is not in --cluster',
+  '--tls-ca <file>': 'CA certificate used to verify nodes (PEM)',
+  '--tls-cert <file>': 'client certificate (PEM)',
+  '--tls-key <file>': 'client private key (PEM)',
+  '--tls-server-name <name>': 'host name expected in node certificates (default: from the address)',
   '--token <token>':
-    'proves who you are; others see it in the list of processes, unlike LOGLOG_TOKEN',
+    'bearer token; prefer the environment variable, as flags are visible in the process list',
 };
 
 /** For every command that connects to a cluster, also those inside another. */

@@ -126,8 +126,15 @@ export function serveArguments(
 ): string[] {
   const peers = nodes.map(({ id, peerAddress }) => `${id}=${peerAddress}`).join(',');
   return [
-    ...['serve', '--id', node.id, '--cluster-name', clusterName],
-    ...['--data', node.directory, '--listen', node.address],
+    'serve',
+    '--id',
+    node.id,
+    '--cluster-name',
+    clusterName,
+    '--data',
+    node.directory,
+    '--listen',
+    node.address,
     ...(nodes.length === 1 ? [] : ['--peers', peers]),
   ];
 }
@@ -202,7 +209,7 @@ export async function untilStatus(
     const status = await client.status({ timeoutMs: answerTimeoutMs });
     if (isWanted(status)) return status;
     if (performance.now() > deadline) {
-      throw new LogLogError('DEADLINE', `${what} took longer than ${timeoutMs} ms`);
+      throw new LogLogError('DEADLINE', `${what} timed out after ${timeoutMs} ms`);
     }
     await sleep(pollMs);
   }

@@ -38,7 +38,7 @@ const commands = new Map<string, () => Promise<Command>>([
 
 const exitHelp = `
 Exit status:
-  0 done           3 unavailable       6 conflict
+  0 success         3 unavailable       6 conflict
   1 failed         4 deadline          7 denied
   2 usage          5 outcome unknown   8 trimmed`;
 
@@ -47,7 +47,7 @@ async function createProgram([name = '']: readonly string[] = []): Promise<Comma
     .description('A replicated, strongly ordered, append-only log of bytes.')
     .version(packageVersion, '-V, --version', 'show the version')
     .helpOption('-h, --help', 'show this help')
-    .helpCommand('help [command]', 'show the help of a command')
+    .helpCommand('help [command]', 'show help for a command')
     .hook('preAction', (_program, command) => warnOfMisspelledVariables(command))
     .exitOverride()
     // main() reports errors, all in one form.

@@ -20,11 +20,8 @@ type MembersOptions = ClusterOptions & JsonOption;
 
 export function membersCommand(): Command {
   const command = withOptions(new Command('members'))
-    .summary('show and change the members of the cluster')
-    .description(
-      'Show and change the members of the cluster. Each command names the wanted state, so it can be ' +
-        'repeated.',
-    )
+    .summary('list or change cluster membership')
+    .description('List or change cluster membership. Changes are idempotent and safe to retry.')
     .addHelpText(
       'after',
       examples(
@@ -35,28 +32,28 @@ export function membersCommand(): Command {
     )
     .action((options: MembersOptions) => withClient(options, (client) => show(client, options)));
   const changes = [
-    change('add', 'add a node, which receives the log and does not vote')
+    change('add', 'add a node as a non-voting learner')
       .addHelpText('after', examples('loglog members add n4=db4.example.com:7601'))
-      .argument('<id=host:port>', 'the node, and where it listens for other nodes', parsePeers)
+      .argument('<id=host:port>', 'node id and peer address', parsePeers)
       .action((nodes: Record<string, string>, _options: unknown, self: Command) =>
         run(self, ...Object.entries(nodes).map(([id, address]) => added(id, address))),
       ),
-    change('replace', 'let a node that was added vote in place of another, which leaves')
+    change('replace', 'replace a voter with a learner')
       .addHelpText('after', examples('loglog members replace n3 n4'))
-      .argument('<id>', 'leaves; it may be down')
-      .argument('<by>', 'votes from then on')
+      .argument('<id>', 'voter to remove; it may be offline')
+      .argument('<by>', 'learner to promote')
       .action((id: string, by: string, _options: unknown, self: Command) =>
         run(self, { type: 'replace', id, by }),
       ),
-    change('voters', 'say which nodes vote; others that did leave')
+    change('voters', 'set the voters; current voters not listed are removed')
       .addHelpText('after', examples('loglog members voters n1,n2,n3,n4,n5'))
       .argument('<ids>', '1, 3, 5 or 7 nodes, such as n1,n2,n3')
       .action((ids: string, _options: unknown, self: Command) =>
         run(self, { type: 'voters', voters: splitList(ids) }),
       ),
-    change('remove', 'remove a node that does not vote')
+    change('remove', 'remove a learner')
       .addHelpText('after', examples('loglog members remove n4'))
-      .argument('<id>', 'the node')
+      .argument('<id>', 'node id')
       .action((id: string, _options: unknown, self: Command) => run(self, { type: 'remove', id })),
   ];
   for (const part of changes) command.addCommand(part);

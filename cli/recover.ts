@@ -1,4 +1,4 @@
-/** `loglog recover`: gives up a lost majority, and goes on with one node. */
+/** `loglog recover`: rebuilds a cluster from one surviving node. */
 import { Command } from 'commander';
 import { access } from 'node:fs/promises';
 import { systemClock, systemRandom } from '../common/system.js';
@@ -17,15 +17,16 @@ interface RecoverCommandOptions extends JsonOption {
 
 export function recoverCommand(): Command {
   return new Command('recover')
-    .summary('go on with one node after a majority is lost for good')
+    .summary('rebuild the cluster from one surviving node')
     .description(
-      'Make a stopped node the only member of its cluster. Entries that only the other nodes had are ' +
-        'lost, even if they were acknowledged, and the other nodes cannot come back with their data. ' +
-        "Take the node that 'loglog survey' calls the furthest.",
+      'After a permanent loss of quorum, make a stopped node the only member of its cluster. ' +
+        'Entries stored only on other nodes are lost, even if they were acknowledged, and those ' +
+        "nodes can rejoin only with empty data directories. Use 'loglog survey' to choose the " +
+        'node.',
     )
-    .requiredOption('--data <directory>', 'data directory of the node', parsePath)
-    .requiredOption('--id <id>', 'name of the node')
-    .requiredOption('--accept-loss-of <cluster>', 'name of the cluster whose other nodes are lost')
+    .requiredOption('--data <directory>', 'data directory of the surviving node', parsePath)
+    .requiredOption('--id <id>', 'id of the surviving node')
+    .requiredOption('--accept-loss-of <cluster>', 'cluster name, to confirm that data may be lost')
     .addOption(jsonOption())
     .addHelpText(
       'after',
@@ -48,14 +49,16 @@ function lossLines({ endOffset, committedOffset, ...log }: Recovered): string[] 
   const written = lastTimeMs === null ? '' : `, and was last written at ${isoTime(lastTimeMs)}`;
   return [
     `the log ends at ${endOffset}${written}`,
-    'missing: whatever only the other nodes had, even if it was acknowledged',
+    'entries stored only on other nodes are lost, even if they were acknowledged',
     ...(term > lastTerm
       ? [
-          `the log ends in term ${lastTerm}, but there was a term ${term}: its leader may have appended`,
+          `the log ends in term ${lastTerm}, but this node has seen term ${term}, which may have had more entries`,
         ]
       : []),
     ...(endOffset > committedOffset
-      ? [`entries after ${committedOffset} are kept, also those that were never acknowledged`]
+      ? [
+          `entries after offset ${committedOffset} are kept, including any that were never acknowledged`,
+        ]
       : []),
   ];
 }

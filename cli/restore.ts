@@ -16,14 +16,14 @@ interface RestoreCommandOptions extends JsonOption {
 
 export function restoreCommand(): Command {
   return new Command('restore')
-    .summary('begin a new cluster with the log of a backup')
+    .summary('restore a backup as a new cluster')
     .description(
-      'Make a backup the log of a new cluster with one node. All entries keep their offsets. The backup ' +
-        'stays as it is.',
+      'Create a single-node cluster from a backup. Offsets are preserved, and the backup is not ' +
+        'modified.',
     )
-    .argument('<backup>', "the directory that 'loglog backup' has written")
-    .requiredOption('--data <directory>', 'data directory of the node; it must be empty', parsePath)
-    .requiredOption('--id <id>', 'name of the node')
+    .argument('<backup>', "directory written by 'loglog backup'")
+    .requiredOption('--data <directory>', 'new data directory; must be empty', parsePath)
+    .requiredOption('--id <id>', 'node id')
     .requiredOption('--cluster-name <name>', 'name of the new cluster')
     .addOption(jsonOption())
     .addHelpText(
@@ -38,7 +38,7 @@ export function restoreCommand(): Command {
       await printLines(
         json
           ? JSON.stringify({ endOffset })
-          : `${id} is the only member of ${clusterName}, with the log up to ${endOffset}`,
+          : `${id} is the only member of ${clusterName}; restored up to offset ${endOffset}`,
       );
     });
 }

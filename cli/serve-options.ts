@@ -23,49 +23,69 @@ import { longPollOption, streamsPort } from './serve-streams.js';
 type Tuning = Exclude<keyof typeof defaults, `retain${string}`>;
 
 const tuning: readonly (readonly [name: Tuning, flags: string, what: string])[] = [
-  ['segmentBytesMax', '--segment-bytes <bytes>', 'size of log files; fixed on the first start'],
-  ['electionTimeoutMs', '--election-timeout <duration>', 'replace a leader silent for this long'],
-  ['recentBytesMax', '--recent-bytes <bytes>', 'memory for the newest entries'],
-  ['stagingBytesMax', '--staging-bytes <bytes>', 'memory for uploads not committed yet'],
-  ['stagingClientBytesMax', '--staging-client-bytes <bytes>', 'the same, for each client'],
-  ['stagedAgeMsMax', '--staged-age <duration>', 'drop uploads not appended for this long'],
-  ['referenceWaitMs', '--reference-wait <duration>', 'wait for an upload, then ask the leader'],
-  ['peerInflightBytesMax', '--peer-inflight-bytes <bytes>', 'unacknowledged data for each node'],
-  ['checkpointBytesMax', '--checkpoint-bytes <bytes>', 'at most this much log is read at a start'],
-  ['scrubBytesPerSecondMax', '--scrub-rate <bytes>', 'log checked for corruption per second'],
-  ['scrubIntervalMs', '--scrub-interval <duration>', 'pause between two such checks'],
+  ['segmentBytesMax', '--segment-bytes <bytes>', 'segment file size; fixed at bootstrap'],
+  [
+    'electionTimeoutMs',
+    '--election-timeout <duration>',
+    'time without a heartbeat before an election',
+  ],
+  ['recentBytesMax', '--recent-bytes <bytes>', 'cache size for recent entries'],
+  ['stagingBytesMax', '--staging-bytes <bytes>', 'memory limit for staged uploads'],
+  [
+    'stagingClientBytesMax',
+    '--staging-client-bytes <bytes>',
+    'per-client memory limit for staged uploads',
+  ],
+  ['stagedAgeMsMax', '--staged-age <duration>', 'expiry time of unused staged uploads'],
+  [
+    'referenceWaitMs',
+    '--reference-wait <duration>',
+    'time to wait for an upload before fetching it from the leader',
+  ],
+  ['peerInflightBytesMax', '--peer-inflight-bytes <bytes>', 'maximum unacknowledged data per peer'],
+  [
+    'checkpointBytesMax',
+    '--checkpoint-bytes <bytes>',
+    'log growth between checkpoints; bounds replay at startup',
+  ],
+  [
+    'scrubBytesPerSecondMax',
+    '--scrub-rate <bytes>',
+    'read rate of the background corruption scan, per second',
+  ],
+  ['scrubIntervalMs', '--scrub-interval <duration>', 'pause between corruption scans'],
 ];
 
 /** For `Node.start`, by the names that it has for them. */
 export const nodeOptions: NamedOptions = {
-  id: new Option('--id <id>', 'name of this node, such as n1'),
-  clusterName: new Option('--cluster-name <name>', 'name of the cluster, the same on every node'),
+  id: new Option('--id <id>', 'node id, such as n1'),
+  clusterName: new Option('--cluster-name <name>', 'cluster name; must match on all nodes'),
   directory: new Option('--data <directory>', 'data directory of this node').argParser(parsePath),
-  listen: address('--listen <host:port>', 'listen here for clients'),
+  listen: address('--listen <host:port>', 'listen address for clients'),
   peers: new Option(
     '--peers <id=host:port,...>',
-    'all nodes of the cluster, with the addresses where they reach each other',
+    'peer addresses of all nodes, including this one',
   ).argParser(parsePeers),
   join: new Option(
     '--join <host:port,...>',
-    'in place of --peers, for a new node of a running cluster: where other nodes listen',
+    'join a running cluster through these peer addresses (instead of --peers)',
   ).argParser(parseAddresses),
   peerListen: address(
     '--peer-listen <host:port>',
-    'listen here for other nodes (default: as in --peers)',
+    'listen address for peers (default: from --peers)',
   ),
   advertise: new Option(
     '--advertise <host:port>',
-    'address for clients (default: as in --listen)',
+    'address advertised to clients (default: --listen)',
   ).argParser(parseAddress),
-  http: address('--http <host:port>', 'answer /metrics, /livez and /readyz here'),
+  http: address('--http <host:port>', 'listen address for /metrics, /livez and /readyz'),
   tls: {
-    cert: security('--tls-cert <file>', 'certificate of this node, PEM'),
-    key: security('--tls-key <file>', 'its key'),
-    ca: security('--tls-ca <file>', 'authority of the other nodes and of clients'),
+    cert: security('--tls-cert <file>', 'node certificate (PEM)'),
+    key: security('--tls-key <file>', 'node private key (PEM)'),
+    ca: security('--tls-ca <file>', 'CA certificate used to verify peers and clients (PEM)'),
   },
-  access: security('--access <file>', 'which clients may do what'),
-  insecure: security('--insecure', 'let strangers on the network use this node'),
+  access: security('--access <file>', 'access control file with clients and their permissions'),
+  insecure: security('--insecure', 'allow connections without TLS or authentication'),
   ...retentionOptions(),
   ...Object.fromEntries(
     tuning.map(([name, ...described]) => [name, tuningOption(name, ...described)]),
@@ -80,7 +100,7 @@ export const processOptions: readonly Option[] = [
     .helpGroup('Streams:'),
   longPollOption(),
   logLevelOption('info'),
-  timeoutOption('the start'),
+  timeoutOption('startup'),
 ];
 
 export interface ProcessOptions extends StreamsFlags {

@@ -27,13 +27,17 @@ const stopTimeoutMs = 5000;
 const required = ['id', 'data', 'listen'];
 
 const configurationHelp = `
-Each of these can also be a variable, such as LOGLOG_RETAIN_BYTES for --retain-bytes, or a key in the file of
---config, such as 'retain-bytes: 100GB'. A flag wins over a variable, and a variable over the file.`;
+Every setting can be given as a flag (--retain-bytes), an environment variable
+(LOGLOG_RETAIN_BYTES) or a configuration file key (retain-bytes), in that order
+of precedence.`;
 
 export function serveCommand(): Command {
   const command = new Command('serve')
     .summary('run one node of a cluster')
-    .description('Run one node of a cluster, or a cluster of one. Ctrl-C stops it cleanly.');
+    .description(
+      'Run one node, standalone or as a cluster member. SIGINT or SIGTERM shuts it down ' +
+        'gracefully.',
+    );
   const configuration = new Configuration(command, nodeOptions, processOptions);
   return command
     .addOption(new Option('--new-cluster <name>', 'deprecated: use --cluster-name').hideHelp())
@@ -71,7 +75,7 @@ async function checkServe(
       const reason = error instanceof Error ? error.message : String(error);
       throw new LogLogError('CONFIG_INVALID', reason, { cause: error });
     });
-  await printLines(`${options.id} can be started with these settings`);
+  await printLines(`the configuration of ${options.id} is valid`);
 }
 
 async function runServe(
@@ -136,7 +140,7 @@ function tellSystemd(logger: Logger): void {
   if (process.env['NOTIFY_SOCKET'] === undefined) return;
   execFile('systemd-notify', ['--ready'], (error) => {
     if (error === null) return;
-    logger.error({ reason: error.message }, 'cannot tell systemd that the node serves');
+    logger.error({ reason: error.message }, 'cannot notify systemd of readiness');
   });
 }
 

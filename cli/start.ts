@@ -93,7 +93,7 @@ async function runDemo(output: Output): Promise<void> {
     await untilStatus(
       client,
       ({ nodes }) => nodes.every((node) => node.reachable && node.commitOffset >= end),
-      { timeoutMs: catchUpTimeoutMs, what: `catching up of ${leader}` },
+      { timeoutMs: catchUpTimeoutMs, what: `waiting for ${leader} to catch up` },
     );
     await output.line(`${leader} has caught up; reading the log from every node`);
     for (const { id } of cluster.nodes) {
@@ -179,7 +179,7 @@ function startCommand(
 async function main(args: readonly string[]): Promise<number> {
   const program = new Command('npm start --')
     .description('Run a development cluster until Ctrl-C.')
-    .option('--demo', 'kill the leader during an append instead, compare all copies, and exit')
+    .option('--demo', 'kill the leader during an append instead, compare all replicas, and exit')
     .parse(args, { from: 'user' });
   const output = new Output();
   try {

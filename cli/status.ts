@@ -30,10 +30,10 @@ type MemberStatus = ClusterStatus['nodes'][number];
 export function statusCommand(): Command {
   return question('status', 'show the leader and the state of every node')
     .description(
-      'Show the leader and the state of every node. Exits with status 3 if there is no leader, or if a ' +
-        'node does not answer.',
+      'Show the leader and the state of every node. Exits with status 3 if there is no leader ' +
+        'or a node is unreachable.',
     )
-    .addOption(timeoutOption('the answer of each node', '3s'))
+    .addOption(timeoutOption('each node', '3s'))
     .addHelpText('after', examples('loglog status', 'loglog status --json | jq .leader'))
     .action(async (options: QuestionOptions) => {
       let problem: LogLogError | undefined;
@@ -47,12 +47,12 @@ export function statusCommand(): Command {
 }
 
 export function endCommand(): Command {
-  return question('end', 'print where the log ends')
+  return question('end', 'print the end offset of the log')
     .description(
-      'Print the offset where the last entry ends. With it, "loglog append --expect" appends only ' +
-        'if nobody else has appended since.',
+      "Print the end offset of the last entry. Pass it to 'loglog append --expect' for a " +
+        'conditional append.',
     )
-    .addOption(timeoutOption('the answer', '10s'))
+    .addOption(timeoutOption('the request', '10s'))
     .addHelpText('after', examples('loglog append mine --expect $(loglog end)'))
     .action((options: QuestionOptions) =>
       ask(options, async (client) => {
@@ -63,8 +63,10 @@ export function endCommand(): Command {
 }
 
 export function transferCommand(): Command {
-  return question('transfer', 'make another node the leader')
-    .description('Make another node the leader, for example before you stop the current one.')
+  return question('transfer', 'transfer leadership to another node')
+    .description(
+      'Transfer leadership to another node, for example before maintenance on the leader.',
+    )
     .argument('<id>', 'the new leader')
     .addOption(timeoutOption('the transfer', '10s'))
     .addHelpText('after', examples('loglog transfer n2'))
@@ -80,26 +82,26 @@ export function transferCommand(): Command {
 export function trimCommand(): Command {
   return question('trim', 'remove old entries')
     .description(
-      'Remove the entries before an offset, for good, on every node. The log keeps whole segments, so ' +
-        'it may begin up to one segment earlier.',
+      'Permanently delete the entries before an offset on all nodes. Only whole segments are ' +
+        'deleted, so up to one segment of older entries may remain.',
     )
     .argument('<before>', 'an offset, or "end"', parsePosition)
-    .addOption(timeoutOption('the answer', '30s'))
+    .addOption(timeoutOption('the request', '30s'))
     .addHelpText('after', examples('loglog trim 1048576', 'loglog trim end'))
     .action((before: ReturnType<typeof parsePosition>, options: QuestionOptions) =>
       ask(options, async (client) => {
         const timeoutMs = options.timeout ?? trimTimeoutMs;
         const offset = before === 'end' ? (await client.end({ timeoutMs })).end : before;
         const { firstOffset } = await client.trim(offset === 'start' ? 0 : offset, { timeoutMs });
-        return { json: { firstOffset }, lines: [`the log begins at ${firstOffset}`] };
+        return { json: { firstOffset }, lines: [`the log starts at offset ${firstOffset}`] };
       }),
     );
 }
 
 export function cursorsCommand(): Command {
-  return question('cursors', 'show how far consumers have read')
-    .description('Show the named cursors, and how much each has not read yet.')
-    .addOption(timeoutOption('the answer', '10s'))
+  return question('cursors', 'list consumer cursors and their lag')
+    .description('List the named cursors with their offsets and their lag in bytes.')
+    .addOption(timeoutOption('the request', '10s'))
     .addHelpText('after', examples('loglog cursors', 'loglog cursors --json | jq .cursors'))
     .action((options: QuestionOptions) =>
       ask(options, async (client) => {
@@ -113,10 +115,11 @@ export function cursorsCommand(): Command {
 }
 
 export function upgradeCommand(): Command {
-  const finalize = question('finalize', 'switch on what needs the new release on every node')
+  const finalize = question('finalize', 'enable features that require the new release')
     .description(
-      'Switch on what needs the new release on every node. Nodes cannot go back to the old release after ' +
-        'that. Fails, and changes nothing, if a node does not answer or still runs the old one.',
+      'Enable features that require the new release on all nodes. Downgrading is not possible ' +
+        'afterwards. Fails without changes if a node is unreachable or still runs the old ' +
+        'release.',
     )
     .addOption(timeoutOption('the change', '30s'))
     .addHelpText('after', examples('loglog upgrade finalize'))
@@ -127,12 +130,17 @@ export function upgradeCommand(): Command {
           { timeoutMs: options.timeout ?? finalizeTimeoutMs },
         );
         const clusterVersion = clusterVersionIn(await client.status());
-        return { json: { clusterVersion }, lines: [`all nodes speak protocol ${clusterVersion}`] };
+        return {
+          json: { clusterVersion },
+          lines: [`the cluster protocol version is ${clusterVersion}`],
+        };
       }),
     );
   return new Command('upgrade')
-    .summary('end the upgrade of a cluster')
-    .description('End the upgrade of a cluster, once every node runs the new release.')
+    .summary('complete a rolling upgrade')
+    .description(
+      'Complete a rolling upgrade after all nodes have been restarted with the new release.',
+    )
     .addCommand(finalize)
     .addHelpText('after', examples('loglog upgrade finalize'));
 }
@@ -156,7 +164,7 @@ function problemIn({ leader, nodes }: ClusterStatus): LogLogError | undefined {
   const silent = nodes.filter(({ reachable }) => !reachable).map(({ id }) => id);
   if (leader === null) return new LogLogError('NO_LEADER', 'the cluster has no leader');
   if (silent.length === 0) return undefined;
-  return new LogLogError('UNAVAILABLE', `no answer from ${silent.join(', ')}`);
+  return new LogLogError('UNAVAILABLE', `no response from ${silent.join(', ')}`);
 }
 
 /** Scripts rely on the names. A node that does not answer has null for what is not known. */
@@ -205,8 +213,17 @@ function statusLines(status: ClusterStatus): string[] {
   const { clusterId, leader, term, nodes } = status;
   const table = formatTable([
     [
-      ...['id', 'address', 'version', 'pid', 'role', 'term'],
-      ...['first', 'durable', 'commit', 'chain', 'staged'],
+      'id',
+      'address',
+      'version',
+      'pid',
+      'role',
+      'term',
+      'first',
+      'durable',
+      'commit',
+      'chain',
+      'staged',
     ],
     ...nodes.map(memberCells),
   ]);

@@ -20,10 +20,11 @@ export function surveyCommand(): Command {
   return new Command('survey')
     .summary('compare the data directories of stopped nodes')
     .description(
-      'Check the data directories of stopped nodes, and tell whose log is the furthest: the one to ' +
-        'recover when a majority of the cluster is lost. Writes nothing.',
+      'Verify the data directories of stopped nodes and report the most up-to-date log as ' +
+        "'furthest'. After a loss of quorum, run 'loglog recover' on that node. The data is not " +
+        'modified.',
     )
-    .argument('<directories...>', 'what the nodes have as --data')
+    .argument('<directories...>', 'data directories to compare')
     .addOption(jsonOption())
     .addOption(timeoutOption('the whole command'))
     .addHelpText('after', examples('loglog survey /var/lib/loglog /mnt/n2/loglog'))
@@ -57,8 +58,8 @@ export function furthestOf<Log extends VerifyReport>(logs: readonly Log[]): Log[
   if (stranger !== undefined) {
     throw new LogLogError(
       'WRONG_CLUSTER',
-      `node ${stranger.nodeId} is not of the same cluster as node ${first?.nodeId}, or one of them ` +
-        'was recovered since; survey them one by one',
+      `node ${stranger.nodeId} belongs to a different cluster than node ${first?.nodeId}, or one of them ` +
+        'has been recovered; survey them separately',
     );
   }
   const intact = logs.filter(({ ok }) => ok);

@@ -30,14 +30,17 @@ interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption {
 export function tailCommand(): Command {
   return new Command('tail')
     .summary('print entries, one per line')
-    .description('Print entries, one per line, from an offset to the end of the log.')
+    .description(
+      'Print entries, one per line, from an offset to the end of the log. On a terminal, ' +
+        'control characters are escaped.',
+    )
     .addOption(
-      new Option('--from <offset>', 'first offset, or start, or end')
+      new Option('--from <offset>', "start offset, 'start' or 'end'")
         .argParser(parsePosition)
         .default('start'),
     )
     .addOption(
-      new Option('-n, --last <count>', 'begin with the last entries')
+      new Option('-n, --last <count>', 'start this many entries before the end')
         .argParser(parseLimit)
         .conflicts(['from', 'since']),
     )

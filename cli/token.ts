@@ -9,10 +9,10 @@ const tokenBytes = 32;
 
 export function tokenCommand(): Command {
   return new Command('token')
-    .summary('make a token for a client')
+    .summary('generate a bearer token')
     .description(
-      'Make a token for a client. The client sends it with --token, LOGLOG_TOKEN or connect({ token }). The file of ' +
-        '--access has the hash only.',
+      'Generate a bearer token and its SHA-256 hash. Put the hash in the access control file, ' +
+        'and pass the token to the client with LOGLOG_TOKEN, --token or connect({ token }).',
     )
     .addHelpText('after', examples('loglog token'))
     .action(() => {

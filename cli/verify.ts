@@ -18,10 +18,10 @@ export function verifyCommand(): Command {
   return new Command('verify')
     .summary('check the data directory of a stopped node')
     .description(
-      'Check every segment and checksum in the data directory of a stopped node, or in a backup. ' +
-        'Writes nothing.',
+      'Verify all segments and checksums in a backup or in the data directory of a stopped ' +
+        'node. The data is not modified.',
     )
-    .argument('<directory>', 'what the node has as --data')
+    .argument('<directory>', 'data directory or backup')
     .addOption(jsonOption())
     .addOption(timeoutOption('the whole command'))
     .addHelpText('after', examples('loglog verify loglog-data/n1'))

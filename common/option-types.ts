@@ -41,15 +41,15 @@ export const optionTypes = {
   },
   signal: { what: 'an AbortSignal', accepts: (value) => value instanceof AbortSignal },
   milliseconds: optionOf('number', 'a number of milliseconds'),
-  offset: { what: 'an integer from 0 on', code: 'OFFSET_INVALID', accepts: isOffset },
+  offset: { what: 'a non-negative integer', code: 'OFFSET_INVALID', accepts: isOffset },
   position: {
-    what: "an integer from 0 on, 'start' or 'end'",
+    what: "a non-negative integer, 'start' or 'end'",
     code: 'OFFSET_INVALID',
     accepts: (value) => value === 'start' || value === 'end' || isOffset(value),
   },
   /** Infinity is no limit. */
   endOffset: {
-    what: 'an integer from 0 on',
+    what: 'a non-negative integer',
     code: 'OFFSET_INVALID',
     accepts: (value) => value === Infinity || isOffset(value),
   },

@@ -155,9 +155,9 @@ export const errorCodes = {
   /** An HTTP/1 request reached the gRPC port. Use a gRPC client, and a proxy that forwards HTTP/2. */
   NOT_GRPC: facts('INVALID_ARGUMENT', 'no', 'failed'),
 
-  /** The node does not know who calls. Connect with a certificate or token that its access file knows. */
+  /** Authentication failed. Connect with a certificate or token listed in the access file. */
   UNAUTHENTICATED: facts('UNAUTHENTICATED', 'no', 'denied'),
-  /** The access file gives this client no right to the call. Ask those who run the cluster. */
+  /** The client lacks the permission for this call. Grant it in the access file. */
   PERMISSION_DENIED: facts('PERMISSION_DENIED', 'no', 'denied'),
 
   // The client's own end of it.

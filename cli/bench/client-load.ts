@@ -281,7 +281,7 @@ async function nodeToReadFrom(client: Client): Promise<string> {
   const reachable = nodes.filter((node) => node.reachable);
   const node = reachable.find(({ id }) => id !== leader) ?? reachable[0];
   if (node === undefined)
-    throw new LogLogError('UNAVAILABLE', 'no node answers; see loglog status');
+    throw new LogLogError('UNAVAILABLE', 'no node is reachable; see loglog status');
   return node.id;
 }
 

@@ -247,7 +247,7 @@ function nodeTable(nodes: readonly NodeUsage[]): string[] {
 export function checkLine({ appended, found, breaks, offsetsAgree, ok }: Comparison): string {
   const counts = `${grouped(appended)} entries appended, ${grouped(found)} read back`;
   if (ok) return `${counts}, all in order and at their offsets`;
-  const offsets = offsetsAgree ? '' : ', some at other offsets than acknowledged';
+  const offsets = offsetsAgree ? '' : ', some not at their acknowledged offsets';
   return `${counts}, ${grouped(breaks)} out of order${offsets}`;
 }
 

@@ -225,8 +225,8 @@ function checkedPeers({ id: own, peers: given }: NodeOptions): ReadonlyMap<NodeI
     checkName('node id in peers', id);
     if (isEveryInterface(parseHostPort(`address of ${id} in peers`, address))) {
       throw invalid(
-        `address of ${id} in peers is ${address}, where no other node can reach it; write its host ` +
-          'name there, and the address to listen on as peerListen (--peer-listen)',
+        `address of ${id} in peers is ${address}, a wildcard that peers cannot connect to; ` +
+          'use its host name, and set the wildcard as peerListen (--peer-listen)',
       );
     }
   }
@@ -250,10 +250,10 @@ function checkedPeers({ id: own, peers: given }: NodeOptions): ReadonlyMap<NodeI
 function joiningAddress({ peers, peerListen }: NodeOptions, join: readonly string[]): string {
   for (const address of join) parseHostPort('address in join', address);
   if (peers !== undefined)
-    throw invalid('join and peers are both set; a node that joins needs join');
+    throw invalid('join and peers are both set; to join a running cluster, set only join');
   if (peerListen === undefined || isEveryInterface(parseHostPort('peerListen', peerListen))) {
     throw invalid(
-      'set peerListen (--peer-listen) to the address where the other nodes reach this one, such as ' +
+      'set peerListen (--peer-listen) to an address that peers can connect to, such as ' +
         'db4.example.com:7601',
     );
   }
@@ -267,7 +267,7 @@ function checkAdvertised({ listen, advertise }: NodeOptions): void {
   const name = advertise === undefined ? 'listen' : 'advertise';
   if (!isEveryInterface(parseHostPort(name, address))) return;
   throw invalid(
-    `${name} is ${address}, where no client can reach this node; set advertise (--advertise) to the ` +
+    `${name} is ${address}, a wildcard that clients cannot connect to; set advertise (--advertise) to the ` +
       'address that clients use, such as db1.example.com:7600',
   );
 }

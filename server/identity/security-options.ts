@@ -11,9 +11,9 @@ export interface SecurityOptions {
    * certificate that it has signed, unless `access` lets them in otherwise; nodes always need one.
    */
   readonly tls?: TlsPaths;
-  /** The file that says which clients may do what. Without it, whoever gets in may do everything. */
+  /** Path of the access control file. Without it, every connected client has all permissions. */
   readonly access?: string;
-  /** Allows strangers: listen on a network without TLS, or without knowing who calls. */
+  /** Allows listening on a non-loopback address without TLS or authentication. */
   readonly insecure?: boolean;
 }
 
@@ -42,7 +42,7 @@ export function checkSecurity(
     checkOptions('tls', tls, tlsTypes, ['cert', 'key'], 'CONFIG_INVALID');
     if (tls.ca === undefined && hasPeers) {
       throw invalid(
-        'tls.ca (--tls-ca) is missing: the nodes of a cluster recognize each other by certificates that it has signed',
+        'tls.ca (--tls-ca) is missing; nodes need the CA certificate to authenticate each other',
       );
     }
   }
@@ -52,8 +52,7 @@ export function checkSecurity(
   if (insecure) return true;
   const lack = tls === undefined ? 'it has no TLS' : 'it does not authenticate clients';
   throw invalid(
-    `other machines can reach this node at ${at.host}:${at.port}, and ${lack}; make certificates with ` +
-      "'loglog certs' and set tls (--tls-cert, --tls-key, --tls-ca), or set insecure (--insecure) where only " +
-      'friends can connect',
+    `other machines can reach this node at ${at.host}:${at.port}, and ${lack}; create certificates with ` +
+      "'loglog certs' and set tls (--tls-cert, --tls-key, --tls-ca), or set insecure (--insecure) on a trusted network",
   );
 }

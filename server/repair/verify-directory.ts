@@ -197,11 +197,13 @@ class Verification {
     const all = await listSegments(this.#disk, this.#segmentDirectory);
     const bases = all.filter((baseOffset) => baseOffset >= firstOffset);
     if (bases.length < all.length) {
-      this.#notes.push(`the log begins at ${firstOffset}; the next start removes what is before`);
+      this.#notes.push(
+        `the log starts at offset ${firstOffset}; the next start removes earlier segments`,
+      );
     }
     if (truncation === null) return bases;
     const { offset } = truncation;
-    this.#notes.push(`a truncation to offset ${offset} has begun; the next start finishes it`);
+    this.#notes.push(`a truncation to offset ${offset} is pending; the next start completes it`);
     return bases.filter((baseOffset) => baseOffset < offset);
   }
 
@@ -314,7 +316,7 @@ class Verification {
     if (!(await isBlank(window, preallocation, positionOf(window.baseOffset, offset)))) {
       this.#notes.push(
         `${name}: the write at offset ${offset} is incomplete (the node lost power, or was ` +
-          'copied while it was running); the next start cuts it off',
+          'copied while it was running); the next start truncates it',
       );
     }
     return place;
@@ -339,12 +341,12 @@ class Verification {
   }
 }
 
-/** Why the segment does not follow the one before it, if so. */
+/** Why the segment does not continue the hash chain of the previous segment, if so. */
 function gapBefore(header: SegmentHeader, from: Place): string | undefined {
   if (header.baseOffset !== from.offset)
     return `the batches after offset ${from.offset} are missing`;
   if (header.chain !== from.chain || header.term !== from.term) {
-    return 'the segment does not follow the one before it';
+    return 'the segment does not continue the hash chain of the previous segment';
   }
   return undefined;
 }

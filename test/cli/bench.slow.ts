@@ -25,8 +25,13 @@ t.test('with a running cluster', async (t) => {
     const args = ['append', '--seconds', '1', '--size', '100', '--concurrency', '16'];
     const { check, nodes, batches, ...report } = await shell.json('bench', ...args);
     t.match(report, {
-      ...{ bench: 'append', entryBytes: 100, concurrency: 16, seconds: 1 },
-      ...{ entries: Number, entriesPerSecond: Number, megabytesPerSecond: Number },
+      bench: 'append',
+      entryBytes: 100,
+      concurrency: 16,
+      seconds: 1,
+      entries: Number,
+      entriesPerSecond: Number,
+      megabytesPerSecond: Number,
       latencyMs: latency,
     });
     t.ok(report.entries > 0);
@@ -53,8 +58,11 @@ t.test('with a running cluster', async (t) => {
   await t.test('bench tail reads from a follower', async (t) => {
     const report = await shell.json('bench', 'tail', '--seconds', '1', '--rate', '50');
     t.match(report, {
-      ...{ bench: 'tail', rate: 50, check: { ok: true } },
-      ...{ fromCallMs: latency, fromAcknowledgementMs: latency },
+      bench: 'tail',
+      rate: 50,
+      check: { ok: true },
+      fromCallMs: latency,
+      fromAcknowledgementMs: latency,
     });
     // One more may fall into the measured time, because entries do not arrive evenly.
     t.ok(report.entries > 0 && report.entries <= 55);

@@ -72,7 +72,7 @@ t.test('counts, seconds and cluster sizes have bounds', async (t) => {
   t.equal(parseCount('it', '1', 10), 1);
   t.equal(parseCount('it', '10', 10), 10);
   for (const text of ['', '0', '11', '-1', '1.5', '1e1']) {
-    const message = `it must be a whole number between 1 and 10, got '${text}'`;
+    const message = `it must be an integer between 1 and 10, got '${text}'`;
     t.throws(() => parseCount('it', text, 10), { code: 'CONFIG_INVALID', message });
   }
   t.equal(parseSeconds('0.5'), 0.5);

@@ -65,7 +65,10 @@ t.test('no entry spans two files', async (t) => {
   t.match(missing.stderr, /^error: ENOENT /);
   const folder = await shell.run(['append', '--file', directory]);
   t.equal(folder.status, 2);
-  t.match(folder.stderr, `error: CONFIG_INVALID ${directory} is a directory; name the files in it`);
+  t.match(
+    folder.stderr,
+    `error: CONFIG_INVALID ${directory} is a directory; pass individual files`,
+  );
 });
 
 t.test('append --expect appends all or nothing, and exits with 6 on a conflict', async (t) => {
@@ -206,14 +209,28 @@ t.test('status --json keeps its names', async (t) => {
   t.equal(nodes.length, cluster.nodes.length);
   for (const [index, { id, address }] of cluster.nodes.entries()) {
     t.match(nodes[index], {
-      ...{ id, address, pid: cluster.processes.get(id)?.processId, reachable: true },
-      ...{ role: id === 'n3' ? 'leader' : 'follower', term: rest.term, firstOffset: 0 },
-      ...{ durableOffset: Number, commitOffset: Number, chain: /^[0-9a-f]{64}$/ },
-      ...{ residentBytes: Number, cpuMicros: Number, peerBytesSent: Number, error: null },
+      id,
+      address,
+      pid: cluster.processes.get(id)?.processId,
+      reachable: true,
+      role: id === 'n3' ? 'leader' : 'follower',
+      term: rest.term,
+      firstOffset: 0,
+      durableOffset: Number,
+      commitOffset: Number,
+      chain: /^[0-9a-f]{64}$/,
+      residentBytes: Number,
+      cpuMicros: Number,
+      peerBytesSent: Number,
+      error: null,
       staged: {
-        ...{ matchedBatches: Number, matchedBytes: Number },
-        ...{ inlinedBatches: Number, inlinedBytes: Number },
-        ...{ missing: Number, mismatched: Number, expired: Number },
+        matchedBatches: Number,
+        matchedBytes: Number,
+        inlinedBatches: Number,
+        inlinedBytes: Number,
+        missing: Number,
+        mismatched: Number,
+        expired: Number,
       },
     });
   }

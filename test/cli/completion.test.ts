@@ -32,7 +32,11 @@ for (const [name, ask] of Object.entries(asks)) {
     t.ok(suggested('serve', '--retain').includes('--retain-bytes'), 'flags');
     t.notOk(suggested('bench', 'append', '--').includes('--expect'), 'not those of `append`');
     t.same(suggested('serve', '--log-level', '').toSorted(), [
-      ...['debug', 'error', 'info', 'silent', 'warn'],
+      'debug',
+      'error',
+      'info',
+      'silent',
+      'warn',
     ]);
   });
 }

@@ -148,16 +148,16 @@ t.test('a mistake in a file is found with its line, and the key that was meant',
   const wrong: Readonly<Record<string, RegExp>> = {
     'retain-byte: 1GB': /:2: unknown key 'retain-byte'; did you mean retain-bytes\?/,
     'retainAge: 1d': /:2: unknown key 'retainAge'; did you mean retain-age\?/,
-    'colour: red': /:2: unknown key 'colour'; 'loglog serve --help' lists all/,
+    'colour: red': /:2: unknown key 'colour'; see 'loglog serve --help'/,
     'config: other.yaml': /:2: unknown key 'config'/,
-    'id: n2': /:2: 'id' is already at .*:1$/,
+    'id: n2': /:2: 'id' is already set at .*:1$/,
     'retain-bytes: [1GB]': /:2: 'retain-bytes' must be a single value, <size>/,
     'retain-bytes: true': /:2: 'retain-bytes' must be a single value/,
     'retain-bytes:': /:2: 'retain-bytes' must be a single value/,
     'retain-bytes: lots': /:2: invalid size 'lots'/,
     'log-level: loud': /:2: .*debug, info/,
     'join: { n1: a:1 }': /:2: 'join' must be <host:port,...> or a list/,
-    'peers: { n1: [a:1] }': /:2: 'peers' must be <id=host:port,...>, a list .*, or a key for each/,
+    'peers: { n1: [a:1] }': /:2: 'peers' must be <id=host:port,...>, a list .*, or a mapping/,
     'listen: [::1]:7600': /line 2 has an IPv6 address that needs quotes/,
     'data:\u00a0here': /line 2 contains a no-break space/,
     'data: \u201chere\u201d': /line 2 has typographic quotes/,
@@ -169,7 +169,7 @@ t.test('a mistake in a file is found with its line, and the key that was meant',
       message,
     });
   }
-  await t.rejects(configured(t, { file: 'just text' }), /must have keys with values/);
+  await t.rejects(configured(t, { file: 'just text' }), /must be a mapping/);
   await t.rejects(configured(t, { args: ['--config', 'missing.yaml'] }), /ENOENT.*missing.yaml/);
   const variables = { LOGLOG_RETAIN_AGE: 'long' };
   await t.rejects(configured(t, { variables }), /^LOGLOG_RETAIN_AGE: invalid age 'long'/);
@@ -218,7 +218,10 @@ t.test('serve --check says whether a node could be started, and starts none', as
     new Shell().run(['serve', '--config', file, '--check', ...args]);
   const fine = await check();
   t.equal(fine.status, 0);
-  t.match(fine.stdout.toString(), /^id: n1 +# .*loglog\.json:1\n[^]*\nn1 can be started/);
+  t.match(
+    fine.stdout.toString(),
+    /^id: n1 +# .*loglog\.json:1\n[^]*\nthe configuration of n1 is valid/,
+  );
   for (const [args, reason] of [
     [['--peers', 'n1=127.0.0.1:2,n2=127.0.0.1:3'], /use an odd number of nodes/],
     [['--data', join(t.testdirName, 'file')], /ENOTDIR/],

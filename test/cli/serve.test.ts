@@ -21,8 +21,15 @@ const data = join(await temporaryDirectory(t), 'n1');
 await mkdir(join(data, 'lost+found'), { recursive: true });
 
 const serve = (directory: string, ...args: string[]) => [
-  ...['serve', '--id', 'n1', '--cluster-name', 'one', '--data', directory],
-  ...['--listen', address(0)],
+  'serve',
+  '--id',
+  'n1',
+  '--cluster-name',
+  'one',
+  '--data',
+  directory,
+  '--listen',
+  address(0),
   ...args,
 ];
 

@@ -3,9 +3,21 @@ import { furthestOf } from '../../cli/survey.js';
 import type { VerifyReport } from '../../index.js';
 
 const log = (nodeId: string, lastTerm: number, endOffset: number, ok = true): VerifyReport => ({
-  ...{ ok, nodeId, lastTerm, endOffset, clusterId: 'c', clusterName: 'test', lineage: 1 },
-  ...{ segments: 1, bytes: endOffset, batches: 1, entries: 1, chain: '', committedOffset: 0 },
-  ...{ problems: [], notes: [] },
+  ok,
+  nodeId,
+  lastTerm,
+  endOffset,
+  clusterId: 'c',
+  clusterName: 'test',
+  lineage: 1,
+  segments: 1,
+  bytes: endOffset,
+  batches: 1,
+  entries: 1,
+  chain: '',
+  committedOffset: 0,
+  problems: [],
+  notes: [],
 });
 
 const namesOf = (logs: readonly VerifyReport[]) => furthestOf(logs).map(({ nodeId }) => nodeId);

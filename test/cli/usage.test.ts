@@ -76,7 +76,10 @@ t.test('without --timeout no command waits for a cluster that is not running', a
   for (const args of [['append', 'x'], ['tail'], ['status']]) {
     const { status, stderr } = await new Shell(['127.0.0.1:1', '127.0.0.1:2']).run(args);
     t.equal(status, 3, args.join(' '));
-    t.match(stderr, /nothing listens at 127\.0\.0\.1:1, 127\.0\.0\.1:2; .*loglog dev.*--timeout/);
+    t.match(
+      stderr,
+      /connection refused by 127\.0\.0\.1:1, 127\.0\.0\.1:2; .*loglog dev.*--timeout/,
+    );
   }
 });
 

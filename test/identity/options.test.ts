@@ -21,18 +21,18 @@ t.test('an invalid option is rejected with its name, its value and what to do', 
     ],
     [
       { listen: '0.0.0.0:7600' },
-      'listen is 0.0.0.0:7600, where no client can reach this node; set advertise (--advertise) ' +
+      'listen is 0.0.0.0:7600, a wildcard that clients cannot connect to; set advertise (--advertise) ' +
         'to the address that clients use, such as db1.example.com:7600',
     ],
     [
       { listen: '[::]:7600', advertise: '[0:0::0]:7600' },
-      'advertise is [0:0::0]:7600, where no client can reach this node; set advertise ' +
+      'advertise is [0:0::0]:7600, a wildcard that clients cannot connect to; set advertise ' +
         '(--advertise) to the address that clients use, such as db1.example.com:7600',
     ],
     [
       { peers: { ...addresses(3), n2: '0.0.0.0:7601' } },
-      'address of n2 in peers is 0.0.0.0:7601, where no other node can reach it; write its host ' +
-        'name there, and the address to listen on as peerListen (--peer-listen)',
+      'address of n2 in peers is 0.0.0.0:7601, a wildcard that peers cannot connect to; ' +
+        'use its host name, and set the wildcard as peerListen (--peer-listen)',
     ],
     [{ listen: '127.0.0.1' }, "listen must be host:port, such as 127.0.0.1:7600, got '127.0.0.1'"],
     [

@@ -31,7 +31,11 @@ t.test('only entries within the measured time count', async (t) => {
 
 t.test('usage leaves out nodes that restarted or did not answer', async (t) => {
   const node = (id: string, more: Partial<ReachableNode>): ReachableNode => ({
-    ...{ ...status, id, votes: true, address: 'localhost:1', reachable: true },
+    ...status,
+    id,
+    votes: true,
+    address: 'localhost:1',
+    reachable: true,
     ...more,
   });
   const snapshot = (atMs: number, nodes: Snapshot['status']['nodes']): Snapshot => ({
@@ -46,7 +50,8 @@ t.test('usage leaves out nodes that restarted or did not answer', async (t) => {
     node('a', {
       cpuMicros: status.cpuMicros + 500_000,
       peerBytesSent: status.peerBytesSent + 99,
-      ...{ staged, residentBytes: 1 },
+      staged,
+      residentBytes: 1,
     }),
     node('b', { processId: status.processId + 1 }),
     node('d', {}),
@@ -54,8 +59,13 @@ t.test('usage leaves out nodes that restarted or did not answer', async (t) => {
   ];
   t.same(usageBetween(snapshot(1000, before), snapshot(3000, after)), [
     {
-      ...{ id: 'a', role: 'follower', cores: 0.25, residentBytes: 1 },
-      ...{ stagedBatches: 10, inlinedBatches: 2, peerBytesSent: 99 },
+      id: 'a',
+      role: 'follower',
+      cores: 0.25,
+      residentBytes: 1,
+      stagedBatches: 10,
+      inlinedBatches: 2,
+      peerBytesSent: 99,
     },
   ]);
 });
