@@ -1,7 +1,7 @@
 /** JSON web tokens: whom they name, and what their issuer says that these may do. */
 import { readFileSync } from 'node:fs';
-import type { JSONWebKeySet, JWTVerifyGetKey } from 'jose';
-import { createLocalJWKSet, createRemoteJWKSet, jwtVerify } from 'jose';
+import type { JSONWebKeySet, JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
+import { createLocalJWKSet, createRemoteJWKSet, errors, jwtVerify } from 'jose';
 import type { Clock } from '../../common/clock.js';
 import { LiveFiles } from '../../common/live-files.js';
 import type { Logger } from '../../common/logger.js';
@@ -23,8 +23,11 @@ const rememberedMax = 1024;
 /** Then they are verified again: their issuer may have replaced its keys. */
 const rememberedMsMax = 600_000;
 
-/** How jose names what is wrong with a token, unlike what is wrong with the keys. */
-const invalidToken = /^ERR_(JOSE|JWS|JWT|JWKS_NO_MATCHING)/;
+/** jose's codes for an invalid token. ERR_JOSE_GENERIC is not one: it reports a failed JWKS request. */
+const invalidToken = /^ERR_(JOSE_(?!GENERIC)|JWS|JWT|JWKS_NO_MATCHING)/;
+
+/** How far the issuer's clock may be ahead for `nbf`. Every call checks `exp` again, without tolerance. */
+const clockToleranceSeconds = 60;
 
 export class WebTokens {
   readonly #rules: JwtRules;
@@ -65,9 +68,11 @@ export class WebTokens {
   async #verify(token: string): Promise<Claims> {
     const { issuer, audience } = this.#rules;
     try {
-      const { payload } = await jwtVerify(token, this.#keys.content, {
+      const payload = await verifyWithAnyKey(token, this.#keys.content, {
         issuer,
         audience,
+        clockTolerance: clockToleranceSeconds,
+        currentDate: new Date(this.#clock.wallMs()),
         requiredClaims: ['sub', 'exp'],
       });
       const { sub = '', exp = 0, scope } = payload;
@@ -93,11 +98,32 @@ export class WebTokens {
   }
 }
 
+/** Without `kid`, several keys match a token while the issuer rotates them. */
+async function verifyWithAnyKey(
+  token: string,
+  keys: JWTVerifyGetKey,
+  options: JWTVerifyOptions,
+): Promise<JWTPayload> {
+  try {
+    return (await jwtVerify(token, keys, options)).payload;
+  } catch (error) {
+    if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error;
+    for await (const key of error) {
+      try {
+        return (await jwtVerify(token, key, options)).payload;
+      } catch (failure) {
+        if (!(failure instanceof errors.JWSSignatureVerificationFailed)) throw failure;
+      }
+    }
+    throw new errors.JWSSignatureVerificationFailed();
+  }
+}
+
 function readKeys(path: string): JWTVerifyGetKey {
   try {
     return createLocalJWKSet(JSON.parse(readFileSync(path, 'utf8')) as JSONWebKeySet);
   } catch (error) {
-    throw new LogLogError('CONFIG_INVALID', `jwt.keys is no key set: ${String(error)}`, {
+    throw new LogLogError('CONFIG_INVALID', `jwt.keys is not a valid JWKS: ${String(error)}`, {
       cause: error,
     });
   }
