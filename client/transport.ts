@@ -1,12 +1,15 @@
 /** Ways to reach a node: over gRPC, or directly where it runs in this process. */
-import type { ClientDuplexStream, MethodDefinition } from '@grpc/grpc-js';
+import type { ChannelOptions, ClientDuplexStream, MethodDefinition } from '@grpc/grpc-js';
 import { Client, Metadata } from '@grpc/grpc-js';
+import { isLoopback, splitAddress } from '../common/parse/address.js';
+import { systemClock } from '../common/system.js';
 import { tracing } from '../common/tracing.js';
 import { errorFromGrpc } from '../proto/grpc.js';
 import type { Outcome } from '../proto/errors.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { batchBytesMax } from '../proto/limits.js';
 import type { LogLogService } from '../proto/service.js';
+import { AbandonedCalls } from './abandoned-calls.js';
 import { reasonOf } from './call-scope.js';
 import type { ClientTls } from './channel-credentials.js';
 import { channelCredentials } from './channel-credentials.js';
@@ -74,10 +77,21 @@ export function grpcTransportAs({ tls, token }: ClientIdentity): Transport {
   return {
     open(address) {
       const { credentials, options } = credentialsFor(address);
-      const client = new Client(address, credentials, { ...channelOptions, ...options });
-      return { service: new GrpcService(client, metadata), close: () => client.close() };
+      const client = new Client(address, credentials, {
+        ...channelOptions,
+        ...proxyOptions(address),
+        ...options,
+      });
+      const service = new GrpcService(client, metadata);
+      return { service, close: () => service.close() };
     },
   };
+}
+
+/** grpc-js would send even loopback connections through `http_proxy`, where they reach the wrong host. */
+function proxyOptions(address: string): ChannelOptions {
+  const target = splitAddress(address);
+  return target !== undefined && isLoopback(target) ? { 'grpc.enable_http_proxy': 0 } : {};
 }
 
 export const grpcTransport = grpcTransportAs({});
@@ -88,11 +102,17 @@ type MetadataWith = (headers?: Readonly<Record<string, string>>) => Metadata;
 class GrpcService extends RemoteService {
   readonly #client: Client;
   readonly #metadata: MetadataWith;
+  readonly #abandoned = new AbandonedCalls(systemClock);
 
   constructor(client: Client, metadata: MetadataWith) {
     super();
     this.#client = client;
     this.#metadata = metadata;
+  }
+
+  close(): void {
+    this.#abandoned.close();
+    this.#client.close();
   }
 
   protected override open<Request, Reply>(
@@ -113,7 +133,7 @@ class GrpcService extends RemoteService {
       responseDeserialize,
       metadata,
     );
-    return new GrpcStream(stream, outcome, handlers);
+    return new GrpcStream(stream, outcome, handlers, this.#abandoned);
   }
 
   protected override call<Request, Reply>(
@@ -133,12 +153,16 @@ class GrpcService extends RemoteService {
         this.#metadata(tracing()?.headers()),
         (error, reply) => {
           signal.removeEventListener('abort', cancel);
+          this.#abandoned.ended(call);
           if (signal.aborted) reject(reasonOf(signal));
           else if (error !== null) reject(errorFromGrpc(error, outcome));
           else if (reply !== undefined) resolve(reply);
         },
       );
-      const cancel = () => call.cancel();
+      const cancel = () => {
+        this.#abandoned.add(call, outcome);
+        reject(reasonOf(signal));
+      };
       signal.addEventListener('abort', cancel, { once: true });
     });
   }
@@ -154,6 +178,8 @@ function failedStream<Request, Reply>(
 
 class GrpcStream<Request, Reply> implements MessageStream<Request, Reply> {
   readonly #stream: ClientDuplexStream<Request, Reply>;
+  readonly #outcome: Outcome;
+  readonly #abandoned: AbandonedCalls;
   #isFinished = false;
   #isClosing = false;
   isClosed = false;
@@ -162,11 +188,15 @@ class GrpcStream<Request, Reply> implements MessageStream<Request, Reply> {
     stream: ClientDuplexStream<Request, Reply>,
     outcome: Outcome,
     handlers: StreamHandlers,
+    abandoned: AbandonedCalls,
   ) {
     this.#stream = stream;
+    this.#outcome = outcome;
+    this.#abandoned = abandoned;
     const close = (error: LogLogError | undefined) => {
       if (this.isClosed) return;
       this.isClosed = true;
+      abandoned.ended(stream);
       handlers.onClose(this.#isClosing ? undefined : error);
     };
     stream.on('error', (error) => close(errorFromGrpc(error, outcome)));
@@ -178,12 +208,12 @@ class GrpcStream<Request, Reply> implements MessageStream<Request, Reply> {
 
   onMessage(run: (message: Reply) => void): void {
     this.#stream.on('data', (message: Reply) => {
-      if (!this.isClosed) run(message);
+      if (!this.isClosed && !this.#isClosing) run(message);
     });
   }
 
   write(message: Request, onSent: () => void = () => {}): void {
-    if (!this.isClosed) this.#stream.write(message, onSent);
+    if (!this.isClosed && !this.#isClosing) this.#stream.write(message, onSent);
   }
 
   finish(): void {
@@ -192,7 +222,10 @@ class GrpcStream<Request, Reply> implements MessageStream<Request, Reply> {
   }
 
   close(): void {
+    if (this.isClosed || this.#isClosing) return;
     this.#isClosing = true;
-    this.#stream.cancel();
+    // The node ends a half-closed tail when it has used up its credits or reached the end of the log.
+    if (this.#outcome === 'none') this.#stream.end();
+    this.#abandoned.add(this.#stream, this.#outcome);
   }
 }

@@ -204,12 +204,20 @@ const transportCodes = new Map<number, readonly [ErrorCode, string]>([
 ]);
 
 function transportError(error: ServiceErrorLike, outcome: Outcome): LogLogError {
-  const [code, meaning] = transportCodes.get(error.code) ?? (['INTERNAL', 'call failed'] as const);
+  // grpc-js reports a terminated HTTP/2 session as INTERNAL, but a new connection will work.
+  const isReset = error.details.startsWith('Received RST_STREAM');
+  const [code, meaning] =
+    transportCodes.get(isReset ? grpcStatus.UNAVAILABLE : error.code) ??
+    (['INTERNAL', 'call failed'] as const);
   // @grpc/grpc-js wraps the reason in "No connection established. Last error: Error: …", and appends
   // a note of its resolver, which is mostly empty.
   const details = error.details
     .replace(/^No connection established\. Last error: (?:Error: )?/, '')
     .replace(/\.? Resolution note: $/, '')
+    .replace(
+      /^undefined\b/,
+      'the HTTP proxy failed; check grpc_proxy, https_proxy, http_proxy and no_proxy',
+    )
     .replace(/^Failed to connect \(.*\)$/, 'it closes connections at once; it may need TLS');
   return new LogLogError(code, `${meaning}: ${details}`, { outcome, cause: error });
 }

@@ -18,11 +18,6 @@ export function isEveryInterface({ host }: HostPort): boolean {
   return host === '0.0.0.0' || /^[0:]+$/.test(host);
 }
 
-/** Whether only this machine can connect to it. */
-export function isLoopback({ host }: HostPort): boolean {
-  return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host);
-}
-
 /** An option that cannot be used. */
 export function invalid(message: string): LogLogError {
   return new LogLogError('CONFIG_INVALID', message);

@@ -3,7 +3,8 @@ import type { TlsPaths } from '../../common/certificates.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
 import type { HostPort } from './host-port.js';
-import { invalid, isLoopback } from './host-port.js';
+import { isLoopback } from '../../common/parse/address.js';
+import { invalid } from './host-port.js';
 
 export interface SecurityOptions {
   /**
