@@ -144,7 +144,7 @@ export class Applier<Result, State> {
     const { client, store, signal, onWarning } = this.#parts;
     const failure = isLocalFailure(error) ? asStoreFailure(error) : asLogLogError(error);
     if (failure instanceof FailedCommand) {
-      return this.#untilSkipped(failure).catch((next: unknown) => this.#recover(next));
+      return this.#untilSkipped(failure).catch((later: unknown) => this.#recover(later));
     }
     if (failure instanceof StoreFailure && failure.isTransient) {
       if (this.#warnedOffset !== store.applied) onWarning(failure);

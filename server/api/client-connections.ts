@@ -19,6 +19,7 @@ import { GrpcCall } from './grpc-call.js';
 import { watchPath } from './health-methods.js';
 import type { ConnectionMemory, MemoryBudget } from './memory-budget.js';
 import { sniffProtocol } from './protocol-sniffer.js';
+import { SessionProbe } from './session-probe.js';
 
 /** A reader that waits at the end of the log holds one. */
 export const streamsPerConnectionMax = 16_384;
@@ -54,12 +55,18 @@ function sessionOptions(connectionCount: number): ServerOptions {
     },
     // In megabytes. Node.js would reject calls beyond it, but MemoryBudget makes them wait.
     maxSessionMemory: 2 ** 20,
+    maxOutstandingPings: pingsOutstandingMax,
   };
 }
 
 const livenessIntervalMs = 15_000;
 /** Intervals without a single byte, although each began with a ping. */
 const silentIntervalsMax = 2;
+
+/** While memory is contended, the connections that compete for it are probed this often. */
+const probeIntervalMs = 500;
+/** Enough for the probes of a silent connection until the liveness check closes it. */
+const pingsOutstandingMax = 128;
 
 /** Between two log lines about too many connections: a client may try again at once, without end. */
 const fullLogIntervalMs = 60_000;
@@ -83,6 +90,7 @@ export class ClientConnections {
   readonly #idle = new Set<ClientConnection>();
   /** With calls that only read, the one that has got nothing for the longest time first. */
   readonly #reading = new Set<ClientConnection>();
+  readonly #probeTimer = setInterval(() => this.#probe(), probeIntervalMs).unref();
   #calls = 0;
   #fullLoggedMs = -Infinity;
   #onEmpty: (() => void) | undefined;
@@ -120,12 +128,17 @@ export class ClientConnections {
 
   /** Resolves when every connection is closed: after its calls, or after `graceMs`. */
   async close(graceMs: number): Promise<void> {
+    clearInterval(this.#probeTimer);
     const timer = setTimeout(() => {
       for (const connection of this.#all) connection.destroy();
     }, graceMs);
     for (const connection of this.#all) connection.close();
     if (this.#all.size > 0) await new Promise<void>((resolve) => (this.#onEmpty = resolve));
     clearTimeout(timer);
+  }
+
+  #probe(): void {
+    if (this.#budget.isContended) for (const connection of this.#all) connection.probe();
   }
 
   /** Closes the connection that is missed least. False if all of them write. */
@@ -189,9 +202,11 @@ class ClientConnection {
   readingCalls = 0;
   #bytesRead = 0;
   #silentIntervals = 0;
+  readonly #probe: SessionProbe;
 
   constructor(socket: Socket, budget: MemoryBudget, handlers: ConnectionHandlers) {
     this.#socket = socket;
+    this.#probe = new SessionProbe(socket);
     this.#memory = budget.connection(() => this.destroy());
     this.#handlers = handlers;
     sniffProtocol(socket, () => this.#begin());
@@ -206,6 +221,12 @@ class ClientConnection {
   destroy(): void {
     this.#session?.destroy(undefined, constants.NGHTTP2_CANCEL);
     this.#socket.destroy();
+  }
+
+  /** Releases the memory of a session that has ended unnoticed. */
+  probe(): void {
+    if (this.#memory.usedBytes === 0 && this.#memory.waiting.size === 0) return;
+    if (this.#session !== undefined && this.#probe.isTerminated(this.#session)) this.destroy();
   }
 
   /** Counts bytes, not pings: the answer to one may come after a large message on a slow network. */

@@ -7,7 +7,8 @@
  */
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { constants } from 'node:http2';
-import { grpcStatus, LogLogError } from '../../proto/errors.js';
+import { LogLogError } from '../../proto/errors.js';
+import { loglogMethods, statusFromError } from '../../proto/grpc.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import type { ConnectionMemory, Lease } from './memory-budget.js';
 import { messageOverheadBytes, MessageReader, prefixBytes } from './message-reader.js';
@@ -31,6 +32,13 @@ const unitsMs = new Map([
 
 /** The longest that a timer can wait. */
 const timerMsMax = 2 ** 31 - 1;
+
+/** Calls that may take effect although their deadline has passed. */
+const mutatingPaths: ReadonlySet<unknown> = new Set(
+  (['append', 'write', 'transfer', 'trim', 'changeMembers', 'saveCursor'] as const).map(
+    (name) => loglogMethods[name].path,
+  ),
+);
 
 const ok: CallStatus = { code: 0, details: '' };
 
@@ -69,7 +77,9 @@ export class GrpcCall implements ServerCall {
     this.#reader = reader;
     if (this.#timeoutMs !== undefined) {
       this.#timer = setTimeout(() => {
-        this.end({ code: grpcStatus.DEADLINE_EXCEEDED, details: 'the deadline has passed' });
+        const outcome = mutatingPaths.has(this.headers[':path']) ? 'unknown' : 'none';
+        const message = `grpc-timeout of ${this.#timeoutMs} ms expired; outcome: ${outcome}`;
+        this.end(statusFromError(new LogLogError('DEADLINE', message, { outcome })));
         handlers.onCancelled();
       }, this.#timeoutMs);
     }

@@ -46,6 +46,11 @@ export class MemoryBudget {
     return this.#usedBytes;
   }
 
+  /** A connection is waiting for memory that others hold. */
+  get isContended(): boolean {
+    return this.#queue.size > 0;
+  }
+
   get isOverdrawn(): boolean {
     return this.#usedBytes > overdraftFactor * this.limits.bytesMax;
   }
