@@ -62,12 +62,15 @@ export class DiskQuota {
 
   /** Returns the error for a batch of this size if a quorum cannot store it. */
   check(bytes: number): LogLogError | undefined {
-    const { endOffset, tip } = this.#parts.store;
+    const { endOffset, tip, log } = this.#parts.store;
     const end = endOffset + bytes;
     if (end <= this.#quorumLimit) return undefined;
     this.#rejected = { dataEnd: tip.dataEnd, end };
-    const message = `${quorumIsFull}; remove old entries with 'loglog trim', or add disk space`;
-    return new LogLogError('RESOURCE_EXHAUSTED', message);
+    const remedy =
+      log.segments.length > 1
+        ? "remove old entries with 'loglog trim', or add disk space"
+        : 'add disk space: the log has a single segment, which cannot be trimmed';
+    return new LogLogError('RESOURCE_EXHAUSTED', `${quorumIsFull}; ${remedy}`);
   }
 
   async measure(): Promise<void> {

@@ -55,3 +55,12 @@ t.test('retainFreeBytes below the reserved space still frees space', async (t) =
   await t.resolves(append(cluster, cluster.client(), 100));
   await cluster.close();
 });
+
+t.test('trimming is not advised if the disk is smaller than a segment', async (t) => {
+  const node = { segmentBytesMax: 64 * 2 ** 20 };
+  const cluster = await SimulatedCluster.start({ size: 1, diskRoomBytes: 12 * 2 ** 20, node });
+  await t.rejects(append(cluster, cluster.client(), 1), {
+    message: /add disk space: .* single segment/,
+  });
+  await cluster.close();
+});
