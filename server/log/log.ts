@@ -246,6 +246,8 @@ export class Log {
     const record = await TruncationRecord.open(this.#disk, this.#dataDirectory);
     this.#generation = generation;
     this.#parts = this.#createParts(record, { bases: [], end: origin, index: undefined });
+    // The old writer may have been waiting for disk space, and the new one reports only changes.
+    this.#handlers.onStalled(null);
     await this.#writer.start();
   }
 

@@ -64,3 +64,29 @@ t.test('trimming is not advised if the disk is smaller than a segment', async (t
   });
   await cluster.close();
 });
+
+t.test(
+  'a follower with a full disk installs a base and reports that it has recovered',
+  async (t) => {
+    const cluster = await SimulatedCluster.start();
+    const [full] = cluster.others(await cluster.leader());
+    const client = cluster.client();
+    await append(cluster, client, 20);
+    await cluster.clock.pass(2000);
+    full.disk.roomBytes = full.disk.usedBytes;
+    await append(cluster, client, 5);
+    cluster.peers.isolate(
+      full.id,
+      cluster.nodes.map(({ id }) => id),
+    );
+    await append(cluster, client, 10);
+    t.match((await full.status()).stalled, 'ENOSPC');
+    await cluster.clock.run(client.end().then(({ end }) => client.trim(end)));
+    await cluster.clock.pass(5000);
+    cluster.peers.heal();
+    await cluster.settled();
+    await cluster.clock.pass(2000);
+    t.equal((await full.status()).stalled, undefined);
+    await cluster.close();
+  },
+);
