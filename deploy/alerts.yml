@@ -8,8 +8,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.job }} has no leader: nothing can be appended'
-          description: A majority of the nodes must run and reach each other. `loglog status` shows which do not.
+          summary: '{{ $labels.job }} has no leader and cannot accept appends'
+          description: >-
+            A majority of the voters must be running and connected. Run `loglog status` and start
+            the nodes that are unreachable.
 
       - alert: LogLogDiskFull
         expr: loglog_disk_is_full == 1
@@ -17,8 +19,11 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.instance }} is read-only: its disk is full'
-          description: Make room, or remove old entries with `loglog trim`. The node goes on by itself.
+          summary: '{{ $labels.instance }} cannot store appends because disk space has run out'
+          description: >-
+            Run `loglog trim OFFSET` to remove old segments, or free or add disk space. Appends
+            resume automatically. If a full node has fallen behind the others, trim past its durable
+            offset (see `loglog status`) and restart it.
 
       - alert: LogLogNodeNotReady
         expr: loglog_server_has_leader == 0
@@ -26,8 +31,11 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} knows of no leader'
-          description: If others know one, this node cannot reach them. Its log names the reason.
+          summary: '{{ $labels.instance }} has no known leader'
+          description: >-
+            If the other nodes have a leader, this node cannot connect to it or was removed from the
+            cluster. Search its log for "no connection to a peer" and correct the reported cause,
+            such as a wrong address in --peers.
 
       - alert: LogLogDiskFillsUp
         expr: loglog_disk_until_full_seconds < 4 * 86400
@@ -36,7 +44,9 @@ groups:
           severity: warning
         annotations:
           summary: 'The disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}'
-          description: Remove old entries, or set --retain-bytes, --retain-age or --retain-free.
+          description: >-
+            Run `loglog trim OFFSET`, or restart the nodes one at a time with --retain-bytes,
+            --retain-age or --retain-free.
 
       - alert: LogLogFollowerBehind
         expr: loglog_follower_lag_bytes > 64 * 1024 * 1024
@@ -45,15 +55,19 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.peer }} is {{ $value | humanize1024 }}B behind the leader'
-          description: It is down, or its disk or network is too slow. With one more failure, appends may stop.
+          description: >-
+            Another failure may stop appends. Start the node if it is down; it catches up
+            automatically. Otherwise check its disk and network latency.
 
       - alert: LogLogManyLeaderChanges
         expr: increase(loglog_server_leader_changes_seen_total[1h]) > 5
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} has seen {{ $value | humanize }} new leaders within an hour'
-          description: Nodes restart, or their network, disks or processors are overloaded.
+          summary: '{{ $labels.instance }} has seen {{ $value | humanize }} leader changes in the last hour'
+          description: >-
+            Check for restarts and for CPU, disk or network saturation. If short stalls are
+            unavoidable, restart the nodes one at a time with a higher --election-timeout.
 
       - alert: LogLogSlowDisk
         expr: >-
@@ -63,8 +77,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'One of 100 writes to the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }}'
-          description: Every append waits for the disks of a majority. Give the log a disk of its own.
+          summary: 'The 99th percentile of disk sync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}'
+          description: >-
+            Every append waits for a sync on a majority of the nodes. Stop the node, move its data
+            directory to a faster or dedicated disk, and start it with the new --data.
 
       - alert: LogLogSlowNetwork
         expr: >-
@@ -74,8 +90,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Messages from {{ $labels.instance }} to {{ $labels.peer }} and back take {{ $value | humanizeDuration }}'
-          description: The network between them is slow or full, or one of the processes is overloaded.
+          summary: 'The 99th percentile of the round-trip time from {{ $labels.instance }} to {{ $labels.peer }} is {{ $value | humanizeDuration }}'
+          description: >-
+            The link is congested or one of the nodes is overloaded. Until that is resolved, move
+            leadership to an unaffected node with `loglog transfer ID`.
 
       - alert: LogLogDiskLosesData
         expr: increase(loglog_repaired_bytes_total[1d]) > 0
@@ -83,4 +101,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The disk of {{ $labels.instance }} has returned corrupt data'
-          description: It was repaired from the other nodes. If it happens again, replace the disk.
+          description: >-
+            The data was repaired from other nodes. If this recurs, confirm with `loglog status`
+            that the other nodes are healthy, stop the node, replace the disk, and start the node
+            with an empty data directory.

@@ -1,0 +1,254 @@
+/**
+ * For each alert in deploy/alerts.yml: causes the condition, waits for its metric to show it, executes the remedy
+ * and waits for the metric to recover. observe/prometheus.slow.ts checks the expressions themselves.
+ */
+import type { Test } from 'tap';
+import root from 'tap';
+import { parse } from 'yaml';
+import { parseHostPort } from '../../server/identity/host-port.js';
+import { until } from '../harness/embedded-cluster.js';
+import { open, Proxy } from '../nemesis/proxy.js';
+import { readText } from '../project/repository.js';
+import { Deployment } from './deployment.js';
+
+interface Rule {
+  readonly alert: string;
+  readonly expr: string;
+}
+
+/** `metric` is the one in the expression of the alert. */
+type Remedy = (t: Test, metric: string) => Promise<void>;
+
+/** Waits until the highest value of a metric on these nodes satisfies `isWanted`. */
+function untilMetric(
+  site: Deployment,
+  ids: readonly string[],
+  metric: string,
+  isWanted: (value: number) => boolean,
+): Promise<void> {
+  return until(`${metric}: ${String(isWanted)}`, async () => {
+    const series = await Promise.all(ids.map((id) => site.metric(id, metric)));
+    const values = series.flatMap((each) => [...each.values()]);
+    return values.length > 0 && isWanted(Math.max(...values));
+  });
+}
+
+/** Waits until the samples that a histogram of n1 gains during `work` are above 250 ms, or all below. */
+async function untilLatency(
+  site: Deployment,
+  metric: string,
+  wanted: 'slow' | 'fast',
+  work: string,
+): Promise<void> {
+  const count = async (): Promise<{ all: number; slow: number }> => {
+    const buckets = [...(await site.metric('n1', metric))].map(([labels, samples]) => ({
+      bound: Number(/le="([\d.e-]+)"/.exec(labels)?.[1] ?? Infinity),
+      samples,
+    }));
+    const upTo = (limit: number): number =>
+      buckets.reduce((sum, { bound, samples }) => sum + (bound === limit ? samples : 0), 0);
+    const threshold = Math.min(
+      ...buckets.map(({ bound }) => bound).filter((bound) => bound >= 0.25),
+    );
+    return { all: upTo(Infinity), slow: upTo(Infinity) - upTo(threshold) };
+  };
+  await until(`${wanted} samples of ${metric}`, async () => {
+    const before = await count();
+    await site.run(work);
+    const { all, slow } = await count();
+    return all > before.all && (slow > before.slow ? 'slow' : 'fast') === wanted;
+  });
+}
+
+async function startOnVolumes(t: Test, count: number): Promise<Deployment> {
+  const site = await Deployment.plan(t, count, { 'segment-bytes': '1MiB' });
+  const ids = site.ids.join(' ');
+  await site.run(`for id in ${ids}; do mkdir $id; mount -t tmpfs -o size=24m volume $id; done`);
+  t.teardown(() => site.run(`umount --lazy ${ids}`));
+  await site.start(...site.ids);
+  return site;
+}
+
+const onVolumes: Readonly<Record<string, Remedy>> = {
+  async LogLogDiskFull(t, metric) {
+    const site = await startOnVolumes(t, 3);
+    const fillWithLog = async (): Promise<void> => {
+      const fill = `${Deployment.appendKibibytes(30 * 1024)} --timeout 3s`;
+      await until('full disks', async () =>
+        (await site.attempt(fill)).stderr.includes('loglog trim'),
+      );
+    };
+    const recover = async (remedy: string): Promise<void> => {
+      await site.run(remedy);
+      await untilMetric(site, site.ids, metric, (value) => value === 0);
+      await t.resolves(site.run(Deployment.appendKibibytes(8 * 1024)), remedy);
+    };
+    await fillWithLog();
+    await untilMetric(site, site.ids, metric, (value) => value === 1);
+    // The trim has to work after an election, too.
+    await site.killAll();
+    await site.start(...site.ids);
+    await recover('loglog trim end');
+
+    await site.run(
+      'loglog append small; for id in n1 n2 n3; do cat /dev/zero > $id/other || true; done',
+    );
+    await untilMetric(site, site.ids, metric, (value) => value === 1);
+    await site.run('loglog trim end');
+    await untilMetric(site, site.ids, metric, (value) => value === 0);
+
+    await fillWithLog();
+    await recover('rm n?/other');
+
+    // The other two form a quorum, so n3 falls behind and cannot store the trim.
+    await site.run('for id in n1 n2; do mount -t tmpfs -o remount,size=96m volume $id; done');
+    await site.retry('loglog transfer n1');
+    await site.run(Deployment.appendKibibytes(24 * 1024));
+    await untilMetric(site, ['n3'], metric, (value) => value === 1);
+    await site.run('loglog trim end');
+    await site.stop('n3');
+    await site.start('n3');
+    await t.resolves(site.healthy(({ stalled }) => stalled === null));
+  },
+
+  async LogLogDiskFillsUp(t, metric) {
+    const site = await startOnVolumes(t, 1);
+    const isFiring = async (elapsedMs: number): Promise<boolean> => {
+      await site.inject('n1', { elapsedMs });
+      const seconds = (await site.metric('n1', metric)).get('');
+      t.not(seconds, undefined, 'there is a forecast');
+      return Number(seconds) < 4 * 86_400;
+    };
+    await site.metric('n1', metric);
+    await site.run(Deployment.appendKibibytes(12 * 1024));
+    t.equal(await isFiring(3_600_000), true);
+    await site.stop('n1');
+    site.node('n1').flags['retain-free'] = '16MiB';
+    await site.start('n1');
+    await site.metric('n1', metric);
+    await site.run(Deployment.appendKibibytes(30 * 1024));
+    await untilMetric(site, ['n1'], 'loglog_disk_free_bytes', (bytes) => bytes >= 16 * 2 ** 20);
+    await site.run('loglog trim end');
+    await untilMetric(site, ['n1'], 'loglog_disk_free_bytes', (bytes) => bytes >= 20 * 2 ** 20);
+    t.equal(await isFiring(7_200_000), false);
+  },
+};
+
+const remedies: Readonly<Record<string, Remedy>> = {
+  ...onVolumes,
+
+  async LogLogNoLeader(t, metric) {
+    const site = await Deployment.start(t, 3);
+    await site.stop('n2', 'n3');
+    await untilMetric(site, ['n1'], metric, (value) => value === 0);
+    t.match((await site.attempt('loglog status')).stdout.toString(), /n2 .*unreachable/);
+    await site.start('n2');
+    await untilMetric(site, ['n1'], metric, (value) => value === 1);
+    await t.resolves(site.run('loglog append again'));
+  },
+
+  async LogLogNodeNotReady(t, metric) {
+    const site = await Deployment.start(t, 3);
+    const { flags } = site.node('n1');
+    const { peers = '' } = flags;
+    await site.stop('n1');
+    flags['peers'] = peers.replace(/n2=(.*),n3=(.*)/, 'n2=$2,n3=$1');
+    await site.start('n1');
+    await site.logged('n1', 'no connection to a peer');
+    t.match(site.log('n1'), 'check --peers');
+    await untilMetric(site, ['n1'], metric, (value) => value === 0);
+    await site.stop('n1');
+    flags['peers'] = peers;
+    await site.start('n1');
+    await untilMetric(site, ['n1'], metric, (value) => value === 1);
+  },
+
+  async LogLogFollowerBehind(t, metric) {
+    const site = await Deployment.start(t, 3);
+    await site.stop('n3');
+    await site.run(Deployment.appendKibibytes(65 * 1024));
+    await untilMetric(site, ['n1', 'n2'], metric, (bytes) => bytes > 64 * 2 ** 20);
+    await site.start('n3');
+    await t.resolves(untilMetric(site, site.ids, metric, (bytes) => bytes === 0));
+  },
+
+  async LogLogManyLeaderChanges(t, metric) {
+    const site = await Deployment.start(t, 3, { 'election-timeout': '200ms' });
+    const pids = async (): Promise<string> =>
+      (await site.healthy()).nodes.map(({ pid }) => pid).join(' ');
+    const stallEach = (list: string): Promise<string> =>
+      site.run(`for pid in ${list}; do kill -STOP $pid; sleep 0.6; kill -CONT $pid; done`);
+    const changes = async (): Promise<number> => (await site.metric('n1', metric)).get('') ?? NaN;
+    const overloaded = await pids();
+    await until('six leader changes', async () => {
+      await stallEach(overloaded);
+      return (await changes()) > 5;
+    });
+    for (const id of site.ids) {
+      await site.stop(id);
+      site.node(id).flags['election-timeout'] = '5s';
+      await site.start(id);
+    }
+    await site.retry('loglog health');
+    const before = await changes();
+    await stallEach(await pids());
+    t.equal(await changes(), before, 'the same stalls cause no election');
+  },
+
+  async LogLogSlowDisk(t, metric) {
+    const site = await Deployment.start(t, 1, { 'segment-bytes': '1MiB' });
+    const { directory, flags } = site.node('n1');
+    await site.run('loglog append first');
+    await site.inject('n1', { slowDirectory: directory });
+    await untilLatency(site, metric, 'slow', 'loglog append slow');
+    await site.stop('n1');
+    await site.run('cp -a n1/data dedicated; rm -r n1/data');
+    flags['data'] = site.path('dedicated');
+    await site.start('n1');
+    await untilLatency(site, metric, 'fast', 'loglog append fast');
+    t.match(await site.run('loglog cat'), /^first(slow)+(fast)+$/);
+  },
+
+  async LogLogSlowNetwork(t, metric) {
+    const site = await Deployment.plan(t, 3);
+    const { peerAddress } = site.node('n2');
+    const link = await Proxy.listen(parseHostPort('n2', peerAddress));
+    t.teardown(() => link.close());
+    const { flags } = site.node('n1');
+    flags['peers'] = flags['peers']?.replace(peerAddress, link.address);
+    await site.start(...site.ids);
+    link.set('forward', { type: 'delayed', delayMs: 600 });
+    await untilLatency(site, metric, 'slow', 'sleep 1');
+    await site.retry('loglog transfer n3');
+    await t.resolves(site.run('loglog append avoids-the-link'));
+    link.set('forward', open);
+    await untilLatency(site, metric, 'fast', 'sleep 1');
+  },
+
+  async LogLogDiskLosesData(t, metric) {
+    const site = await Deployment.start(t, 3, { 'segment-bytes': '64KiB', 'scrub-interval': '1s' });
+    await site.run(`loglog append first; ${Deployment.appendKibibytes(512)}`);
+    await site.healthy();
+    const corrupt = 'LC_ALL=C sed -i s/first/fyrst/ n1/data/log/0000000000000000.segment';
+    await site.run(corrupt);
+    await untilMetric(site, ['n1'], metric, (bytes) => bytes > 0);
+    await site.stop('n1');
+    await site.run('rm -r n1/data');
+    await site.start('n1');
+    await site.healthy();
+    t.equal((await site.metric('n1', metric)).get(''), 0);
+    t.match(await site.run('loglog cat --node n1'), /^firstA{524288}$/);
+  },
+};
+
+export function testRemedies(canMount: boolean): void {
+  const { groups } = parse(readText('deploy/alerts.yml')) as { groups: { rules: Rule[] }[] };
+  for (const { alert, expr } of groups.flatMap(({ rules }) => rules)) {
+    const skip = !canMount && alert in onVolumes && 'needs user namespaces';
+    root.test(alert, { skip }, async (t) => {
+      const remedy = remedies[alert];
+      if (remedy === undefined) t.fail('the alert has no executed remedy');
+      else await remedy(t, /loglog_\w+/.exec(expr)?.[0] ?? expr);
+    });
+  }
+}
