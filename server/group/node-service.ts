@@ -129,7 +129,7 @@ export class Service implements LogLogService {
   async read(request: ReadRequest, signal: AbortSignal, makeRoom?: MakeRoom): Promise<Page> {
     this.#check(request.clusterId);
     const page = await this.#parts.readers.read(request, signal, makeRoom);
-    return { ...page, lineage: this.#identity.lineage };
+    return { lineage: this.#identity.lineage, ...page };
   }
 
   tail(request: TailRequest, handlers: TailHandlers): TailStream {
@@ -138,7 +138,7 @@ export class Service implements LogLogService {
       const { lineage } = this.#identity;
       return this.#parts.readers.tail(request, {
         makeRoom: () => handlers.makeRoom?.(),
-        onPage: (page) => handlers.onPage({ ...page, lineage }),
+        onPage: (page) => handlers.onPage({ lineage, ...page }),
         onClose: (error) => handlers.onClose(error),
       });
     } catch (error) {
@@ -186,12 +186,12 @@ export class Service implements LogLogService {
       endOffset: store.endOffset,
       chain: store.committed.endChain,
       dataEnd: store.committed.dataEnd,
-      ...this.#parts.processStatus(),
       nodes: members.addresses,
       staged: pool.counters,
       incarnation,
       admitted: replica.admitted,
       repairs: this.#repairs,
+      ...this.#parts.processStatus(),
       ...(members.isRemoved && { removed: true }),
       ...(orderer.stalled !== null && { stalled: orderer.stalled }),
     };

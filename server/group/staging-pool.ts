@@ -192,9 +192,10 @@ export class StagingPool {
 
   get counters(): StagedCounters {
     return {
-      ...this.#counters,
       heldBatches: this.#unnamed.size + this.#held.size,
       heldBytes: this.#unnamedBytes + this.#heldBytes,
+      // Last, because V8 is slow to add properties after a spread. The simulator calls this after every event.
+      ...this.#counters,
     };
   }
 

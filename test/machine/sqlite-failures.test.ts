@@ -129,6 +129,7 @@ t.test('the database is rebuilt after a restore', { skip }, async (t) => {
   await clock.run(before.submit('CREATE TABLE t (v); INSERT INTO t VALUES (1)'));
   const backup = await backUp(cluster, node);
   await clock.run(before.submit('INSERT INTO t VALUES (2)').then(() => before.close()));
+  await clock.pass(1000); // without its acknowledgement, the client would send the command again
   await restore(cluster, node, backup);
   await startAlone(cluster, node);
   await clock.run(cluster.client().append(Buffer.alloc(10_000)));
