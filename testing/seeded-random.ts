@@ -24,6 +24,19 @@ export interface Dice {
 }
 
 export function diceOf(random: RandomSource): Dice {
-  const below = (limit: number) => Math.floor(random.fraction() * limit);
-  return { below, pick: (items) => items[below(items.length)] as (typeof items)[number] };
+  return { below: (limit) => below(limit, random), pick: (items) => pick(items, random) };
+}
+
+/** An integer from 0 to `limit - 1`. */
+export function below(limit: number, random: RandomSource): number {
+  return Math.floor(random.fraction() * limit);
+}
+
+/** An integer from 0 to `max`. */
+export function upTo(max: number, random: RandomSource): number {
+  return below(max + 1, random);
+}
+
+export function pick<Item>(items: readonly Item[], random: RandomSource): Item {
+  return items[below(items.length, random)] as Item;
 }

@@ -1,6 +1,6 @@
 /** Anomalies of content, to be planted in valid histories. What is about order: disorders.ts. */
 import type { RandomSource } from '../../common/clock.js';
-import { pick } from './choice.js';
+import { pick } from '../../testing/seeded-random.js';
 import type { ViolationKind } from './findings.js';
 import type { FinalBatch, History } from './history.js';
 import {

@@ -1,5 +1,5 @@
 import type { RandomSource } from '../../common/clock.js';
-import { upTo } from './choice.js';
+import { upTo } from '../../testing/seeded-random.js';
 import type { FinalBatch, Fingerprint, FoundEntry } from './history.js';
 
 const headerBytes = 80;

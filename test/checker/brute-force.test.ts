@@ -1,10 +1,9 @@
 /** The checker against a search that tries everything. */
 import t from 'tap';
-import { seededRandom } from '../../testing/seeded-random.js';
+import { seededRandom, upTo } from '../../testing/seeded-random.js';
 import { seeds } from '../harness/seeds.js';
 import { couldHaveHappened } from './brute-force.js';
 import { checkHistory } from './checker.js';
-import { upTo } from './choice.js';
 import type { History } from './history.js';
 import { mutate } from './history-mutation.js';
 import { randomHistory } from './random-history.js';

@@ -1,6 +1,6 @@
 /** Small random changes to a history, most of which make it one that cannot have happened. */
 import type { RandomSource } from '../../common/clock.js';
-import { pick, upTo } from './choice.js';
+import { pick, upTo } from '../../testing/seeded-random.js';
 import type { AppendOperation, FinalBatch, History, Operation } from './history.js';
 
 type Mutation = (history: History, random: RandomSource) => History;

@@ -1,6 +1,6 @@
 /** What it takes to plant something in a valid history. */
 import type { RandomSource } from '../../common/clock.js';
-import { pick } from './choice.js';
+import { pick } from '../../testing/seeded-random.js';
 import type {
   AppendOperation,
   EndOperation,

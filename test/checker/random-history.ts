@@ -4,8 +4,8 @@
  * operations touch at one instant.
  */
 import type { RandomSource } from '../../common/clock.js';
+import { pick, upTo } from '../../testing/seeded-random.js';
 import { AtomicLog } from './atomic-log.js';
-import { pick, upTo } from './choice.js';
 import type { History, Operation } from './history.js';
 
 export interface Size {

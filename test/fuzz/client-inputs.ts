@@ -1,5 +1,4 @@
 /** What a client sends, as raw HTTP/2: every call of loglog.proto, and changed versions of it. */
-import type { RandomSource } from '../../common/clock.js';
 import { loglogMethods } from '../../proto/grpc.js';
 import type { FrameType } from '../api/raw-http2.js';
 import {
@@ -10,11 +9,15 @@ import {
   frame,
   frameTypes,
   grpcMessage,
+  headerBlock,
   preface,
+  reset,
   settings,
+  uint32,
 } from '../api/raw-http2.js';
 import { dataBatch } from '../harness/raw-streams.js';
-import { below, mutated, pick } from './mutations.js';
+import type { Dice } from '../sim/dice.js';
+import { mutated, noise, packetsOf } from './mutations.js';
 
 const versions = { min: 1, max: 1 };
 
@@ -69,30 +72,94 @@ const calls: readonly Call[] = [
   sample(readBase, { position: 0 }),
 ];
 
-const inputsPerConnection = 40;
+/** Without an access file, a valid administrative request would change the cluster under test. */
+const dataCalls = calls.filter(({ path }) =>
+  [append, read, tail].some((each) => each.path === path),
+);
 
-/** One connection: some calls with changed messages, and then frames that are no HTTP/2 any more. */
-export function clientConnection(
-  token: string,
-  random: RandomSource,
-): { readonly bytes: Buffer; readonly inputs: number } {
-  const parts = [preface, settings()];
-  let inputs = 0;
-  for (let stream = 1; inputs < inputsPerConnection; stream += 2) {
-    const { path, messages } = pick(calls, random);
-    const headers = callHeaders(path, [['authorization', `Bearer ${token}`]]);
-    parts.push(frame('headers', endHeaders, stream, headers));
-    for (const message of messages) {
-      const changed = random.fraction() < 0.8 ? mutated(message, random) : message;
-      parts.push(dataFrames(stream, grpcMessage(changed), below(2, random) * endStream));
-      inputs += 1;
+const paths = [
+  ...Object.values(loglogMethods).map(({ path }) => path),
+  '/loglog.v1.LogLog/Later',
+  '',
+  '*',
+];
+const timeouts = ['0n', '1m', '99999999H', '-1S', 'soon'];
+
+/** One connection: `messages` changed requests in valid frames, and then arbitrary frames. */
+export function clientPackets(dice: Dice, messages = 0, token = ''): Buffer[] {
+  const frames = [preface, settings()];
+  let lastStream = -1;
+  for (let sent = 0; sent < messages;) {
+    lastStream += 2;
+    const { path, messages: samples } = dice.pick(calls);
+    frames.push(
+      frame(
+        'headers',
+        endHeaders,
+        lastStream,
+        callHeaders(path, [['authorization', `Bearer ${token}`]]),
+      ),
+    );
+    for (const message of samples) {
+      const changed = dice.chance(0.8) ? mutated(message, dice.source) : message;
+      frames.push(dataFrames(lastStream, grpcMessage(changed), dice.below(2) * endStream));
+      sent += 1;
     }
   }
-  for (let count = 0; count < 4; count += 1) {
-    const type = pick(Object.keys(frameTypes) as FrameType[], random);
-    const valid = frame(type, below(256, random), 1 + 2 * below(20, random), random.bytes(12));
-    parts.push(mutated(valid, random));
-    inputs += 1;
+  for (let i = dice.below(20); i >= 0; i -= 1) {
+    const isNew = lastStream < 0 || dice.chance(0.5);
+    if (isNew) {
+      lastStream += 2;
+      frames.push(call(dice, lastStream));
+    }
+    frames.push(next(dice, dice.chance(0.9) ? lastStream : dice.below(2 ** 31)));
   }
-  return { bytes: Buffer.concat(parts), inputs };
+  if (dice.chance(0.1)) frames.push(noise(dice, 1000));
+  return packetsOf(dice, frames);
+}
+
+function call(dice: Dice, stream: number): Buffer {
+  const more: [string, string][] = [];
+  if (dice.chance(0.2)) more.push(['grpc-timeout', dice.pick(timeouts)]);
+  if (dice.chance(0.05)) more.push(['x-long', 'x'.repeat(dice.below(16_000))]);
+  if (dice.chance(0.05)) more.push(['content-type', 'text/plain']);
+  const flags = dice.pick([endHeaders, endHeaders, endHeaders, endHeaders | endStream, 0]);
+  return frame('headers', flags, stream, callHeaders(dice.pick(paths), more));
+}
+
+/** One more frame, or several, on a stream that may have ended. */
+function next(dice: Dice, stream: number): Buffer {
+  const end = dice.chance(0.4) ? endStream : 0;
+  const request = dice.pick([...dice.pick(dataCalls).messages, noise(dice, 100)]);
+  const kinds = [
+    () => dataFrames(stream, grpcMessage(request), end),
+    () => dataFrames(stream, grpcMessage(request), end),
+    () => dataFrames(stream, grpcMessage(request, dice.below(2 ** 32)), end),
+    () => dataFrames(stream, grpcMessage(request).subarray(0, dice.below(20)), end),
+    () => dataFrames(stream, noise(dice, 30_000), end),
+    () => reset(stream, dice.below(14)),
+    () => reset(stream),
+    // Trailers, with or without an end.
+    () => frame('headers', endHeaders | end, stream, headerBlock([['grpc-status', '0']])),
+    () => frame('goAway', 0, 0, Buffer.concat([uint32(stream), uint32(dice.below(14))])),
+    () => settings([dice.below(8), dice.pick([0, 1, 2 ** 14, 2 ** 31 - 1, 2 ** 32 - 1])]),
+    () => repeat(dice.below(2000), settings()),
+    () => repeat(dice.below(2000), frame('ping', 0, 0, Buffer.alloc(8))),
+    () => frame('windowUpdate', 0, dice.pick([0, stream]), uint32(dice.below(2 ** 31))),
+    () => frame('priority', 0, stream, Buffer.concat([uint32(stream), Buffer.alloc(1)])),
+    () => frame('continuation', endHeaders, stream, noise(dice, 100)),
+    () => repeat(20, frame('continuation', 0, stream, Buffer.alloc(16_000, 1))),
+    () => anyFrame(dice, stream),
+    () => mutated(anyFrame(dice, stream), dice.source),
+  ];
+  return dice.pick(kinds)();
+}
+
+function anyFrame(dice: Dice, stream: number): Buffer {
+  const type = dice.pick(Object.keys(frameTypes) as FrameType[]);
+  return frame(type, dice.below(256), dice.pick([0, stream]), noise(dice, 50));
+}
+
+function repeat(count: number, bytes: Buffer): Buffer {
+  return Buffer.concat(Array.from({ length: count }, () => bytes));
 }

@@ -9,30 +9,29 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../index.js';
-import { seededRandom } from '../../testing/seeded-random.js';
 import { hashOf } from '../access/access-fixture.js';
 import { rawSocket } from '../api/raw-http2.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 import { firstSeed, runs } from '../harness/seeds.js';
 import { temporaryDirectory } from '../harness/temporary.js';
-import { clientConnection } from './client-inputs.js';
-import { peerConnection } from './peer-inputs.js';
+import { Dice } from '../sim/dice.js';
+import { clientPackets } from './client-inputs.js';
+import { peerPackets } from './peer-inputs.js';
 
 const inputCount = runs(2_000, 100_000);
 const connectionsAtOnce = 48;
 
-/** Each needs a connection of its own. The decoders behind it have more: test/peers/peer-codec.test.ts. */
-const peerInputCount = inputCount / 5;
+const inputsPerConnection = 40;
 
 /** The budgets of a node for clients, staged bodies and recent entries, and what Node.js needs besides. */
 const residentBytesMax = 600 * 2 ** 20;
 
 /** Sends the bytes, and waits until the node closes the connection or has had some time to read them. */
-async function send(address: string, bytes: Buffer): Promise<void> {
+async function send(address: string, packets: readonly Buffer[]): Promise<void> {
   const socket = rawSocket(address);
   const closed = new Promise<void>((resolve) => void socket.once('close', () => resolve()));
   socket.resume();
-  socket.end(bytes);
+  socket.end(Buffer.concat(packets));
   await Promise.race([closed, sleep(50)]);
   socket.destroy();
 }
@@ -49,7 +48,7 @@ async function flood(inputCount: number, next: () => Promise<number>): Promise<v
   await Promise.all(Array.from({ length: connectionsAtOnce }, work));
 }
 
-t.test(`the ports of a node get ${inputCount} and ${peerInputCount} hostile inputs`, async (t) => {
+t.test(`both ports of a node get ${inputCount} hostile inputs each`, async (t) => {
   const access = join(await temporaryDirectory(t), 'access.json');
   const clients = {
     // What strangers append is not what this test is about; that they can do no more is.
@@ -64,7 +63,7 @@ t.test(`the ports of a node get ${inputCount} and ${peerInputCount} hostile inpu
   const leader = await cluster.leader(client);
   const target = cluster.nodes.find(({ id }) => id === leader);
   if (target === undefined) throw new Error('one of the nodes leads');
-  const random = seededRandom(firstSeed);
+  const dice = new Dice(firstSeed);
 
   let isDone = false;
   const appended: number[] = [];
@@ -74,12 +73,11 @@ t.test(`the ports of a node get ${inputCount} and ${peerInputCount} hostile inpu
     }
   })();
   await flood(inputCount, async () => {
-    const { bytes, inputs } = clientConnection('stranger', random);
-    await send(target.address, bytes);
-    return inputs;
+    await send(target.address, clientPackets(dice, inputsPerConnection, 'stranger'));
+    return inputsPerConnection;
   });
-  await flood(peerInputCount, async () => {
-    await send(target.peerAddress, peerConnection(clusterId, random));
+  await flood(inputCount, async () => {
+    await send(target.peerAddress, peerPackets(dice, clusterId));
     return 1;
   });
   isDone = true;

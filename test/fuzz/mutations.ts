@@ -1,5 +1,7 @@
 /** Bytes that are almost right: they get further into a parser than random ones. */
 import type { RandomSource } from '../../common/clock.js';
+import { below, pick } from '../../testing/seeded-random.js';
+import type { Dice } from '../sim/dice.js';
 
 const editsMax = 4;
 /** Lengths and numbers where parsers go wrong. */
@@ -11,14 +13,6 @@ export function mutated(bytes: Buffer, random: RandomSource): Buffer {
     result = edited(result, random);
   }
   return result;
-}
-
-export function below(limit: number, random: RandomSource): number {
-  return Math.floor(random.fraction() * limit);
-}
-
-export function pick<Item>(items: readonly Item[], random: RandomSource): Item {
-  return items[below(items.length, random)] as Item;
 }
 
 function edited(bytes: Buffer, random: RandomSource): Buffer {
@@ -45,4 +39,18 @@ function edited(bytes: Buffer, random: RandomSource): Buffer {
       return flipped;
     }
   }
+}
+
+/** Fewer than `limit` random bytes. */
+export function noise(dice: Dice, limit: number): Buffer {
+  return dice.source.bytes(dice.below(limit));
+}
+
+/** Frames share packets, and a packet may end within one. */
+export function packetsOf(dice: Dice, frames: readonly Buffer[]): Buffer[] {
+  const bytes = Buffer.concat(frames);
+  const end = dice.chance(0.2) ? dice.below(bytes.length) : bytes.length;
+  const cuts = Array.from({ length: dice.below(4) }, () => dice.below(end));
+  const edges = [0, ...cuts.toSorted((a, b) => a - b), end];
+  return edges.slice(1).map((edge, i) => bytes.subarray(edges[i], edge));
 }

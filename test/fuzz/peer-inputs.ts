@@ -3,7 +3,8 @@ import type { RandomSource } from '../../common/clock.js';
 import { discoveryPath } from '../../server/identity/discovery.js';
 import { encodePeerHello } from '../../server/peers/peer-codec.js';
 import { hello } from '../peers/peer-fixture.js';
-import { mutated } from './mutations.js';
+import type { Dice } from '../sim/dice.js';
+import { mutated, noise, packetsOf } from './mutations.js';
 
 const upgrade = [
   'GET / HTTP/1.1',
@@ -24,8 +25,28 @@ function maskedFrame(payload: Buffer): Buffer {
   return Buffer.concat([head, payload]);
 }
 
-/** One connection is one input. */
-export function peerConnection(clusterId: string, random: RandomSource): Buffer {
+/** One connection: a changed or a valid handshake, and then arbitrary frames. */
+export function peerPackets(dice: Dice, clusterId: string): Buffer[] {
+  const frames = [
+    dice.chance(0.6) ? changedHandshake(clusterId, dice.source) : Buffer.from(upgrade),
+  ];
+  for (let i = dice.below(8); i >= 0; i -= 1) {
+    frames.push(dice.chance(0.8) ? webSocketFrame(dice) : noise(dice, 2000));
+  }
+  if (dice.chance(0.1)) frames.push(Buffer.from(upgrade));
+  return packetsOf(dice, frames);
+}
+
+function webSocketFrame(dice: Dice): Buffer {
+  const payload = noise(dice, 120);
+  const final = dice.chance(0.8) ? 0x80 : 0;
+  const masked = dice.chance(0.9) ? 0x80 : 0;
+  const length = dice.chance(0.9) ? payload.length : dice.below(128);
+  const opcode = dice.pick([2, 2, 2, 0, 1, 8, 9, 10, dice.below(128)]);
+  return Buffer.concat([Buffer.from([final | opcode, masked | length, 0, 0, 0, 0]), payload]);
+}
+
+function changedHandshake(clusterId: string, random: RandomSource): Buffer {
   const ownHello = encodePeerHello({ ...hello, clusterId, lineage: 1, nodeId: 'n2' });
   const kind = random.fraction();
   if (kind < 0.2) return mutated(Buffer.from(`GET ${discoveryPath} HTTP/1.1\r\n\r\n`), random);

@@ -3,7 +3,7 @@ import t from 'tap';
 import type { Value } from '../../machine/key-value-store.js';
 import { KeyValueStore } from '../../machine/key-value-store.js';
 import { LevelDisk } from '../../machine/level-disk.js';
-import { seededRandom } from '../../testing/seeded-random.js';
+import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { firstSeed } from '../harness/seeds.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 
@@ -15,7 +15,7 @@ for (const where of ['in memory', 'on a disk'] as const) {
     const open = async () =>
       KeyValueStore.open(where === 'in memory' ? null : await LevelDisk.open(directory, owner));
     const random = seededRandom(firstSeed);
-    const below = (limit: number) => Math.floor(random.fraction() * limit);
+    const { below } = diceOf(random);
     let store = await open();
     let model = new Map<string, Value>();
     for (let round = 1; round <= 300; round += 1) {
@@ -76,7 +76,7 @@ t.test('a value cannot be changed from outside, and must be JSON or bytes', asyn
 
 t.test('a copy has the state of its beginning, whatever changes meanwhile', async (t) => {
   const random = seededRandom(firstSeed);
-  const below = (limit: number) => Math.floor(random.fraction() * limit);
+  const { below } = diceOf(random);
   const directory = join(await temporaryDirectory(t), 'state');
   const store = await KeyValueStore.open(null);
   const change = () => {

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { RandomSource } from '../../common/clock.js';
 import type { Client, ErrorCode } from '../../index.js';
 import { LogLogError } from '../../index.js';
+import { below } from '../../testing/seeded-random.js';
 import type { Recorder } from './history-recorder.js';
 import type { Story } from './run-log.js';
 
@@ -45,5 +46,5 @@ export async function pause({ ending }: Worker, delayMs: number): Promise<void> 
 
 /** A whole number, at least `min` and less than `max`. */
 export function between(random: RandomSource, min: number, max: number): number {
-  return min + Math.floor(random.fraction() * (max - min));
+  return min + below(max - min, random);
 }

@@ -3,7 +3,7 @@ import type { Test } from 'tap';
 import type { RandomSource } from '../../common/clock.js';
 import { findMember } from '../../server/raft/membership.js';
 import type { Effect, Mark, MemberChange } from '../../server/raft/types.js';
-import { seededRandom } from '../../testing/seeded-random.js';
+import { below, seededRandom } from '../../testing/seeded-random.js';
 import { seeds } from '../harness/seeds.js';
 import type { DiskImage } from './simulated-disk.js';
 import { Network } from './network.js';
@@ -213,7 +213,7 @@ class Chaos {
   }
 
   #below(bound: number): number {
-    return Math.floor(this.#random.fraction() * bound);
+    return below(bound, this.#random);
   }
 
   #pick<T>(items: readonly T[]): T {

@@ -1,6 +1,6 @@
 /** Draws from one seed; streams of their own, so that leaving one out changes no other. */
 import type { RandomSource } from '../../common/clock.js';
-import { seededRandom } from '../../testing/seeded-random.js';
+import { below, seededRandom } from '../../testing/seeded-random.js';
 
 export class Dice {
   readonly source: RandomSource;
@@ -31,7 +31,7 @@ export class Dice {
 
   /** An integer from 0, less than `bound`. */
   below(bound: number): number {
-    return Math.floor(this.fraction() * bound);
+    return below(bound, this.source);
   }
 
   between(low: number, high: number): number {

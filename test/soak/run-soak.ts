@@ -4,6 +4,7 @@ import { untilStatus } from '../../cli/local-cluster.js';
 import type { Client } from '../../index.js';
 import { connect } from '../../index.js';
 import type { RandomSource } from '../../common/clock.js';
+import { diceOf } from '../../testing/seeded-random.js';
 import { Fleet } from './fleet.js';
 import { Traffic } from './traffic.js';
 
@@ -91,7 +92,7 @@ async function disturb(
   { seconds, random, signal, onProgress }: SoakOptions,
   counts: { replaced: number; killed: number; paused: number },
 ): Promise<void> {
-  const below = (limit: number) => Math.floor(random.fraction() * limit);
+  const { below } = diceOf(random);
   const endMs = performance.now() + seconds * 1000;
   while (performance.now() < endMs && !signal.aborted && traffic.problems.length === 0) {
     const id = fleet.ids[below(fleet.ids.length)] ?? '';

@@ -2,8 +2,8 @@
 import { open, readdir, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RandomSource } from '../../../common/clock.js';
+import { pick } from '../../../testing/seeded-random.js';
 import { between } from '../worker.js';
-import { pick } from './nemesis-fault.js';
 
 export type DamageKind = 'flipped' | 'cut';
 
@@ -39,7 +39,7 @@ export async function damageFile(
     .map((pattern) => names.filter((name) => pattern.test(name.split('/').at(-1) ?? '')))
     .filter((files) => files.length > 0);
   if (choices.length === 0) return undefined;
-  const name = pick(random, pick(random, choices));
+  const name = pick(pick(choices, random), random);
   const path = join(directory, name);
   const { size } = await stat(path);
   if (size === 0) return undefined;

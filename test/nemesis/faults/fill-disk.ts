@@ -1,7 +1,8 @@
 /** A node's volume has no room left, for a while; the node goes on by itself. */
+import { pick } from '../../../testing/seeded-random.js';
 import { between } from '../worker.js';
 import type { Fault } from './nemesis-fault.js';
-import { pick, timesLogged } from './nemesis-fault.js';
+import { timesLogged } from './nemesis-fault.js';
 
 /** As docs/guide/running-a-cluster.md has it. */
 const readOnlyMessage = 'read-only until the disk has room';
@@ -16,7 +17,7 @@ export const fillDisk: Fault = async (context) => {
   const { cluster, random, story } = context;
   const { targets, volumes } = cluster;
   if (targets.length === 0) return;
-  const id = pick(random, targets);
+  const id = pick(targets, random);
   const before = await timesLogged(cluster, id, readOnlyMessage);
   await volumes.fill(id);
   for (let waitedMs = 0; waitedMs < noticeMs; waitedMs += noticePollMs) {

@@ -1,13 +1,14 @@
 /** SIGKILL, and the same command again some time later. */
+import { pick } from '../../../testing/seeded-random.js';
 import { between } from '../worker.js';
 import type { Fault, FaultContext } from './nemesis-fault.js';
-import { pick, runningLeader } from './nemesis-fault.js';
+import { runningLeader } from './nemesis-fault.js';
 
 const downMs = { min: 100, max: 3000 };
 
 export const killOne: Fault = async (context) => {
   const { targets } = context.cluster;
-  if (targets.length > 0) await killAndRestart(context, [pick(context.random, targets)]);
+  if (targets.length > 0) await killAndRestart(context, [pick(targets, context.random)]);
 };
 
 export const killLeader: Fault = async (context) => {

@@ -1,10 +1,11 @@
 /** Links that are cut, in both directions or in one, that are slow, and networks in parts. */
 import type { RandomSource } from '../../../common/clock.js';
+import { pick } from '../../../testing/seeded-random.js';
 import type { Network, Party } from '../proxy-network.js';
 import type { Passage } from '../proxy.js';
 import { between } from '../worker.js';
 import type { Fault, FaultContext } from './nemesis-fault.js';
-import { pick, shuffled } from './nemesis-fault.js';
+import { shuffled } from './nemesis-fault.js';
 
 const durationMs = { min: 1000, max: 6000 };
 const delayMs = { min: 5, max: 250 };
@@ -20,7 +21,7 @@ export const cutLink: Fault = async (context) => {
 
 export const cutOneWay: Fault = async (context) => {
   const { network } = context.cluster;
-  const passage: Passage = { type: pick(context.random, ['held', 'discarded']) };
+  const passage: Passage = { type: pick(['held', 'discarded'], context.random) };
   const [from, to] = shuffled(context.random, pickLink(context));
   if (from === undefined || to === undefined) return;
   network.setDirection(from, to, passage);
@@ -76,7 +77,7 @@ async function untilHealed(context: FaultContext, what: string): Promise<void> {
 
 /** The ways in which a link can be gone in both directions. */
 function cut(random: RandomSource): Passage {
-  return { type: pick(random, ['held', 'discarded', 'closed']) };
+  return { type: pick(['held', 'discarded', 'closed'], random) };
 }
 
 function partiesOf({ nodes, clients }: Network): readonly Party[] {
@@ -86,10 +87,10 @@ function partiesOf({ nodes, clients }: Network): readonly Party[] {
 /** Any client or node, and a node that it talks to. */
 function pickLink({ random, cluster }: FaultContext): readonly [Party, Party] {
   const { network } = cluster;
-  const node = pick(random, network.nodes);
+  const node = pick(network.nodes, random);
   const other = pick(
-    random,
     partiesOf(network).filter((party) => party !== node),
+    random,
   );
   return [other, node];
 }

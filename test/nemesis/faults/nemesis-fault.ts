@@ -1,10 +1,8 @@
 /** What faults have in common. */
 import { readFile } from 'node:fs/promises';
 import type { RandomSource } from '../../../common/clock.js';
-import { assert } from '../../../proto/errors.js';
 import type { NemesisCluster } from '../nemesis-cluster.js';
 import type { Story } from '../run-log.js';
-import { between } from '../worker.js';
 
 export interface FaultContext {
   readonly cluster: NemesisCluster;
@@ -18,12 +16,6 @@ export interface FaultContext {
 
 /** Injects the fault, and heals it before it resolves. */
 export type Fault = (context: FaultContext) => Promise<void>;
-
-export function pick<Value>(random: RandomSource, values: readonly Value[]): Value {
-  const value = values[between(random, 0, values.length)];
-  assert(value !== undefined, 'there is something to choose from');
-  return value;
-}
 
 export function shuffled<Value>(random: RandomSource, values: readonly Value[]): Value[] {
   const keyed = values.map((value) => ({ value, key: random.fraction() }));

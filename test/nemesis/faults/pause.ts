@@ -1,14 +1,15 @@
 /** SIGSTOP for longer than an election takes. */
+import { pick } from '../../../testing/seeded-random.js';
 import { electionTimeoutMs } from '../nemesis-cluster.js';
 import { between } from '../worker.js';
 import type { Fault, FaultContext } from './nemesis-fault.js';
-import { pick, runningLeader } from './nemesis-fault.js';
+import { runningLeader } from './nemesis-fault.js';
 
 const pausedMs = { min: 2 * electionTimeoutMs, max: 10 * electionTimeoutMs };
 
 export const pauseOne: Fault = async (context) => {
   const { targets } = context.cluster;
-  if (targets.length > 0) await pauseFor(context, pick(context.random, targets));
+  if (targets.length > 0) await pauseFor(context, pick(targets, context.random));
 };
 
 export const pauseLeader: Fault = async (context) => {

@@ -5,8 +5,8 @@
 import { systemDisk } from '../../../server/disk/system-disk.js';
 import { loadIdentity } from '../../../server/identity/identity.js';
 import { assert } from '../../../proto/errors.js';
+import { pick } from '../../../testing/seeded-random.js';
 import type { Fault, FaultContext } from './nemesis-fault.js';
-import { pick } from './nemesis-fault.js';
 
 const caughtUpMs = 90_000;
 
@@ -50,7 +50,7 @@ export function onOneNode(inject: (context: FaultContext, id: string) => Promise
   return async (context) => {
     const { cluster, random } = context;
     if (cluster.targets.length === 0 || cluster.isAnyClaimed) return;
-    const id = pick(random, cluster.targets);
+    const id = pick(cluster.targets, random);
     cluster.claim(id);
     await inject(context, id);
   };

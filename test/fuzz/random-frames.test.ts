@@ -4,9 +4,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { rawSocket } from '../api/raw-http2.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
-import { seededRandom } from '../../testing/seeded-random.js';
 import { firstSeed, runs } from '../harness/seeds.js';
-import { clientPackets, peerPackets } from './random-frames.js';
+import { Dice } from '../sim/dice.js';
+import { clientPackets } from './client-inputs.js';
+import { peerPackets } from './peer-inputs.js';
 
 /** A connection that the node leaves open is closed after this. */
 const closeMsMax = 200;
@@ -26,16 +27,16 @@ async function converse(address: string, packets: readonly Buffer[]): Promise<vo
 
 t.test('frames at random harm no other client and no other node', async (t) => {
   const cluster = await EmbeddedCluster.start(t, 3);
-  const { id, address } = await cluster.leader();
+  const { id, address, clusterId } = await cluster.leader();
   const peerAddress = cluster.optionsOf(id).peers?.[id] ?? '';
   const client = await cluster.client();
   // An exception that nobody catches would fail the test, too.
   for (let i = 0; i < runs(300, 8000); i += atOnce) {
     const conversations = Array.from({ length: atOnce }, (_, k) => {
-      const random = seededRandom(firstSeed + i + k);
+      const dice = new Dice(firstSeed + i + k);
       return k % 2 === 0
-        ? converse(address, clientPackets(random))
-        : converse(peerAddress, peerPackets(random));
+        ? converse(address, clientPackets(dice))
+        : converse(peerAddress, peerPackets(dice, clusterId));
     });
     await Promise.all(conversations);
     await client.append(`after ${i + atOnce} conversations`);
