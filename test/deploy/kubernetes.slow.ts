@@ -1,12 +1,12 @@
 /** Kubernetes itself reads deploy/kubernetes.yaml: its API server, without machines to run pods on. */
 import { spawn, spawnSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
-import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { freeBasePort, localHost } from '../../cli/local-cluster.js';
+import { owned } from '../harness/processes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { repositoryRoot } from '../project/repository.js';
 
@@ -17,17 +17,10 @@ const skip = missing.length > 0 && `${missing.join(' and ')} missing`;
 t.test('Kubernetes accepts the manifests as they are', { skip }, async (t) => {
   const port = await freeBasePort(1);
   const [store, storePeers] = [port, port + 1].map((each) => `http://${localHost}:${each}`);
-  const stops: (() => Promise<unknown>)[] = [];
-  const directory = await temporaryDirectory(t, async () => {
-    for (const stop of stops.toReversed()) await stop();
-  });
+  const directory = await temporaryDirectory(t);
   const start = (program: string, flags: Readonly<Record<string, string | undefined>>) => {
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-    const child = spawn(program, args, { cwd: directory, stdio: 'ignore' });
-    stops.push(() => {
-      child.kill('SIGKILL');
-      return once(child, 'exit');
-    });
+    owned(t, spawn(program, args, { cwd: directory, stdio: 'ignore' }));
   };
   start('etcd', {
     'data-dir': 'etcd',

@@ -13,6 +13,7 @@ import { nodeOptions, processOptions } from '../../cli/serve-options.js';
 import type { NodeOptions } from '../../server/index.js';
 import { checkNode } from '../../server/index.js';
 import { TestAuthority } from '../harness/certificates.js';
+import { owned } from '../harness/processes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { readText } from '../project/repository.js';
 
@@ -94,8 +95,7 @@ t.test('the pods become a cluster, say that they are ready, and stop', async (t)
     }
     env['LOGLOG_DATA'] = join(data, name);
     const node = spawn(process.execPath, [mainFile, ...args], { env, stdio: 'ignore' });
-    t.teardown(() => node.kill('SIGKILL'));
-    return node;
+    return owned(t, node);
   });
   /** As Kubernetes asks: without a certificate, and without checking that of the pod. */
   const answers = (name: string, { httpGet: { path, port, scheme } }: Probe) => {

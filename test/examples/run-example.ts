@@ -1,9 +1,9 @@
 /** Runs an example, or another program given by its absolute path. */
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { resolve } from 'node:path';
 import type { Test } from 'tap';
+import { owned } from '../harness/processes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { repositoryRoot } from '../project/repository.js';
 
@@ -26,8 +26,5 @@ export async function runExample(
     cwd: cwd ?? (await temporaryDirectory(t)),
     env: { ...process.env, ...env },
   });
-  t.teardown(async () => {
-    if (child.kill('SIGKILL')) await once(child, 'exit');
-  });
-  return child;
+  return owned(t, child);
 }

@@ -1,7 +1,7 @@
 /** Clusters of `loglog serve` processes, to be killed, paused and started again. */
 import { readFile } from 'node:fs/promises';
 import type { Test } from 'tap';
-import type { NodeProcess } from '../../cli/local-cluster.js';
+import type { LocalClusterOptions, NodeProcess } from '../../cli/local-cluster.js';
 import { freeBasePort, hasLeader, LocalCluster, untilStatus } from '../../cli/local-cluster.js';
 import type { Client } from '../../index.js';
 import { temporaryDirectory } from './temporary.js';
@@ -11,29 +11,31 @@ const timeoutMs = 60_000;
 
 export class ProcessCluster extends LocalCluster {
   /** Serves until the end of the test; `flags` are further ones of `serve`. */
-  static async start(
+  static async start<Cluster extends ProcessCluster>(
+    this: new (options: LocalClusterOptions) => Cluster,
     t: Pick<Test, 'teardown'>,
     count: number,
     flags: readonly string[] = [],
-  ): Promise<ProcessCluster> {
-    const cluster = await ProcessCluster.plan(t, count, flags);
+  ): Promise<Cluster> {
+    const cluster = await (ProcessCluster.plan<Cluster>).call(this, t, count, flags);
     await cluster.start();
     return cluster;
   }
 
   /** Nodes that do not run yet. */
-  static async plan(
+  static async plan<Cluster extends ProcessCluster>(
+    this: new (options: LocalClusterOptions) => Cluster,
     t: Pick<Test, 'teardown'>,
     count: number,
     flags: readonly string[] = [],
-  ): Promise<ProcessCluster> {
+  ): Promise<Cluster> {
     const basePort = await freeBasePort(count);
     const directory = await temporaryDirectory(t, () => {
       cluster.kill();
       return cluster.stop();
     });
     const common = { name: 'test', logLevel: 'error' } as const;
-    const cluster = new ProcessCluster({ ...common, directory, basePort, count, flags });
+    const cluster = new this({ ...common, directory, basePort, count, flags });
     return cluster;
   }
 

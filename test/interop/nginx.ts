@@ -1,6 +1,5 @@
 /** nginx as a reverse proxy that terminates TLS, with buffering, compression and a shared cache enabled. */
 import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,6 +8,7 @@ import { freeBasePort } from '../../cli/local-cluster.js';
 import { findProgram } from '../harness/browser.js';
 import type { CertificateFiles } from '../harness/certificates.js';
 import { until } from '../harness/embedded-cluster.js';
+import { owned } from '../harness/processes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 
 const program = findProgram('nginx');
@@ -57,9 +57,7 @@ export async function startNginx(
   const child = spawn(program ?? 'nginx', ['-p', directory, '-c', 'nginx.conf', '-e', 'stderr'], {
     stdio: ['ignore', 'ignore', 'inherit'],
   });
-  t.teardown(async () => {
-    if (child.kill('SIGKILL')) await once(child, 'exit');
-  });
+  owned(t, child);
   await until('nginx listens', () => existsSync(join(directory, 'nginx.pid')));
   return `https://127.0.0.1:${port}`;
 }

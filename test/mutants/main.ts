@@ -1,6 +1,6 @@
 /** `npm run mutants -- …`: shows for every deliberate fault which check catches it. */
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { number, secondsRange } from '../harness/command-line.js';
+import { countRange, number, secondsRange, seedRange } from '../harness/command-line.js';
 import { checks } from './checks.js';
 import type { Area } from './mutants.js';
 import { areas, mutations } from './mutants.js';
@@ -14,6 +14,8 @@ const mutantsAtATime = 2;
 interface Flags {
   readonly only?: readonly string[];
   readonly seconds: number;
+  readonly sample?: number;
+  readonly round: number;
   readonly json?: true;
 }
 
@@ -35,6 +37,16 @@ const flags = new Command('mutants')
       10,
     ),
   )
+  .addOption(
+    number(
+      '--sample <count>',
+      'only so many, evenly spread, with the plain tests first',
+      countRange,
+    ),
+  )
+  .addOption(
+    number('--round <number>', 'which sample; consecutive rounds cover all mutants', seedRange, 0),
+  )
   .option('--json', 'nothing but the last line on standard output')
   .parse()
   .opts<Flags>();
@@ -42,7 +54,7 @@ const flags = new Command('mutants')
 await main();
 
 async function main(): Promise<void> {
-  const outcomes = await tryAll(choose(flags.only), flags.seconds);
+  const outcomes = await tryAll(sampleOf(choose(flags.only)), flags.seconds);
   say('');
   for (const outcome of outcomes) say(describe(outcome));
   for (const outcome of outcomes.filter(isWrong)) {
@@ -73,7 +85,7 @@ async function tryAll(
 
 /** One check after the other, up to the first that finds something. */
 async function tryOne(mutation: Mutation, area: Area, seconds: number): Promise<Outcome> {
-  for (const check of checks) {
+  for (const check of flags.sample === undefined ? checks : checks.toReversed()) {
     const caught = await check(mutation, area, seconds);
     if (caught !== undefined) return { mutation, caught };
   }
@@ -84,6 +96,11 @@ function choose(names: readonly string[] | undefined): (readonly [Mutation, Area
   const all = areas.flatMap((area) => area.mutations.map((mutation) => [mutation, area] as const));
   const isNamed = (name: string) => names === undefined || names.includes(name);
   return all.filter(([mutation, area]) => isNamed(mutation.name) || isNamed(area.name));
+}
+
+function sampleOf<Item>(all: readonly Item[]): Item[] {
+  const stride = Math.ceil(all.length / (flags.sample ?? all.length));
+  return all.filter((_, index) => index % stride === flags.round % stride);
 }
 
 function parseNames(text: string): string[] {

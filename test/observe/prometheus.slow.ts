@@ -3,12 +3,12 @@
  * skipped on machines without the program `prometheus`.
  */
 import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { freeBasePort } from '../../cli/local-cluster.js';
 import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
+import { owned } from '../harness/processes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { repositoryRoot } from '../project/repository.js';
 import { dashboardQueries } from './metrics.js';
@@ -40,11 +40,7 @@ t.test('Prometheus accepts metrics, alerts and dashboard', { skip }, async (t) =
   const prometheus = spawn('prometheus', [...args, '--web.listen-address', address], {
     stdio: ['ignore', 'ignore', 'inherit'],
   });
-  const ended = once(prometheus, 'exit');
-  t.teardown(async () => {
-    prometheus.kill('SIGKILL');
-    await ended;
-  });
+  owned(t, prometheus);
   const ask = async (path: string) => {
     const response = await fetch(`http://${address}/api/v1/${path}`).catch(() => undefined);
     if (response === undefined || response.status === 503) return undefined; // still starting

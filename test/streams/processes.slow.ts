@@ -35,7 +35,7 @@ async function leaderOf(client: Client): Promise<string> {
 }
 
 const retention = ['--segment-bytes', '1048576', '--retain-bytes', '4MiB'];
-const processes = await StreamsProcesses.start(t, ...retention);
+const processes = await StreamsProcesses.start(t, 3, retention);
 const client = await connect(processes.addresses);
 t.teardown(() => client.close());
 
@@ -57,10 +57,10 @@ t.test(
       for (const isWiped of [false, true]) {
         await sleep(pauseMs);
         const leader = await leaderOf(client);
-        await processes.kill(leader);
+        await processes.killNodes([leader]);
         if (isWiped) await processes.wipe(leader);
         await sleep(pauseMs);
-        await processes.launch(leader);
+        await processes.restart(leader);
       }
     };
     const killing = killLeaders().finally(() => (isKilling = false));
@@ -109,9 +109,9 @@ t.test(
     const isTrimmed = ({ nodes }: ClusterStatus) =>
       nodes.every((node) => node.reachable && node.firstOffset > fillBytes);
     await untilStatus(client, isTrimmed, { timeoutMs, what: 'trimming the log' });
-    await processes.kill(first);
+    await processes.killNodes([first]);
     await processes.wipe(first);
-    await processes.launch(first);
+    await processes.restart(first);
     t.same(await contentOf(first), expected);
   },
 );
