@@ -30,26 +30,25 @@ export async function backUp(
   return disk;
 }
 
-/** Stops every node and restores the backup as `node`. Returns the end of the surviving history. */
+/** Stops every node and restores the backup as `node`. */
 export async function restore(
   cluster: SimulatedCluster,
   node: SimulatedNode,
   disk: MemoryDisk,
-): Promise<number> {
+): Promise<void> {
   const { clock, random } = cluster;
   await cluster.close();
   node.disk = disk;
   const names = { id: node.id, clusterName };
-  return clock.run(restoreBackup({ disk, clock, random }, backupDirectory, directory, names));
+  await clock.run(restoreBackup({ disk, clock, random }, backupDirectory, directory, names));
 }
 
-/** Stops every node and makes `node` the only member. Returns the end of the surviving history. */
-export async function recover(cluster: SimulatedCluster, node: SimulatedNode): Promise<number> {
+/** Stops every node and makes `node` the only member. */
+export async function recover(cluster: SimulatedCluster, node: SimulatedNode): Promise<void> {
   const { clock, random } = cluster;
   await cluster.close();
   const environment = { disk: node.disk, clock, random };
-  const { endOffset } = await clock.run(recoverNode(environment, directory, node.id, clusterName));
-  return endOffset;
+  await clock.run(recoverNode(environment, directory, node.id, clusterName));
 }
 
 /** Starts a restored or recovered node. */

@@ -141,6 +141,7 @@ class Simulation<Result> {
     await clock.run(Promise.all(this.#replicas.map((replica) => replica.openDetached())));
     await this.#pass(outageMsMax);
     const survivor = this.#dice.pick(nodes.filter((node) => node !== this.#badDisk.node));
+    const { commitOffset } = await survivor.status();
     const backup = this.#dice.below(2) === 0 ? await backUp(cluster, survivor) : undefined;
     if (backup === undefined)
       peers.isolate(
@@ -150,10 +151,8 @@ class Simulation<Result> {
     await this.#submitSome(this.#replicas);
     const closed = this.#replicas.slice(this.#dice.below(this.#replicas.length));
     await clock.run(Promise.all(closed.map((replica) => replica.close())));
-    const end = await (backup === undefined
-      ? recover(cluster, survivor)
-      : restore(cluster, survivor, backup));
-    this.#witness.rewind(end);
+    await (backup === undefined ? recover(cluster, survivor) : restore(cluster, survivor, backup));
+    this.#witness.rewind(commitOffset);
     await startAlone(cluster, survivor);
     // The log may grow past the offsets of the closed stores before they are opened.
     await this.#submitSome(this.#replicas.filter((replica) => !closed.includes(replica)));

@@ -76,9 +76,13 @@ export class Witness {
     if (applied < answeredEnd) this.fail('a read after a barrier misses a command');
   }
 
-  /** The log has lost everything from this offset on, and will reuse the offsets. */
+  /** The history differs from this offset on: commands are lost, or were ordered differently by a deposed leader. */
   rewind(end: number): void {
-    for (const offset of this.#effects.keys()) if (offset >= end) this.#effects.delete(offset);
+    for (const [offset, { number }] of this.#effects) {
+      if (offset < end) continue;
+      this.#effects.delete(offset);
+      this.#offsets.delete(number);
+    }
     this.#answeredEnd = Math.min(this.#answeredEnd, end);
   }
 

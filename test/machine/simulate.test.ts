@@ -3,7 +3,7 @@ import t from 'tap';
 import type { MachineOptions } from '../../machine/machine-options.js';
 import type { Dice } from '../../testing/seeded-random.js';
 import { simulate } from '../../testing/simulate.js';
-import { firstSeed } from '../harness/seeds.js';
+import { firstSeed, runs } from '../harness/seeds.js';
 
 const accounts = ['ada', 'bob', 'eve'];
 
@@ -40,7 +40,7 @@ const options = {
 t.test('a machine that follows the rules is the same everywhere', async (t) => {
   for (const directory of [{}, { directory: './state' }]) {
     const machine = () => ({ ...bank(), ...directory });
-    const simulated = await simulate({ ...options, machine, runs: 1 });
+    const simulated = await simulate({ ...options, machine, runs: runs(1, 20) });
     t.ok(simulated.commands > 250);
     t.ok(simulated.crashes > 0);
     t.ok(simulated.diskFaults > 0);
