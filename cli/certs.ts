@@ -1,8 +1,9 @@
 /** `loglog certs`: an authority, and certificates for the nodes and clients of a cluster. */
 import { Command, Option } from 'commander';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { splitList } from '../common/parse/address.js';
 import { LogLogError } from '../proto/errors.js';
 import { checkName } from '../server/index.js';
 import type { CertifiedKey } from './certificate-authority.js';
@@ -48,8 +49,9 @@ export function certsCommand(): Command {
       .argument('<ids>', 'node id, or comma-separated ids for a shared certificate')
       .argument('<hosts...>', 'host names or IP addresses that clients connect to')
       .action(async (text: string, hosts: readonly string[], options: CertsOptions) => {
-        const ids = text.split(',');
+        const ids = splitList(text);
         for (const id of ids) checkName('id', id);
+        checkKeepsOtherKeys(options, ids.join('_'));
         const authority = await openAuthority(options);
         const certified = await authority.certifyNodes(ids, hosts, options.days);
         await save(options, ids.join('_'), certified);
@@ -57,6 +59,7 @@ export function certsCommand(): Command {
     part('client', 'issue or renew a client certificate', 'client billing')
       .argument('<name>', 'client name in the access control file')
       .action(async (name: string, options: CertsOptions) => {
+        checkKeepsOtherKeys(options, name);
         const authority = await openAuthority(options);
         await save(options, name, await authority.certifyClient(name, options.days));
       }),
@@ -119,6 +122,18 @@ function checkNoAuthority({ directory }: CertsOptions): void {
   if (existing === undefined) return;
   const message = `${existing} exists, and replacing the CA would invalidate its certificates; use another --directory`;
   throw new LogLogError('CONFIG_INVALID', message);
+}
+
+/** The files for `ca` are those of the CA, and the certificate for `n1-key` would replace the key of n1. */
+function checkKeepsOtherKeys({ directory }: CertsOptions, name: string): void {
+  const { certificate } = pathsOf(directory, name);
+  const holdsKey =
+    existsSync(certificate) && readFileSync(certificate, 'utf8').includes('PRIVATE KEY');
+  if (name.toLowerCase() !== authorityName && !(holdsKey && /-key$/i.test(name))) return;
+  throw new LogLogError(
+    'CONFIG_INVALID',
+    `the name '${name}' would overwrite ${certificate}; choose another name`,
+  );
 }
 
 function pathsOf(directory: string, name: string): CertifiedKey {

@@ -1,6 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import { certsCommand } from '../../cli/certs.js';
 import { readable } from '../../cli/serve.js';
 import type { NodeOptions } from '../../index.js';
 import { connect, Node } from '../../index.js';
@@ -97,5 +98,19 @@ t.test('peers in another form are rejected with the expected one', async (t) => 
       code: 'CONFIG_INVALID',
       message: /must be an object such as \{ n1: /,
     });
+  }
+});
+
+t.test('certs refuses names that would overwrite the CA', async (t) => {
+  await shell.output(['certs', 'ca', 'input', '--directory', directory]);
+  for (const args of [
+    ['client', 'ca'],
+    ['client', 'ca-key'],
+    ['node', 'ca', 'localhost'],
+  ]) {
+    await t.rejects(
+      certsCommand().parseAsync([...args, '--directory', directory], { from: 'user' }),
+      /would overwrite/,
+    );
   }
 });
