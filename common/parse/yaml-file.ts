@@ -5,6 +5,7 @@ import { LineCounter, parseDocument } from 'yaml';
 /** Mistakes that are invisible, or that the YAML parser reports as something else. */
 const pitfalls: readonly (readonly [line: RegExp, advice: string])[] = [
   [/\0/, 'contains NUL bytes; save the file as UTF-8'],
+  [/^```/, 'is a Markdown code fence; remove it'],
   [/^[^#]*[\u00a0\u2007\u202f]/, 'contains a no-break space; replace it with an ordinary space'],
   [/^[^#]*[\u200b\ufeff]/, 'contains a zero-width character; remove it'],
   [/^([^#]*[\s,{])?\/[/*]/, 'has a // or /* comment; only # comments are supported'],

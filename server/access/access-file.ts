@@ -87,6 +87,7 @@ export function readAccessFile(path: string): AccessRules {
 function contentOf({ document, lineAt }: YamlFile): unknown {
   const [error] = document.errors;
   if (error !== undefined) throw invalid(`line ${lineAt(error.pos[0])}: ${error.message}`);
+  if (document.contents === null) throw invalid("the file is empty; it needs the key 'clients'");
   visit(document, {
     Scalar(_key, scalar, ancestors) {
       const [, , clientField] = ancestors.filter(isPair);

@@ -66,4 +66,6 @@ t.test('names stay as written and byte limits take units, in UTF-8 and UTF-16', 
   }
   await writeFile(path, `clients:\n\u00a0 app: { ${client} }`);
   t.throws(() => readAccessFile(path), /line 2 contains a no-break space/);
+  await writeFile(path, '');
+  t.throws(() => readAccessFile(path), /the file is empty/);
 });

@@ -161,6 +161,7 @@ t.test('a mistake in a file is found with its line, and the key that was meant',
     'listen: [::1]:7600': /line 2 has an IPv6 address that needs quotes/,
     'data:\u00a0here': /line 2 contains a no-break space/,
     'data: \u201chere\u201d': /line 2 has typographic quotes/,
+    '```': /line 2 is a Markdown code fence/,
     'id: "n1': /:2: .*quote/,
   };
   for (const [line, message] of Object.entries(wrong)) {
