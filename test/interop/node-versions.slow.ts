@@ -1,0 +1,72 @@
+/** A smoke test of the packed package on every supported release line of Node.js. */
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import t from 'tap';
+import { Printed, resultOf } from '../cli/shell.js';
+import { runExample } from '../examples/run-example.js';
+import { TestAuthority } from '../harness/certificates.js';
+import { installInto, installPacked } from '../harness/installed-package.js';
+import { temporaryDirectory } from '../harness/temporary.js';
+import { repositoryRoot } from '../project/repository.js';
+import { connectHttp2 } from '../streams/http2-client.js';
+import { copyProgram, nodeVersions } from './third-party.js';
+
+const { directory } = await installPacked(t);
+const smoke = await copyProgram('smoke.mjs', directory);
+const cli = join(directory, 'node_modules', '.bin', 'loglog');
+const tls = await (await TestAuthority.create(t, 'smoke')).nodes('n1');
+const serve = ['serve', '--id=n1', '--cluster-name=smoke', '--data=data', '--listen=127.0.0.1:0'];
+
+for (const version of nodeVersions) {
+  t.test(`Node.js ${version}`, async (t) => {
+    const cwd = await temporaryDirectory(t);
+    await installInto(cwd, `node@${version}`);
+    const node = join(cwd, 'node_modules', 'node', 'bin', 'node');
+    const loglog = async (node: string, ...args: string[]) =>
+      resultOf(await runExample(t, cli, { node, cwd, args }));
+
+    const program = await runExample(t, smoke, { node, cwd });
+    const printed = new Printed(program);
+    const [, running, address] = await printed.match(/^v(\S+) listening on (.*)/);
+    t.equal(running, version);
+    t.same(printed.lines.slice(0, -1), ['embedded', 'shortReads', 'machine', 'streams']);
+
+    const appended = await loglog(node, 'append', `--cluster=${address}`, 'from the CLI');
+    const read = await loglog(
+      node,
+      'cat',
+      `--cluster=${address}`,
+      `--from=${Number(appended.stdout)}`,
+    );
+    t.match(read.stdout.toString(), /^from the CLI/);
+    for (const other of [node, process.execPath]) {
+      t.match((await loglog(other, ...serve)).stderr, 'DIRECTORY_IN_USE');
+    }
+    program.stdin.end();
+    t.hasStrict(await resultOf(program), { status: 0, stderr: '' }, 'exits without warnings');
+
+    const secure = [`--tls-cert=${tls.cert}`, `--tls-key=${tls.key}`, `--tls-ca=${tls.ca}`];
+    const server = await runExample(t, cli, {
+      node,
+      cwd,
+      args: [...serve, ...secure, '--streams=127.0.0.1:0'],
+    });
+    const [url] = await new Printed(server).match(/https:\S+\/v1\/stream\//);
+    const { body } = await connectHttp2(t, url, tls)('GET', 'a');
+    t.ok(
+      (await body) === `${' token'.repeat(300_000)} end`,
+      'serves the stream over HTTP/2 after a restart',
+    );
+
+    if (!version.startsWith('24.')) return;
+    // `npm test` skips these where Node.js has no SQLite.
+    const tests = join(repositoryRoot, 'dist', 'test', 'machine');
+    const files = (await readdir(tests)).filter((name) => /^sqlite.*\.test\.js$/.test(name));
+    t.ok(files.length > 0);
+    for (const file of files) {
+      const { status, stdout } = await resultOf(await runExample(t, join(tests, file), { node }));
+      t.equal(status, 0, file, { output: stdout.toString() });
+      t.notMatch(stdout.toString(), /# SKIP/);
+    }
+  });
+}
