@@ -18,7 +18,7 @@ import {
 import type { NamedOptions } from './configuration.js';
 import { parsePath } from './paths.js';
 import type { StreamsFlags } from './serve-streams.js';
-import { longPollOption, streamsPort } from './serve-streams.js';
+import { longPollOption, streamsOriginsOption, streamsPort } from './serve-streams.js';
 
 type Tuning = Exclude<keyof typeof defaults, `retain${string}`>;
 
@@ -98,6 +98,7 @@ export const processOptions: readonly Option[] = [
     .argParser(parseListenAddress)
     .preset(`127.0.0.1:${streamsPort}`)
     .helpGroup('Streams:'),
+  streamsOriginsOption(),
   longPollOption(),
   logLevelOption('info'),
   timeoutOption('startup'),

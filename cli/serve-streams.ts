@@ -3,6 +3,8 @@ import { Option } from 'commander';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { listen } from '../common/listen.js';
 import type { Logger } from '../common/logger.js';
+import { invalidAddress, splitAddress, splitList } from '../common/parse/address.js';
+import { invalidOrigin, parseOrigin } from '../common/parse/origin.js';
 import type { Client, Node, StreamsOptions } from '../index.js';
 import { Streams } from '../index.js';
 import { LogLogError } from '../proto/errors.js';
@@ -17,14 +19,29 @@ const retryMs = 1000;
 export interface StreamsFlags {
   /** Host and port. */
   readonly streams?: string;
+  readonly streamsOrigins?: readonly string[];
   /** Milliseconds. */
   readonly longPoll?: number;
 }
 
 export function longPollOption(): Option {
-  return new Option('--long-poll <duration>', 'how long a reader of --streams waits (default: 20s)')
+  return new Option('--long-poll <duration>', 'long-poll timeout for --streams (default: 20s)')
     .argParser(parseDuration)
     .helpGroup('Streams:');
+}
+
+export function streamsOriginsOption(): Option {
+  return new Option('--streams-origins <origin,...>', 'web origins allowed to use --streams (CORS)')
+    .argParser(parseOrigins)
+    .helpGroup('Streams:');
+}
+
+function parseOrigins(list: string): string[] {
+  return splitList(list).map((text) => {
+    const origin = parseOrigin(text);
+    if (origin === undefined) throw new LogLogError('CONFIG_INVALID', invalidOrigin(text));
+    return origin;
+  });
 }
 
 /** The server ends with the process. Closing the streams before saves reading the log again. */
@@ -40,20 +57,19 @@ export async function serveStreams(
   door: StreamsDoor,
   { longPoll, ...options }: { directory: string; longPoll: number | undefined; logger: Logger },
 ): Promise<ServedStreams> {
+  const at = splitAddress(address);
+  if (at === undefined) throw new LogLogError('CONFIG_INVALID', invalidAddress(address));
   const opening = openStreams(log, {
     ...options,
     authorize: door.authorize,
     ...(longPoll !== undefined && { longPollMs: longPoll }),
   });
   // Requests that come early wait.
-  const handling = opening.then((streams) => streams.handler());
+  const handling = opening.then((streams) => streams.handler({ origins: door.origins }));
   const server = door.createServer((request, response) => {
     handling.then((handle) => handle(request, response)).catch(() => response.destroy());
   });
-  const colon = address.lastIndexOf(':');
-  const host = address.slice(0, colon).replace(/[[\]]/g, '');
-  const port = Number(address.slice(colon + 1));
-  const listening = listen(server, { host, port }, options.logger);
+  const listening = listen(server, at, options.logger);
   const [streams, bound] = await Promise.all([opening, listening, handling]);
   return {
     streams,

@@ -148,14 +148,14 @@ function tellSystemd(logger: Logger): void {
 function startStreams(
   node: Node,
   options: NodeOptions,
-  { streams, longPoll, data }: ProcessOptions,
+  { streams, streamsOrigins, longPoll, data }: ProcessOptions,
   logger: Logger,
 ): { readonly failed: Promise<LogLogError>; close(): Promise<void> } {
   let served: ServedStreams | undefined;
   const failed = new Promise<LogLogError>((resolve) => {
     if (streams === undefined) return;
     const open = async () => {
-      const door = await openStreamsDoor(streams, options, logger);
+      const door = await openStreamsDoor(streams, options, logger, streamsOrigins);
       return serveStreams(node, streams, door, {
         directory: join(data, 'streams'),
         longPoll,

@@ -17,6 +17,8 @@ const idleMsMax = 75_000;
 export interface StreamsDoor {
   /** For `Streams.open`. */
   readonly authorize: (asked: StreamRequest) => boolean | Promise<boolean>;
+  /** For `Streams.handler`. */
+  readonly origins: readonly string[];
   createServer(onRequest: RequestListener): Server;
 }
 
@@ -25,6 +27,7 @@ export async function openStreamsDoor(
   address: string,
   options: SecurityOptions & { readonly clusterName: string },
   logger: Logger,
+  origins: readonly string[] = ['*'],
 ): Promise<StreamsDoor> {
   checkSecurity(options, [parseHostPort('--streams', address)], false);
   const { access, certificates } = await openSecurity({ ...options, logger });
@@ -32,7 +35,9 @@ export async function openStreamsDoor(
   const { tls, access: file, insecure = false } = options;
   const asksNobody = tls?.ca === undefined && file === undefined && !insecure;
   return {
-    authorize: (asked) => (asksNobody && !isLocal(asked.request) ? false : authorize(asked)),
+    origins,
+    authorize: (asked) =>
+      asksNobody && !isLocal(asked.request, origins) ? false : authorize(asked),
     createServer: (onRequest) =>
       certificates === undefined
         ? createServer({ keepAliveTimeout: idleMsMax }, onRequest)
@@ -42,12 +47,14 @@ export async function openStreamsDoor(
 
 /**
  * Whether a program or page on this machine sends the request. A local browser may also show a page of another site,
- * whose host name may even point here.
+ * whose host name may even point here. Such a page is accepted only if `allowed` names its origin.
  */
-function isLocal({ headers }: IncomingMessage): boolean {
+function isLocal({ headers }: IncomingMessage, allowed: readonly string[]): boolean {
   const { origin = 'http://localhost' } = headers;
   const host = String(headers[':authority'] ?? headers.host);
-  return [origin, `http://${host}`].every(
-    (url) => URL.canParse(url) && /^(localhost|127\.[\d.]+|\[::1\])$/.test(new URL(url).hostname),
-  );
+  return isLoopback(`http://${host}`) && (isLoopback(origin) || allowed.includes(origin));
+}
+
+function isLoopback(url: string): boolean {
+  return URL.canParse(url) && /^(localhost|127\.[\d.]+|\[::1\])$/.test(new URL(url).hostname);
 }

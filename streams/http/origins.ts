@@ -1,6 +1,6 @@
 /** The origin of a request, and cross-origin access (CORS). */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { shown } from '../../common/option-types.js';
+import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
 import { LogLogError } from '../../proto/errors.js';
 import { Rejected } from '../rejected.js';
 import type { Answer } from './responses.js';
@@ -31,15 +31,10 @@ const exposedHeaders = [
 /** Returns the origins as browsers serialize them. Throws INVALID_ARGUMENT for anything that is not an origin. */
 export function checkOrigins(origins: AllowedOrigins): AllowedOrigins {
   if (origins === '*' || origins.includes('*')) return '*';
-  return origins.map((origin) => {
-    if (/^[a-z][\w+.-]*:\/\/[^/?#@*]+\/?$/i.test(origin) && URL.canParse(origin)) {
-      const { protocol, host } = new URL(origin);
-      return `${protocol}//${host}`;
-    }
-    throw new LogLogError(
-      'INVALID_ARGUMENT',
-      `invalid origin ${shown(origin)}: use a scheme and host without a path or wildcard, such as https://app.example.com`,
-    );
+  return origins.map((text) => {
+    const origin = parseOrigin(text);
+    if (origin === undefined) throw new LogLogError('INVALID_ARGUMENT', invalidOrigin(text));
+    return origin;
   });
 }
 

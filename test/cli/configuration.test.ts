@@ -25,6 +25,7 @@ const examples: Readonly<Record<string, string>> = {
   '[host:port]': '127.0.0.1:2',
   '<host:port,...>': '127.0.0.1:3,127.0.0.1:4',
   '<id=host:port,...>': 'n1=127.0.0.1:5,n2=127.0.0.1:6',
+  '<origin,...>': 'https://a.example,https://b.example',
   '<size>': '100GB',
   '<bytes>': '48MiB',
   '<duration>': '7s',

@@ -8,7 +8,7 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { readCertificates } from '../../common/certificates.js';
 import { mainFile } from '../../cli/local-cluster.js';
-import { Printed } from '../cli/shell.js';
+import { Printed, Shell } from '../cli/shell.js';
 import { runExample } from '../examples/run-example.js';
 import { launchBrowser, withoutBrowser } from '../harness/browser.js';
 import { TestAuthority } from '../harness/certificates.js';
@@ -70,4 +70,21 @@ t.test('access rules apply to HTTP/2 and to every spelling of a prefix', async (
     statusCode: 200,
     headers: { 'keep-alive': 'timeout=75' },
   });
+});
+
+t.test('--streams-origins lists the pages that may use the streams', async (t) => {
+  const origin = 'https://app.example';
+  const unlisted = connectHttp2(t, await serve(t), tls);
+  t.equal((await unlisted('PUT', 'a', { origin })).status, 403);
+  const listed = connectHttp2(
+    t,
+    await serve(t, `--streams-origins=http://localhost:3000, ${origin}/`),
+    tls,
+  );
+  t.equal((await listed('PUT', 'a', { origin })).status, 201);
+  t.equal((await listed('PUT', 'a', { origin: 'http://localhost:4000' })).status, 403);
+  t.match(
+    (await new Shell().run(['serve', '--streams-origins=app.example'])).stderr,
+    "invalid origin 'app.example'",
+  );
 });
