@@ -171,7 +171,7 @@ t.test('the file lock excludes a process that does not see the socket', async (t
     Object.defineProperty(process, 'platform', { value: '${process.platform}' });
     await (await disk.lock(directory + '/..')).release();
     Object.defineProperty(process, 'platform', { value: 'darwin' });`;
-  t.same(await once(child(t, data, native + script), 'exit'), [0, null]);
+  t.same(await once(child(t, data, native + script, 'darwin'), 'exit'), [0, null]);
   await held.release();
   t.same(await disk.list(data), [], 'no file is left behind');
 });

@@ -4,8 +4,8 @@ import { between } from '../worker.js';
 import type { Fault } from './nemesis-fault.js';
 import { timesLogged } from './nemesis-fault.js';
 
-/** As docs/guide/running-a-cluster.md has it. */
-const readOnlyMessage = 'read-only until the disk has room';
+/** As server/group/group.ts logs it. */
+const readOnlyMessage = 'disk is full; serving reads only';
 /** A node with a preallocated segment notices only after the end of that segment. */
 const noticeMs = 20_000;
 const noticePollMs = 200;
