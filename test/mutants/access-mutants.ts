@@ -13,7 +13,7 @@ export const accessMutations: readonly Mutation[] = [
     'demand',
   ]),
   breaks('rights are asked for', 'any-stream', 'lets a client use the streams of others', [
-    'if (!streams.some((prefix) => path.startsWith(prefix))) {',
+    'if (!streams.some((prefix) => canonicalName(path).startsWith(canonicalName(prefix)))) {',
     'if (false) {',
   ]),
   breaks('rights can be lost', 'streams-for-ever', 'never ends streams without a right', [

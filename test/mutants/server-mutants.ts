@@ -200,7 +200,7 @@ export const serverMutations: readonly Mutation[] = [
     'nothing committed is cut',
     'checkpoint-not-durable',
     'writes a checkpoint of what this disk has not synced',
-    ['offset > this.durableOffset || ', ''],
+    ['offset > this.durableOffset || ', '', 'Store'],
   ),
   breaks('time does not go back', 'clock-believed', 'takes the time of a clock that went back', [
     'return Math.max(nowMs, lastMs);',
