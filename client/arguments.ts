@@ -28,7 +28,7 @@ export function toBytes(data: Bytes): Uint8Array {
 
 export function checkOffset(name: string, offset: number): number {
   if (Number.isSafeInteger(offset) && offset >= 0) return offset;
-  throw new LogLogError('OFFSET_INVALID', `${name} must be an integer from 0 on, got ${offset}`);
+  throw new LogLogError('OFFSET_INVALID', `${name} must be a non-negative integer, got ${offset}`);
 }
 
 export function checkLimit(name: string, limit: number): number {

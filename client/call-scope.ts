@@ -106,7 +106,7 @@ export class Scope {
 function abortedBy({ reason }: AbortSignal, what: string): LogLogError {
   const isTimeout = reason instanceof DOMException && reason.name === 'TimeoutError';
   return isTimeout
-    ? new LogLogError('DEADLINE', `${what} timed out by its signal`, { cause: reason })
+    ? new LogLogError('DEADLINE', `${what} timed out (AbortSignal.timeout)`, { cause: reason })
     : new LogLogError('CANCELLED', `${what} was cancelled by its signal`, { cause: reason });
 }
 

@@ -211,7 +211,7 @@ export class LogBounds {
   /** `linearizable`: includes every append acknowledged before the call; else what one node knows. */
   end(linearizable: boolean, signal: AbortSignal): Promise<EndReply> {
     return ask(this.#cluster, signal, {
-      what: 'asking for the end of the log',
+      what: 'requesting the end offset',
       route: { type: linearizable ? 'leader' : 'any' },
       attemptTimeoutMs: boundsTimeoutMs,
       ask: (service, attemptSignal) =>
@@ -227,7 +227,7 @@ export class LogBounds {
     const { clock } = this.#cluster.environment;
     for (;;) {
       const limits = { timeoutMs: leaderWaitMs };
-      const scope = new Scope(clock, 'asking for the end of the log', limits, signal);
+      const scope = new Scope(clock, 'requesting the end offset', limits, signal);
       try {
         return { ...(await this.end(true, scope.signal)), isConfirmed: true };
       } catch (error) {
@@ -323,7 +323,7 @@ async function nodeStatus(
       cluster,
       id,
       {
-        what: 'asking for the status',
+        what: 'requesting the status',
         route: routeTo(id),
         attemptTimeoutMs: timeoutMs,
         ask: (service, attemptSignal) => service.status(cluster.identity(), attemptSignal),

@@ -268,7 +268,7 @@ export class Client {
   async end(options: CallOptions & { linearizable?: boolean } = {}): Promise<EndReply> {
     checkOptions('end', options, { linearizable: optionTypes.flag, ...callOptionTypes });
     const { linearizable = true } = options;
-    return this.#within('asking for the end of the log', options, (signal) =>
+    return this.#within('requesting the end offset', options, (signal) =>
       this.#bounds.end(linearizable, signal),
     );
   }
@@ -286,7 +286,7 @@ export class Client {
   async status(options: StatusOptions = {}): Promise<ClusterStatus> {
     checkOptions('status', options, { node: optionTypes.text, ...callOptionTypes });
     const { signal, timeoutMs = statusTimeoutMsDefault, ...only } = options;
-    return this.#within('asking for the status', { signal }, (aborted) =>
+    return this.#within('requesting the status', { signal }, (aborted) =>
       clusterStatus(this.#cluster, { timeoutMs, ...only }, aborted),
     );
   }
@@ -337,7 +337,7 @@ export class Client {
   async changeMembers(change: MemberChange, options: CallOptions = {}): Promise<void> {
     checkOptions('changeMembers', options, callOptionTypes);
     const timeoutMs = options.timeoutMs ?? changeTimeoutMsDefault;
-    return this.#within('changing the members', { ...options, timeoutMs }, (signal) =>
+    return this.#within('changing the membership', { ...options, timeoutMs }, (signal) =>
       changeMembers(this.#cluster, change, timeoutMs, signal),
     );
   }

@@ -254,7 +254,7 @@ export class ClusterView {
     const { min, max } = status.versions;
     if (commonVersion(status.versions) === undefined) {
       const message =
-        `node at ${address} speaks protocol versions ${min} to ${max}, this client ` +
+        `node at ${address} supports protocol versions ${min} to ${max}, this client ` +
         `${protocolVersions.min} to ${protocolVersions.max}; upgrade the older one`;
       throw new LogLogError('PROTOCOL_VERSION', message);
     }

@@ -67,7 +67,7 @@ export class Intake {
       this.#waiting.push(submission);
     } else {
       const message =
-        `${submissionsWaitingMax} calls already wait for room in flight; ` +
+        `${submissionsWaitingMax} calls are already queued behind the in-flight limit; ` +
         'await earlier calls before making more';
       const extras = { limit: submissionsWaitingMax };
       submission.reject(new LogLogError('RESOURCE_EXHAUSTED', message, extras), 'none');

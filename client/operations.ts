@@ -45,7 +45,7 @@ export async function changeMembers(
   signal: AbortSignal,
 ): Promise<void> {
   const members = await ask(cluster, signal, {
-    what: 'changing the members',
+    what: 'changing the membership',
     route: { type: 'leader' },
     attemptTimeoutMs: timeoutMs,
     ask: (service, attempt) => service.changeMembers({ change, ...cluster.identity() }, attempt),

@@ -85,7 +85,7 @@ function verifyChain(batches: readonly Batch[], previous: Chain | undefined): Ch
     const { header, headerBytes } = batch;
     if (!hasDigest(batch)) throw corrupt(header.offset, 'its digest does not match');
     if (chain !== undefined && nextChain(chain, headerBytes) !== header.chain) {
-      throw corrupt(header.offset, 'it does not follow from the batch before');
+      throw corrupt(header.offset, 'it does not continue the hash chain');
     }
     chain = header.chain;
   }
@@ -100,8 +100,8 @@ function nextAfter(batches: readonly Batch[], page: Page): number {
 
 function unknown(offset: number, end: number, reason: string): LogLogError {
   const message =
-    `batch at offset ${offset} is of a later version: ${reason}; ` +
-    `upgrade this client, or leave the batch out and read from ${end}`;
+    `batch at offset ${offset} was written by a newer version: ${reason}; ` +
+    `upgrade this client, or skip the batch and resume at ${end}`;
   return new LogLogError('FORMAT_UNKNOWN', message, { end });
 }
 
@@ -356,7 +356,7 @@ export class BatchFeed {
       return { batches, next, commitOffset: page.commitOffset };
     }
     if (!this.#pages.hasBegun) {
-      throw new LogLogError('UNAVAILABLE', `node ${this.#nodeId} does not answer`);
+      throw new LogLogError('UNAVAILABLE', `node ${this.#nodeId} does not respond`);
     }
     const { end } = await untilAborted(this.#bounds.recentlyReadable(), this.#signal);
     // The shared answer may be older than the last page.

@@ -134,7 +134,7 @@ export class Writer {
    */
   async last(options: CallOptions = {}): Promise<Entry | undefined> {
     const limits = { timeoutMs: lastTimeoutMsDefault, ...options };
-    const scope = new Scope(this.#clock, 'asking for the last entry', limits);
+    const scope = new Scope(this.#clock, 'requesting the last entry', limits);
     try {
       const last = await this.#producer.last(scope.signal);
       return last && (await readLastEntry(this.#cluster, this.#bounds, last.offset, scope.signal));

@@ -44,7 +44,7 @@ export class LiveFiles<Content> {
       const reason = error instanceof Error ? error.message : String(error);
       this.#logger.warn(
         { files: this.#paths, reason },
-        'cannot use the changed files; keeping their last good content',
+        'cannot reload the changed files; keeping the last valid version',
       );
       return false;
     }

@@ -31,13 +31,13 @@ export function readinessOf(status: KnownStatus): readonly Check[] {
   return [
     { name: 'log' },
     { name: 'serving' },
-    check('leader', status.leader.leader !== undefined, 'this node knows of no leader'),
+    check('leader', status.leader.leader !== undefined, 'this node has no known leader'),
     check(
       'admitted',
       status.admitted,
       status.removed === true
         ? 'this node was removed from the cluster'
-        : 'the others have not admitted this node yet',
+        : 'the cluster has not admitted this node yet',
     ),
   ];
 }

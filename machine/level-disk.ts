@@ -121,7 +121,7 @@ export class LevelDisk implements StateDisk {
 async function openDatabase(directory: string): Promise<Database> {
   const { ClassicLevel: Level } = await import('classic-level').catch((cause: unknown) => {
     const message =
-      'state on a disk needs the package classic-level; install it, or leave out directory';
+      'the option directory requires the package classic-level; install it, or omit directory to keep the state in memory';
     throw new LogLogError('CONFIG_INVALID', message, { cause });
   });
   const database: Database = new Level(directory, { keyEncoding: 'utf8', valueEncoding: 'buffer' });

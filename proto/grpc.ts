@@ -199,7 +199,10 @@ const transportCodes = new Map<number, readonly [ErrorCode, string]>([
   [grpcStatus.INVALID_ARGUMENT, ['INVALID_ARGUMENT', 'request was rejected']],
   [
     grpcStatus.UNIMPLEMENTED,
-    ['PROTOCOL_VERSION', 'node does not know this call; check the address, or upgrade the node'],
+    [
+      'PROTOCOL_VERSION',
+      'node does not implement this RPC; check the address, or upgrade the node',
+    ],
   ],
 ]);
 

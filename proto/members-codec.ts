@@ -19,7 +19,7 @@ export const changeMembersRequest: Codec<ChangeMembersRequest> = {
   decode(bytes) {
     const { clusterId, ...change } = wireChangeMembers.decode(bytes);
     const [wanted] = Object.entries(change);
-    if (wanted === undefined) throw malformed('the change of the members is missing or unknown');
+    if (wanted === undefined) throw malformed('the membership change is missing or unknown');
     const [type, fields] = wanted;
     return { change: { type, ...fields } as MemberChange, ...present('clusterId', clusterId) };
   },

@@ -19,7 +19,7 @@ function findProgram(): URL {
   const program = new URL('thread-main.js', import.meta.url ?? pathToFileURL(__filename));
   if (existsSync(program)) return program;
   const message =
-    `the program of the node's thread is missing: ${fileURLToPath(program)}; ` +
+    `the worker thread's entry point is missing: ${fileURLToPath(program)}; ` +
     'bundle @loglog/loglog/thread-main into this file, or start the node with thread: false';
   throw new LogLogError('CONFIG_INVALID', message);
 }
@@ -104,7 +104,7 @@ class ThreadEvents {
       else this.#received(message);
     });
     worker.on('error', (cause) => {
-      const reason = `the thread of the node has ended: ${String(cause)}`;
+      const reason = `the node's worker thread has exited: ${String(cause)}`;
       this.#onFailed(new LogLogError('INTERNAL', reason, { outcome: 'unknown', cause }));
     });
   }

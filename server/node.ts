@@ -73,7 +73,8 @@ export class ServerNode {
     const resolved = resolveOptions(options);
     const settings = { ...resolved, logger: isolatedLogger(resolved.logger) };
     const { logger, isExposed } = settings;
-    if (isExposed) logger.warn({}, 'insecure: anyone who can reach this node can do everything');
+    if (isExposed)
+      logger.warn({}, 'insecure mode: this node accepts connections without TLS or authentication');
     const open: Closable[] = [];
     try {
       return await startNode(settings, open, onEvent && isolated('an event listener', onEvent));
@@ -104,7 +105,7 @@ export class ServerNode {
     this.failed
       .then(() => this.stop())
       .catch((error: unknown) =>
-        logger.error({ err: error }, 'could not close everything after the failure'),
+        logger.error({ err: error }, 'cleanup after the failure did not complete'),
       );
   }
 
@@ -195,7 +196,10 @@ async function startNode(
   group.start(clientAddress);
   observer.opened(group.service);
   const node = new ServerNode({
-    ...{ settings, directory, group, open },
+    settings,
+    directory,
+    group,
+    open,
     address: clientAddress,
     peerAddress: peers?.address,
     httpAddress: observer.address,

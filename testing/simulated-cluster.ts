@@ -339,7 +339,7 @@ export class SimulatedCluster {
   async until(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
     const endMs = this.clock.monotonicMs() + untilMsMax;
     while (!(await isSo())) {
-      if (this.clock.monotonicMs() > endMs) throw new Error(`waited in vain for ${what}`);
+      if (this.clock.monotonicMs() > endMs) throw new Error(`timed out waiting for ${what}`);
       await this.clock.pass(5);
     }
   }

@@ -46,11 +46,15 @@ export async function measureReaders(options: ScaleOptions): Promise<Row[]> {
     const tailing = await another(id);
     const tails = Array.from({ length: tailsCount }, () => follow(tailing, id));
     const followed = await tailFor(cluster.client, {
-      ...{ entryBytes: 100, seconds, warmUpSeconds: warmUpSecondsFor(seconds) },
+      entryBytes: 100,
+      seconds,
+      warmUpSeconds: warmUpSecondsFor(seconds),
     });
     for (const tail of tails) await tail.return?.();
     const alone = await tailFor(cluster.client, {
-      ...{ entryBytes: 100, seconds, warmUpSeconds: warmUpSecondsFor(seconds) },
+      entryBytes: 100,
+      seconds,
+      warmUpSeconds: warmUpSecondsFor(seconds),
     });
     const p50 = [alone, followed].map(({ fromAcknowledgementMs }) =>
       milliseconds(fromAcknowledgementMs?.p50 ?? Number.NaN),

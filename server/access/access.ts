@@ -67,7 +67,7 @@ export class Access {
 
   /** Calls and connections that were denied are one of the metrics of the node. */
   countIn(metrics: Metrics): void {
-    const help = 'Calls and connections of clients without the right to them';
+    const help = 'Client calls and connections rejected by authentication or access control.';
     metrics.total({ name: 'server_denied_calls_total', help }, () => this.#denials);
   }
 

@@ -49,7 +49,7 @@ class GuardedService implements LogLogService {
     const { rules, usage } = this.#visitor.demand('append', 'append');
     const { waitMs } = usage;
     if (waitMs > 0) {
-      const message = `client ${rules.name} appends faster than its limits in the access file allow; wait ${Math.ceil(waitMs)} ms`;
+      const message = `client ${rules.name} has exceeded its rate limit in the access file; retry in ${Math.ceil(waitMs)} ms`;
       throw new LogLogError('RESOURCE_EXHAUSTED', message);
     }
     const bytes = request.entries.reduce((sum, { length }) => sum + length, 0);

@@ -122,11 +122,14 @@ export class Visitor {
 
 /** The client opens the stream again, mostly with a token that it has renewed. If not, it is told the truth then. */
 function newTokenWanted(): LogLogError {
-  return new LogLogError('UNAVAILABLE', 'the token or certificate of this stream has ended');
+  return new LogLogError(
+    'UNAVAILABLE',
+    'the token or certificate of this stream has expired or was revoked',
+  );
 }
 
 function checkRight({ name, rights }: ClientRules, call: string, right?: Right): void {
   if (right === undefined || rights.has(right)) return;
-  const message = `client ${name} has no right to ${call}; that needs '${right}' in the access file`;
+  const message = `client ${name} is not permitted to ${call}; grant it '${right}' in the access file`;
   throw new LogLogError('PERMISSION_DENIED', message);
 }

@@ -86,7 +86,7 @@ export class WebTokens {
       const { code = '', message } = error as Error & { readonly code?: string };
       throw invalidToken.test(code)
         ? new LogLogError('UNAUTHENTICATED', `the token is not valid: ${message}`, { cause: error })
-        : new LogLogError('UNAVAILABLE', `cannot check the token: ${message}`, { cause: error });
+        : new LogLogError('UNAVAILABLE', `cannot verify the token: ${message}`, { cause: error });
     }
   }
 

@@ -161,8 +161,8 @@ export class ClientConnections {
     const connections = this.#all.size;
     const message =
       leaving === undefined
-        ? 'too many client connections, and all of them write: rejecting new ones'
-        : 'too many client connections: closing those that have waited longest for new ones';
+        ? 'client connection limit reached and all are writers; rejecting new connections'
+        : 'client connection limit reached; closing the least recently used connections';
     this.#logger.warn({ connections }, message);
   }
 

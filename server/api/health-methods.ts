@@ -64,7 +64,7 @@ export function healthMethods(service: LogLogService): MethodEntry[] {
   const check = async ({ service: name }: { service: string }) => {
     const health = (await healthOf(service)).get(name);
     if (health !== undefined) return health;
-    throw new UnknownService(`there is no service '${name}'; ask for '' or '${serviceName}'`);
+    throw new UnknownService(`unknown service '${name}'; use '' or '${serviceName}'`);
   };
   return [
     [checkMethod.path, (call) => serveUnary(call, checkMethod, check, statusOf)],

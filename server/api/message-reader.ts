@@ -176,7 +176,7 @@ export class MessageReader {
       return;
     }
     if (bytes > messageBytesMax) {
-      const reason = `a message has at most ${messageBytesMax} bytes, got ${bytes}`;
+      const reason = `a message may have at most ${messageBytesMax} bytes, got ${bytes}`;
       this.#fail('BATCH_TOO_LARGE', reason, messageBytesMax);
       return;
     }
@@ -207,7 +207,7 @@ export class MessageReader {
 
   #failOverdrawn(): void {
     const reason =
-      'this node has no memory for more requests; send fewer large ones at a time, and read the replies';
+      'the request memory of this node is exhausted; reduce the concurrency of large requests, and read the replies';
     this.#fail('RESOURCE_EXHAUSTED', reason);
   }
 

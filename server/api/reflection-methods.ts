@@ -92,7 +92,7 @@ class Description {
     );
     if (found !== undefined)
       return { fileDescriptorResponse: { fileDescriptorProto: [found.bytes] } };
-    const errorMessage = `this node knows no '${wanted}'`;
+    const errorMessage = `unknown symbol or file '${wanted}'`;
     return { errorResponse: { errorCode: grpcStatus.NOT_FOUND, errorMessage } };
   }
 }

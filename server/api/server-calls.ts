@@ -265,5 +265,5 @@ export class TailCall extends StreamCall<TailMessage, Page, TailStream> implemen
 }
 
 function misplaced(rule: string): LogLogError {
-  return new LogLogError('INVALID_ARGUMENT', `message out of place on this stream: ${rule}`);
+  return new LogLogError('INVALID_ARGUMENT', `unexpected message on this stream: ${rule}`);
 }

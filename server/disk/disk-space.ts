@@ -56,7 +56,7 @@ export class DiskSpace {
     return new Promise((resume, reject) => {
       const abort = () => {
         timer.cancel();
-        reject(new WaitAborted('no longer waiting for space on the disk'));
+        reject(new WaitAborted('the wait for disk space was cancelled'));
       };
       const timer = this.#clock.after(retryMs, () => {
         signal.removeEventListener('abort', abort);

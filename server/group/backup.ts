@@ -108,7 +108,7 @@ export class LogCopy {
     if (this.endOffset > 0) {
       throw new LogLogError(
         'OFFSET_TRIMMED',
-        `the backup ends at ${this.endOffset}, but the log begins at ${firstOffset} by now; begin ` +
+        `the backup ends at ${this.endOffset}, but the log has been trimmed to ${firstOffset}; start ` +
           'another backup in an empty directory',
         { firstOffset },
       );
@@ -142,7 +142,7 @@ export class LogCopy {
     const { trim } = this.#log.store.committed;
     if (trim === null || trim.offset !== firstOffset || base.length === 0) return;
     if (digestOfBase([base]) === trim.digest) return;
-    const reason = `the base at offset ${firstOffset} is not the one that the log names`;
+    const reason = `the base at offset ${firstOffset} does not match the digest in the log`;
     throw new LogLogError('DATA_CORRUPT', `${reason}; copy the log from another node`);
   }
 }
@@ -174,7 +174,7 @@ export async function restoreBackup(
     }
     const known = (await loadCheckpoint(disk, backup))?.offset ?? 0;
     if (endOffset < known) {
-      const reason = `the backup ${backup} ends at ${endOffset}, but went up to ${known} once`;
+      const reason = `the backup ${backup} ends at ${endOffset}, but its checkpoint is at ${known}`;
       throw new LogLogError('DATA_CORRUPT', `${reason}; use another copy`);
     }
     const { clusterId, segmentBytesMax } = source;
@@ -240,14 +240,14 @@ function verified(bytes: Buffer, offset: number, endChain: Chain): Batch[] {
     const { batch } = decoded;
     const { header } = batch;
     if (header.kind === 'unknown') {
-      const reason = `the batch at offset ${header.offset} is of a later version`;
+      const reason = `the batch at offset ${header.offset} was written by a newer version`;
       throw new LogLogError('FORMAT_UNKNOWN', `${reason}; run a later version of LogLog`);
     }
     if (header.offset !== offset + at)
       throw corrupt(at, `found the batch of offset ${header.offset}`);
     if (!hasDigest(batch)) throw corrupt(at, 'the digest of a batch does not match');
     if (nextChain(chain, batch.headerBytes) !== header.chain) {
-      throw corrupt(at, 'the batch does not follow from the one before');
+      throw corrupt(at, 'the batch does not continue the hash chain');
     }
     batches.push(batch);
     ({ chain } = header);

@@ -74,8 +74,8 @@ export class ClusterClock {
     this.#problem = problem;
     const message =
       problem === 'apart'
-        ? "this machine's clock differs from the other nodes'; dating entries by theirs"
-        : "this machine's clock is behind the last entry; dating entries like that one until it is not";
+        ? 'clock skew detected; timestamping entries with the time of the other nodes'
+        : 'the clock is behind the last entry; reusing its timestamp until the clock catches up';
     this.#logger.warn({ aheadMs: Math.round(aheadMs) }, message);
   }
 }

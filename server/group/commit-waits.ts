@@ -21,16 +21,16 @@ export class CommitWaits {
     this.#clock = clock;
     this.#duration = metrics.histogram({
       name: 'server_commit_duration_seconds',
-      help: 'From ordering an append to its commit, on the leader: the slowest of each group.',
+      help: 'Commit latency on the leader, for the slowest append of each group commit.',
     });
     metrics.gauge(
-      { name: 'server_proposals_pending', help: 'Appends that wait for a majority.' },
+      { name: 'server_proposals_pending', help: 'Appends waiting for a quorum.' },
       () => this.#waiting.length,
     );
     metrics.total(
       {
         name: 'server_proposals_failed_total',
-        help: 'Appends that waited for a majority when this node stopped leading.',
+        help: 'Appends that were uncommitted when this node lost leadership.',
       },
       () => this.#failed,
     );

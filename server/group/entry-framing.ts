@@ -14,18 +14,18 @@ export function frame(entries: readonly Buffer[]): Buffer {
   let bytes = 0;
   for (const entry of entries) {
     if (entry.length > entryBytesMax) {
-      const reason = `an entry has at most ${entryBytesMax} bytes, got ${entry.length}`;
+      const reason = `an entry may have at most ${entryBytesMax} bytes, got ${entry.length}`;
       throw new LogLogError('ENTRY_TOO_LARGE', reason, { limit: entryBytesMax });
     }
     bytes += entryLengthBytes + entry.length;
   }
   if (entries.length === 0) throw new LogLogError('EMPTY_APPEND', 'the append has no entries');
   if (bytes > bodyBytesMax) {
-    const reason = `an append has at most ${bodyBytesMax} bytes, got ${bytes}`;
+    const reason = `an append may have at most ${bodyBytesMax} bytes, got ${bytes}`;
     throw new LogLogError('BATCH_TOO_LARGE', reason, { limit: bodyBytesMax });
   }
   if (entries.length > batchEntriesMax) {
-    const reason = `an append has at most ${batchEntriesMax} entries, got ${entries.length}`;
+    const reason = `an append may have at most ${batchEntriesMax} entries, got ${entries.length}`;
     throw new LogLogError('BATCH_TOO_LARGE', reason, { limit: batchEntriesMax });
   }
   return encodeEntries(entries);

@@ -27,7 +27,7 @@ interface Parts {
 export function exportFsyncs(metrics: Metrics): (durationMs: number) => void {
   const durations = metrics.histogram({
     name: 'disk_wal_fsync_duration_seconds',
-    help: 'Writes of batches to the disk, each with its sync.',
+    help: 'Latency of log writes, including the sync.',
   });
   return (durationMs) => durations.observe(durationMs);
 }
@@ -39,11 +39,11 @@ export function exportGroup(metrics: Metrics, parts: Parts): void {
   const { pool, readers } = parts;
   const gauge = (name: string, help: string, read: () => number) =>
     metrics.gauge({ name, help }, read);
-  gauge('staged_batches', 'Uploads that wait for their place in the log.', () => {
+  gauge('staged_batches', 'Staged uploads that the leader has not ordered yet.', () => {
     return pool.counters.heldBatches;
   });
-  gauge('staged_bytes', 'Memory of these uploads.', () => pool.counters.heldBytes);
-  gauge('readers', 'Readers that follow the log, and reads that wait.', () => readers.count);
+  gauge('staged_bytes', 'Memory used by staged uploads.', () => pool.counters.heldBytes);
+  gauge('readers', 'Open tails and pending long polls.', () => readers.count);
 }
 
 function exportServer(metrics: Metrics, { members, raft, store }: Parts): void {
@@ -51,11 +51,11 @@ function exportServer(metrics: Metrics, { members, raft, store }: Parts): void {
   metrics.gauge({ name: 'server_has_leader', help: '1 if this node knows a leader.' }, () =>
     Number(members.leader !== undefined),
   );
-  metrics.gauge({ name: 'server_is_leader', help: '1 if this node leads.' }, () =>
+  metrics.gauge({ name: 'server_is_leader', help: '1 if this node is the leader.' }, () =>
     Number(state.role.type === 'leader'),
   );
   metrics.total(
-    { name: 'server_leader_changes_seen_total', help: 'Leaders that this node has seen begin.' },
+    { name: 'server_leader_changes_seen_total', help: 'Leader changes seen by this node.' },
     () => members.leaderChanges,
   );
   metrics.total(
@@ -65,7 +65,7 @@ function exportServer(metrics: Metrics, { members, raft, store }: Parts): void {
   metrics.gauge(
     {
       name: 'follower_lag_bytes',
-      help: 'On the leader: log that a follower has not acknowledged.',
+      help: 'Replication lag of each follower, reported by the leader.',
       label: 'peer',
     },
     () => {
@@ -79,10 +79,10 @@ function exportServer(metrics: Metrics, { members, raft, store }: Parts): void {
 function exportLog(metrics: Metrics, { store }: Parts): void {
   const offset = (name: string, help: string, read: () => number) =>
     metrics.gauge({ name: `${name}_offset_bytes`, help }, read);
-  offset('first', 'Where the log begins.', () => store.log.firstOffset);
-  offset('durable', 'Everything before is on the disk of this node.', () => store.durableOffset);
-  offset('commit', 'Everything before is committed.', () => store.commitOffset);
-  offset('end', 'Where the log ends on this node.', () => store.endOffset);
+  offset('first', 'First retained offset.', () => store.log.firstOffset);
+  offset('durable', 'Offset up to which this node has synced the log.', () => store.durableOffset);
+  offset('commit', 'Commit offset known to this node.', () => store.commitOffset);
+  offset('end', 'End offset on this node, including uncommitted batches.', () => store.endOffset);
   metrics.total(
     { name: 'repaired_bytes_total', help: 'Corrupt bytes repaired from other nodes.' },
     () => store.repair.counters.bytes,
@@ -94,13 +94,13 @@ function exportDisk(metrics: Metrics, { clock, store, orderer }: Parts): void {
   const room = new DiskRoom(disk, directory, clock);
   const forecast = new DiskForecast(clock);
   metrics.gauge(
-    { name: 'disk_free_bytes', help: 'Room on the file system of the data directory.' },
+    { name: 'disk_free_bytes', help: 'Free space on the file system of the data directory.' },
     () => room.freeBytes(),
   );
   metrics.gauge(
     {
       name: 'disk_until_full_seconds',
-      help: 'When there is no room left at the rate of the last 6 hours. Absent for 10 minutes.',
+      help: 'Time until the disk is full at the rate of the last 6 hours. Absent for the first 10 minutes.',
     },
     async () => {
       const freeBytes = await room.freeBytes();

@@ -185,7 +185,11 @@ export class Group {
     this.#trimmer = trimmer;
     this.#retention = this.#createRetention(() => leastMatched(raft.state));
     this.service = new Service({
-      ...{ directory, members, store, processStatus, repairedAtStart: repaired },
+      directory,
+      members,
+      store,
+      processStatus,
+      repairedAtStart: repaired,
       replica: this.#replica,
       orderer: this.#orderer,
       pool: this.#pool,
@@ -394,7 +398,10 @@ export class Group {
   async #installBase(base: LogSummary, generation: number): Promise<void> {
     await this.#bases.install(base, generation);
     const firstOffset = base.endOffset;
-    this.#settings.logger.info({ firstOffset }, 'replaced the log by the base of another node');
+    this.#settings.logger.info(
+      { firstOffset },
+      'replaced the log with a base snapshot from a peer',
+    );
     this.#committed(firstOffset);
   }
 
@@ -432,7 +439,7 @@ export class Group {
     if (this.#isDegraded === (reason !== null)) return;
     this.#isDegraded = reason !== null;
     const { logger } = this.#settings;
-    if (reason === null) logger.info({}, 'disk has room again; accepting appends');
+    if (reason === null) logger.info({}, 'disk space is available again; accepting appends');
     else logger.warn({ reason }, 'disk is full; serving reads only');
     this.#onEvent(reason === null ? { type: 'recovered' } : { type: 'degraded', reason });
   }
@@ -481,5 +488,5 @@ const lastTermMessage =
 
 /** The one that is there stays: it may lead, and has what it promised. */
 function rivalMessage(reason: string): string {
-  return `${reason}; stop that one before this one is started, or check --id and --peers`;
+  return `${reason}; stop the other process first, or check --id and --peers`;
 }

@@ -94,7 +94,9 @@ export async function beginLineage(
   const { tip, commitOffset } = log.store;
   const { lastTerm, lastTimeMs, endOffset } = tip;
   const recovered = {
-    ...{ clusterId, endOffset, lastTerm },
+    clusterId,
+    endOffset,
+    lastTerm,
     committedOffset: commitOffset,
     lastTimeMs: endOffset === 0 ? null : lastTimeMs,
     term: Math.max(term, lastTerm),
@@ -103,7 +105,11 @@ export async function beginLineage(
   const newTerm = recovered.term + 1;
   try {
     await saveIdentity(disk, directory, {
-      ...{ clusterId, clusterName, nodeId, segmentBytesMax, incarnation },
+      clusterId,
+      clusterName,
+      nodeId,
+      segmentBytesMax,
+      incarnation,
       lineage: drawNumber(random),
       members: [nodeId],
       // A founder that never started would count as a member that has promised nothing.

@@ -90,11 +90,11 @@ export class Members {
   notLeader(outcome: Outcome = 'none'): LogLogError {
     const { leader } = this;
     if (leader === undefined) {
-      const reason = this.isRemoved ? 'was removed from the cluster' : 'knows of no leader';
+      const reason = this.isRemoved ? 'was removed from the cluster' : 'has no known leader';
       return new LogLogError('NO_LEADER', `this node ${reason}`, { outcome });
     }
     if (leader.id === this.#ownId) {
-      return new LogLogError('NO_LEADER', 'leadership is being handed over to another node', {
+      return new LogLogError('NO_LEADER', 'a leadership transfer is in progress', {
         outcome,
       });
     }

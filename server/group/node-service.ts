@@ -361,7 +361,7 @@ export class Service implements LogLogService {
     const version = commonVersion(versions);
     if (version === undefined) {
       const { min, max } = protocolVersions;
-      const reason = `this node speaks protocol versions ${min} to ${max}, but the client speaks ${versions.min} to ${versions.max}`;
+      const reason = `this node supports protocol versions ${min} to ${max}, but the client supports ${versions.min} to ${versions.max}`;
       return new LogLogError('PROTOCOL_VERSION', reason);
     }
     if (!Number.isSafeInteger(session) || session < 1) {
@@ -401,6 +401,6 @@ function closedStream(
 
 function nameProblemOf(name: string | undefined, what: string): LogLogError | undefined {
   if (name === undefined || Buffer.byteLength(name) <= nameBytesMax) return undefined;
-  const reason = `${what} has at most ${nameBytesMax} bytes, got ${Buffer.byteLength(name)}`;
+  const reason = `${what} may have at most ${nameBytesMax} bytes, got ${Buffer.byteLength(name)}`;
   return new LogLogError('INVALID_ARGUMENT', reason, { limit: nameBytesMax });
 }

@@ -137,7 +137,7 @@ class Opening {
     if (directory.admitted) await rejoin(this.#parts);
     settings.logger.warn(
       { offset: corruption.offset },
-      'cutting off the log where no node can repair it',
+      'truncating the log at corruption that no peer can repair',
     );
     await cutTail(disk, path, identity.clusterId, corruption.offset);
     return true;

@@ -160,7 +160,7 @@ export class Orderer {
     }
     if (offset !== undefined && !cursors.has(name) && cursors.size >= cursorsMax) {
       await this.#confirm();
-      const reason = `the log has ${cursorsMax} cursors; remove those that nobody uses any more`;
+      const reason = `the log has ${cursorsMax} cursors; remove unused ones`;
       throw new LogLogError('RESOURCE_EXHAUSTED', reason, { retry: 'no', limit: cursorsMax });
     }
     await this.#commitOwn('cursor', cursorBody(name, offset));
@@ -367,7 +367,7 @@ export class Orderer {
 }
 
 function wrongToken(): LogLogError {
-  return new LogLogError('TOKEN_MISMATCH', 'another fencing token is in force');
+  return new LogLogError('TOKEN_MISMATCH', 'the fencing token does not match the current one');
 }
 
 /**

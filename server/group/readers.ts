@@ -77,7 +77,7 @@ export class Readers {
     if (!Number.isSafeInteger(request.waitMs) || request.waitMs < 0) {
       throw new LogLogError(
         'INVALID_ARGUMENT',
-        `waitMs must be a whole number from 0, got ${request.waitMs}`,
+        `waitMs must be a non-negative integer, got ${request.waitMs}`,
       );
     }
     if (request.offset >= this.#store.readableOffset && request.waitMs > 0) {
@@ -341,12 +341,12 @@ function asError(error: unknown): LogLogError {
 
 function checkOffset(offset: number): void {
   if (!Number.isSafeInteger(offset) || offset < 0) {
-    throw new LogLogError('OFFSET_INVALID', `offset must be a whole number from 0, got ${offset}`);
+    throw new LogLogError('OFFSET_INVALID', `offset must be a non-negative integer, got ${offset}`);
   }
 }
 
 function checkLimit(limit: number): void {
   if (!Number.isSafeInteger(limit) || limit < 0) {
-    throw new LogLogError('LIMIT_INVALID', `limit must be a whole number from 0, got ${limit}`);
+    throw new LogLogError('LIMIT_INVALID', `limit must be a non-negative integer, got ${limit}`);
   }
 }

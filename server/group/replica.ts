@@ -387,7 +387,7 @@ export class Replica {
     this.#reported.add(key);
     this.#logger.warn(
       { peer, reason },
-      'ignoring messages of a peer that no healthy node can send; check its disk and version',
+      'ignoring invalid Raft messages from a peer; check its disk and version',
     );
   }
 }

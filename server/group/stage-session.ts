@@ -89,7 +89,7 @@ export class StageSession implements UploadStream<StagedBody> {
 
   #stage(upload: StagedUpload): boolean {
     if (this.#held !== null) {
-      const reason = 'the client went on sending although the staging quota is used up';
+      const reason = 'the client ignored backpressure and exceeded its staging quota';
       this.end(new LogLogError('RESOURCE_EXHAUSTED', reason));
       return true;
     }

@@ -60,7 +60,7 @@ export class Trimmer {
     if (orderer.problem !== undefined) throw orderer.problem;
     const { log, readableOffset: end } = store;
     if (!Number.isSafeInteger(before) || before < 0) {
-      const reason = `offset must be a whole number from 0, got ${before}`;
+      const reason = `offset must be a non-negative integer, got ${before}`;
       throw new LogLogError('OFFSET_INVALID', reason);
     }
     if (before > end) {

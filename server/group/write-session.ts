@@ -136,10 +136,10 @@ export class WriteSession implements UploadStream<WriteBatch> {
       return `sequence must be between 1 and 2^53 - 1, got ${sequence}`;
     }
     if (this.#lastSequence !== 0 && sequence !== this.#lastSequence + 1) {
-      return `batch ${sequence} must not follow batch ${this.#lastSequence}: sequences rise by one`;
+      return `batch ${sequence} must not follow batch ${this.#lastSequence}: sequence numbers must be consecutive`;
     }
     if (this.#unanswered.length < producerBatchesMax) return undefined;
-    return `at most ${producerBatchesMax} batches may be without an answer`;
+    return `at most ${producerBatchesMax} batches may be unacknowledged`;
   }
 
   #order(batch: WriteBatch, unanswered: Unanswered): void {
@@ -218,7 +218,7 @@ function checkBatch({
     return new LogLogError('INVALID_ARGUMENT', reason);
   }
   if (body.length > bodyBytesMax) {
-    const reason = `a batch body has at most ${bodyBytesMax} bytes, got ${body.length}`;
+    const reason = `a batch body may have at most ${bodyBytesMax} bytes, got ${body.length}`;
     return new LogLogError('BATCH_TOO_LARGE', reason, { limit: bodyBytesMax });
   }
   const checked = checkEntries(body);

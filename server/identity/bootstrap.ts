@@ -107,7 +107,7 @@ function membershipOf(
 function describe(ids: readonly NodeId[], answers: Answers): string {
   const reasonOf = (answer: ClusterAnswer | string | undefined) => {
     if (typeof answer === 'string') return answer;
-    if (answer?.phase !== 'member') return 'it has not heard of every node yet';
+    if (answer?.phase !== 'member') return 'it has not discovered every node yet';
     return `it is a member of ${answer.clusterId}, lineage ${answer.lineage}, and others are not`;
   };
   return ids.map((id) => `${id}: ${reasonOf(answers.get(id))}`).join('; ');
@@ -116,7 +116,7 @@ function describe(ids: readonly NodeId[], answers: Answers): string {
 function report({ diskId, definition, logger }: BootstrapOptions, waitingFor: string): void {
   const what =
     diskId === null
-      ? 'waiting for a member of the cluster, which this node joins'
+      ? 'waiting for a member of the cluster to join'
       : 'waiting for the other nodes; a new cluster needs all of them';
   logger.info({ clusterName: definition.clusterName, waitingFor }, what);
 }

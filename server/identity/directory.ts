@@ -217,7 +217,8 @@ function isAlone({ members }: NodeSettings): boolean {
 
 function definitionOf({ clusterName, members, segmentBytesMax }: NodeSettings): ClusterDefinition {
   return {
-    ...{ clusterName, members },
+    clusterName,
+    members,
     segmentBytesMax: segmentBytesMax ?? defaults.segmentBytesMax,
   };
 }
@@ -226,7 +227,7 @@ function definitionOf({ clusterName, members, segmentBytesMax }: NodeSettings): 
 async function keptDiskId(disk: Disk, directory: string, random: RandomSource): Promise<string> {
   if ((await disk.lengthOf(join(directory, diskIdFormat.fileName))) !== undefined) {
     const kept = await valueOrCorruption(readSlots(disk, directory, diskIdFormat));
-    if (!(kept instanceof LogLogError)) return asText(kept, 'the number of the disk');
+    if (!(kept instanceof LogLogError)) return asText(kept, 'the disk id');
   }
   const drawn = random.bytes(diskIdBytes).toString('hex');
   await createSlots(disk, directory, diskIdFormat, drawn);

@@ -31,13 +31,13 @@ export function checkNodeCertificate(
   nowMs: number,
 ): void {
   const { subjectAltName = '', validTo } = new X509Certificate(pem);
-  const advice = `make one with 'loglog certs node ${id}'`;
+  const advice = `issue one with 'loglog certs node ${id}'`;
   if (Date.parse(validTo) < nowMs) {
-    throw invalid(`the certificate (--tls-cert) was valid until ${validTo}; ${advice}`);
+    throw invalid(`the certificate (--tls-cert) expired on ${validTo}; ${advice}`);
   }
   const uri = nodeUri(clusterName, id);
   if (!urisIn(subjectAltName).includes(uri)) {
-    throw invalid(`the certificate (--tls-cert) does not have the name ${uri}; ${advice}`);
+    throw invalid(`the certificate (--tls-cert) lacks the URI SAN ${uri}; ${advice}`);
   }
 }
 
@@ -88,7 +88,7 @@ export class NodeCertificates {
   }
 
   get #unnamed(): string {
-    return `its certificate has no name such as ${nodeUri(this.#clusterName, 'n1')}`;
+    return `its certificate has no URI SAN such as ${nodeUri(this.#clusterName, 'n1')}`;
   }
 
   /** Whoever is rejected dials again and again, so each reason is logged once. */

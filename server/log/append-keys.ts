@@ -75,8 +75,8 @@ export class AppendKeys {
     const ageMs = nowMs - this.#ring.records.readDoubleLE(oldest + timeAt);
     if (Math.abs(ageMs) >= keyMsMin) return undefined;
     const reason =
-      `the log remembers ${keysMax} keys, and all were appended in the last ${keyMsMin / 1000} s; ` +
-      'append more slowly, or many entries under one key';
+      `the deduplication table is full: ${keysMax} keys were appended in the last ${keyMsMin / 1000} s; ` +
+      'reduce the rate, or batch entries under one key';
     return new LogLogError('RESOURCE_EXHAUSTED', reason, { limit: keysMax });
   }
 
@@ -86,7 +86,10 @@ export class AppendKeys {
     const record = this.#find(Buffer.from(key, 'hex'));
     if (record === undefined) return { type: 'order' };
     if (!digest.startsWith(record.toString('hex', keyBytes, offsetAt))) {
-      const error = new LogLogError('KEY_REUSED', 'the log has other entries under this key');
+      const error = new LogLogError(
+        'KEY_REUSED',
+        'this idempotency key was already used for different entries',
+      );
       return { type: 'reject', error };
     }
     const [offset, end] = [record.readDoubleLE(offsetAt), record.readDoubleLE(endAt)];

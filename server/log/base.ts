@@ -113,8 +113,8 @@ export async function loadBase(disk: Disk, directory: string): Promise<LogState 
   }
   throw new LogLogError(
     'DATA_CORRUPT',
-    `both copies of ${join(directory, `base-${offset}`)} are corrupt, and nothing else knows what ` +
-      'the log said before; restore them from another node of the cluster, where they are the same',
+    `both copies of ${join(directory, `base-${offset}`)} are corrupt, and the trimmed log is needed to ` +
+      'rebuild them; copy them from another node of the cluster',
     { cause: problem },
   );
 }

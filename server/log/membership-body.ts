@@ -60,7 +60,7 @@ function checkedVersion(value: unknown): number {
   if (version <= peerVersions.max) return version;
   throw new LogLogError(
     'FORMAT_UNKNOWN',
-    `the cluster was upgraded to peer protocol ${version}, and this release speaks up to ` +
+    `the cluster was upgraded to peer protocol ${version}, and this release supports up to ` +
       `${peerVersions.max}; install a newer release`,
   );
 }

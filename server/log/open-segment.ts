@@ -265,7 +265,7 @@ async function readBlockStart(
     const from = positionOf(baseOffset, offset);
     const bytes = await readSegment(file, baseOffset, from, endOffset - offset);
     const { next } = wholeBatches(bytes, baseOffset, offset, endOffset - offset);
-    if (next !== endOffset) throw corrupt(baseOffset, next, 'the batch is cut short');
+    if (next !== endOffset) throw corrupt(baseOffset, next, 'the batch is truncated');
     return Buffer.from(bytes.subarray(-count));
   } finally {
     await file.close();

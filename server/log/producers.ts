@@ -140,8 +140,8 @@ export class Producers {
       return undefined;
     }
     const reason =
-      `the log remembers ${producerNamesMax} names of producers, and all have written in the last ` +
-      `${producerNameMsMin / dayMs} days; write under a name that it knows, or without one`;
+      `the producer table is full: ${producerNamesMax} named producers have written in the last ` +
+      `${producerNameMsMin / dayMs} days; reuse an existing name, or write without one`;
     return new LogLogError('RESOURCE_EXHAUSTED', reason, { retry: 'no', limit: producerNamesMax });
   }
 
@@ -158,7 +158,7 @@ export class Producers {
     // An earlier attempt may have been appended before the producer expired or was fenced.
     const extras = { outcome: 'unknown' } as const;
     if (producer === undefined || epoch > producer.epoch) {
-      const reason = `the log has forgotten epoch ${epoch} of this producer; begin a new session`;
+      const reason = `epoch ${epoch} of this producer has expired; start a new session`;
       return new LogLogError('PRODUCER_EXPIRED', reason, extras);
     }
     if (epoch === producer.epoch) return producer;

@@ -219,7 +219,7 @@ async function startOf(
   const { chain, term } = decoded.header;
   if (from.offset > baseOffset) return { offset: baseOffset, chain, term, timeMs: 0 };
   if (chain !== from.chain || term !== from.term) {
-    throw await headerCorruption(window, nextBase, 'the segment does not follow the one before it');
+    throw await headerCorruption(window, nextBase, 'the segment does not continue the hash chain');
   }
   return from;
 }
@@ -249,7 +249,7 @@ function handOnAfter(
     if (header.offset >= from.offset) return onBatch(header, body);
     const end = batchEnd(header);
     if (end > from.offset || (end === from.offset && header.chain !== from.chain)) {
-      const reason = `this is not the log whose state at ${from.offset} is known`;
+      const reason = `the log does not match its checkpoint at ${from.offset}`;
       throw corrupt(baseOffset, header.offset, reason);
     }
   };

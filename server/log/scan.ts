@@ -104,7 +104,7 @@ export function misfit(
   if (header.term < place.term) return `term ${header.term} follows term ${place.term}`;
   if (header.timeMs < place.timeMs) return 'the timestamp is before that of the previous batch';
   if (header.chain !== nextChain(place.chain, bytes))
-    return 'the chain value does not follow from the previous batch';
+    return 'the batch does not continue the hash chain';
   const fits = fitsSegment(header, baseOffset, segmentBytesMax);
   return fits ? undefined : 'the batch belongs in the next segment';
 }

@@ -136,7 +136,7 @@ export type DecodedSegmentHeader = { readonly ok: true; readonly header: Segment
 
 /** Throws FORMAT_UNKNOWN for another version. */
 export function decodeSegmentHeader(bytes: Buffer, name: string): DecodedSegmentHeader {
-  if (bytes.length < fileHeaderBytes) return bad("the file's header is cut short");
+  if (bytes.length < fileHeaderBytes) return bad("the file's header is truncated");
   if (bytes.toString('latin1', 0, magic.length) !== magic) return bad('not a segment file');
   if (bytes.readUInt32LE(checksumAt) !== crc32(bytes.subarray(0, checksumAt))) {
     return bad("the checksum of the file's header is wrong");

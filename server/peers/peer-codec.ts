@@ -120,7 +120,7 @@ export function mismatch(hello: PeerHello, own: PeerIdentity): string | undefine
   if (agreedVersion(hello, own) === undefined) {
     const spoken = `${versionMinOf(own)} to ${peerVersions.max}`;
     const versions = `${versionMin} to ${versionMax}, ${own.nodeId} speaks ${spoken}`;
-    return `${nodeId} speaks peer protocol ${versions}; run neighbouring versions of LogLog`;
+    return `${nodeId} supports peer protocol ${versions}; upgrade one release at a time`;
   }
   if (clusterId !== own.clusterId) {
     return `${nodeId} belongs to cluster ${clusterId}, ${own.nodeId} to ${own.clusterId}`;

@@ -104,7 +104,10 @@ export class PeerAcceptor {
     const queuedBytes = websocket.bufferedAmount;
     // A single message of the largest size must not close the connection.
     if (queuedBytes > inflightBytesMax + messageBytesMax) {
-      logger.warn({ peer: to, queuedBytes }, 'closing the connection of a peer that does not read');
+      logger.warn(
+        { peer: to, queuedBytes },
+        'closing the connection to a peer that has stopped reading',
+      );
       websocket.terminate();
       return;
     }

@@ -68,11 +68,11 @@ export class WebSocketPeers implements PeerTransport {
     const { metrics = noMetrics } = options;
     this.#roundTrips = metrics.histogram({
       name: 'network_peer_round_trip_time_seconds',
-      help: 'A ping to another node and its answer, which comes after what was sent before.',
+      help: 'Round-trip time to a peer, including time queued behind other messages.',
       label: 'peer',
     });
     metrics.total(
-      { name: 'network_peer_sent_bytes_total', help: 'Messages to the other nodes.' },
+      { name: 'network_peer_sent_bytes_total', help: 'Bytes sent to peers.' },
       () => this.bytesSent,
     );
     http.on('connection', (socket: Socket) => this.#makeRoomFor(socket));
@@ -209,6 +209,6 @@ function answer(
     response.end('this node is still starting\n');
   } else {
     response.writeHead(426, { Connection: 'close', Upgrade: 'websocket' });
-    response.end('only other nodes connect here, over WebSockets\n');
+    response.end('this is the peer port; it accepts only WebSocket connections from other nodes\n');
   }
 }

@@ -36,7 +36,7 @@ function begin(core: Core, change: MemberChange): ChangeState {
   // One change at a time, and only after this leader's no-op. Two leaders that each know another
   // last membership could otherwise commit with majorities that have no node in common.
   if (!isSettled || log.commitOffset <= role.startOffset || transfer !== null) {
-    return unready('another change of the members or of the leader is not complete yet');
+    return unready('another membership change or leadership transfer is in progress');
   }
   const isOfVoters = wanted.previousVoters.length > 0;
   const problem = isOfVoters ? unreadiness(core, role, wanted) : undefined;
@@ -123,7 +123,7 @@ function withMember(
   if (members.length >= membersMax) return rejected(`a cluster has at most ${membersMax} nodes`);
   const link = findLink(core, id);
   if (link === undefined || !link.up || link.metTick === null) {
-    return unready(`${id} does not answer at ${address}`);
+    return unready(`${id} does not respond at ${address}`);
   }
   // Nobody remembers what it promised before it left. It is told so, and comes back as another one.
   if (wasMember(core.state.log.memberships, id, link.incarnation)) {
@@ -145,7 +145,7 @@ function withVoters(
     return rejected(`1, 3, 5 or 7 nodes vote, not ${voters.length}`);
   }
   const stranger = voters.find((id) => findMember(target, id) === undefined);
-  if (stranger !== undefined) return rejected(`${stranger} is no member; add it first`);
+  if (stranger !== undefined) return rejected(`${stranger} is not a member; add it first`);
   const { members, version } = membershipOf(core.state.log);
   return { members, voters, previousVoters: target.voters, version };
 }
@@ -163,10 +163,10 @@ function withNewestVersion(core: Core, leader: Leader, target: Membership): Memb
   const newest = Math.max(...ids.map(versionOf));
   if (newest <= target.version) return target;
   for (const id of ids) {
-    if (id !== ownId && !isHeardPeer(core, leader, id)) return unready(`${id} does not answer`);
+    if (id !== ownId && !isHeardPeer(core, leader, id)) return unready(`${id} does not respond`);
     const version = versionOf(id);
     if (version < newest) {
-      return unready(`${id} speaks peer protocol ${version} only; upgrade it first`);
+      return unready(`${id} supports peer protocol ${version} only; upgrade it first`);
     }
   }
   return { ...target, version: newest };
@@ -181,13 +181,13 @@ function unreadiness(core: Core, leader: Leader, wanted: Membership) {
   const isHeard = (id: NodeId) => id === core.options.id || isHeardPeer(core, leader, id);
   for (const id of voters) {
     if (previousVoters.includes(id)) continue;
-    if (!isHeard(id)) return `${id} does not answer`;
+    if (!isHeard(id)) return `${id} does not respond`;
     const { matchOffset } = progressOf(leader.peers, id);
     const missingBytes = leader.committed.earlierOffset - matchOffset;
     if (missingBytes > 0) return `${id} is ${sizeOf(missingBytes)} behind`;
   }
   const isReachable = isQuorum({ ...wanted, previousVoters: [] }, isHeard);
-  return isReachable ? undefined : `a majority of ${voters.join(', ')} does not answer`;
+  return isReachable ? undefined : `a majority of ${voters.join(', ')} does not respond`;
 }
 
 function isHeardPeer(core: Core, leader: Leader, id: NodeId): boolean {

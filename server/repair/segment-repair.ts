@@ -352,7 +352,7 @@ export class SegmentRepairer {
 
   #unproven(offset: number, reason: string, doubt: Doubt = noDoubt): Walk {
     const where = { baseOffset: this.#baseOffset, nextBase: this.#nextBase, offset };
-    const message = `${reason}, and no other node can prove which bytes belong here`;
+    const message = `${reason}, and no peer has a verifiable copy`;
     const { unanswered, lostElsewhere } = doubt;
     const corruption = new Corruption('within', where, message);
     return { end: undefined, unproven: { corruption, unanswered, lostElsewhere } };

@@ -271,6 +271,6 @@ t.test('without a majority the log can be read, and other commands end in time',
   ]);
   const health = await shell.run(['health', '--node', 'n1']);
   t.equal(health.status, 3);
-  t.equal(health.stdout.toString(), 'n1 not ready: this node knows of no leader\n');
+  t.equal(health.stdout.toString(), 'n1 not ready: this node has no known leader\n');
   t.match(await shell.run(['health']), { status: 3, stderr: /not ready: n1, n2, n3/ });
 });

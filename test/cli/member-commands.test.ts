@@ -21,7 +21,7 @@ t.test('an operator replaces a node that is down', async (t) => {
 
   const early = await shell.run(['members', 'replace', 'n3', 'n4']);
   t.equal(early.status, 6);
-  t.equal(early.stderr, 'error: CHANGE_REJECTED n4 is no member; add it first\n');
+  t.equal(early.stderr, 'error: CHANGE_REJECTED n4 is not a member; add it first\n');
   const added = await shell.lines('members', 'add', `n4=${peerListen}`);
   t.match(added[0], /^id +address +role +commit$/);
   t.match(added.at(-1), /^n4 +\S+ +learner +\d+$/);

@@ -112,7 +112,7 @@ t.test('the end is that of the whole log, even if the node asked is behind', asy
   const late = await fake.clock.run(client.end({ timeoutMs: 3000 }).catch((e: Error) => e));
   t.match(late, {
     code: 'DEADLINE',
-    message: /last error: DEADLINE: asking for the end of the log at node n\d timed out/,
+    message: /last error: DEADLINE: requesting the end offset at node n\d timed out/,
   });
   await fake.clock.run(client.close());
 });

@@ -220,7 +220,9 @@ export class FakeNode implements LogLogService {
       }
       const end = this.#visibleEnd();
       return {
-        ...{ versions: protocolVersions, version: '0.0.0', clusterVersion: 7 },
+        versions: protocolVersions,
+        version: '0.0.0',
+        clusterVersion: 7,
         clusterId,
         nodeId: this.id,
         processId: 1,

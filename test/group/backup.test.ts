@@ -9,8 +9,11 @@ import { Batches, bytesOf, clusterId, directory } from '../log/log-fixture.js';
 import { forge } from '../node/forgery.js';
 
 const source: CopiedLog = {
-  ...{ clusterId, clusterName: 'test', segmentBytesMax: 64 * 1024 },
-  ...{ firstOffset: 0, base: Buffer.alloc(0) },
+  clusterId,
+  clusterName: 'test',
+  segmentBytesMax: 64 * 1024,
+  firstOffset: 0,
+  base: Buffer.alloc(0),
 };
 
 const open = (disk: MemoryDisk) =>
@@ -43,7 +46,7 @@ t.test('the log of a cluster that was recovered since does not continue a backup
   await copy.append(bytesOf([before.next(1000)]));
   since.next(1000);
   await t.rejects(copy.append(bytesOf([since.next(1000)])), {
-    message: /does not follow.*another one/,
+    message: /hash chain.*another one/,
   });
   await copy.close();
 });

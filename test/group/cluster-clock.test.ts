@@ -53,7 +53,7 @@ t.test('a clock that is far off dates entries like the others, and is reported o
     t.equal(clock.next(0), rightMs + Math.sign(days) * apartMsMax);
     pass(1000);
     t.equal(clock.next(0), rightMs + 1000 + Math.sign(days) * apartMsMax);
-    t.match(warnings, [{ aheadMs: days * daysMs, message: /clock differs/ }]);
+    t.match(warnings, [{ aheadMs: days * daysMs, message: /clock skew/ }]);
     t.equal(warnings.length, 1);
     own.wallMs -= days * daysMs;
     t.equal(clock.next(0), rightMs + 1000, 'once it is right, it counts again');

@@ -22,7 +22,11 @@ t.test('a node that is too old stops before it writes the new version', async (t
   const { headerBytes } = buildBatch({ ...ownProposal('membership', body), ...place }, body, chain);
   peers.transport(leader.id, leader.address, leader.clock).send(follower.id, {
     type: 'append',
-    ...{ term, prevOffset: endOffset, prevTerm: term, prevChain: chain, commitOffset: endOffset },
+    term,
+    prevOffset: endOffset,
+    prevTerm: term,
+    prevChain: chain,
+    commitOffset: endOffset,
     items: [{ headerBytes, body }],
   });
   await cluster.until('the end of the node', () => follower.failure !== null);

@@ -32,7 +32,9 @@ async function run(
   };
   let asked = 0;
   const membership: Membership = await bootstrap({
-    ...{ nodeId: 'a', definition, diskId },
+    nodeId: 'a',
+    definition,
+    diskId,
     clock: systemClock,
     logger: { ...quiet, info },
     neighbours: {
@@ -64,7 +66,7 @@ t.test('a node tells for whom it waits, and why, each time that it changes', asy
   t.same(waits, [
     `${what}: b: ${refused}; c: no reply within 1000 ms`,
     `${what}: b: ${refused}`,
-    `${what}: b: it has not heard of every node yet`,
+    `${what}: b: it has not discovered every node yet`,
   ]);
   t.match(membership, { as: 'founder', cluster: { clusterId: /^[0-9a-f]{64}$/, founders } });
 });
@@ -103,6 +105,6 @@ t.test('a node that has lost its identity waits for a member and founds nothing'
     ],
     null,
   );
-  t.match(waits, [/^waiting for a member of the cluster, which this node joins: b: /]);
+  t.match(waits, [/^waiting for a member of the cluster to join: b: /]);
   t.match(membership, { as: 'replaced', cluster: { clusterId: someIdentity.clusterId } });
 });

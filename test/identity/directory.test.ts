@@ -49,7 +49,8 @@ const founder: Other = (nodeId, own) => {
 /** A member of a cluster that has begun with the disk of node a, while that one was down. */
 const begunWith: Other = (nodeId, own) => ({
   ...cluster,
-  ...{ phase: 'member', nodeId },
+  phase: 'member',
+  nodeId,
   founders: founder(nodeId, own).founders ?? {},
 });
 

@@ -16,8 +16,13 @@ interface Teardown {
 const member: ClusterAnswer = { ...cluster, nodeId: 'b' };
 const { clusterName, members, segmentBytesMax, founders } = cluster;
 const founding: ClusterAnswer = {
-  ...{ nodeId: 'b', clusterName, members, segmentBytesMax },
-  ...{ phase: 'founding', diskId: founders.b, founders: null },
+  nodeId: 'b',
+  clusterName,
+  members,
+  segmentBytesMax,
+  phase: 'founding',
+  diskId: founders.b,
+  founders: null,
 };
 
 /** A node that listens and has not started. */

@@ -15,7 +15,10 @@ const skip = 'missing' in checker && checker.missing;
 const write = (value: number) => ({ kind: 'write', value });
 const read = (found: number) => ({ kind: 'read', found });
 const swap = (expected: number, value: number, found: number) => ({
-  ...{ kind: 'cas', expected, value, found },
+  kind: 'cas',
+  expected,
+  value,
+  found,
 });
 /** Nobody knows whether it has taken effect. */
 const open = { returnNs: undefined };

@@ -107,8 +107,13 @@ t.test(
     for (let delayMs = 0; delayMs < 30; delayMs += 1) {
       const store = await KeyValueStore.open(null);
       const snapshots = new Snapshots({
-        ...{ client: cluster.client(), name: 'texts', codec: new CommandCodec('texts'), store },
-        ...{ session: Buffer.alloc(sessionBytes), bytesMin: Infinity, onFailed: () => undefined },
+        client: cluster.client(),
+        name: 'texts',
+        codec: new CommandCodec('texts'),
+        store,
+        session: Buffer.alloc(sessionBytes),
+        bytesMin: Infinity,
+        onFailed: () => undefined,
       });
       const scope = new Scope(clock, 'restoring', { timeoutMs: delayMs });
       await clock.run(snapshots.restore(scope.signal).catch(() => undefined));
@@ -174,8 +179,13 @@ t.test('a copy of a state that is replaced meanwhile is not completed', async (t
   });
   const session = Buffer.alloc(sessionBytes);
   const snapshots = new Snapshots({
-    ...{ client, name: 'texts', codec, store, session },
-    ...{ bytesMin: Infinity, onFailed: () => undefined },
+    client,
+    name: 'texts',
+    codec,
+    store,
+    session,
+    bytesMin: Infinity,
+    onFailed: () => undefined,
   });
   const data = Buffer.alloc(0);
   const begin = { kind: 'begin', session, number: 1, data } as const;
@@ -199,8 +209,13 @@ t.test('of two copies that begin at the same time, only the first is written', a
   store.transact(() => store.set('key', 'value'));
   const session = Buffer.alloc(sessionBytes);
   const snapshots = new Snapshots({
-    ...{ client, name: 'texts', codec, store, session },
-    ...{ bytesMin: Infinity, onFailed: () => undefined },
+    client,
+    name: 'texts',
+    codec,
+    store,
+    session,
+    bytesMin: Infinity,
+    onFailed: () => undefined,
   });
   const data = Buffer.alloc(0);
   for (const [index, owner] of [Buffer.alloc(sessionBytes, 1), session].entries()) {

@@ -30,7 +30,9 @@ t.test(
     const { clock } = cluster;
     const open = (name: string) => {
       const options: MachineOptions<unknown, SqliteDatabase> = {
-        ...{ name: 'people', apply, snapshotBytes: 2 ** 17 },
+        name: 'people',
+        apply,
+        snapshotBytes: 2 ** 17,
         store: sqliteStore(join(directory, `${name}.db`)),
       };
       return clock.run(Machine.open(cluster.client(name), options));

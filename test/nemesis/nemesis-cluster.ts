@@ -231,7 +231,7 @@ export class NemesisCluster {
       const nodes = await this.statuses();
       const states = this.ids.map((id) => {
         const node = nodes.get(id);
-        return node === undefined ? `${id} does not answer` : `${node.commitOffset} ${node.chain}`;
+        return node === undefined ? `${id} does not respond` : `${node.commitOffset} ${node.chain}`;
       });
       if (new Set(states).size === 1 && nodes.size === this.ids.length) return undefined;
       if (performance.now() > end) return states.join('; ');

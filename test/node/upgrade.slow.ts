@@ -82,7 +82,7 @@ t.test('a cluster is upgraded node by node while clients append', async (t) => {
   for (const id of [n1, n2]) await change(cluster, client, id, 'next');
   const early = await shell.run(['upgrade', 'finalize']);
   t.equal(early.status, 6);
-  t.match(early.stderr, `${n3} speaks peer protocol ${thisVersion} only; upgrade it first`);
+  t.match(early.stderr, `${n3} supports peer protocol ${thisVersion} only; upgrade it first`);
   for (const id of [n1, n2]) await change(cluster, client, id, 'this');
   for (const id of cluster.ids) await change(cluster, client, id, 'next');
   t.match(await shell.json('status'), { clusterVersion: thisVersion });
@@ -102,7 +102,7 @@ t.test('a cluster is upgraded node by node while clients append', async (t) => {
   await rm(plan.directory, { recursive: true });
   const empty = shell.start(cluster.argumentsOf(plan));
   t.teardown(() => void empty.kill('SIGKILL'));
-  await heard(empty.stderr, `${n3} speaks peer protocol ${thisVersion} to ${thisVersion}`);
+  await heard(empty.stderr, `${n3} supports peer protocol ${thisVersion} to ${thisVersion}`);
   empty.kill();
   await once(empty, 'exit');
   await change(cluster, client, n3, 'next');

@@ -19,7 +19,10 @@ t.test('a node that waits for the others is alive and not ready, and says why', 
   };
   const start = (id: string, http?: string) =>
     Node.start({
-      ...{ id, clusterName: 'test', directory: `${directory}/${id}`, peers },
+      id,
+      clusterName: 'test',
+      directory: `${directory}/${id}`,
+      peers,
       ...(http !== undefined && { http }),
     });
   const http = `127.0.0.1:${port + 10}`;

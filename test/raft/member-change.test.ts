@@ -129,8 +129,8 @@ t.test('an operator is told what is missing', async (t) => {
   const rejects = (change: MemberChange, reason: RegExp) =>
     t.match(request(network, change), { reason });
   network.isolate('f');
-  rejects(add('f'), /^f does not answer at f:1$/);
-  rejects(replace('c', 'd'), /^d is no member; add it first$/);
+  rejects(add('f'), /^f does not respond at f:1$/);
+  rejects(replace('c', 'd'), /^d is not a member; add it first$/);
   rejects(vote('ab'), /^1, 3, 5 or 7 nodes vote, not 2$/);
   rejects({ type: 'remove', id: 'c' }, /^c votes; replace it/);
   rejects(replace('a', 'b'), /^b votes already$/);
@@ -208,11 +208,11 @@ t.test('an upgrade is finalized when every member speaks the newest protocol', a
   network.pass(2);
   for (const id of ['c', 'd']) {
     restart(id, max - 1);
-    rejects(`${id} speaks peer protocol ${max - 1} only; upgrade it first`);
+    rejects(`${id} supports peer protocol ${max - 1} only; upgrade it first`);
     restart(id, max);
   }
   restart('b', max + 1);
-  rejects(`a speaks peer protocol ${max} only; upgrade it first`);
+  rejects(`a supports peer protocol ${max} only; upgrade it first`);
   restart('b', max);
   network.crash('d');
   rejects('d does not answer');

@@ -149,7 +149,7 @@ function boundMs({ plan }: World): number {
 async function within<T>(world: World, what: string, promise: Promise<T>): Promise<T> {
   const { cluster } = world;
   const late = cluster.sleep(boundMs(world)).then(() => {
-    throw new LogLogError('DEADLINE', `waited in vain for ${what}`);
+    throw new LogLogError('DEADLINE', `timed out waiting for ${what}`);
   });
   return cluster.clock.run(Promise.race([promise, late]));
 }
@@ -159,7 +159,7 @@ async function until(world: World, what: string, isSo: () => boolean): Promise<v
   const endMs = clock.monotonicMs() + boundMs(world);
   while (!isSo()) {
     if (clock.monotonicMs() > endMs)
-      throw new LogLogError('DEADLINE', `waited in vain for ${what}`);
+      throw new LogLogError('DEADLINE', `timed out waiting for ${what}`);
     await clock.pass(50);
   }
 }

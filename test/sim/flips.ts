@@ -51,7 +51,11 @@ export async function flipBytes(
 ): Promise<FlipReport> {
   const random = seededRandom(seed);
   const report: FlipReport = {
-    ...{ flips: 0, unaffected: 0, repaired: 0, rejoined: 0, reported: 0 },
+    flips: 0,
+    unaffected: 0,
+    repaired: 0,
+    rejoined: 0,
+    reported: 0,
     wrong: [],
   };
   let stopped = await grown(seed);

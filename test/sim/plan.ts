@@ -109,7 +109,9 @@ export function drawPlan(seed: number, mode: Mode): Plan {
       ...(spares > 0 ? [drawOperator(dice.stream('operator'))] : []),
     ],
     actions: drawActions(dice.stream('faults'), {
-      ...{ mode, durationMs, perHour },
+      mode,
+      durationMs,
+      perHour,
       size: size + spares,
     }),
     healAllAtOnce: dice.chance(0.4),
