@@ -16,6 +16,7 @@ export class VirtualClock implements Clock {
   #nowMs = 0;
   #order = 0;
   #ran = 0;
+  #held: Promise<unknown> | undefined;
   readonly #timers = new TimerHeap();
 
   /** How many timers have run. */
@@ -51,10 +52,17 @@ export class VirtualClock implements Clock {
     const endMs = this.#nowMs + runMsMax;
     await roundTurn();
     for (;;) {
+      while (this.#held !== undefined) await this.#held;
       if (isSettled) return settled;
       if (!this.#step() || this.#nowMs > endMs) throw new Error(`hangs at ${this.#nowMs} ms`);
       await (this.#ran % timersPerRound === 0 ? roundTurn() : turn());
     }
+  }
+
+  /** Stops time until real I/O has completed; otherwise its duration would count as minutes. One at a time. */
+  hold<T>(work: Promise<T>): Promise<T> {
+    this.#held = Promise.allSettled([work]).then(() => (this.#held = undefined));
+    return work;
   }
 
   /** Lets this much time pass. */

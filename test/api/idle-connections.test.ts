@@ -79,7 +79,7 @@ t.test('the reader that has got nothing for the longest time gives way to a writ
   await open();
   await until(() => service.tails[0]?.closed === true);
   t.ok(service.writes.every(({ closed }) => !closed));
-  t.match(lines, [/closing those that have waited longest/], 'it is logged once in a while');
+  t.match(lines, [/closing the least recently used/], 'it is logged once in a while');
 });
 
 t.test('a connection that writes is never closed for a new one', async (t) => {
@@ -91,7 +91,7 @@ t.test('a connection that writes is never closed for a new one', async (t) => {
   await until(() => service.writes.length === 1);
   const rejected = rawSocket(server.address);
   await once(rejected, 'close');
-  t.match(lines, [/rejecting new ones/]);
+  t.match(lines, [/rejecting new connections/]);
   upload.cancel();
   await until(() => service.writes[0]?.closed === true);
   const newcomer = grpcClient(server.address);

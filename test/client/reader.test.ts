@@ -75,7 +75,7 @@ t.test('verify finds an entry that was changed with its checksum', async (t) => 
   batches[at] = buildBatch({ ...victim.header, ...sumsOf(body) }, body, chain);
   const next = batches[at + 1]?.header.offset;
   const chained = fake.clock.run(collect(client.read({ verify: true })));
-  await t.rejects(chained, { message: new RegExp(`offset ${next} .* does not follow`) });
+  await t.rejects(chained, { message: new RegExp(`offset ${next} .* hash chain`) });
   await fake.clock.run(client.close());
 });
 

@@ -39,7 +39,7 @@ t.test('a cursor has a name, is in the log, and is one of a limited number', asy
   await t.rejects(clock.run(client.cursor('a').save(2 ** 40)), { code: 'OFFSET_BEYOND_END' });
   const saves = Array.from({ length: cursorsMax }, (_, i) => client.cursor(`c${i}`).save(0));
   await clock.run(Promise.all(saves));
-  const message = /^the log has 1024 cursors; remove those/;
+  const message = /^the log has 1024 cursors; remove unused/;
   await t.rejects(clock.run(client.cursor('a').save(0)), { code: 'RESOURCE_EXHAUSTED', message });
   await clock.run(client.cursor('c5').save(1));
   await clock.run(client.cursor('c6').remove());

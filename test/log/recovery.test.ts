@@ -141,7 +141,7 @@ t.test('a valid batch that does not follow the one before is corruption', async 
     await write(corrupt, pathOf(base), bytesOf([foreign]), positionOf(base, offset));
     await t.rejects(openLog(corrupt, options), {
       code: 'DATA_CORRUPT',
-      message: new RegExp(`offset ${offset}: the chain value does not follow`),
+      message: new RegExp(`offset ${offset}: the batch does not continue the hash chain`),
     });
   }
 });

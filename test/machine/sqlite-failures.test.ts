@@ -10,6 +10,7 @@ import { findLibrary } from '../../machine/sqlite-database.js';
 import { backUp, restore, startAlone } from '../../testing/disaster-recovery.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
+import { simulatedSqlite } from './machine-fixture.js';
 
 const skip = await findLibrary().then(
   () => false,
@@ -121,9 +122,9 @@ t.test('a snapshot keeps the rows and their digest; random() does not', { skip }
 });
 
 t.test('the database is rebuilt after a restore', { skip }, async (t) => {
-  const store = sqliteStore(join(await temporaryDirectory(t), 'state.db'));
   const cluster = await SimulatedCluster.start();
   const { clock } = cluster;
+  const store = simulatedSqlite(clock, join(await temporaryDirectory(t), 'state.db'));
   const open = () => clock.run(Machine.open(cluster.client(), { name: 'sql', apply, store }));
   const [before, node] = [await open(), await cluster.leader()];
   await clock.run(before.submit('CREATE TABLE t (v); INSERT INTO t VALUES (1)'));

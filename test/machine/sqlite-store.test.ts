@@ -3,9 +3,10 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import t from 'tap';
 import type { Command, LogLogError, MachineOptions, SqliteDatabase } from '../../index.js';
-import { Machine, sqliteStore } from '../../index.js';
+import { Machine } from '../../index.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
+import { simulatedSqlite } from './machine-fixture.js';
 
 const hasSqlite = await import(String('node:sqlite')).then(
   () => true,
@@ -33,7 +34,7 @@ t.test(
         name: 'people',
         apply,
         snapshotBytes: 2 ** 17,
-        store: sqliteStore(join(directory, `${name}.db`)),
+        store: simulatedSqlite(clock, join(directory, `${name}.db`)),
       };
       return clock.run(Machine.open(cluster.client(name), options));
     };

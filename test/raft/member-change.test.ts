@@ -139,7 +139,7 @@ t.test('an operator is told what is missing', async (t) => {
   network.isolate('d');
   network.propose('a', [2000, 3000]);
   network.pass(5);
-  rejects(replace('c', 'd'), /^d does not answer$/);
+  rejects(replace('c', 'd'), /^d does not respond$/);
   network.heal();
   network.node('d').disk.held = true;
   network.pass(25);
@@ -149,10 +149,10 @@ t.test('an operator is told what is missing', async (t) => {
   network.run();
   network.cut('a', 'c');
   t.strictSame(request(network, add('e')), pending);
-  rejects(replace('c', 'd'), /^another change .* is not complete yet$/);
+  rejects(replace('c', 'd'), /^another membership change .* is in progress$/);
   network.pass(3);
   network.step('a', { type: 'transfer', to: 'c' });
-  rejects(replace('c', 'd'), /^another change .* is not complete yet$/);
+  rejects(replace('c', 'd'), /^another membership change .* is in progress$/);
   network.step('b', { type: 'changeMembers', change: add('e') });
   t.match(network.effects('b', 'membersAnswer'), [
     { state: { reason: 'this node does not lead' } },
@@ -163,7 +163,7 @@ t.test('a leader changes nothing before its no-op is committed', async (t) => {
   const network = new Network({ spares: ['d'] });
   network.passes = ({ message }) => message.type !== 'append';
   network.elect('a');
-  t.match(request(network, add('d')), { type: 'unready', reason: /not complete yet/ });
+  t.match(request(network, add('d')), { type: 'unready', reason: /in progress/ });
   network.passes = () => true;
   network.pass(3);
   t.strictSame(request(network, add('d')), pending);
@@ -215,14 +215,14 @@ t.test('an upgrade is finalized when every member speaks the newest protocol', a
   rejects(`a supports peer protocol ${max} only; upgrade it first`);
   restart('b', max);
   network.crash('d');
-  rejects('d does not answer');
+  rejects('d does not respond');
   // A leader that has never heard of it says the same.
   network.crash('a');
   network.restart('a');
   network.pass(10);
   network.elect('a');
   network.pass(2);
-  rejects('d does not answer');
+  rejects('d does not respond');
   network.restart('d');
   network.pass(10);
   complete(network, finalize);
