@@ -6,8 +6,7 @@ import { join } from 'node:path';
 import { splitList } from '../common/parse/address.js';
 import { LogLogError } from '../proto/errors.js';
 import { checkName } from '../server/index.js';
-import type { CertifiedKey } from './certificate-authority.js';
-import { CertificateAuthority } from './certificate-authority.js';
+import type { CertificateAuthority, CertifiedKey } from './certificate-authority.js';
 import { examples, parseLimit } from './command-options.js';
 import { printLines } from './output.js';
 import { parsePath } from './paths.js';
@@ -42,7 +41,7 @@ export function certsCommand(): Command {
         checkName('cluster name', clusterName);
         checkNoAuthority(options);
         await mkdir(options.directory, { recursive: true });
-        const certified = await CertificateAuthority.create(clusterName, options.days);
+        const certified = await (await loadAuthority()).create(clusterName, options.days);
         await save(options, authorityName, certified);
       }),
     part('node', 'issue or renew a node certificate', 'node n1 db1.example.com 10.0.0.1')
@@ -81,10 +80,17 @@ function part(name: string, summary: string, example: string): Command {
     .addHelpText('after', examples(`loglog certs ${example}`));
 }
 
+/** Loaded on demand: the X.509 library would add a third to the start-up time of every other command. */
+async function loadAuthority(): Promise<typeof CertificateAuthority> {
+  return (await import('./certificate-authority.js')).CertificateAuthority;
+}
+
 async function openAuthority({ directory }: CertsOptions): Promise<CertificateAuthority> {
   const { certificate, key } = pathsOf(directory, authorityName);
   try {
-    return await CertificateAuthority.open({
+    return await (
+      await loadAuthority()
+    ).open({
       certificate: await readFile(certificate, 'utf8'),
       key: await readFile(key, 'utf8'),
     });
