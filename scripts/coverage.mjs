@@ -16,13 +16,13 @@ function run(...args) {
     cwd: root,
     stdio: ['ignore', 'ignore', 'inherit'],
     // Coverage slows the random tests, and tap gives a file 30 s unless it is told otherwise.
-    env: { ...process.env, NODE_V8_COVERAGE: join(temporary, 'v8'), TAP_TIMEOUT: '120' },
+    env: { ...process.env, NODE_V8_COVERAGE: join(temporary, 'v8'), TAP_TIMEOUT: '600' },
   });
   return status === 0;
 }
 
 const failed = readdirSync(tests)
-  .filter((name) => name.endsWith('.test.js'))
+  .filter((name) => /\.(test|slow)\.js$/.test(name))
   .filter((name) => !run(join(tests, name)));
 for (const name of failed) console.error(`${name} failed`);
 

@@ -1,7 +1,7 @@
 /**
  * What random tests begin with. `npm test` takes the same seeds each time, so that it fails only for
  * what has changed. `npm run test:slow` sets LOGLOG_SEED to one that nobody has tried. To repeat a
- * failure with seed 42: LOGLOG_SEED=42 LOGLOG_SEEDS=1 node dist/test/raft/random.test.js
+ * failure with seed 42: LOGLOG_SEED=42 LOGLOG_SEEDS=1 node dist/test/raft/random.slow.js
  */
 import fc from 'fast-check';
 

@@ -78,8 +78,9 @@ function findingOf({ stdout, stderr }: Ended): Finding {
 async function plainTests(mutation: Mutation, { tests }: Area): Promise<Caught | undefined> {
   const own = `${basename(findPlace(product, mutation).module.file, '.js')}.test.js`;
   const isOwn = (file: string) => Number(basename(file) === own);
+  const isSlow = (file: string) => Number(file.endsWith('.slow.js'));
   const files = [...new Set(tests.flatMap(testFilesIn))].toSorted(
-    (a, b) => isOwn(b) - isOwn(a) || worthOf(b) - worthOf(a),
+    (a, b) => isOwn(b) - isOwn(a) || isSlow(a) - isSlow(b) || worthOf(b) - worthOf(a),
   );
   const beganMs = performance.now();
   const ended = await runMutant(mutation.name, 'plain-tests.js', [mutation.name], {
@@ -122,8 +123,8 @@ function recordOf(file: string): TestRecord {
 }
 
 function testFilesIn(folder: string): string[] {
-  if (folder.endsWith('.test.js')) return [folder];
+  if (folder.endsWith('.js')) return [folder];
   const directory = new URL(`../${folder}/`, import.meta.url);
   const names = existsSync(directory) ? readdirSync(directory) : [];
-  return names.filter((name) => name.endsWith('.test.js')).map((name) => `${folder}/${name}`);
+  return names.filter((name) => /\.(test|slow)\.js$/.test(name)).map((name) => `${folder}/${name}`);
 }

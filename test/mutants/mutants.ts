@@ -58,7 +58,7 @@ export const areas: readonly Area[] = [
     name: 'repair',
     mutations: repairMutations,
     isCore: false,
-    tests: ['repair', 'log', 'group', 'sim/flips.test.js'],
+    tests: ['repair', 'log', 'group', 'sim/flips.slow.js'],
   },
   {
     name: 'trimming',
@@ -67,12 +67,12 @@ export const areas: readonly Area[] = [
     tests: [
       'raft/base.test.js',
       'group/trimmer.test.js',
-      'group/trim-crash.test.js',
+      'group/trim-crash.slow.js',
       'group/trimming.test.js',
       'group/retention.test.js',
       'group/disk-quota.test.js',
       'group/cursors.test.js',
-      'raft/random.test.js',
+      'raft/random.slow.js',
       'log',
     ],
   },
