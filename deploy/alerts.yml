@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. They expect one scrape job for each cluster: docs/guide/monitoring.md
+# Alert rules for Prometheus. They expect one scrape job for each cluster: docs/operations/monitoring.md
 groups:
   - name: loglog
     rules:

@@ -1,5 +1,5 @@
 # Three nodes of LogLog: kubectl apply --filename deploy/kubernetes.yaml
-# Set the image, the storage and the resources to what you have. docs/guide/running-a-cluster.md says more.
+# Set the image, the storage and the resources to what you have. See docs/operations/deployment.md.
 ---
 apiVersion: v1
 kind: Service

@@ -40,7 +40,8 @@ t.test('a mistake in the access file is named, with its place', async (t) => {
 });
 
 t.test('the file in the guide is right', async (t) => {
-  const [, file = ''] = /^```yaml\n([^]*?)^```$/m.exec(readText('docs/guide/security.md')) ?? [];
+  const [, file = ''] =
+    /^```yaml\n([^]*?)^```$/m.exec(readText('docs/operations/security.md')) ?? [];
   const { clients, jwt } = parseAccessRules(parse(file));
   t.same([...clients.keys()], ['billing', 'operator', 'chat']);
   t.equal(clients.get('chat')?.limits.bytesPerSecond, 1_000_000);
