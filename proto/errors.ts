@@ -66,135 +66,138 @@ const facts = (
  * will) unless the code says otherwise; the client has already retried until its deadline.
  */
 export const errorCodes = {
-  // The caller's mistake: the same call fails again.
+  // Invalid requests.
 
-  /** An argument is invalid. Correct the one that the message names. */
+  /** An argument is invalid. Correct the one named in the message. */
   INVALID_ARGUMENT: facts('INVALID_ARGUMENT', 'no', 'usage'),
-  /** The append has no entries. Append at least one; it may be empty. */
+  /** The append has no entries. Pass at least one, which may be empty. */
   EMPTY_APPEND: facts('INVALID_ARGUMENT', 'no', 'failed'),
-  /** An entry has more bytes than `limit`. Split it. */
+  /** An entry exceeds `limit` bytes. Split it. */
   ENTRY_TOO_LARGE: facts('INVALID_ARGUMENT', 'no', 'failed'),
-  /** The entries of one append do not fit into one batch. Use several appends, or a writer. */
+  /** The append exceeds one batch. Use several appends or a writer. */
   BATCH_TOO_LARGE: facts('INVALID_ARGUMENT', 'no', 'failed'),
-  /** Entries do not have the lengths that they claim. Correct the client or the input file. */
+  /** Length prefixes do not match the data. Fix the client or input file. */
   BAD_FRAMING: facts('INVALID_ARGUMENT', 'no', 'failed'),
-  /** A body does not match its checksum: it was damaged in transit. Send it again. */
+  /** A body was corrupted in transit. Retry. */
   BAD_CHECKSUM: facts('INVALID_ARGUMENT', 'safe', 'failed'),
-  /** An offset is not an integer from 0 to 2^53 - 1. Use offsets that the log returned. */
+  /** An offset is not a non-negative safe integer. Use offsets returned by the log. */
   OFFSET_INVALID: facts('INVALID_ARGUMENT', 'no', 'usage'),
-  /** The log ends at `end`, before this offset. If the offset was saved, the log may have been restored since. */
+  /** The offset is past `end`. If it was saved earlier, check whether the log was restored. */
   OFFSET_BEYOND_END: facts('OUT_OF_RANGE', 'safe', 'failed'),
-  /** The log no longer has this offset. Continue from `firstOffset`, and accept the gap. */
+  /** The offset was trimmed. Resume at `firstOffset` if the gap is acceptable. */
   OFFSET_TRIMMED: facts('OUT_OF_RANGE', 'no', 'trimmed'),
-  /** The log was restored or recovered, so saved offsets may refer to other entries. Rebuild what was derived from them. */
+  /**
+   * The log was restored or recovered, so saved offsets may refer to other entries. Rebuild derived
+   * state.
+   */
   HISTORY_CHANGED: facts('FAILED_PRECONDITION', 'no', 'conflict'),
-  /** A limit is not a positive integer. Correct the option that the message names. */
+  /** A limit is not a positive integer. Correct the named option. */
   LIMIT_INVALID: facts('INVALID_ARGUMENT', 'no', 'usage'),
-  /** The cluster has no node with this id. Use one that `status` lists. */
+  /** No member has this ID. Use one listed by `status`. */
   UNKNOWN_NODE: facts('NOT_FOUND', 'no', 'usage'),
 
-  // The state of the log forbids it.
+  // Conflicts with the state of the log.
 
-  /** The members cannot change in this way, or not yet: the message says what is missing. */
+  /** The membership change is invalid or not yet possible. See the message. */
   CHANGE_REJECTED: facts('FAILED_PRECONDITION', 'no', 'conflict'),
-  /** Others have appended since: the data ends at `end`, not at `expect`. Read up to `end`, then decide. */
+  /** Entries were appended after `expect`. Read up to `end` and reevaluate. */
   CONDITION_FAILED: facts('FAILED_PRECONDITION', 'no', 'conflict'),
-  /** `expect` is after the end of the log, at `end`. Use an offset that this log returned. */
+  /** `expect` is past `end`. Use an offset returned by this log. */
   CONDITION_AHEAD: facts('FAILED_PRECONDITION', 'no', 'conflict', { retryable: true }),
-  /** Another fencing token is in force: this process has lost its lease. Stop writing. */
+  /** The fencing token is not current. Stop writing. */
   TOKEN_MISMATCH: facts('FAILED_PRECONDITION', 'no', 'denied'),
   /**
-   * A newer producer with the same id has taken over. Create a new writer. For entries that were sent
-   * before, the outcome may be `unknown`.
+   * A newer writer took over this producer name. Stop, or create a new writer. Entries already sent
+   * may have an unknown outcome.
    */
   EPOCH_FENCED: facts('FAILED_PRECONDITION', 'no', 'denied'),
   /**
-   * The log has forgotten this producer: one without a name after 4,096 others, one with a name after 40
-   * days at least. Create a new writer. For entries that were sent before, the outcome may be `unknown`: read
-   * the log for them.
+   * The producer was evicted from the deduplication table. Create a new writer, and check the log
+   * for entries with an unknown outcome.
    */
   PRODUCER_EXPIRED: facts('FAILED_PRECONDITION', 'no', 'conflict'),
-  /** The log has other bytes under this sequence number. Number each batch once; our client does. */
+  /** The sequence number was used for different data. Fix the client's numbering. */
   SEQUENCE_REUSED: facts('FAILED_PRECONDITION', 'no', 'conflict'),
-  /** The log has other entries under this key. Use each key for one append. */
+  /** The idempotency key was used for different entries. Use one key per append. */
   KEY_REUSED: facts('ALREADY_EXISTS', 'no', 'conflict'),
-  /**
-   * `apply` of a machine has thrown for the command at offset `end`. Correct it and restart, or skip the command.
-   */
+  /** `apply` threw for the command at offset `end`. Fix it and restart, or skip the command. */
   MACHINE_STOPPED: facts('FAILED_PRECONDITION', 'no', 'failed'),
 
-  // The cluster cannot do it now.
+  // Transient cluster conditions.
 
-  /** This node is not the leader. Ask `leader`, if it is set; our client does. */
+  /** This node is not the leader. Retry at `leader`, if set. */
   NOT_LEADER: facts('UNAVAILABLE', 'safe', 'unavailable'),
-  /** The cluster has no leader. Check that a majority of its nodes is running, then try again. */
+  /** The cluster has no leader. Check that a quorum is running, then retry. */
   NO_LEADER: facts('UNAVAILABLE', 'safe', 'unavailable'),
   /**
-   * No node can be reached, or a connection broke. Check addresses and nodes, then try again. The
-   * outcome is `unknown` if an append was in flight.
+   * A node or the JWKS endpoint is unreachable, or a connection failed. Check it and retry. An
+   * append in flight has an unknown outcome.
    */
   UNAVAILABLE: facts('UNAVAILABLE', 'safe', 'unavailable'),
   /**
-   * A queue, a disk or the log's memory for names and keys is full: the message says which. Free space, or
-   * wait for earlier calls before making more.
+   * A queue, quota, disk or deduplication table is full. Free disk space or reduce the load, as the
+   * message indicates.
    */
   RESOURCE_EXHAUSTED: facts('RESOURCE_EXHAUSTED', 'safe', 'unavailable'),
-  /** The other node did not take over leadership. Check with `status` that it keeps up; try again. */
+  /** The target did not become leader. Check its replication lag and retry. */
   TRANSFER_FAILED: facts('ABORTED', 'safe', 'failed'),
-  /** The node is stopping. Ask another one; our client does. */
+  /** The node is shutting down. Retry on another node. */
   SHUTTING_DOWN: facts('UNAVAILABLE', 'safe', 'unavailable'),
 
-  // The wrong party.
+  // Identity, protocol and access control.
 
-  /** A node or directory belongs to another cluster. Check the addresses, or the directory. */
+  /** The address or data directory belongs to another cluster. Check the configuration. */
   WRONG_CLUSTER: facts('FAILED_PRECONDITION', 'no', 'denied'),
-  /** An address or directory belongs to another node. Check the addresses, or the directory. */
+  /** The address or data directory belongs to another node. Check the configuration. */
   WRONG_NODE: facts('FAILED_PRECONDITION', 'no', 'denied'),
-  /** Client and node speak different versions of the protocol. Upgrade the older one. */
+  /** Client and node share no protocol version. Upgrade the older one. */
   PROTOCOL_VERSION: facts('FAILED_PRECONDITION', 'no', 'failed'),
-  /** An HTTP/1 request reached the gRPC port. Use a gRPC client, and a proxy that forwards HTTP/2. */
+  /** An HTTP/1 request reached the gRPC port. Use a gRPC client and HTTP/2 proxies. */
   NOT_GRPC: facts('INVALID_ARGUMENT', 'no', 'failed'),
 
-  /** Authentication failed. Connect with a certificate or token listed in the access file. */
+  /** Authentication failed. Use a certificate or token that the access file accepts. */
   UNAUTHENTICATED: facts('UNAUTHENTICATED', 'no', 'denied'),
-  /** The client lacks the permission for this call. Grant it in the access file. */
+  /** The client lacks the required permission. Grant it in the access file. */
   PERMISSION_DENIED: facts('PERMISSION_DENIED', 'no', 'denied'),
 
-  // The client's own end of it.
+  // Timeouts and cancellation.
 
   /**
-   * The call did not finish within its timeout; the message ends with the last obstacle. For an append
-   * the outcome is `unknown` once it was sent: read the log, or use `expect`, before repeating it.
+   * The call timed out; the message includes the last failure. An append already sent has an
+   * unknown outcome: check the log before retrying, unless it used `key` or `expect`.
    */
   DEADLINE: facts('DEADLINE_EXCEEDED', 'safe', 'deadline'),
-  /** The caller's signal was aborted. The outcome is as with DEADLINE. */
+  /** The caller's signal was aborted. The outcome is as for `DEADLINE`. */
   CANCELLED: facts('CANCELLED', 'safe', 'failed'),
-  /** The client or writer is closed. Create a new one. The outcome is as with DEADLINE. */
+  /** The client or writer is closed. Create a new one. The outcome is as for `DEADLINE`. */
   CLOSED: facts('CANCELLED', 'no', 'failed'),
 
   // The node's disk, directory and sockets.
 
-  /** Stored bytes do not match their checksums. Other nodes repair them; run `loglog verify`. */
+  /**
+   * Stored data is corrupt. Peers repair a log automatically; check it with `loglog verify`. Move a
+   * corrupt state machine store away to rebuild it.
+   */
   DATA_CORRUPT: facts('DATA_LOSS', 'safe', 'failed', { retryable: false }),
   /**
-   * A read, write or sync has failed, and the node stops. Check the disk, then start the node again.
-   * Entries that were being written have the outcome `unknown`.
+   * An I/O error stopped the node or replica. Check the disk and restart. Entries being written
+   * have an unknown outcome.
    */
   DISK_FAILED: facts('INTERNAL', 'safe', 'failed', { retryable: false }),
-  /** Another process uses this data directory. Stop it first, or use another directory. */
+  /** Another process has locked the directory. Stop it or use another directory. */
   DIRECTORY_IN_USE: facts('FAILED_PRECONDITION', 'safe', 'failed'),
-  /** The data directory has other files, and no LogLog data. Use an empty one. */
+  /** The directory contains unrelated files. Use an empty one. */
   DIRECTORY_NOT_EMPTY: facts('FAILED_PRECONDITION', 'no', 'failed'),
   /**
-   * A file or a batch was written by a version of LogLog that this one does not know. Upgrade. A client can
-   * also leave the batch out, and read on from `end`.
+   * A file, batch or state has an unsupported version. Upgrade, or run `loglog migrate` for format
+   * 1. A reader can skip the batch by resuming at `end`.
    */
   FORMAT_UNKNOWN: facts('FAILED_PRECONDITION', 'no', 'failed'),
-  /** An option of the node is invalid. Correct the one that the message names. */
+  /** A setting is invalid. Correct the one named in the message. */
   CONFIG_INVALID: facts('INVALID_ARGUMENT', 'no', 'usage'),
-  /** Another process listens on this port. Stop it, or choose another port. */
+  /** The port is in use. Stop the other process or choose another port. */
   ADDRESS_IN_USE: facts('FAILED_PRECONDITION', 'safe', 'failed'),
-  /** A defect in LogLog. Please report it. The outcome may be `unknown`. */
+  /** LogLog has a bug; please report it. The outcome may be unknown. */
   INTERNAL: facts('INTERNAL', 'safe', 'failed', { retryable: false }),
 } as const satisfies Record<string, CodeFacts>;
 export type ErrorCode = keyof typeof errorCodes;

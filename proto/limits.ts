@@ -1,4 +1,4 @@
-/** Limits that are part of the format: every node and client agrees on them (docs/reference/format.md). */
+/** Limits that are part of the format: every node and client agrees on them (docs/reference/limits.md). */
 
 /** Bytes of every batch header. */
 export const headerBytes = 160;

@@ -1,11 +1,12 @@
-import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import type { Command } from 'commander';
 import t from 'tap';
+import { addIdentityOptions } from '../../cli/identity-options.js';
 import { exitCodes } from '../../cli/output.js';
 import { errorCodes } from '../../proto/errors.js';
 import * as limits from '../../proto/limits.js';
-import { sourceFiles } from './imports.js';
+import { codeOf, sourceFiles } from './imports.js';
 import { filesBelow, readText, repositoryRoot } from './repository.js';
 
 const documents = [
@@ -91,9 +92,9 @@ t.test('the license is the one that the package names', async (t) => {
 });
 
 t.test('the limits in the documents are those in the code', async (t) => {
-  const format = readText('docs/reference/format.md');
+  const page = readText('docs/reference/limits.md');
   for (const [name, limit] of Object.entries(limits)) {
-    const documented = new RegExp(`^\\| \`${name}\` +\\| ([0-9,]+)`, 'm').exec(format)?.[1];
+    const documented = new RegExp(`^\\| \`${name}\` +\\| ([0-9,]+)`, 'm').exec(page)?.[1];
     t.equal(documented?.replaceAll(',', ''), String(limit), name);
   }
 });
@@ -118,34 +119,124 @@ t.test('every error code is documented with its gRPC status and exit status', as
   }
 });
 
-t.test('every log message that is explained exists', async (t) => {
-  const [, section = ''] = readText('docs/guide/running-a-cluster.md').split('## Watch it');
-  const [table = ''] = /^\| message .*\n(\|.*\n)+/m.exec(section) ?? [];
-  const messages = [...table.matchAll(/^\| `(?<message>[^`]+)`/gm)];
-  t.ok(messages.length > 0, 'there are such messages');
-  const sources = sourceFiles().map(readText).join();
-  for (const { groups } of messages) {
-    const message = groups?.['message'] ?? '';
-    t.ok(sources.includes(message), message);
+/** Source code with concatenated strings joined, and `…` in place of template substitutions. */
+function messageSource(path: string): string {
+  return codeOf(readText(path))
+    .replace(/' \+\s+'/g, '')
+    .replace(/(\$\{[^{}]*\})+/g, '…');
+}
+
+const stringLiteral = /'[^'\n]*'|"[^"\n]*"|`[^`]*`/g;
+
+/** A warning, an error or a call with a computed level, up to its message argument. */
+const loggerCall = /(?:\.warn|logger\??\.error|logger\[[^\]]+\])\(\s*(?:\{[^{}]*\}|[\w.]+),\s*/g;
+
+/** `warn` of cli/output.ts, up to a literal message. */
+const commandLineWarning = /\swarn\(\s*(?=['"`])/g;
+
+/** The messages that the argument at `index` can evaluate to; empty if they are built elsewhere. */
+function messagesAt(source: string, index: number): string[] {
+  const argument = new RegExp(`^(?:${stringLiteral.source}|(?<name>[\\w.]+))`).exec(
+    source.slice(index),
+  );
+  const name = argument?.groups?.['name'];
+  const expressions =
+    name === undefined
+      ? argument?.slice(0, 1)
+      : source.match(new RegExp(`const ${name} =[^]*?;$`, 'gm'));
+  const expression =
+    expressions?.findLast((each) => source.indexOf(each) <= index) ?? expressions?.[0];
+  const literals = expression?.replace(/=== '\w+'/g, '').match(stringLiteral) ?? [];
+  return literals.map((literal) => literal.slice(1, -1));
+}
+
+function documentedMessages(): string[] {
+  const rows = readText('docs/reference/log-messages.md').matchAll(/^\| `([^`]+)`/gm);
+  return [...rows].map(([, message = '']) => message);
+}
+
+t.test('every documented log message exists in the source', async (t) => {
+  const sources = sourceFiles().map(messageSource).join();
+  t.same(
+    documentedMessages().filter((message) => !sources.includes(message)),
+    [],
+  );
+});
+
+t.test('every logged warning and error is documented', async (t) => {
+  const documented = new Set(documentedMessages());
+  const forwarding: string[] = [];
+  for (const path of sourceFiles()) {
+    const source = messageSource(path);
+    const calls = [...source.matchAll(loggerCall)];
+    if (path.startsWith('cli/')) calls.push(...source.matchAll(commandLineWarning));
+    for (const call of calls) {
+      const messages = messagesAt(source, call.index + call[0].length);
+      if (messages.length === 0) forwarding.push(path);
+      for (const message of messages) t.ok(documented.has(message), `${path}: ${message}`);
+    }
+  }
+  t.same(
+    forwarding.toSorted(),
+    [
+      'cli/serve.ts', // configuration warnings
+      'server/application-callbacks.ts', // logger wrapper
+      'server/group/group.ts', // malformed peer messages
+      'server/group/opening.ts', // malformed peer messages
+      'server/node-thread.ts', // messages from the worker thread
+    ],
+    'only these calls log text that is built elsewhere',
+  );
+});
+
+/** Loads the commands that cli/main.ts registers. Importing that module would run the CLI. */
+function loadCommands(): Promise<Command[]> {
+  const loaders = readText('cli/main.ts').matchAll(
+    /=>\s+\(await import\('\.\/(.+?)'\)\)\.(\w+)\(/g,
+  );
+  return Promise.all(
+    [...loaders].map(async ([, file = '', name = '']) => {
+      const factories = (await import(`../../cli/${file}`)) as Record<string, () => Command>;
+      const command = factories[name]?.();
+      if (command === undefined) throw new Error(`cli/${file} does not export ${name}`);
+      addIdentityOptions(command);
+      return command;
+    }),
+  );
+}
+
+function flagsOf({ options, commands }: Command): string[] {
+  const visible = options.filter(({ hidden }) => !hidden);
+  return [...visible.flatMap(({ long }) => long ?? []), ...commands.flatMap(flagsOf)];
+}
+
+t.test('every CLI command is documented with its subcommands and flags', async (t) => {
+  const sections = readText('docs/reference/command-line.md').split(/^## /m);
+  const section = (title: string): string =>
+    sections.find((text) => text.split('\n', 1)[0]?.includes(title)) ?? '';
+  const commands = await loadCommands();
+  t.equal(commands.length, readText('cli/main.ts').match(/\[\s*'[\w-]+',\s+async/g)?.length);
+  for (const command of commands) {
+    const name = command.name();
+    const text =
+      name === 'serve' ? readText('docs/reference/configuration.md') : section(`\`${name}\``);
+    t.not(text, '', `${name} has a section`);
+    for (const part of command.commands) t.match(text, `\`${name} ${part.name()}`);
+    const documented = new Set(`${text}${section('Common flags')}`.match(/--[a-z-]+/g));
+    t.same(
+      flagsOf(command).filter((flag) => !documented.has(flag)),
+      [],
+      `flags of ${name}`,
+    );
   }
 });
 
-t.test('every flag of the command line is documented', async (t) => {
-  const documented = new Set(
-    ['configuration.md', 'command-line.md'].flatMap(
-      (page) => readText(`docs/reference/${page}`).match(/--[a-z-]+/g) ?? [],
-    ),
-  );
-  const main = join(repositoryRoot, 'dist', 'cli', 'main.js');
-  for (const command of ['serve', 'dev', 'append', 'tail', 'cat', 'status', 'verify']) {
-    const { stdout } = spawnSync(process.execPath, [main, command, '--help'], { encoding: 'utf8' });
-    const flags =
-      stdout.match(/^ +(-\w, )?--[a-z-]+/gm)?.map((flag) => flag.replace(/^.* /, '')) ?? [];
-    t.ok(flags.length > 1, `${command} has flags`);
-    t.same(
-      flags.filter((flag) => flag !== '--help' && !documented.has(flag)),
-      [],
-      command,
-    );
-  }
+t.test('standard operational terms occur in headings', async (t) => {
+  const headings = ['docs/guide', 'docs/operations']
+    .flatMap((folder) => filesBelow(folder, '.md'))
+    .flatMap((path) => proseOf(readText(path)).match(/^#+ .+$/gm) ?? [])
+    .join('\n')
+    .toLowerCase();
+  const terms = ['snapshot', 'mTLS', 'CA rotation', 'disk full', 'quorum loss', 'rolling upgrade'];
+  for (const term of terms) t.ok(headings.includes(term.toLowerCase()), term);
 });
