@@ -48,7 +48,7 @@ const isDrivenByTool = await isToolInstalled();
 
 export const etcd: Contender = {
   name: 'etcd',
-  notes: `Every entry a \`Put\` of a key of its own${isDrivenByTool ? ", driven by etcd's own `tools/benchmark`, in Go" : ', driven by @grpc/grpc-js in Node.js: its own `tools/benchmark` is not installed'}; in bulk, ${transactionsInFlight} transactions of ${putsPerTransaction} puts in flight. Read in \`Range\` pages of 1 MiB, serializable, and tailed by \`Watch\` on a follower, both by @grpc/grpc-js.`,
+  notes: `Each entry is a \`Put\` of a distinct key${isDrivenByTool ? ", driven by etcd's own `tools/benchmark`, in Go" : ', driven by @grpc/grpc-js in Node.js: its own `tools/benchmark` is not installed'}; in bulk, ${transactionsInFlight} transactions of ${putsPerTransaction} puts in flight. Read in \`Range\` pages of 1 MiB, serializable, and tailed by \`Watch\` on a follower, both by @grpc/grpc-js.`,
 
   version: () => versionOf(program, ['--version']),
 

@@ -37,7 +37,7 @@ export const jetstream = contender(
 export const jetstreamSynced = contender(
   'jetstreamSynced',
   'always',
-  'The same with `sync_interval: always`, which promises what LogLog promises.',
+  'The same with `sync_interval: always`, which matches the durability of LogLog.',
 );
 
 function contender(name: ContenderName, syncInterval: SyncInterval, notes: string): Contender {

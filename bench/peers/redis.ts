@@ -32,7 +32,7 @@ const pageBytes = 2 ** 20;
 
 export const redis: Contender = {
   name: 'redis',
-  notes: `\`appendfsync always\` on all three. Driven over ${lanes} raw sockets in Node.js; what is waiting for a connection leaves as one pipeline of \`XADD\` and a \`WAIT 1\`. \`WAIT\` confirms that a replica, and so a majority, has received the entry, not that the replica has synced it. Read by \`XRANGE\` in pages of 1 MiB; the tail is \`XREAD BLOCK\` on a replica. The whole stream lies in memory.`,
+  notes: `\`appendfsync always\` on all three. Driven over ${lanes} raw sockets in Node.js; queued entries are sent as one pipeline of \`XADD\` and a \`WAIT 1\`. \`WAIT\` confirms that a replica, and so a majority, has received the entry, not that the replica has synced it. Read by \`XRANGE\` in pages of 1 MiB; the tail is \`XREAD BLOCK\` on a replica. The whole stream is held in memory.`,
 
   version: () => versionOf(program, ['--version']),
 

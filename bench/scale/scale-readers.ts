@@ -61,12 +61,12 @@ export async function measureReaders(options: ScaleOptions): Promise<Row[]> {
     );
     return [
       [
-        `100 B, 256 at a time, with 0 / ${waiters.toLocaleString('en')} readers waiting at one node`,
+        `100 B, concurrency 256, with 0 / ${waiters.toLocaleString('en')} readers waiting at one node`,
         `${rate(quiet.rate)} / ${rate(waiting.rate)}/s`,
       ],
       ['resident memory of that node', `${quiet.memory} / ${waiting.memory}`],
       [
-        `from the acknowledgement to a tail reader on a follower, 1 / ${tailsCount} of them, p50`,
+        `from the acknowledgement to a tail reader on a follower, 1 / ${tailsCount} readers, p50`,
         `${p50.join(' / ')} ms`,
       ],
     ];

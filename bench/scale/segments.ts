@@ -24,12 +24,12 @@ export async function measureSegments(options: ScaleOptions): Promise<Row[]> {
     const times = `${segments.toLocaleString('en')} segments of 64 KiB`;
     return [
       [
-        `100 B, 256 at a time: empty log / ${times}`,
+        `100 B, concurrency 256: empty log / ${times}`,
         `${rate(before.rate)} / ${rate(after.rate)}/s`,
       ],
-      ['resident memory of the largest node, there', `${before.memory} / ${after.memory}`],
+      ['resident memory of the largest node in those runs', `${before.memory} / ${after.memory}`],
       [
-        `a follower with ${times}, from its start until it serves all of it: stopped before / killed`,
+        `restart time of a follower with ${times}: after shutdown / kill`,
         `${Math.round(stopped)} / ${Math.round(killed)} ms`,
       ],
     ];

@@ -27,14 +27,14 @@ export async function measureSizes({ directory, seconds, counts }: ScaleOptions)
   const first = sizes[0]?.entriesPerSecond ?? Number.NaN;
   return [
     [
-      `16 KiB, 64 at a time, ${counts.join(' / ')} nodes; and next to the first`,
+      `16 KiB, concurrency 64, ${counts.join(' / ')} nodes; ratio to 3 nodes`,
       `${sizes.map((size) => rate(size.entriesPerSecond)).join(' / ')}/s; ${sizes
         .slice(1)
         .map((size) => (size.entriesPerSecond / first).toFixed(2))
         .join(' / ')}`,
     ],
     [
-      'bytes that the leader sent to its peers, of those appended, there',
+      'leader-to-peer traffic in those runs, as a share of appended bytes',
       sizes.map((size) => `${(100 * size.leaderShare).toFixed(1)} %`).join(' / '),
     ],
   ];
