@@ -8,7 +8,7 @@ import { runInNewContext } from 'node:vm';
  * the heap may grow tenfold first. And V8 optimises a function after it has run often, which takes
  * seconds at a few hundred appends per second, so fewer runs have to do. Versions of V8 differ in
  * their flags, and complain about those that they do not know. Results of each flag are in
- * docs/internals/measurements.md.
+ * docs/internals/design.md.
  */
 export function v8Flags(version: string): readonly string[] {
   const major = Number.parseInt(version, 10);

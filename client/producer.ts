@@ -37,7 +37,7 @@ export const stagedBodyBytesMinDefault = 16 * 1024;
 
 /**
  * While nothing else is in flight, a body this many times larger goes to the leader first, which
- * orders it while the other nodes receive it (docs/internals/measurements.md).
+ * orders it while the other nodes receive it (docs/internals/design.md).
  */
 export const leaderFirstTimes = 4;
 

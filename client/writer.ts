@@ -29,9 +29,9 @@ import { batchesInFlightMax, Producer } from './producer.js';
 import type { CallOptions } from './call-scope.js';
 import { callOptionTypes, Scope } from './call-scope.js';
 
-/** Larger batches cost the nodes less, and readers take about as much at a time (docs/internals/measurements.md). */
+/** Larger batches cost the nodes less, and readers take about as much at a time (docs/internals/design.md). */
 const batchBytesDefault = 2 ** 20;
-/** As much as may be in flight: more would only wait, and be no faster (docs/internals/measurements.md). */
+/** As much as may be in flight: more would only wait, and be no faster (docs/internals/design.md). */
 const bytesInFlightMaxDefault = batchesInFlightMax * batchBytesDefault;
 export const closeTimeoutMsDefault = 5000;
 const lastTimeoutMsDefault = 30_000;

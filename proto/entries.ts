@@ -39,7 +39,7 @@ export function checkEntries(body: Buffer): CheckedEntries {
 
 /**
  * Up to here an entry is copied out of its page. Otherwise 13 bytes that a program keeps would keep a mebibyte in
- * memory. Copying longer ones, too, would cost a tenth of the throughput: docs/internals/measurements.md.
+ * memory. Copying longer ones, too, would cost a tenth of the throughput: docs/internals/design.md.
  */
 const copiedEntryBytesMax = 128;
 
@@ -63,7 +63,7 @@ export function entriesOf(batch: Batch, from = 0): Iterable<Entry> & Iterator<En
   return new Entries(batch, from);
 }
 
-/** No generator, which would be slower: docs/internals/measurements.md. */
+/** No generator, which would be slower: docs/internals/design.md. */
 class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
   readonly #body: Buffer;
   readonly #base: number;

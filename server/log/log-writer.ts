@@ -21,7 +21,7 @@ import type { Truncation, TruncationRecord } from './truncation.js';
 
 /**
  * The most bytes of one write, unless a single batch has more. Longer writes gain nothing, and later
- * batches wait for them (docs/internals/measurements.md). At most groupBytesMax: recovery searches that far
+ * batches wait for them (docs/internals/design.md). At most groupBytesMax: recovery searches that far
  * for the end of a torn write.
  */
 export const writeBytesMax = 4 * 2 ** 20;

@@ -153,7 +153,7 @@ const slabBytes = 256 * 1024;
 /**
  * The last bytes of the log, in slabs that are used again. A batch that stayed in its own buffer
  * would soon count as old to V8, which collects old objects only by marking the whole heap: twice a
- * second while the log grows quickly (docs/internals/measurements.md).
+ * second while the log grows quickly (docs/internals/design.md).
  */
 export class RecentBytes {
   /** Slabs in use and spare ones together, unless more are in use. */

@@ -8,7 +8,7 @@ import type { Mutation } from './mutation.js';
 import type { Outcome } from './outcome.js';
 import { describe, isWrong, totalsOf } from './outcome.js';
 
-/** As many as there are cores on the machine that docs/internals/testing.md speaks of. */
+/** Sized for a machine with two cores. */
 const mutantsAtATime = 2;
 
 interface Flags {
