@@ -11,8 +11,11 @@ export function seededRandom(seed: number): RandomSource {
   };
   return {
     fraction,
-    bytes: (count) =>
-      Buffer.from(Array.from({ length: count }, () => Math.floor(fraction() * 256))),
+    bytes(count) {
+      const bytes = Buffer.allocUnsafe(count);
+      for (let i = 0; i < count; i += 1) bytes[i] = Math.floor(fraction() * 256);
+      return bytes;
+    },
   };
 }
 
