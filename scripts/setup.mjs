@@ -67,9 +67,14 @@ function build() {
 }
 
 checkNode();
-// npm writes the first file last when it installs.
-const installedMs = changedMs(join('node_modules', '.package-lock.json'));
-if (installedMs < changedMs('package-lock.json')) install();
+if (process.argv.includes('--prepare')) {
+  // npm also runs this after `npm ci --omit=dev`, which installs no compiler.
+  if (changedMs(join('node_modules', 'typescript')) === 0 && process.env.npm_command !== 'pack')
+    process.exit(0);
+} else if (changedMs(join('node_modules', '.package-lock.json')) < changedMs('package-lock.json')) {
+  // npm writes the first file last when it installs.
+  install();
+}
 // A build copies this file when everything has compiled, so a failed one is not taken for done.
 const builtMs = changedMs(join('dist', 'proto', 'loglog', 'v1', 'loglog.proto'));
 if (builtMs <= Math.max(...[...sources, ...settings].map(newestMs))) build();
