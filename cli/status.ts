@@ -56,8 +56,12 @@ export function endCommand(): Command {
     .addHelpText('after', examples('loglog append mine --expect $(loglog end)'))
     .action((options: QuestionOptions) =>
       ask(options, async (client) => {
-        const { end, dataEnd } = await client.end({ timeoutMs: options.timeout ?? callTimeoutMs });
-        return { json: { end, dataEnd }, lines: [String(dataEnd)] };
+        const {
+          end,
+          dataEnd,
+          lineage = null,
+        } = await client.end({ timeoutMs: options.timeout ?? callTimeoutMs });
+        return { json: { end, dataEnd, lineage }, lines: [String(dataEnd)] };
       }),
     );
 }
@@ -203,6 +207,8 @@ function memberJson(node: MemberStatus): object {
     version: up?.version ?? null,
     incarnation: up?.incarnation ?? null,
     admitted: up?.admitted ?? null,
+    removed: up === undefined ? null : up.removed === true,
+    lineage: up?.lineage ?? null,
     repairs: up?.repairs ?? null,
     stalled: up?.stalled ?? null,
     error: node.reachable ? null : node.error.message,

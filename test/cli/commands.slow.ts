@@ -222,6 +222,8 @@ t.test('status --json keeps its names', async (t) => {
       residentBytes: Number,
       cpuMicros: Number,
       peerBytesSent: Number,
+      lineage: Number,
+      removed: false,
       error: null,
       staged: {
         matchedBatches: Number,
