@@ -18,6 +18,7 @@ import type {
 } from './server/index.js';
 import {
   currentOptions,
+  isolatedLogger,
   NodeThread,
   ServerNode,
   systemDisk,
@@ -81,7 +82,7 @@ export class Node extends EventEmitter<NodeEvents> {
 
   private constructor(server: RunningNode, service: LogLogService, { tls, logger }: NodeOptions) {
     super();
-    this.logger = logger;
+    this.logger = logger && isolatedLogger(logger);
     this.#others = grpcTransportAs(tls === undefined ? {} : { tls });
     this.#server = server;
     this.#service = service;

@@ -61,8 +61,8 @@ export class Applier<Result, State> {
   #metadata: StateMetadata;
   /** The store is unusable until it has been rebuilt from the log. */
   #mustRebuild: boolean;
-  /** Offsets of commands that were found to be skipped when the store was rebuilt. */
-  #skipped: ReadonlySet<number> = new Set();
+  /** Offsets of commands that were already skipped when the store was opened or rebuilt. */
+  #skipped: ReadonlySet<number> | undefined;
   /** Where the last transient failure was reported, so that its retries are not. */
   #warnedOffset = -1;
   #flushTimer: Timer | undefined;
@@ -84,7 +84,9 @@ export class Applier<Result, State> {
     try {
       while (!signal.aborted) await this.#follow().catch((error: unknown) => this.#recover(error));
     } catch (error) {
-      if (!signal.aborted) onStopped(asLogLogError(error));
+      const reason = asLogLogError(error);
+      // Closing the client before the machine is a shutdown, not a failure.
+      if (!signal.aborted && reason.code !== 'CLOSED') onStopped(reason);
     } finally {
       this.#stopBackgroundWork();
     }
@@ -111,9 +113,12 @@ export class Applier<Result, State> {
 
   /** Makes sure that the store reflects a prefix of the current log. */
   async #synchronize(): Promise<void> {
-    const { client, store, barrier, signal, onWarning, onResumed } = this.#parts;
+    const { options, client, store, barrier, snapshots, signal, onWarning, onResumed } =
+      this.#parts;
     const { end, lineage } = await client.end({ signal });
-    const isForeign = store.applied > end || lineagesDiffer(this.#metadata.lineage, lineage);
+    const isForeign =
+      store.applied > end ||
+      (lineagesDiffer(this.#metadata.lineage, lineage) && lineage !== options.acceptLineage);
     if (isForeign && !this.#mustRebuild) {
       const message =
         `the cluster was restored or recovered after this store reached offset ${store.applied}; ` +
@@ -124,6 +129,7 @@ export class Applier<Result, State> {
     if (this.#mustRebuild) await this.#rebuild(lineage);
     // A store of version 0.1.0 has no lineage, and adopts the current one.
     else this.#metadata = { ...this.#metadata, lineage: lineage ?? this.#metadata.lineage };
+    this.#skipped ??= await snapshots.skippedSince(store.applied, { signal, lineage });
     this.#checkVersion(this.version);
     barrier.reset(store.applied, this.#metadata.lineage);
     onResumed();
@@ -133,10 +139,24 @@ export class Applier<Result, State> {
     const { barrier, snapshots, signal } = this.#parts;
     barrier.reset(0, lineage);
     this.#stopBackgroundWork();
-    const { version, skipped } = await snapshots.restore(signal, lineage);
+    const { version, skipped } = await snapshots
+      .restore(signal, lineage)
+      .catch((error: unknown) => {
+        throw this.#explained(error, lineage);
+      });
     this.#metadata = { lineage, version };
     this.#skipped = skipped;
     this.#mustRebuild = false;
+  }
+
+  /** After a trim past the machine's cursor, a store of the old lineage may be the only copy of the state. */
+  #explained(error: unknown, lineage: number | undefined): unknown {
+    if (!(error instanceof LogLogError) || error.code !== 'OFFSET_TRIMMED') return error;
+    if (!lineagesDiffer(this.#metadata.lineage, lineage)) return error;
+    const message =
+      `the store predates a restore or recovery and cannot be rebuilt: ${error.message}; ` +
+      `if no command was lost, open it with the option acceptLineage: ${lineage}`;
+    return new LogLogError('OFFSET_TRIMMED', message, error);
   }
 
   /** Resolves when following can be retried. Throws a permanent failure. */
@@ -183,7 +203,7 @@ export class Applier<Result, State> {
   /** Returns a promise if the store must catch up with writing before the next entry. */
   #apply(entry: Entry): Promise<void> | undefined {
     const { codec, session, snapshots, comparison } = this.#parts;
-    const sent = this.#skipped.has(entry.offset) ? undefined : codec.decode(entry.data);
+    const sent = this.#skipped?.has(entry.offset) ? undefined : codec.decode(entry.data);
     switch (sent?.kind) {
       case 'command':
         return this.#applyCommand(sent, entry);

@@ -58,6 +58,7 @@ export interface ComparisonParts {
 export class Comparison {
   readonly #parts: ComparisonParts;
   #isRunning = false;
+  #hasChanged = false;
   #round: Round | undefined;
   #lastScanMs = 0;
   #nextRound: Timer | undefined;
@@ -72,7 +73,9 @@ export class Comparison {
     const { store, intervalMs } = this.#parts;
     if (this.#isRunning || store.digest === undefined || intervalMs === Infinity) return;
     this.#isRunning = true;
-    this.#schedule(Math.min(intervalMs, firstDelayMsMax));
+    // A machine that was never used leaves the log untouched.
+    if (this.#hasChanged || !isEmpty(store.digest()))
+      this.#schedule(Math.min(intervalMs, firstDelayMsMax));
   }
 
   /** Called before the state is replaced or closed. */
@@ -83,6 +86,7 @@ export class Comparison {
 
   /** A command was applied. An idle machine appends nothing. */
   changed(): void {
+    this.#hasChanged = true;
     this.#schedule(Math.max(this.#parts.intervalMs, intervalPerScanMin * this.#lastScanMs));
   }
 
@@ -161,5 +165,15 @@ export class Comparison {
     this.#nextRound = undefined;
     this.#nextStep = undefined;
     this.#round = undefined;
+  }
+}
+
+function isEmpty(scan: Generator<void, string>): boolean {
+  try {
+    return scan.next().done === true;
+  } catch {
+    return false; // the round reports the failure
+  } finally {
+    scan.return('');
   }
 }

@@ -37,13 +37,15 @@ export class StoreFailure extends LogLogError {
   }
 }
 
-const localCodes =
-  /^(DISK_FAILED|EIO|ENOSPC|EDQUOT|EROFS|EMFILE|ENFILE|ENOMEM|EBUSY|ERR_MEMORY_ALLOCATION_FAILED)$/;
+const localCodes = /^(EIO|ENOSPC|EDQUOT|EROFS|EMFILE|ENFILE|ENOMEM|EBUSY)$/;
 
 /** Whether an error that passed through `apply` describes this host rather than the command. */
 export function isLocalFailure(error: unknown): boolean {
   if (error instanceof StoreFailure) return true;
-  return error instanceof Error && 'code' in error && localCodes.test(String(error.code));
+  if (error instanceof LogLogError) return error.code === 'DISK_FAILED';
+  // Without `syscall`, the code is the application's own.
+  const { code, syscall } = Object(error) as NodeJS.ErrnoException;
+  return syscall !== undefined && localCodes.test(String(code));
 }
 
 export function asStoreFailure(error: unknown): StoreFailure {

@@ -42,6 +42,8 @@ export interface MachineOptions<Result, State = KeyValues> {
   readonly migrate?: (migration: Migration<State>) => void;
   /** Offsets of commands to skip on all replicas if they fail here, for a machine that cannot be opened. */
   readonly skip?: readonly number[];
+  /** Keeps the store after the restore or recovery that started this lineage. Safe only if no command was lost. */
+  readonly acceptLineage?: number | undefined;
   /** How long after a change replicas compare digests; 60 s by default. Infinity excludes this replica. */
   readonly compareIntervalMs?: number;
   /** Logger for divergence, rebuilds and failures; by default that of the node or client. */
@@ -72,6 +74,7 @@ export const machineOptionTypes: OptionTypes<MachineOptions<unknown, unknown>> =
     what: 'an array of offsets',
     accepts: (value) => Array.isArray(value) && value.every(optionTypes.offset.accepts),
   },
+  acceptLineage: optionTypes.number,
   compareIntervalMs: optionTypes.limit,
   logger: optionTypes.object,
   directory: optionTypes.text,

@@ -8,7 +8,7 @@
  * cursor keeps its offset. The log is not removed from there on.
  */
 import { createHash } from 'node:crypto';
-import type { Deferred } from '../client/call-scope.js';
+import type { CallOptions, Deferred } from '../client/call-scope.js';
 import { deferred, reasonOf, sleep, untilAborted } from '../client/call-scope.js';
 import type { Client } from '../client/client.js';
 import type { Cursor } from '../client/cursor.js';
@@ -28,6 +28,9 @@ const silenceMsMax = 30_000;
 
 /** So that not all machines begin a copy at the same time. */
 const delayMsMax = 2000;
+
+/** How soon after the log has moved a replica checks whether a manual trim has removed the last snapshot. */
+const trimCheckMs = 5000;
 
 /** What `end` says. */
 interface Ending {
@@ -86,6 +89,7 @@ export class Snapshots<State> {
   #heardMs = -Infinity;
   #lastNumber = 0;
   #timer: Timer | null = null;
+  #trimCheck: Timer | undefined;
   #isClosed = false;
   /** Explicit requests by their number: true when complete, false if another snapshot took precedence. */
   readonly #requests = new Map<number, Deferred<boolean>>();
@@ -111,6 +115,7 @@ export class Snapshots<State> {
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
+    this.#trimCheck?.cancel();
   }
 
   /**
@@ -140,15 +145,21 @@ export class Snapshots<State> {
     }
   }
 
+  /** The skipped commands that a store at this offset has yet to pass. */
+  async skippedSince(from: number, reading: Reading): Promise<ReadonlySet<number>> {
+    return (await this.#scan(from, reading)).skipped;
+  }
+
   /** Nobody has opened this machine before: the log is kept from here on. */
   async #begin(signal: AbortSignal): Promise<number> {
-    const { nodes } = await this.#client.status({ signal });
-    const firstOffset = Math.max(
-      0,
-      ...nodes.map((node) => (node.reachable ? node.firstOffset : 0)),
-    );
+    const firstOffset = await this.#firstOffset({ signal });
     await this.#cursor.save(firstOffset, { signal });
     return firstOffset;
+  }
+
+  async #firstOffset(options: CallOptions): Promise<number> {
+    const { nodes } = await this.#client.status(options);
+    return Math.max(0, ...nodes.map((node) => (node.reachable ? node.firstOffset : 0)));
   }
 
   /**
@@ -210,7 +221,25 @@ export class Snapshots<State> {
   /** The state has everything that is in the log up to this offset. */
   caughtUp(end: number): void {
     const { offset, bytes } = this.#last;
-    if (end - offset < Math.max(this.#bytesMin, growthMin * bytes)) return;
+    if (end - offset >= Math.max(this.#bytesMin, growthMin * bytes)) this.#beginSoon();
+    this.#checkTrimLater();
+  }
+
+  /** After a trim past the cursor, neither a new replica nor a backup has the state until the next snapshot. */
+  #checkTrimLater(): void {
+    if (this.#isClosed) return;
+    this.#trimCheck ??= this.#client.environment.clock.after(trimCheckMs, () => {
+      this.#trimCheck = undefined;
+      // This fails without a leader. The next election moves the log, which repeats the check.
+      Promise.all([this.#cursor.position(), this.#firstOffset({})]).then(
+        ([position = Infinity, firstOffset]) => position < firstOffset && this.#beginSoon(),
+        () => undefined,
+      );
+    });
+  }
+
+  #beginSoon(): void {
+    const { offset } = this.#last;
     if (this.#timer !== null || this.#isClosed) return;
     const { clock, random } = this.#client.environment;
     this.#timer = clock.after(random.fraction() * delayMsMax, () => {

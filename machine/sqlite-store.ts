@@ -64,6 +64,8 @@ export function sqliteStore(path: string): (owner: string) => Promise<SqliteStor
 export class SqliteStore implements StateStore<SqliteDatabase> {
   applied: number;
   metadata: StateMetadata;
+  /** Absent for an in-memory database, which has no second connection. */
+  readonly digest?: () => Generator<void, string>;
   readonly #Database: SqliteConstructor;
   readonly #path: string;
   readonly #owner: string;
@@ -91,6 +93,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     this.#Database = Database;
     this.#path = path;
     this.#owner = owner;
+    if (path !== ':memory:') this.digest = () => this.#digest();
     this.#database = this.#openDatabase();
     const head = this.#database.prepare(headQuery).get() as Head | undefined;
     if (head !== undefined && head.owner !== owner) {
@@ -108,9 +111,8 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   }
 
   transact<Result>(change: () => Result): Result {
-    this.#isInTransaction = true;
+    this.#begin();
     try {
-      this.#database.exec('BEGIN IMMEDIATE');
       const result = change();
       if (this.#failure !== undefined) throw this.#failure;
       return result;
@@ -134,7 +136,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   }
 
   /** A read transaction on a second connection keeps its view while commands are applied. */
-  *digest(): Generator<void, string> {
+  *#digest(): Generator<void, string> {
     const reader = new this.#Database(this.#path);
     try {
       reader.exec('BEGIN');
@@ -167,7 +169,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   async flush(): Promise<void> {
     if (this.#saved?.applied === this.applied && this.#saved.metadata === this.metadata) return;
     try {
-      this.transact(() => undefined);
+      this.#begin();
       this.#commit(this.applied, this.metadata);
     } catch (error) {
       // Every command is committed already. With an older offset, a restart only reads more of the log.
@@ -181,6 +183,19 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     } finally {
       this.#database.close();
     }
+  }
+
+  #begin(): void {
+    try {
+      this.#database.exec('BEGIN IMMEDIATE');
+    } catch (error) {
+      // Otherwise the application has a transaction open on this connection, which acts like a lock.
+      throw (
+        localFailureOf(error) ??
+        new StoreFailure(error, String(error).includes('within a transaction'))
+      );
+    }
+    this.#isInTransaction = true;
   }
 
   #commit(applied: number, metadata: StateMetadata): void {

@@ -34,7 +34,8 @@ export interface StateStore<State> {
   copy(): Generator<Buffer, void>;
   /**
    * Hashes the state as of the first step. Equal states return equal digests. Commands may be applied between
-   * steps, so each step must be short. Without it, replicas are not compared.
+   * steps, so each step must be short; only an empty state returns without yielding.
+   * Without it, replicas are not compared.
    */
   digest?(): Generator<void, string>;
   /** Replaces the state. Until it has resolved, also after a restart, the state is empty and `applied` is 0. */

@@ -21,3 +21,4 @@ export type { Migrated } from './offline/migration.js';
 export { migrateDirectory } from './offline/migration.js';
 export type { DeprecatedNodeOptions } from './deprecated-options.js';
 export { currentOptions } from './deprecated-options.js';
+export { isolatedLogger } from './application-callbacks.js';

@@ -26,6 +26,8 @@ export interface StreamsOptions {
    * 256 MiB by default; `Infinity` for no limit. Server memory does not depend on it.
    */
   readonly catchUpBytesMax?: number;
+  /** As for `Machine.open`. */
+  readonly acceptLineage?: number;
   /** Logger for failed requests and for the state machine behind the streams. */
   readonly logger?: Logger;
 }
@@ -34,6 +36,7 @@ const streamsOptionTypes: OptionTypes<StreamsOptions> = {
   directory: optionTypes.text,
   authorize: optionTypes.callback,
   longPollMs: optionTypes.milliseconds,
+  acceptLineage: optionTypes.number,
   catchUpBytesMax: optionTypes.limit,
   logger: optionTypes.object,
 };
@@ -107,6 +110,7 @@ export class Streams {
     const watchers = new Watchers(systemClock);
     const machine = await Machine.open<Applied>(log, {
       name: 'streams',
+      acceptLineage: options.acceptLineage,
       ...(directory !== undefined && { directory }),
       ...(logger !== undefined && { logger }),
       apply(command) {

@@ -1,6 +1,7 @@
 /** Replicas stay identical through restores, failures and changes of code, or report that they are not. */
 import t from 'tap';
 import type { Command, LogLogError, MachineOptions } from '../../index.js';
+import { Machine } from '../../index.js';
 import { backUp, recover, restore, startAlone } from '../../testing/disaster-recovery.js';
 import { add, counters } from './machine-fixture.js';
 
@@ -87,11 +88,13 @@ t.test('a failed command can be skipped when no replica can be opened', async (t
   const { run, open } = await counters();
   const machine = await open('one');
   await run(machine.submit('1'));
+  await run((await open('offline')).close());
   const { end = 0 } = (await run(machine.submit('x').catch((error) => error))) as LogLogError;
   await run(machine.close());
   await t.rejects(open('one'), { code: 'MACHINE_STOPPED', message: `skip: [${end}]` });
   t.equal(await run((await open('one', { skip: [end] })).submit('1')), 2);
   const fixed = (command: Command) => add({ ...command, command: Buffer.from('1') });
+  t.equal((await open('offline', { apply: fixed })).store.get('sum'), 2);
   t.equal(
     (await open('new', { apply: fixed })).store.get('sum'),
     2,
@@ -110,7 +113,7 @@ t.test('a read error is local and cannot be skipped, even if apply catches it', 
       return -1;
     }
   };
-  const machine = await open('one', { apply });
+  const machine = await open('one', { apply, compareIntervalMs: Infinity });
   const read = () => {
     throw new Error('IO error');
   };
@@ -133,4 +136,41 @@ t.test('an object as a command is rejected with the expected form', async (t) =>
     code: 'INVALID_ARGUMENT',
     message: /JSON\.stringify/,
   });
+});
+
+t.test(
+  'a store that cannot be rebuilt after a recovery is kept, and can be accepted',
+  async (t) => {
+    const { cluster, clock, run, open } = await counters();
+    const [machine, client] = [await open('one'), cluster.client()];
+    for (let i = 0; i < 5; i += 1) await run(machine.submit('1'.padEnd(40_000)));
+    await run(client.trim(machine.applied));
+    await run(machine.close());
+    await clock.pass(1000);
+    await recover(cluster, cluster.node('n1'));
+    await startAlone(cluster, cluster.node('n1'));
+    const { lineage } = await run(client.end());
+    await t.rejects(open('one'), { code: 'OFFSET_TRIMMED', message: `acceptLineage: ${lineage}` });
+    await run((await open('one', { acceptLineage: lineage })).close());
+    t.equal((await open('one')).store.get('sum'), 5);
+  },
+);
+
+t.test('an unused machine appends nothing, and closing its client is not a failure', async (t) => {
+  const { cluster, clock, run } = await counters();
+  const client = cluster.client();
+  const machine = await run(Machine.open(client, { name: 'unused', apply: add }));
+  machine.on('stopped', (reason) => t.fail(reason.message));
+  await clock.pass(5000);
+  t.equal((await run(client.end())).dataEnd, 0);
+  await run(client.close());
+  await clock.pass(1000);
+});
+
+t.test("an application's error with an errno code is deterministic", async (t) => {
+  const { run, open } = await counters();
+  const apply = () => {
+    throw Object.assign(new Error('over quota'), { code: 'EDQUOT' });
+  };
+  await t.rejects(run((await open('one', { apply })).submit('1')), { code: 'MACHINE_STOPPED' });
 });

@@ -81,7 +81,7 @@ t.test('a cursor that was saved late does not lose the state', async (t) => {
 });
 
 t.test(
-  'a machine whose commands were trimmed before there was a copy cannot be opened',
+  'after a manual trim, new replicas cannot open until a running one has written a snapshot',
   async (t) => {
     const { cluster, open, clock } = await started();
     const first = await open('first', { ...options, snapshotBytes: 2 ** 40 });
@@ -91,6 +91,8 @@ t.test(
     await clock.run(client.trim(end));
     await clock.pass(1000); // until every node has removed it
     await t.rejects(open('second'), { code: 'OFFSET_TRIMMED' });
+    await clock.pass(10_000);
+    t.equal((await open('third')).store.get('count'), 500);
     await clock.run(first.close());
     await cluster.close();
   },

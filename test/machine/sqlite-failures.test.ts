@@ -138,3 +138,13 @@ t.test('the database is rebuilt after a restore', { skip }, async (t) => {
   t.same(column(after), [1]);
   await clock.run(after.close());
 });
+
+t.test("a command waits for the application's own transaction", { skip }, async (t) => {
+  const { machine } = await started(t);
+  machine.store.exec('BEGIN');
+  const submitted = machine.submit('INSERT INTO t VALUES (1)');
+  await once(machine, 'warning');
+  machine.store.exec('COMMIT');
+  await submitted;
+  t.same(column(machine), [1]);
+});

@@ -51,7 +51,7 @@ export const machineMutations: readonly Mutation[] = [
     'replicas do not diverge silently',
     'store-of-lost-history',
     'keeps a store from before a restore',
-    ['|| lineagesDiffer(this.#metadata.lineage, lineage)', ''],
+    ['&& lineage !== options.acceptLineage', '&& false', '#synchronize'],
   ),
   breaks(
     'replicas do not diverge silently',
@@ -78,7 +78,7 @@ export const machineMutations: readonly Mutation[] = [
     'replicas do not diverge silently',
     'skipped-command-replayed',
     'applies a command that the other replicas skipped',
-    ['this.#skipped = skipped;', '', '#rebuild'],
+    ["if (sent?.kind === 'skip') skipped.add(Number(sent.data));", ''],
   ),
   breaks(
     'replicas do not diverge silently',
