@@ -21,9 +21,16 @@ export function canonicalName(name: string): string {
   return name.replace(escapable, canonicalUnit);
 }
 
-/** Normalizes as in RFC 3986, section 6.2.2. Reserved characters such as `@` stay as they were written. */
+/**
+ * Decodes needless escapes of plain characters, so that `%61dmin` cannot get around a rule for `admin`. Everything
+ * that real encoders produce stays as written: `authorize` callbacks and version 0.1.0 compare that spelling.
+ */
 export function normalizedName(name: string): string {
-  return name.replace(escapable, (unit) => (literal.test(unit) ? unit : canonicalUnit(unit)));
+  return name.replace(escapable, (unit) => {
+    const canonical = canonicalUnit(unit);
+    const isKept = literal.test(unit) || (unit.length === 3 && !isPlainName(canonical));
+    return isKept ? unit : canonical;
+  });
 }
 
 /** Splits a name into consecutive parts, and returns the possible spellings of each. */

@@ -39,7 +39,8 @@ export class ClientUsage {
 
   /** A call has come on this connection. Throws RESOURCE_EXHAUSTED if the client has too many others. */
   connect(socket: Socket, rules: ClientRules): void {
-    if (this.#sockets.has(socket)) return;
+    // A closed socket would never be removed.
+    if (this.#sockets.has(socket) || socket.destroyed) return;
     checkLimit(this.#sockets.size, 'connections', rules);
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));

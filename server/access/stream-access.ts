@@ -25,6 +25,8 @@ const needed: Readonly<Record<StreamRequest['action'], Right>> = {
 /** For the option `authorize` of `Streams.open`. */
 export function authorizeWith(access: Access): (asked: StreamRequest) => Promise<boolean> {
   return async ({ action, path, source, request }) => {
+    // A cancelled HTTP/2 request has lost its connection.
+    if (request instanceof Http2ServerRequest && request.stream.destroyed) return false;
     try {
       const visitor = await access.identify({
         socket: connectionOf(request),

@@ -79,6 +79,8 @@ export class SseReader {
   }
 
   start(stream: StreamRecord): void {
+    // The client may have left during `authorize`, and then no `close` event follows.
+    if (this.#response.destroyed || this.#response.req.socket.destroyed) return;
     const { clock, watchers } = this.#gateway.parts;
     this.#stopWatching = watchers.add(this.#access.path, () => this.#advance());
     const isBinary = !isText(stream) && !isJson(stream.contentType);
@@ -100,8 +102,9 @@ export class SseReader {
     );
     this.#lifetime = clock.after(connectionMsMax, () => {
       // Otherwise what a client does not take would stay in memory.
-      if (this.#isFull) this.#response.destroy();
-      else this.#end();
+      if (!this.#isFull) return this.#end();
+      this.#stop();
+      this.#response.destroy();
     });
     this.#checkLater();
     this.#advance();

@@ -85,9 +85,7 @@ for (const [one, other] of [
   t.test(`${other.name} opens the data directory and stores of ${one.name}`, async (t) => {
     const cluster = await startCluster(t, one, 1);
     const stores = await temporaryDirectory(t);
-    const names = ['chat', 'caf%C3%A9', 'u/a%40b', 'u/c@d'];
-    // New streams are stored with upper-case escapes, and 0.1.0 only finds the stored spelling.
-    if (one === previous) names.push('na%c3%afve');
+    const names = ['chat', 'caf%C3%A9', 'u/a%40b', 'u/c@d', 'na%c3%afve', 'a%7Eb'];
     const offsets = new Map<string, string>();
     const before = await openApplication(one, cluster.addresses, stores);
     for (const name of names) {

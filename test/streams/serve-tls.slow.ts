@@ -57,7 +57,7 @@ t.test('access rules apply to HTTP/2 and to every spelling of a prefix', async (
     t.equal((await call('PUT', path, text)).status, 201, path);
   for (const path of ['u/a@b%2F1', 'u/a@b/%2e%2e/c', 'u/a%2540b/1'])
     t.equal((await call('PUT', path, text)).status, 403, path);
-  t.match(await (await call('GET', '?prefix=caf%C3%A9/')).body, '"caf%C3%A9/1"');
+  t.match(await (await call('GET', '?prefix=caf%C3%A9/')).body, '"caf%c3%a9/1"');
 
   const events = await call('GET', 'u/a@b/1?offset=-1&live=sse');
   const appended = await call('POST', 'u/a@b/1', { ...text, 'stream-closed': 'true' }, 'a');
