@@ -5,6 +5,7 @@ import type { ClusterOptions, NodeOption } from './command-options.js';
 import {
   clusterOption,
   examples,
+  lineageOption,
   nodeOption,
   parseOffset,
   parsePosition,
@@ -18,6 +19,7 @@ import { Output } from './output.js';
 
 interface CatCommandOptions extends ClusterOptions, NodeOption {
   readonly from: number | 'start' | 'end';
+  readonly lineage?: number;
   readonly to?: number;
   readonly frame: OutputFrame;
   readonly verify?: true;
@@ -46,6 +48,7 @@ export function catCommand(): Command {
         .default('none'),
     )
     .option('--verify', 'verify SHA-256 digests and the hash chain')
+    .addOption(lineageOption())
     .addOption(nodeOption())
     .addOption(clusterOption())
     .addOption(timeoutOption('the whole command'))
@@ -57,11 +60,11 @@ export function catCommand(): Command {
       withClient(options, (client) =>
         withinDeadline(options.timeout, async (signal) => {
           const output = new Output();
-          const { from, to, node, verify } = options;
+          const { from, lineage, to, node, verify } = options;
           if (typeof from === 'number' && to !== undefined && from > to) {
             throw new LogLogError('CONFIG_INVALID', `--from ${from} must not be after --to ${to}`);
           }
-          for await (const { data } of client.read({ from, to, node, verify, signal })) {
+          for await (const { data } of client.read({ from, lineage, to, node, verify, signal })) {
             for (const part of frameEntry(data, options.frame)) await output.write(part);
             if (output.closed) break;
           }

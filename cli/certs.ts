@@ -80,7 +80,7 @@ function part(name: string, summary: string, example: string): Command {
     .addHelpText('after', examples(`loglog certs ${example}`));
 }
 
-/** Loaded on demand: the X.509 library would add a third to the start-up time of every other command. */
+/** Loaded on demand: the X.509 library would add a third to the start-up time of help and shell completion. */
 async function loadAuthority(): Promise<typeof CertificateAuthority> {
   return (await import('./certificate-authority.js')).CertificateAuthority;
 }

@@ -42,6 +42,12 @@ export const clusterOption = () =>
     .default(defaultCluster, "the 'loglog dev' cluster")
     .argParser(parseAddresses);
 
+export const lineageOption = (): Option =>
+  new Option(
+    '--lineage <number>',
+    "fail unless the log has this lineage, as printed by 'loglog end --json'",
+  ).argParser(parseOffset);
+
 export const nodeOption = () => new Option('--node <id>', 'read from this node only');
 
 export const jsonOption = () => new Option('--json', 'print one JSON object per line');

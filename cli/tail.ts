@@ -7,6 +7,7 @@ import {
   clusterOption,
   examples,
   jsonOption,
+  lineageOption,
   nodeOption,
   parseLimit,
   parsePosition,
@@ -21,6 +22,7 @@ import { findLast, findTime } from './tail-start.js';
 
 interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption {
   readonly from: number | 'start' | 'end';
+  readonly lineage?: number;
   readonly last?: number;
   readonly since?: Date;
   readonly limit?: number;
@@ -55,6 +57,7 @@ export function tailCommand(): Command {
     .option('-f, --follow', 'keep printing new entries until interrupted')
     .addOption(new Option('--limit <count>', 'stop after this many entries').argParser(parseLimit))
     .addOption(jsonOption())
+    .addOption(lineageOption())
     .addOption(nodeOption())
     .addOption(clusterOption())
     .addOption(timeoutOption('the whole command'))
@@ -66,11 +69,11 @@ export function tailCommand(): Command {
       withClient(options, (client) =>
         withinDeadline(options.timeout, async (signal) => {
           const output = new Output();
-          const { last, follow, node } = options;
+          const { last, lineage, follow, node } = options;
           const from = await startOf(client, options, { node, signal });
           // What is appended while this runs must not make the last entries more.
           const { limit = follow ? undefined : last } = options;
-          const range = { from, limit, follow, node, signal };
+          const range = { from, lineage, limit, follow, node, signal };
           for await (const { offset, end, time, data } of client.read(range)) {
             if (options.json) {
               await output.line(

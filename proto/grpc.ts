@@ -221,7 +221,10 @@ function transportError(error: ServiceErrorLike, outcome: Outcome): LogLogError 
       /^undefined\b/,
       'the HTTP proxy failed; check grpc_proxy, https_proxy, http_proxy and no_proxy',
     )
-    .replace(/^Failed to connect \(.*\)$/, 'it closes connections at once; it may need TLS');
+    .replace(
+      /^Failed to connect \(.*\)$/,
+      'it closed the connection; it may require TLS, or may have rejected the client certificate',
+    );
   return new LogLogError(code, `${meaning}: ${details}`, { outcome, cause: error });
 }
 

@@ -167,6 +167,16 @@ t.test('every node returns the same bytes of a range', async (t) => {
   for (const stdout of await Promise.all(cats)) t.equal(stdout.toString(), 'in\nside\n');
 });
 
+t.test('--lineage accepts the current history and no other', async (t) => {
+  const { lineage, end } = await shell.json('end');
+  for (const command of ['tail', 'cat']) {
+    const run = (value: number) =>
+      shell.run([command, '--from', `${end}`, '--lineage', `${value}`]);
+    t.match(await run(lineage), { status: 0 });
+    t.match(await run(lineage + 1), { status: 6, stderr: /restored or recovered/ });
+  }
+});
+
 t.test('offsets beyond the end and unknown nodes are rejected', async (t) => {
   const beyond = String((await shell.end()) + 1_000_000);
   for (const [args, status, code] of [

@@ -26,7 +26,8 @@ export class Shell {
     variables: NodeJS.ProcessEnv = {},
   ): ChildProcessWithoutNullStreams {
     const env = { ...process.env, ...variables };
-    delete env['LOGLOG_CLUSTER'];
+    // `serve` would warn about the variables of the test runner.
+    for (const name of ['LOGLOG_CLUSTER', 'LOGLOG_SEED', 'LOGLOG_SEEDS']) delete env[name];
     if (this.#cluster !== undefined) env['LOGLOG_CLUSTER'] = this.#cluster.join(',');
     return spawn(process.execPath, [mainFile, ...args], { env, stdio: 'pipe' });
   }

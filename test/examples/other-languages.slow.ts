@@ -185,7 +185,7 @@ for (const { folder, program, directory, skip } of built) {
       spawn(join(directory, command), all, { cwd: directory }),
     );
     t.equal(status, 1);
-    t.match(stderr, /the batch at offset \d+ was written by a newer version/);
+    t.match(stderr, /the batch at offset \d+ is of a later version/);
     t.match(stdout, /^0 numbers are in the log\n\d+ 1\n$/, 'what is before it is delivered');
   });
 }
