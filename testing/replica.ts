@@ -99,8 +99,10 @@ export class Replica<Result> {
   }
 
   async restart(): Promise<void> {
+    const process = this.#running;
     await this.close();
-    await this.open();
+    // Another fault may have replaced the process meanwhile; a second one would never be closed.
+    if (this.#process === process) await this.open();
   }
 
   async state(): Promise<[string, Value][]> {
