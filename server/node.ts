@@ -204,10 +204,14 @@ async function startNode(
     peerAddress: peers?.address,
     httpAddress: observer.address,
   });
-  const { id, clusterId, peerAddress, httpAddress } = node;
-  const addresses = { address: clientAddress, peerAddress, httpAddress };
-  settings.logger.info({ id, clusterId, ...addresses, checksums: checksumLibrary.name }, 'serving');
+  logServing(settings, node);
   return node;
+}
+
+function logServing({ logger }: NodeSettings, node: ServerNode): void {
+  const { id, clusterId, address, peerAddress, httpAddress } = node;
+  const checksums = checksumLibrary.name;
+  logger.info({ id, clusterId, address, peerAddress, httpAddress, checksums }, 'serving');
 }
 
 async function lockData({ directory, logger }: NodeSettings): Promise<Closable> {

@@ -168,12 +168,7 @@ export class Group {
       clusterClock: this.#clusterClock,
       waits: new CommitWaits(clock, metrics),
     });
-    this.#assembler = new Assembler(this.#pool, clock, settings.referenceWaitMs, {
-      onAppend: (...append) => this.#replica.append(...append),
-      onMissing: (producer, sequence) => this.service.requestBody(producer, sequence),
-      send: (to, message) => links.send(to, message),
-      recentBatch: (offset) => store.log.recentBatch(offset),
-    });
+    this.#assembler = this.#createAssembler();
     this.#readers = new Readers(store, clock, onFailed);
     this.#scrubber = new Scrubber(store.log, store.repair, clock, settings);
     const onFetched = (base: LogSummary) => this.#replica.step({ type: 'baseFetched', base });
@@ -201,6 +196,15 @@ export class Group {
     });
     const [orderer, pool, readers] = [this.#orderer, this.#pool, this.#readers];
     exportGroup(metrics, { clock, members, raft, store, orderer, pool, readers });
+  }
+
+  #createAssembler(): Assembler {
+    return new Assembler(this.#pool, this.#clock, this.#settings.referenceWaitMs, {
+      onAppend: (...append) => this.#replica.append(...append),
+      onMissing: (producer, sequence) => this.service.requestBody(producer, sequence),
+      send: (to, message) => this.#links.send(to, message),
+      recentBatch: (offset) => this.#store.log.recentBatch(offset),
+    });
   }
 
   #createCapacity(): Capacity {

@@ -17,7 +17,7 @@ export class ProcessCluster extends LocalCluster {
     count: number,
     flags: readonly string[] = [],
   ): Promise<Cluster> {
-    const cluster = await (ProcessCluster.plan<Cluster>).call(this, t, count, flags);
+    const cluster = (await ProcessCluster.plan.call(this, t, count, flags)) as Cluster;
     await cluster.start();
     return cluster;
   }

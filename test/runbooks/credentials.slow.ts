@@ -68,7 +68,7 @@ t.test('certificates of a running cluster', async (t) => {
     const before = await presentedBy(site, 'n2');
     await site.run('cp -a certs old; echo garbled > certs/n2.pem; rm certs/n2-key.pem');
     t.same(await presentedBy(site, 'n2'), before);
-    await site.logged('n2', 'cannot use the changed files');
+    await site.logged('n2', 'cannot reload the changed files');
     await site.run('cp old/n2*.pem certs/');
   });
 
@@ -149,7 +149,9 @@ t.test('access control', async (t) => {
     ]) {
       const from = site.log('n1').length;
       await site.run(fault);
-      await until('a warning', () => site.log('n1').includes('cannot use the changed files', from));
+      await until('a warning', () =>
+        site.log('n1').includes('cannot reload the changed files', from),
+      );
       t.match(await site.run(readWith(second)), 'secret', fault);
     }
     await site.run('rm access.yml');
