@@ -2,12 +2,12 @@
 export type { Logger } from '../common/logger.js';
 export { quiet } from '../common/logger.js';
 export { systemDisk } from './disk/system-disk.js';
-export type { CopiedLog } from './group/backup.js';
-export { LogCopy, restoreBackup } from './group/backup.js';
-export type { Recovered } from './group/lineage.js';
-export { recoverNode } from './group/lineage.js';
-export type { VerifyReport } from './repair/verify-directory.js';
-export { verifyDirectory } from './repair/verify-directory.js';
+export type { CopiedLog } from './offline/backup.js';
+export { LogCopy, restoreBackup } from './offline/backup.js';
+export type { Recovered } from './offline/lineage.js';
+export { recoverNode } from './offline/lineage.js';
+export type { VerifyReport } from './offline/verify-directory.js';
+export { verifyDirectory } from './offline/verify-directory.js';
 export type { NodeEvent } from './group/node-event.js';
 export { checkNode, ServerNode } from './node.js';
 export type { StreamsDoor } from './streams-door.js';

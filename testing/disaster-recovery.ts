@@ -1,7 +1,7 @@
 /** Backup, restore and recover for a simulated cluster, with the code behind the real commands. */
 import { batchBytesMax } from '../proto/limits.js';
-import { LogCopy, restoreBackup } from '../server/group/backup.js';
-import { recoverNode } from '../server/group/lineage.js';
+import { LogCopy, restoreBackup } from '../server/offline/backup.js';
+import { recoverNode } from '../server/offline/lineage.js';
 import { MemoryDisk } from './memory-disk.js';
 import type { SimulatedCluster, SimulatedNode } from './simulated-cluster.js';
 import { clusterName, directory } from './simulated-cluster.js';

@@ -1,8 +1,8 @@
 import t from 'tap';
 import { systemClock } from '../../common/system.js';
 import { encodeEntries, entriesOf } from '../../proto/entries.js';
-import type { CopiedLog } from '../../server/group/backup.js';
-import { LogCopy } from '../../server/group/backup.js';
+import type { CopiedLog } from '../../server/offline/backup.js';
+import { LogCopy } from '../../server/offline/backup.js';
 import { atEveryCrash } from '../disk/crash-points.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import { Batches, bytesOf, clusterId, directory } from '../log/log-fixture.js';

@@ -1,8 +1,8 @@
 import t from 'tap';
-import { recoverNode } from '../../server/group/lineage.js';
+import { recoverNode } from '../../server/offline/lineage.js';
 import { HardState } from '../../server/identity/hard-state.js';
 import { loadIdentity } from '../../server/identity/identity.js';
-import { verifyDirectory } from '../../server/repair/verify-directory.js';
+import { verifyDirectory } from '../../server/offline/verify-directory.js';
 import { collect, numbered, textsOf } from '../client/helpers.js';
 import { atEveryCrash } from '../disk/crash-points.js';
 import type { MemoryDisk } from '../../testing/memory-disk.js';

@@ -27,7 +27,10 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^server\/peers\//, /^(proto|common|server\/(peers|identity))\//],
   [/^server\/repair\//, /^(proto|common|server\/(repair|peers|identity|log|disk))\//],
   [/^server\/group\//, /^(proto|common|server\/(?!api|observe|offline|node))/],
-  [/^server\/offline\//, /^(proto|common|server\/(offline|group|identity|log|disk|raft))\//],
+  [
+    /^server\/offline\//,
+    /^(proto|common|server\/(offline|archive|group|repair|identity|log|disk|raft))\//,
+  ],
   [/^server\/[^/]+$/, /^(proto|common|server)\//],
   [/^client\//, /^(proto|common|client)\//],
   [/^machine\//, /^(proto|common|client|machine)\//],

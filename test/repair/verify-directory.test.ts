@@ -6,7 +6,7 @@ import { positionOf, Preallocation, segmentName } from '../../server/log/segment
 import { HardState } from '../../server/identity/hard-state.js';
 import { saveIdentity } from '../../server/identity/identity.js';
 import { TruncationRecord } from '../../server/log/truncation.js';
-import { verifyDirectory } from '../../server/repair/verify-directory.js';
+import { verifyDirectory } from '../../server/offline/verify-directory.js';
 import { Batches, directory, openLog } from '../log/log-fixture.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import { someIdentity } from '../identity/identity-fixture.js';

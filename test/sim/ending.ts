@@ -1,6 +1,6 @@
 /** The end of a run: the cluster heals and goes on, and then everything is looked at. */
 import { LogLogError } from '../../proto/errors.js';
-import { verifyDirectory } from '../../server/repair/verify-directory.js';
+import { verifyDirectory } from '../../server/offline/verify-directory.js';
 import { checkHistory } from '../checker/checker.js';
 import type { SimulatedNode } from '../../testing/simulated-cluster.js';
 import { directory } from '../../testing/simulated-cluster.js';

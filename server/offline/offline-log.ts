@@ -6,7 +6,7 @@ import { assert, LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { defaults } from '../identity/options.js';
 import type { SegmentFormat } from '../log/segment.js';
-import { Store } from './store.js';
+import { Store } from '../group/store.js';
 
 export interface OfflineEnvironment {
   readonly disk: Disk;
