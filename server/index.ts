@@ -22,3 +22,4 @@ export { migrateDirectory } from './offline/migration.js';
 export type { DeprecatedNodeOptions } from './deprecated-options.js';
 export { currentOptions } from './deprecated-options.js';
 export { isolatedLogger } from './application-callbacks.js';
+export { openStore } from './archive/stores/open-store.js';

@@ -26,6 +26,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^server\/identity\//, /^(proto|common|server\/(identity|log|disk))\//],
   [/^server\/peers\//, /^(proto|common|server\/(peers|identity))\//],
   [/^server\/repair\//, /^(proto|common|server\/(repair|peers|identity|log|disk))\//],
+  [/^server\/archive\//, /^(proto|common|server\/(archive|log|disk))\//],
   [/^server\/group\//, /^(proto|common|server\/(?!api|observe|offline|node))/],
   [
     /^server\/offline\//,

@@ -1,0 +1,39 @@
+/** The timeout and cancellation of one call to an object store. */
+import type { Clock } from '../../common/clock.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { StoreOperation } from './object-store.js';
+import { storeFailure } from './object-store.js';
+
+export interface StoreCall {
+  readonly operation: StoreOperation;
+  /** The URL of the object or prefix. */
+  readonly url: string;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** Rejects on timeout or cancellation even if `work` ignores its signal. */
+export async function runStoreCall<T>(
+  clock: Clock,
+  { operation, url, timeoutMs, signal }: StoreCall,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const cancelled = (): LogLogError =>
+    new LogLogError('CANCELLED', `the request to ${operation} ${url} was cancelled`);
+  if (signal?.aborted === true) throw cancelled();
+  const controller = new AbortController();
+  const aborted = new Promise<never>((_resolve, reject) => {
+    controller.signal.addEventListener('abort', () => reject(controller.signal.reason));
+  });
+  const cancel = (): void => controller.abort(cancelled());
+  signal?.addEventListener('abort', cancel);
+  const timer = clock.after(timeoutMs, () =>
+    controller.abort(storeFailure(operation, url, `timed out after ${timeoutMs / 1000} s`)),
+  );
+  try {
+    return await Promise.race([aborted, work(controller.signal)]);
+  } finally {
+    timer.cancel();
+    signal?.removeEventListener('abort', cancel);
+  }
+}

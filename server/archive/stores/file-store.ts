@@ -1,0 +1,166 @@
+/** An object store in a directory, which several processes may share. */
+import { randomUUID } from 'node:crypto';
+import { copyFile, open, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { systemClock } from '../../../common/system.js';
+import { DiskError } from '../../disk/disk.js';
+import { systemDisk as disk } from '../../disk/system-disk.js';
+import { attempt, unlessMissing } from '../../disk/system-errors.js';
+import type { ByteRange, ObjectStore, StoredObject, StoreOperation } from '../object-store.js';
+import { byName, missingObject, storeFailure } from '../object-store.js';
+import { runStoreCall } from '../store-call.js';
+
+const timeoutMs = 5 * 60_000;
+
+/** Objects are written here and then renamed. */
+const unfinishedName = '.unfinished';
+
+/** An unfinished file of this age was left by a crash. */
+const unfinishedAgeMsMax = 60 * 60_000;
+
+/** Directories that hold no objects. The second is unreadable, and at the root of many volumes. */
+const unlisted: ReadonlySet<string> = new Set([unfinishedName, 'lost+found']);
+
+export class FileStore implements ObjectStore {
+  readonly url: string;
+  readonly #root: string;
+  /**
+   * One read and one write run at a time. A call to a hung mount occupies one of the four threads
+   * that also write the log, even after its timeout.
+   */
+  readonly #queues: Record<'read' | 'write', Promise<unknown>> = {
+    read: Promise.resolve(),
+    write: Promise.resolve(),
+  };
+
+  constructor(url: string, root: string) {
+    this.url = url;
+    this.#root = root;
+  }
+
+  put(name: string, parts: readonly Buffer[], signal?: AbortSignal): Promise<void> {
+    return this.#call('put', name, signal, () =>
+      this.#publish(name, (path) => writeFile(path, parts)),
+    );
+  }
+
+  get(name: string, range?: ByteRange, signal?: AbortSignal): Promise<Buffer | undefined> {
+    return this.#call('get', name, signal, async () => {
+      const file = await disk.open(join(this.#root, name), 'read').catch(ignoreMissing);
+      if (file === undefined) return undefined;
+      try {
+        const { position, length } = range ?? { position: 0, length: Infinity };
+        const available = Math.max(0, (await file.length()) - position);
+        const bytes = Buffer.allocUnsafeSlow(Math.min(length, available));
+        return bytes.subarray(0, await file.read(bytes, position));
+      } finally {
+        await file.close();
+      }
+    });
+  }
+
+  list(prefix: string, signal?: AbortSignal): Promise<StoredObject[]> {
+    return this.#call('list', prefix, signal, async () => {
+      const objects: StoredObject[] = [];
+      const directories = [prefix.slice(0, prefix.lastIndexOf('/') + 1)];
+      for (const directory of directories) {
+        const path = join(this.#root, directory);
+        for (const entry of (await unlessMissing(`list ${path}`, readdir(path))) ?? []) {
+          const name = directory + entry;
+          if (!name.startsWith(prefix) || unlisted.has(entry)) continue;
+          const stats = await unlessMissing(`stat ${name}`, stat(join(path, entry)));
+          if (stats?.isDirectory() === true) directories.push(`${name}/`);
+          else if (stats !== undefined) objects.push({ name, size: stats.size });
+        }
+      }
+      return objects.sort(byName);
+    });
+  }
+
+  copy(from: string, to: string, signal?: AbortSignal): Promise<void> {
+    return this.#call('copy', from, signal, async () => {
+      const source = join(this.#root, from);
+      if ((await disk.lengthOf(source)) === undefined) throw missingObject(this, from);
+      await this.#publish(to, (path) => copyFile(source, path));
+    });
+  }
+
+  delete(name: string, signal?: AbortSignal): Promise<void> {
+    return this.#call('delete', name, signal, async () => {
+      const path = join(this.#root, name);
+      await disk.remove(path).then(() => disk.syncDirectory(dirname(path)), ignoreMissing);
+    });
+  }
+
+  close(): void {
+    // No file stays open between calls.
+  }
+
+  async #publish(name: string, write: (path: string) => Promise<void>): Promise<void> {
+    const directory = join(this.#root, unfinishedName);
+    const unfinished = join(directory, randomUUID());
+    const path = join(this.#root, name);
+    await disk.makeDirectory(directory);
+    await removeAbandoned(directory);
+    try {
+      await attempt(`write ${unfinished}`, write(unfinished));
+      await attempt(`sync ${unfinished}`, syncFile(unfinished));
+      await disk.makeDirectory(dirname(path));
+      await disk.rename(unfinished, path);
+    } catch (error) {
+      await rm(unfinished, { force: true }).catch(() => undefined);
+      throw error;
+    }
+    await disk.syncDirectory(dirname(path));
+  }
+
+  async #call<T>(
+    operation: StoreOperation,
+    name: string,
+    signal: AbortSignal | undefined,
+    work: () => Promise<T>,
+  ): Promise<T> {
+    const url = `${this.url}/${name}`;
+    const queue = operation === 'get' || operation === 'list' ? 'read' : 'write';
+    // Cleared when the call ends, so that a stuck queue does not retain the bytes of failed uploads.
+    let pending: typeof work | undefined = work;
+    try {
+      return await runStoreCall(systemClock, { operation, url, timeoutMs, signal }, (aborted) => {
+        const result = this.#queues[queue].then(
+          () => pending?.() ?? Promise.reject<T>(aborted.reason),
+        );
+        this.#queues[queue] = Promise.allSettled([result]).then(() => undefined);
+        return result;
+      });
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      const remedy = 'check the mount, its permissions and its free space';
+      throw storeFailure(operation, url, `${error.systemCode}; ${remedy}`);
+    } finally {
+      pending = undefined;
+    }
+  }
+}
+
+async function syncFile(path: string): Promise<void> {
+  const handle = await open(path, 'r+');
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}
+
+async function removeAbandoned(directory: string): Promise<void> {
+  for (const name of await disk.list(directory)) {
+    const path = join(directory, name);
+    const stats = await unlessMissing(`stat ${path}`, stat(path));
+    if (stats === undefined || Date.now() - stats.mtimeMs < unfinishedAgeMsMax) continue;
+    await disk.remove(path).catch(ignoreMissing);
+  }
+}
+
+function ignoreMissing(error: unknown): undefined {
+  if (error instanceof DiskError && error.systemCode === 'ENOENT') return undefined;
+  throw error;
+}
