@@ -1,0 +1,184 @@
+/** Constructs the parts of a group and connects them. The events between them are handled in group.ts. */
+import type { Clock, RandomSource } from '../../common/clock.js';
+import type { Metrics } from '../../common/metrics.js';
+import { noMetrics } from '../../common/metrics.js';
+import { Assembler } from './assembler.js';
+import { BaseTransfer } from './base-transfer.js';
+import { Capacity } from './capacity.js';
+import { createRaft } from './create-raft.js';
+import { ClusterClock } from './cluster-clock.js';
+import { CommitWaits } from './commit-waits.js';
+import { exportGroup } from './group-metrics.js';
+import type { Directory } from '../identity/directory.js';
+import type { Disk } from '../disk/disk.js';
+import type { PeerLinks } from '../peers/peer-links.js';
+import { MemberRequests } from './member-requests.js';
+import type { Members } from './members.js';
+import type { OpenedStore } from './opening.js';
+import type { NodeSettings } from '../identity/options.js';
+import { Orderer } from './orderer.js';
+import { Outbox } from './outbox.js';
+import type { PeerTransport } from '../peers/peer-messages.js';
+import { leastMatched } from '../raft/admission.js';
+import type { LogSummary } from '../raft/types.js';
+import { Readers } from './readers.js';
+import type { PeerDonors } from '../repair/donors.js';
+import type { ReplicaHandlers } from './replica.js';
+import { Replica } from './replica.js';
+import { Retention } from './retention.js';
+import { Scrubber } from '../repair/scrubber.js';
+import type { OnNodeEvent } from './node-event.js';
+import type { ProcessStatus } from './node-service.js';
+import { Service } from './node-service.js';
+import type { Place } from '../log/scan.js';
+import type { Store } from './store.js';
+import { Trimmer } from './trimmer.js';
+import { poolOptions, StagingPool } from './staging-pool.js';
+
+export interface Environment {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly random: RandomSource;
+  readonly transport: PeerTransport;
+  readonly processStatus: () => ProcessStatus;
+  readonly onEvent?: OnNodeEvent;
+  readonly metrics?: Metrics;
+}
+
+export interface Opened extends OpenedStore {
+  readonly links: PeerLinks;
+  readonly donors: PeerDonors;
+  readonly members: Members;
+}
+
+/** What the parts report to the group. */
+export interface GroupHandlers extends ReplicaHandlers {
+  readonly onTrimmed: (origin: Place) => void;
+  /** Dials the current members. */
+  readonly dial: () => void;
+}
+
+export class GroupParts {
+  readonly service: Service;
+  readonly clusterClock: ClusterClock;
+  readonly links: PeerLinks;
+  readonly donors: PeerDonors;
+  readonly members: Members;
+  readonly store: Store;
+  readonly pool: StagingPool;
+  readonly outbox: Outbox;
+  readonly replica: Replica;
+  readonly orderer: Orderer;
+  readonly assembler: Assembler;
+  readonly readers: Readers;
+  readonly scrubber: Scrubber;
+  readonly trimmer: Trimmer;
+  readonly retention: Retention;
+  readonly bases: BaseTransfer;
+  readonly capacity: Capacity;
+  readonly #settings: NodeSettings;
+  readonly #clock: Clock;
+
+  constructor(
+    settings: NodeSettings,
+    directory: Directory,
+    { clock, random, processStatus, metrics = noMetrics }: Environment,
+    { links, donors, members, store, repaired }: Opened,
+    handlers: GroupHandlers,
+  ) {
+    this.#settings = settings;
+    this.#clock = clock;
+    this.clusterClock = new ClusterClock(clock, settings.logger, () => members.ids.length);
+    this.links = links;
+    this.donors = donors;
+    this.store = store;
+    const { onFailed, onTrimmed, dial } = handlers;
+    this.members = members;
+    this.pool = new StagingPool(poolOptions(settings), clock);
+    this.outbox = new Outbox(store.log, members, links, clock, onFailed);
+    const raft = createRaft(settings, directory, store, random);
+    this.replica = new Replica({
+      raft,
+      store,
+      hardState: directory.hardState,
+      outbox: this.outbox,
+      clock,
+      clusterClock: this.clusterClock,
+      logger: settings.logger,
+      handlers,
+    });
+    this.capacity = this.#createCapacity();
+    this.orderer = new Orderer({
+      capacity: this.capacity,
+      replica: this.replica,
+      store,
+      outbox: this.outbox,
+      members: this.members,
+      clusterClock: this.clusterClock,
+      waits: new CommitWaits(clock, metrics),
+    });
+    this.assembler = this.#createAssembler();
+    this.readers = new Readers(store, clock, onFailed);
+    this.scrubber = new Scrubber(store.log, store.repair, clock, settings);
+    const onFetched = (base: LogSummary) => this.replica.step({ type: 'baseFetched', base });
+    const bases = new BaseTransfer({ store, clock, links, onFetched, peers: () => members.others });
+    this.bases = bases;
+    const common = { clock, store, orderer: this.orderer, logger: settings.logger, onFailed };
+    const trimmer = new Trimmer({ ...common, bases, onTrimmed });
+    this.trimmer = trimmer;
+    this.retention = this.#createRetention(() => leastMatched(raft.state), onFailed);
+    this.service = new Service({
+      directory,
+      members,
+      store,
+      processStatus,
+      repairedAtStart: repaired,
+      replica: this.replica,
+      orderer: this.orderer,
+      pool: this.pool,
+      readers: this.readers,
+      trimmer,
+      bases,
+      onStaged: () => this.assembler.staged(),
+      memberRequests: new MemberRequests(this.replica, members, clock, dial),
+    });
+    const { orderer, pool, readers } = this;
+    exportGroup(metrics, { clock, members, raft, store, orderer, pool, readers });
+  }
+
+  #createAssembler(): Assembler {
+    return new Assembler(this.pool, this.#clock, this.#settings.referenceWaitMs, {
+      onAppend: (...append) => this.replica.append(...append),
+      onMissing: (producer, sequence) => this.service.requestBody(producer, sequence),
+      send: (to, message) => this.links.send(to, message),
+      recentBatch: (offset) => this.store.log.recentBatch(offset),
+    });
+  }
+
+  #createCapacity(): Capacity {
+    return new Capacity({
+      id: this.#settings.id,
+      retainBytes: this.#settings.retainBytes,
+      clock: this.#clock,
+      store: this.store,
+      membership: () => this.replica.membership,
+      isDeferred: () => this.retention.isDeferred,
+      onResume: () => this.orderer.resume(),
+    });
+  }
+
+  #createRetention(matched: () => number, onFailed: GroupHandlers['onFailed']): Retention {
+    return new Retention({
+      settings: this.#settings,
+      clock: this.#clock,
+      nowMs: () => this.clusterClock.nowMs(),
+      store: this.store,
+      matched,
+      orderer: this.orderer,
+      trimmer: this.trimmer,
+      logger: this.#settings.logger,
+      onDeferred: () => this.capacity.pacing.review(),
+      onFailed,
+    });
+  }
+}
