@@ -20,6 +20,7 @@ export const batchKinds = {
   membership: 5,
   trim: 6,
   cursor: 7,
+  archive: 8,
 } as const;
 export type BatchKind = keyof typeof batchKinds;
 const kindNames = new Map<number, BatchKind>(

@@ -5,6 +5,7 @@ import {
   asCount,
   asFields,
   asText,
+  decodeEnvelope,
   encodeEnvelope,
   readEnvelope,
   replaceFile,
@@ -18,13 +19,25 @@ export interface BackupManifest extends SegmentFormat {
 const fileName = 'backup';
 const format = { kind: 'backup', version: 1 } as const;
 
+export function encodeManifest({
+  clusterId,
+  clusterName,
+  segmentBytesMax,
+}: BackupManifest): Buffer {
+  return encodeEnvelope(format, { clusterId, clusterName, segmentBytesMax });
+}
+
+/** Throws DATA_CORRUPT and FORMAT_UNKNOWN, naming `source`. */
+export function decodeManifest(bytes: Buffer, source: string): BackupManifest {
+  return manifestFromJson(decodeEnvelope(format, bytes, source), source);
+}
+
 export async function saveManifest(
   disk: Disk,
   directory: string,
-  { clusterId, clusterName, segmentBytesMax }: BackupManifest,
+  manifest: BackupManifest,
 ): Promise<void> {
-  const bytes = encodeEnvelope(format, { clusterId, clusterName, segmentBytesMax });
-  await replaceFile(disk, directory, fileName, [bytes]);
+  await replaceFile(disk, directory, fileName, [encodeManifest(manifest)]);
 }
 
 /** Undefined if the directory has no backup. Throws DATA_CORRUPT and FORMAT_UNKNOWN. */
@@ -34,7 +47,10 @@ export async function loadManifest(
 ): Promise<BackupManifest | undefined> {
   const path = join(directory, fileName);
   const value = await readEnvelope(disk, path, format);
-  if (value === undefined) return undefined;
+  return value === undefined ? undefined : manifestFromJson(value, path);
+}
+
+function manifestFromJson(value: unknown, path: string): BackupManifest {
   const fields = asFields(value, path);
   return {
     clusterId: asText(fields['clusterId'], `${path}: clusterId`),

@@ -10,6 +10,8 @@ import { assert } from '../../proto/errors.js';
 import { entryLengthBytes, tokenBytesMax } from '../../proto/limits.js';
 import type { MembershipAt, TermStart } from '../raft/types.js';
 import { AppendKeys } from './append-keys.js';
+import type { ArchiveState } from './archive-state.js';
+import { archiveFromJson, archiveIn, archiveToJson } from './archive-state.js';
 import type { Cursors } from './cursors.js';
 import { cursorsFromJson, withCursor } from './cursors.js';
 import { membershipAtFromJson, membershipAtToJson, membershipIn } from './membership-body.js';
@@ -17,7 +19,7 @@ import type { ProducerBatch, Verdict } from './producers.js';
 import { Producers } from './producers.js';
 import type { Place } from './scan.js';
 import type { Trim } from './trim.js';
-import { trimIn } from './trim.js';
+import { trimFromJson, trimIn } from './trim.js';
 import { asCount, asFields, asList, asText } from '../disk/json-file.js';
 
 interface Fields {
@@ -31,6 +33,7 @@ interface Fields {
   memberships: readonly MembershipAt[];
   /** The one with the greatest offset. */
   trim: Trim | null;
+  archive: ArchiveState | null;
   cursors: Cursors;
   readonly producers: Producers;
   readonly keys: AppendKeys;
@@ -38,7 +41,7 @@ interface Fields {
 
 /** Whether the state depends on what is inside the batch. */
 export function needsBody({ kind }: BatchHeader): boolean {
-  return ['fence', 'membership', 'trim', 'cursor'].includes(kind);
+  return ['fence', 'membership', 'trim', 'cursor', 'archive'].includes(kind);
 }
 
 export class LogState {
@@ -60,6 +63,7 @@ export class LogState {
       terms: [],
       memberships: [],
       trim: null,
+      archive: null,
       cursors: new Map(),
       producers: new Producers(),
       keys: new AppendKeys(),
@@ -115,6 +119,26 @@ export class LogState {
     return this.#fields.trim;
   }
 
+  /** Null if the log has no archive. */
+  get archive(): ArchiveState | null {
+    return this.#fields.archive;
+  }
+
+  /** Where the log begins for readers. */
+  get firstOffset(): number {
+    return Math.max(this.trim?.offset ?? 0, this.archive?.start ?? 0);
+  }
+
+  /**
+   * Where the log is to begin on the disks of a lineage. Evictions of another lineage do not count: its archive
+   * may be gone, and a restored backup the only copy.
+   */
+  localTrim(lineage: number): Trim | null {
+    const { trim, archive } = this.#fields;
+    const evict = archive?.lineage === lineage ? archive.evict : null;
+    return evict === null ? trim : laterTrim(trim, evict);
+  }
+
   /** A map that was returned does not change. */
   get cursors(): Cursors {
     return this.#fields.cursors;
@@ -145,6 +169,7 @@ export class LogState {
     fields.keys.apply(header);
     if (header.kind === 'fence') fields.token = tokenIn(body);
     if (header.kind === 'trim') fields.trim = laterTrim(fields.trim, trimIn(body));
+    if (header.kind === 'archive') fields.archive = archiveIn(body);
     if (header.kind === 'cursor') fields.cursors = withCursor(fields.cursors, body);
     if (header.term > fields.lastTerm) {
       fields.terms = [...fields.terms, { term: header.term, startOffset: header.offset }];
@@ -175,7 +200,7 @@ export class LogState {
   }
 
   #encoded(terms: readonly TermStart[]): unknown {
-    const { token, memberships, trim, cursors, producers, keys, ...rest } = this.#fields;
+    const { token, memberships, trim, archive, cursors, producers, keys, ...rest } = this.#fields;
     return {
       ...rest,
       token: token === null ? null : token.toString('hex'),
@@ -185,6 +210,8 @@ export class LogState {
       cursors: [...cursors],
       producers: producers.toJson(),
       keys: keys.toJson(),
+      // Absent without an archive, so that the digest of a base is the same as in earlier releases.
+      ...(archive !== null && { archive: archiveToJson(archive) }),
     };
   }
 
@@ -203,6 +230,7 @@ export class LogState {
       terms: asList(fields['terms'], "the log's terms").map(termStartFromJson),
       memberships: asList(fields['memberships'], "the log's memberships").map(membershipAtFromJson),
       trim: fields['trim'] === null ? null : trimFromJson(fields['trim']),
+      archive: archiveFromJson(fields['archive'] ?? null),
       cursors: cursorsFromJson(fields['cursors']),
       producers: Producers.fromJson(fields['producers']),
       keys: AppendKeys.fromJson(fields['keys']),
@@ -221,14 +249,6 @@ function termStartFromJson(value: unknown): TermStart {
 /** Two may be ordered at a time. The log never begins earlier again. */
 function laterTrim(before: Trim | null, next: Trim): Trim {
   return before !== null && before.offset >= next.offset ? before : next;
-}
-
-function trimFromJson(value: unknown): Trim {
-  const [offset, digest] = asList(value, "the log's trim");
-  return {
-    offset: asCount(offset, "the trim's offset"),
-    digest: asText(digest, "the trim's digest"),
-  };
 }
 
 /** The only entry of a `fence` batch; an empty one removes the token. */

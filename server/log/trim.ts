@@ -3,6 +3,7 @@ import type { Digest } from '../../proto/batch.js';
 import { checkEntries, encodeEntries } from '../../proto/entries.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import { entryLengthBytes } from '../../proto/limits.js';
+import { asCount, asList, asText } from '../disk/json-file.js';
 
 export interface Trim {
   /** Where the log begins from then on, and one of its segments too. */
@@ -27,6 +28,14 @@ export function trimIn(body: Buffer): Trim {
   assert(Number.isSafeInteger(offset) && String(offset) === digits, 'an offset is a number');
   assert(/^[0-9a-f]{64}$/.test(digest), 'a digest has 64 hexadecimal digits');
   return { offset, digest };
+}
+
+export function trimFromJson(value: unknown): Trim {
+  const [offset, digest] = asList(value, "the log's trim");
+  return {
+    offset: asCount(offset, "the trim's offset"),
+    digest: asText(digest, "the trim's digest"),
+  };
 }
 
 /** Whether a read came too late: its entries were removed while it waited for the disk. */

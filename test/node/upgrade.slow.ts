@@ -77,6 +77,7 @@ t.test('a cluster is upgraded node by node while clients append', async (t) => {
   const client = await connect(cluster.addresses);
   t.teardown(() => client.close({ timeoutMs: 1000 }));
   const shell = new Shell(cluster.addresses);
+  t.match(await shell.json('upgrade', 'finalize'), { clusterVersion: thisVersion });
   const stop = countInto(client);
   const [n1 = '', n2 = '', n3 = ''] = cluster.ids;
   for (const id of [n1, n2]) await change(cluster, client, id, 'next');
@@ -102,7 +103,7 @@ t.test('a cluster is upgraded node by node while clients append', async (t) => {
   await rm(plan.directory, { recursive: true });
   const empty = shell.start(cluster.argumentsOf(plan));
   t.teardown(() => void empty.kill('SIGKILL'));
-  await heard(empty.stderr, `${n3} supports peer protocol ${thisVersion} to ${thisVersion}`);
+  await heard(empty.stderr, `${n3} supports peer protocol ${peerVersions.min} to ${thisVersion}`);
   empty.kill();
   await once(empty, 'exit');
   await change(cluster, client, n3, 'next');

@@ -11,6 +11,7 @@ const nextRelease = new URL('../harness/next-release.js', import.meta.url).href;
 
 t.test('restart and upgrade one node at a time', async (t) => {
   const site = await Deployment.start(t, 3);
+  await site.retry('loglog upgrade finalize');
   const { clusterVersion } = await site.healthy();
   for (const id of site.ids) {
     t.equal((await site.process(id).end('SIGTERM')).how, 'exit status 0');
