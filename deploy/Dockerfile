@@ -5,7 +5,11 @@ ARG NODE_IMAGE=docker.io/library/node:24-slim
 FROM ${NODE_IMAGE} AS build
 WORKDIR /loglog
 COPY . .
-RUN npm ci && npm run build && npm prune --omit=dev \
+# The AWS SDK becomes a dependency, so that pruning keeps its locked version.
+RUN npm ci && npm run build \
+ && npm pkg delete devDependencies peerDependencies peerDependenciesMeta \
+ && npm pkg set 'dependencies.@aws-sdk/client-s3=*' \
+ && npm prune --omit=dev \
  && rm -r dist/test dist/bench dist/examples
 
 FROM ${NODE_IMAGE}

@@ -22,4 +22,4 @@ export { migrateDirectory } from './offline/migration.js';
 export type { DeprecatedNodeOptions } from './deprecated-options.js';
 export { currentOptions } from './deprecated-options.js';
 export { isolatedLogger } from './application-callbacks.js';
-export { openStore } from './archive/stores/open-store.js';
+export { withStore } from './archive/stores/open-store.js';

@@ -1,0 +1,175 @@
+/** An object store in an S3 bucket. The SDK is an optional peer dependency. */
+import type * as Sdk from '@aws-sdk/client-s3';
+import { createHash } from 'node:crypto';
+import { Readable } from 'node:stream';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import type { ArchiveLocation } from '../../../common/parse/archive-url.js';
+import { systemClock } from '../../../common/system.js';
+import { LogLogError } from '../../../proto/errors.js';
+import type { ByteRange, ObjectStore, StoredObject, StoreOperation } from '../object-store.js';
+import { byName, missingObject, storeFailure } from '../object-store.js';
+import { runStoreCall } from '../store-call.js';
+import { explain, failureOf, isTransient } from './s3-errors.js';
+import type { Variables } from './s3-settings.js';
+import { s3Settings } from './s3-settings.js';
+
+type S3Location = Extract<ArchiveLocation, { scheme: 's3' }>;
+
+/** Limits a request that makes slow progress, including its retries. */
+const timeoutMs = 15 * 60_000;
+
+const retryDelaysMs = [100, 400] as const;
+
+/** An upload hashes or sends this much per turn of the event loop, so that it does not delay appends. */
+const sliceBytes = 128 * 1024;
+
+export class S3Store implements ObjectStore {
+  readonly url: string;
+  readonly #location: S3Location;
+  readonly #client: Sdk.S3;
+
+  /** Throws CONFIG_INVALID. */
+  static async open(location: S3Location, variables: Variables): Promise<S3Store> {
+    const settings = s3Settings(variables);
+    const { S3 } = await loadSdk();
+    return new S3Store(location, new S3(settings));
+  }
+
+  private constructor(location: S3Location, client: Sdk.S3) {
+    this.url = location.url;
+    this.#location = location;
+    this.#client = client;
+  }
+
+  async put(name: string, parts: readonly Buffer[], signal?: AbortSignal): Promise<void> {
+    const hash = createHash('md5');
+    for await (const slice of slicesOf(parts)) hash.update(slice);
+    const input = {
+      ...this.#address(name),
+      ContentMD5: hash.digest('base64'),
+      ContentLength: parts.reduce((sum, { length }) => sum + length, 0),
+    };
+    await this.#request('put', name, signal, (abortSignal) =>
+      // The SDK would hash a buffer for the signature, in one turn. It does not hash a stream.
+      this.#client.putObject({ ...input, Body: Readable.from(slicesOf(parts)) }, { abortSignal }),
+    );
+  }
+
+  get(name: string, range?: ByteRange, signal?: AbortSignal): Promise<Buffer | undefined> {
+    const input = {
+      ...this.#address(name),
+      Range: range && `bytes=${range.position}-${range.position + range.length - 1}`,
+    };
+    return this.#request('get', name, signal, async (abortSignal) => {
+      try {
+        const { Body, ContentRange } = await this.#client.getObject(input, { abortSignal });
+        const bytes = Buffer.concat(await (Body as Readable).toArray());
+        if (range === undefined || ContentRange !== undefined) return bytes;
+        // HTTP allows a server to ignore the range.
+        return Buffer.from(bytes.subarray(range.position, range.position + range.length));
+      } catch (error) {
+        const { code, status } = failureOf(error);
+        if (code === 'NoSuchKey') return undefined;
+        if (status === 416) return Buffer.alloc(0);
+        throw error;
+      }
+    });
+  }
+
+  async list(prefix: string, signal?: AbortSignal): Promise<StoredObject[]> {
+    const { Bucket, Key: Prefix } = this.#address(prefix);
+    const objects: StoredObject[] = [];
+    for (let token: string | undefined; ;) {
+      const input = { Bucket, Prefix, ContinuationToken: token };
+      const page = await this.#request('list', prefix, signal, (abortSignal) =>
+        this.#client.listObjectsV2(input, { abortSignal }),
+      );
+      for (const { Key = '', Size: size = 0 } of page.Contents ?? []) {
+        objects.push({ name: Key.slice(this.#location.prefix.length), size });
+      }
+      if (page.IsTruncated === false) return objects.sort(byName);
+      if (!page.NextContinuationToken || page.NextContinuationToken === token) {
+        const reason = 'the reply is not a complete S3 listing; check AWS_ENDPOINT_URL';
+        throw storeFailure('list', `${this.url}/${prefix}`, reason);
+      }
+      token = page.NextContinuationToken;
+    }
+  }
+
+  async copy(from: string, to: string, signal?: AbortSignal): Promise<void> {
+    const { Bucket, Key } = this.#address(from);
+    const CopySource = [Bucket, ...Key.split('/')].map(encodeURIComponent).join('/');
+    try {
+      await this.#request('copy', from, signal, (abortSignal) =>
+        this.#client.copyObject({ ...this.#address(to), CopySource }, { abortSignal }),
+      );
+    } catch (error) {
+      // Stores differ in the error that they return for a missing source.
+      const source = await this.get(from, { position: 0, length: 1 }, signal);
+      throw source === undefined ? missingObject(this, from) : error;
+    }
+  }
+
+  async delete(name: string, signal?: AbortSignal): Promise<void> {
+    await this.#request('delete', name, signal, (abortSignal) =>
+      this.#client.deleteObject(this.#address(name), { abortSignal }).catch((error: unknown) => {
+        if (failureOf(error).code !== 'NoSuchKey') throw error;
+      }),
+    );
+  }
+
+  close(): void {
+    this.#client.destroy();
+  }
+
+  #address(name: string): { readonly Bucket: string; readonly Key: string } {
+    return { Bucket: this.#location.bucket, Key: this.#location.prefix + name };
+  }
+
+  #request<T>(
+    operation: StoreOperation,
+    name: string,
+    signal: AbortSignal | undefined,
+    send: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const url = `${this.url}/${name}`;
+    return runStoreCall(systemClock, { operation, url, timeoutMs, signal }, async (aborted) => {
+      for (let attempt = 0; ; attempt++) {
+        try {
+          return await send(aborted);
+        } catch (error) {
+          const failure = failureOf(error);
+          const delayMs = isTransient(failure) ? retryDelaysMs[attempt] : undefined;
+          if (delayMs === undefined)
+            throw storeFailure(operation, url, explain(operation, failure));
+          await sleep(delayMs, undefined, { signal: aborted });
+        }
+      }
+    });
+  }
+}
+
+async function* slicesOf(parts: readonly Buffer[]): AsyncGenerator<Buffer> {
+  for (const part of parts) {
+    for (let at = 0; at < part.length; at += sliceBytes) {
+      yield part.subarray(at, at + sliceBytes);
+      await nextTurn();
+    }
+  }
+}
+
+async function loadSdk(): Promise<typeof Sdk> {
+  // Bundlers treat an import in a try block as optional.
+  try {
+    return await import('@aws-sdk/client-s3');
+  } catch (cause) {
+    // Later releases of the SDK and its dependencies require Node.js 22.
+    const before = process.versions.node.startsWith('20.') ? ' --before=2027-01-01' : '';
+    throw new LogLogError(
+      'CONFIG_INVALID',
+      `an s3:// archive requires the AWS SDK; run 'npm install${before} @aws-sdk/client-s3', ` +
+        'with --global if LogLog is installed globally',
+      { cause },
+    );
+  }
+}
