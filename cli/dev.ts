@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import type { Client, ClusterStatus } from '../index.js';
 import { connect } from '../client/connect.js';
 import { LogLogError } from '../proto/errors.js';
+import type { ArchiveFlags } from './archive-options.js';
+import { archiveArguments, archiveOptions } from './archive-options.js';
 import type { LogLevel, RetentionOptions } from './command-options.js';
 import {
   defaultCluster,
@@ -39,7 +41,7 @@ export const defaultDirectory = 'loglog-data';
 /** After a node has ended. */
 const electionTimeoutMs = 10_000;
 
-interface DevCommandOptions extends RetentionOptions, Pick<StreamsFlags, 'longPoll'> {
+interface DevCommandOptions extends RetentionOptions, ArchiveFlags, Pick<StreamsFlags, 'longPoll'> {
   /** A port. */
   readonly streams?: number;
   /** A port. */
@@ -86,6 +88,7 @@ export function devCommand(): Command {
         .default(startTimeoutMs, '30s'),
     );
   for (const option of Object.values(retentionOptions())) command.addOption(option);
+  for (const option of Object.values(archiveOptions())) command.addOption(option);
   for (const option of command.options) {
     command.on(`option:${option.name()}`, (text: string | null) => {
       const warning = missingUnitWarning(option, text ?? '');
@@ -107,7 +110,7 @@ async function runDev(given: DevCommandOptions): Promise<void> {
     const message = `${localHost}:${used} is in use; stop the process that uses it or set --port`;
     throw new LogLogError('ADDRESS_IN_USE', message);
   }
-  const flags = retentionFlags(given);
+  const flags = [...retentionFlags(given), ...archiveArguments(given)];
   const firstFlags = http === undefined ? [] : ['--http', `${localHost}:${http}`];
   const nodes = { directory: data, basePort: port, count, name: 'dev' };
   const options = { ...nodes, logLevel, flags, firstFlags };

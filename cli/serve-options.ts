@@ -3,6 +3,7 @@ import { Option } from 'commander';
 import { formatDuration } from '../common/parse/duration.js';
 import type { NodeOptions } from '../index.js';
 import { defaults } from '../server/index.js';
+import { archiveOptions } from './archive-options.js';
 import type { LogLevel } from './command-options.js';
 import {
   logLevelOption,
@@ -20,7 +21,7 @@ import { parsePath } from './paths.js';
 import type { StreamsFlags } from './serve-streams.js';
 import { longPollOption, streamsOriginsOption, streamsPort } from './serve-streams.js';
 
-type Tuning = Exclude<keyof typeof defaults, `retain${string}`>;
+type Tuning = Exclude<keyof typeof defaults, `${'retain' | 'archive'}${string}`>;
 
 const tuning: readonly (readonly [name: Tuning, flags: string, what: string])[] = [
   ['segmentBytesMax', '--segment-bytes <bytes>', 'segment file size; fixed at bootstrap'],
@@ -87,6 +88,7 @@ export const nodeOptions: NamedOptions = {
   access: security('--access <file>', 'access control file with clients and their permissions'),
   insecure: security('--insecure', 'allow connections without TLS or authentication'),
   ...retentionOptions(),
+  ...archiveOptions(),
   ...Object.fromEntries(
     tuning.map(([name, ...described]) => [name, tuningOption(name, ...described)]),
   ),

@@ -211,6 +211,7 @@ function memberJson(node: MemberStatus): object {
     lineage: up?.lineage ?? null,
     repairs: up?.repairs ?? null,
     stalled: up?.stalled ?? null,
+    archive: up?.archive ?? null,
     error: node.reachable ? null : node.error.message,
   };
 }
@@ -236,6 +237,7 @@ function statusLines(status: ClusterStatus): string[] {
   return [
     `cluster ${clusterId}, protocol ${clusterVersionIn(status) ?? 'unknown'}`,
     `${leader === null ? 'no leader' : `${leader} leads`}, term ${term}`,
+    ...nodes.filter(({ id }) => id === leader).flatMap(archiveLines),
     '',
     ...table,
     ...nodes.flatMap(problemOf).map((problem) => colour(process.stdout, 'red', printable(problem))),
@@ -244,7 +246,21 @@ function statusLines(status: ClusterStatus): string[] {
 
 function problemOf(node: MemberStatus): string[] {
   if (!node.reachable) return [`${node.id}: ${node.error.message}`];
-  return node.stalled === undefined ? [] : [`${node.id} is read-only: ${node.stalled}`];
+  const { id, stalled, archive } = node;
+  return [
+    ...(stalled === undefined ? [] : [`${id} is read-only: ${stalled}`]),
+    ...(archive?.problem === undefined ? [] : [`${id} cannot archive: ${archive.problem}`]),
+  ];
+}
+
+function archiveLines(leader: MemberStatus): string[] {
+  if (!leader.reachable || leader.archive === undefined) return [];
+  const { url, localOffset, archivedOffset, lagBytes, lagMs = 0 } = leader.archive;
+  const progress =
+    archivedOffset === undefined
+      ? 'starting'
+      : `archived to ${archivedOffset}, lag ${lagBytes} bytes (${Math.ceil(lagMs / 1000)} s)`;
+  return [`archive ${printable(url)}: ${progress}, on disk from ${localOffset}`];
 }
 
 function memberCells(node: MemberStatus): string[] {

@@ -267,6 +267,25 @@ export interface NodeStatus extends InLineage {
   readonly stalled?: string;
   /** Set if the node was removed from the cluster. Its list of nodes is outdated then. */
   readonly removed?: boolean;
+  /** Absent if the log has no archive and none is configured. */
+  readonly archive?: ArchiveStatus;
+}
+
+/** The state of the archive. Only the leader sets the optional fields. */
+export interface ArchiveStatus {
+  readonly url: string;
+  /** The first offset on this node's disk. Earlier entries are read from the archive. */
+  readonly localOffset: number;
+  /** The log is archived at least up to this offset. */
+  readonly archivedOffset?: number;
+  /** Committed bytes that are not archived. */
+  readonly lagBytes?: number;
+  /** The age of the oldest batch that is not archived; 0 if there is none. */
+  readonly lagMs?: number;
+  /** Where `archiveRetainAgeMs` would trim the log if there were no cursors; 0 if nothing has expired. */
+  readonly expiredOffset?: number;
+  /** Why archiving fails at the moment. */
+  readonly problem?: string;
 }
 
 export interface TransferReply {

@@ -14,7 +14,7 @@ export type { StreamsDoor } from './streams-door.js';
 export { openStreamsDoor } from './streams-door.js';
 export { NodeThread } from './node-thread.js';
 export type { NodeOptions } from './identity/options.js';
-export { checkName, defaults } from './identity/options.js';
+export { checkName, defaults, parseArchiveOption } from './identity/options.js';
 export { nodeUri } from './identity/node-certificates.js';
 export { checkMigrated } from './identity/migration-state.js';
 export type { Migrated } from './offline/migration.js';

@@ -8,6 +8,7 @@ import { batchBytesMax } from '../proto/limits.js';
 import { checksumLibrary } from '../proto/checksum.js';
 import type { LogLogService } from '../proto/service.js';
 import { systemClock, systemRandom } from '../common/system.js';
+import { openStore } from './archive/stores/open-store.js';
 import { guard } from './access/guarded-service.js';
 import { isolated, isolatedLogger } from './application-callbacks.js';
 import type { Directory } from './identity/directory.js';
@@ -18,7 +19,7 @@ import type { ProcessStatus } from './group/node-service.js';
 import type { Disk } from './disk/disk.js';
 import { systemDisk, systemDiskWith } from './disk/system-disk.js';
 import type { NodeOptions, NodeSettings } from './identity/options.js';
-import { resolveOptions } from './identity/options.js';
+import { archiveOff, resolveOptions } from './identity/options.js';
 import type { PeerTransport } from './peers/peer-messages.js';
 import type { NodeId } from './raft/types.js';
 import { GrpcServer } from './api/grpc-server.js';
@@ -77,6 +78,7 @@ export class ServerNode {
       logger.warn({}, 'insecure mode: this node accepts connections without TLS or authentication');
     const open: Closable[] = [];
     try {
+      await checkArchiveSupport(settings);
       return await startNode(settings, open, onEvent && isolated('an event listener', onEvent));
     } catch (error) {
       await closeAll(open);
@@ -181,6 +183,7 @@ async function startNode(
     clock: systemClock,
     random: systemRandom,
     transport: peers ?? noPeers,
+    openStore,
     onEvent,
     metrics: observer.metrics,
     processStatus: () => processStatus(peers),
@@ -206,6 +209,11 @@ async function startNode(
   });
   logServing(settings, node);
   return node;
+}
+
+/** A missing S3 SDK fails the start. An unreachable store does not, because appends do not depend on it. */
+async function checkArchiveSupport({ archive }: NodeSettings): Promise<void> {
+  if (archive !== undefined && archive !== archiveOff) (await openStore(archive)).close();
 }
 
 function logServing({ logger }: NodeSettings, node: ServerNode): void {

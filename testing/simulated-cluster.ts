@@ -15,6 +15,8 @@ import { FoundingNetwork } from './founding-network.js';
 import { VirtualClock } from './virtual-clock.js';
 import type { DiskOperation } from './memory-disk.js';
 import { MemoryDisk } from './memory-disk.js';
+import { MemoryObjectStore } from './memory-object-store.js';
+import { processStore } from './process-store.js';
 import { seededRandom } from './seeded-random.js';
 import type { Server } from './client-network.js';
 import { ClientNetwork } from './client-network.js';
@@ -50,6 +52,8 @@ export interface ClusterOptions {
   readonly diskDelayMs?: DiskDelay;
   /** Room on each disk. */
   readonly diskRoomBytes?: number;
+  /** How long trimmed objects stay in the archive. */
+  readonly archiveDeleteDelayMs?: number;
   /** Told of everything that happens, in order. */
   readonly trace?: TraceHash;
 }
@@ -77,10 +81,12 @@ export class SimulatedNode {
   /** Whether it is started with `join`, and not as one of the founders. */
   joins: boolean;
   readonly #cluster: SimulatedCluster;
+  readonly #archiveDeleteDelayMs: number | undefined;
   #process: Process | null = null;
 
   constructor(cluster: SimulatedCluster, id: string, joins: boolean, options: ClusterOptions) {
     this.#cluster = cluster;
+    this.#archiveDeleteDelayMs = options.archiveDeleteDelayMs;
     this.id = id;
     this.joins = joins;
     this.address = `to-${id}`;
@@ -212,6 +218,8 @@ export class SimulatedNode {
       clock,
       random: seededRandom(seed),
       transport: peers.transport(this.id, this.address, clock),
+      openStore: async (url) => processStore(this.#cluster.objectStore(url), clock),
+      archiveDeleteDelayMs: this.#archiveDeleteDelayMs,
       processStatus: () => ({
         version: 'test',
         processId: 1,
@@ -255,6 +263,7 @@ export class SimulatedCluster {
   readonly founders: readonly SimulatedNode[];
   readonly trace: TraceHash | null;
   readonly #options: ClusterOptions;
+  readonly #objectStores = new Map<string, MemoryObjectStore>();
 
   constructor(options: ClusterOptions = {}) {
     const { seed = 1, size = 3, spares = 0, trace = null } = options;
@@ -301,6 +310,14 @@ export class SimulatedCluster {
       ? { join: others.map((node) => node.peerAddress), peerListen: peerAddress }
       : { peers: Object.fromEntries(founders) };
     return { ...common, ...cluster, ...this.#options.node };
+  }
+
+  /** The store that all nodes reach at this URL. */
+  objectStore(url: string): MemoryObjectStore {
+    const store =
+      this.#objectStores.get(url) ?? new MemoryObjectStore(this.clock, this.random, url);
+    this.#objectStores.set(url, store);
+    return store;
   }
 
   node(id: string): SimulatedNode {

@@ -123,9 +123,13 @@ export class BaseTransfer {
     this.#parts.links.send(to, { type: 'baseReply', term: 0, ...part });
   }
 
-  /** A piece of this node's base, and the length of the whole; 0 if it has none there. */
-  async read(offset: number, position: number): Promise<Pick<BaseReply, 'length' | 'piece'>> {
-    const bytes = await this.#bytesOf(offset);
+  /** A piece of this node's base, and the length of the whole; 0 if it has none there. `load` replaces the disk. */
+  async read(
+    offset: number,
+    position: number,
+    load?: () => Promise<Buffer>,
+  ): Promise<Pick<BaseReply, 'length' | 'piece'>> {
+    const bytes = await this.#bytesOf(offset, load);
     return { length: bytes.length, piece: bytes.subarray(position, position + pieceBytesMax) };
   }
 
@@ -141,11 +145,11 @@ export class BaseTransfer {
   }
 
   /** Empty if there is no base at the offset. */
-  async #bytesOf(offset: number): Promise<Buffer> {
+  async #bytesOf(offset: number, load?: () => Promise<Buffer>): Promise<Buffer> {
     const { store, clock } = this.#parts;
     const { disk, directory } = store.files;
     if (this.#served?.offset !== offset) {
-      const bytes = await readBase(disk, directory, offset);
+      const bytes = await (load?.() ?? readBase(disk, directory, offset));
       if (bytes === undefined) return Buffer.alloc(0);
       this.#served = { offset, bytes, untilMs: 0 };
     }

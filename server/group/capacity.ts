@@ -23,6 +23,11 @@ export class Capacity {
     this.pacing = new TrimPacing({ ...parts, reports: this.#reports });
   }
 
+  /** The latest report of each connected peer. */
+  get reports(): ReadonlyMap<NodeId, NodeReport> {
+    return this.#reports;
+  }
+
   /** What this node tells its peers. */
   get report(): NodeReport {
     const { offsetLimit } = this.quota;

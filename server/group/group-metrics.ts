@@ -7,6 +7,8 @@ import type { Metrics } from '../../common/metrics.js';
 import { DiskForecast } from '../disk/disk-forecast.js';
 import { DiskRoom } from '../disk/disk-room.js';
 import type { RaftState } from '../raft/core.js';
+import type { Archiver } from './archiving/archiver.js';
+import type { History } from './archiving/history.js';
 import type { Members } from './members.js';
 import type { Orderer } from './orderer.js';
 import type { Readers } from './readers.js';
@@ -21,6 +23,8 @@ interface Parts {
   readonly orderer: Orderer;
   readonly pool: StagingPool;
   readonly readers: Readers;
+  readonly history: History;
+  readonly archiver: Archiver;
 }
 
 /** Returns what to call with the duration of each write. */
@@ -36,6 +40,7 @@ export function exportGroup(metrics: Metrics, parts: Parts): void {
   exportServer(metrics, parts);
   exportLog(metrics, parts);
   exportDisk(metrics, parts);
+  exportArchive(metrics, parts);
   const { pool, readers } = parts;
   const gauge = (name: string, help: string, read: () => number) =>
     metrics.gauge({ name, help }, read);
@@ -76,16 +81,44 @@ function exportServer(metrics: Metrics, { members, raft, store }: Parts): void {
   );
 }
 
-function exportLog(metrics: Metrics, { store }: Parts): void {
+function exportLog(metrics: Metrics, { store, history }: Parts): void {
   const offset = (name: string, help: string, read: () => number) =>
     metrics.gauge({ name: `${name}_offset_bytes`, help }, read);
-  offset('first', 'First retained offset.', () => store.log.firstOffset);
+  offset('first', 'First retained offset.', () => history.firstOffset);
+  offset('local', 'First offset on the disk of this node.', () => store.log.firstOffset);
   offset('durable', 'Offset up to which this node has synced the log.', () => store.durableOffset);
   offset('commit', 'Commit offset known to this node.', () => store.commitOffset);
   offset('end', 'End offset on this node, including uncommitted batches.', () => store.endOffset);
   metrics.total(
     { name: 'repaired_bytes_total', help: 'Corrupt bytes repaired from other nodes.' },
     () => store.repair.counters.bytes,
+  );
+}
+
+function exportArchive(metrics: Metrics, { archiver }: Parts): void {
+  metrics.gauge(
+    {
+      name: 'archive_lag_bytes',
+      help: 'Committed bytes that are not archived, reported by the leader.',
+    },
+    () => archiver.status?.lagBytes,
+  );
+  metrics.gauge(
+    {
+      name: 'archive_lag_seconds',
+      help: 'Age of the oldest batch that is not archived, reported by the leader.',
+    },
+    () => {
+      const lagMs = archiver.status?.lagMs;
+      return lagMs === undefined ? undefined : lagMs / 1000;
+    },
+  );
+  metrics.gauge(
+    { name: 'archive_is_failing', help: '1 while the leader reports an archive problem.' },
+    () => {
+      const { status } = archiver;
+      return status && Number(status.problem !== undefined);
+    },
   );
 }
 

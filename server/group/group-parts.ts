@@ -2,6 +2,12 @@
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Metrics } from '../../common/metrics.js';
 import { noMetrics } from '../../common/metrics.js';
+import { Buckets } from '../archive/bucket.js';
+import { deleteDelayMsDefault } from '../archive/cleanup.js';
+import type { OpenStore } from '../archive/object-store.js';
+import { firstIncarnation } from '../raft/types.js';
+import { Archiver } from './archiving/archiver.js';
+import { History } from './archiving/history.js';
 import { Assembler } from './assembler.js';
 import { BaseTransfer } from './base-transfer.js';
 import { Capacity } from './capacity.js';
@@ -28,7 +34,7 @@ import { Replica } from './replica.js';
 import { Retention } from './retention.js';
 import { Scrubber } from '../repair/scrubber.js';
 import type { OnNodeEvent } from './node-event.js';
-import type { ProcessStatus } from './node-service.js';
+import type { ProcessStatus, ServiceParts } from './node-service.js';
 import { Service } from './node-service.js';
 import type { Place } from '../log/scan.js';
 import type { Store } from './store.js';
@@ -41,6 +47,9 @@ export interface Environment {
   readonly random: RandomSource;
   readonly transport: PeerTransport;
   readonly processStatus: () => ProcessStatus;
+  readonly openStore: OpenStore;
+  /** How long trimmed objects stay in the archive; a day by default. */
+  readonly archiveDeleteDelayMs?: number | undefined;
   readonly onEvent?: OnNodeEvent;
   readonly metrics?: Metrics;
 }
@@ -76,16 +85,19 @@ export class GroupParts {
   readonly retention: Retention;
   readonly bases: BaseTransfer;
   readonly capacity: Capacity;
+  readonly history: History;
+  readonly archiver: Archiver;
   readonly #settings: NodeSettings;
   readonly #clock: Clock;
 
   constructor(
     settings: NodeSettings,
     directory: Directory,
-    { clock, random, processStatus, metrics = noMetrics }: Environment,
+    environment: Environment,
     { links, donors, members, store, repaired }: Opened,
     handlers: GroupHandlers,
   ) {
+    const { clock, random, processStatus, metrics = noMetrics } = environment;
     this.#settings = settings;
     this.#clock = clock;
     this.clusterClock = new ClusterClock(clock, settings.logger, () => members.ids.length);
@@ -118,32 +130,76 @@ export class GroupParts {
       waits: new CommitWaits(clock, metrics),
     });
     this.assembler = this.#createAssembler();
-    this.readers = new Readers(store, clock, onFailed);
+    const { clusterId, lineage } = directory.identity;
+    const buckets = new Buckets(environment.openStore, clusterId);
+    const expectsArchive = (): boolean => this.archiver.isExpected;
+    this.history = new History({ store, clock, buckets, expectsArchive });
+    this.readers = new Readers(store, this.history, clock, onFailed);
     this.scrubber = new Scrubber(store.log, store.repair, clock, settings);
     const onFetched = (base: LogSummary) => this.replica.step({ type: 'baseFetched', base });
     const bases = new BaseTransfer({ store, clock, links, onFetched, peers: () => members.others });
     this.bases = bases;
     const common = { clock, store, orderer: this.orderer, logger: settings.logger, onFailed };
-    const trimmer = new Trimmer({ ...common, bases, onTrimmed });
-    this.trimmer = trimmer;
+    this.trimmer = new Trimmer({ ...common, lineage, bases, onTrimmed });
+    this.archiver = this.#createArchiver(directory, buckets, environment);
     this.retention = this.#createRetention(() => leastMatched(raft.state), onFailed);
-    this.service = new Service({
-      directory,
+    this.service = this.#createService(
+      { directory, processStatus, repairedAtStart: repaired },
+      dial,
+    );
+    const { orderer, pool, readers, history, archiver } = this;
+    exportGroup(metrics, {
+      clock,
+      members,
+      raft,
+      store,
+      orderer,
+      pool,
+      readers,
+      history,
+      archiver,
+    });
+  }
+
+  #createService(
+    node: Pick<ServiceParts, 'directory' | 'processStatus' | 'repairedAtStart'>,
+    dial: () => void,
+  ): Service {
+    const { members, store, replica, orderer, pool, readers, archiver, history, bases } = this;
+    return new Service({
+      ...node,
       members,
       store,
-      processStatus,
-      repairedAtStart: repaired,
-      replica: this.replica,
-      orderer: this.orderer,
-      pool: this.pool,
-      readers: this.readers,
-      trimmer,
+      replica,
+      orderer,
+      pool,
+      readers,
+      archiver,
+      history,
       bases,
       onStaged: () => this.assembler.staged(),
-      memberRequests: new MemberRequests(this.replica, members, clock, dial),
+      memberRequests: new MemberRequests(replica, members, this.#clock, dial),
     });
-    const { orderer, pool, readers } = this;
-    exportGroup(metrics, { clock, members, raft, store, orderer, pool, readers });
+  }
+
+  #createArchiver({ identity }: Directory, buckets: Buckets, environment: Environment): Archiver {
+    const { store, history, members, replica, orderer, trimmer } = this;
+    return new Archiver({
+      settings: this.#settings,
+      identity,
+      isNewCluster: identity.incarnation === firstIncarnation && store.tip.dataEnd === 0,
+      deleteDelayMs: environment.archiveDeleteDelayMs ?? deleteDelayMsDefault,
+      clock: this.#clock,
+      nowMs: () => this.clusterClock.nowMs(),
+      reports: this.capacity.reports,
+      store,
+      history,
+      buckets,
+      members,
+      replica,
+      orderer,
+      trimmer,
+    });
   }
 
   #createAssembler(): Assembler {
@@ -162,7 +218,8 @@ export class GroupParts {
       clock: this.#clock,
       store: this.store,
       membership: () => this.replica.membership,
-      isDeferred: () => this.retention.isDeferred,
+      // Eviction waits for the archive, and appends must not.
+      isDeferred: () => this.retention.isDeferred || this.archiver.isEnabled,
       onResume: () => this.orderer.resume(),
     });
   }
@@ -176,6 +233,7 @@ export class GroupParts {
       matched,
       orderer: this.orderer,
       trimmer: this.trimmer,
+      archiver: this.archiver,
       logger: this.#settings.logger,
       onDeferred: () => this.capacity.pacing.review(),
       onFailed,

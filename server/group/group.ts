@@ -150,6 +150,7 @@ export class Group {
   /** Hands leadership over, ends all calls and streams, and syncs the log. */
   async stop(): Promise<void> {
     if (this.#state === 'stopped') return;
+    if (this.#parts.archiver.isEnabled) await this.#parts.archiver.flush();
     const hasFailed = this.#state === 'failed';
     if (
       !hasFailed &&
@@ -219,6 +220,7 @@ export class Group {
     this.#parts.orderer.synced();
     this.#parts.readers.advanced();
     this.#parts.trimmer.advance();
+    this.#parts.archiver.advance();
     this.#parts.retention.advance();
   }
 
@@ -250,6 +252,7 @@ export class Group {
     this.#parts.links.send(peer, {
       ...this.#parts.clusterClock.message,
       ...this.#parts.capacity.report,
+      ...this.#parts.archiver.report,
       ...(notMember && { notMember }),
     });
   }
@@ -281,6 +284,7 @@ export class Group {
     this.#parts.orderer.committed(offset);
     this.#parts.readers.advanced();
     this.#parts.trimmer.advance();
+    this.#parts.archiver.advance();
     this.#parts.retention.advance();
   }
 
@@ -293,6 +297,7 @@ export class Group {
     if (role !== 'leader') {
       this.#parts.orderer.deposed();
       this.service.deposed();
+      this.#parts.archiver.advance();
     }
     if (!hasChanged) return;
     this.service.leaderChanged();
@@ -335,6 +340,7 @@ export class Group {
     this.#parts.trimmer.stop();
     this.#parts.donors.stop();
     this.#parts.replica.stop();
+    this.#parts.archiver.stop();
     this.#parts.assembler.stop();
     this.#parts.orderer.stop(error);
     this.#parts.readers.stop(error);
@@ -346,6 +352,7 @@ export class Group {
       this.#parts.pool.expire();
       this.#dial();
       this.#parts.bases.expire();
+      this.#parts.archiver.tick();
       this.#parts.retention.look();
       this.#measure();
       this.#doChores();

@@ -43,7 +43,8 @@ import type { Members } from './members.js';
 import type { Append, AppendResult, Orderer } from './orderer.js';
 import type { Directory } from '../identity/directory.js';
 import type { Identity } from '../identity/identity.js';
-import type { Trimmer } from './trimmer.js';
+import type { Archiver } from './archiving/archiver.js';
+import type { History } from './archiving/history.js';
 import type { Readers } from './readers.js';
 import { waitMsMax } from './readers.js';
 import type { Replica } from './replica.js';
@@ -71,7 +72,8 @@ export interface ServiceParts {
   readonly orderer: Orderer;
   readonly pool: StagingPool;
   readonly readers: Readers;
-  readonly trimmer: Pick<Trimmer, 'trim'>;
+  readonly archiver: Pick<Archiver, 'trim' | 'status'>;
+  readonly history: History;
   readonly memberRequests: MemberRequests;
   readonly bases: Pick<BaseTransfer, 'read'>;
   /** A body was staged: a reference may wait for it. */
@@ -168,7 +170,8 @@ export class Service implements LogLogService {
 
   async status(request: { clusterId?: string }): Promise<NodeStatus> {
     this.#check(request.clusterId);
-    const { store, members, replica, pool, orderer } = this.#parts;
+    const { store, members, replica, pool, orderer, history, archiver } = this.#parts;
+    const { status: archive } = archiver;
     const { role, term } = replica.role;
     const { clusterId, lineage, nodeId, incarnation } = this.#identity;
     return {
@@ -180,7 +183,7 @@ export class Service implements LogLogService {
       role,
       term,
       leader: members.leaderChange,
-      firstOffset: store.log.firstOffset,
+      firstOffset: history.firstOffset,
       durableOffset: store.durableOffset,
       commitOffset: store.commitOffset,
       endOffset: store.endOffset,
@@ -192,6 +195,7 @@ export class Service implements LogLogService {
       admitted: replica.admitted,
       repairs: this.#repairs,
       ...this.#parts.processStatus(),
+      ...(archive !== undefined && { archive }),
       ...(members.isRemoved && { removed: true }),
       ...(orderer.stalled !== null && { stalled: orderer.stalled }),
     };
@@ -234,7 +238,7 @@ export class Service implements LogLogService {
     if (replica.leadingTerm === null) throw members.notLeader();
     // A new leader, or one that was replaced, may not know yet how far the log goes.
     await this.#catchUp(signal);
-    return this.#parts.trimmer.trim(before);
+    return this.#parts.archiver.trim(before);
   }
 
   async changeMembers(
@@ -268,8 +272,11 @@ export class Service implements LogLogService {
   async readBase({ position, clusterId: expected }: ReadBaseRequest): Promise<BasePiece> {
     this.#check(expected);
     const { clusterId, clusterName, segmentBytesMax } = this.#identity;
-    const { firstOffset } = this.#parts.store.log;
-    const base = await this.#parts.bases.read(firstOffset, position);
+    const { history, bases, store } = this.#parts;
+    const { firstOffset } = history;
+    const isEvicted = firstOffset > 0 && firstOffset < store.log.firstOffset;
+    const load = isEvicted ? () => history.base(firstOffset) : undefined;
+    const base = await bases.read(firstOffset, position, load);
     return { clusterId, clusterName, segmentBytesMax, firstOffset, ...base };
   }
 

@@ -14,6 +14,8 @@ import type { NodeId } from '../raft/types.js';
 import type { Capacity } from './capacity.js';
 import type { ClusterClock } from './cluster-clock.js';
 import type { CommitWaits } from './commit-waits.js';
+import type { ArchiveState } from '../log/archive-state.js';
+import { archiveBody } from '../log/archive-state.js';
 import { cursorBody } from '../log/cursors.js';
 import type { Trim } from '../log/trim.js';
 import { trimBody } from '../log/trim.js';
@@ -149,6 +151,11 @@ export class Orderer {
     return this.#commitOwn('trim', trimBody(trim));
   }
 
+  /** Resolves when the new state of the archive is committed. */
+  archive(state: ArchiveState | null): Promise<void> {
+    return this.#commitOwn('archive', archiveBody(state));
+  }
+
   /** Resolves when the cursor is saved; without an offset, when it is removed. */
   async saveCursor(name: string, offset?: number): Promise<void> {
     if (this.problem !== undefined) throw this.problem;
@@ -166,7 +173,7 @@ export class Orderer {
     await this.#commitOwn('cursor', cursorBody(name, offset));
   }
 
-  async #commitOwn(kind: 'trim' | 'cursor', body: Buffer): Promise<void> {
+  async #commitOwn(kind: 'trim' | 'cursor' | 'archive', body: Buffer): Promise<void> {
     if (this.problem !== undefined) throw this.problem;
     const end = batchEnd(this.#replica.proposeOwn(kind, body).header);
     await new Promise<void>((resolve, reject) => {

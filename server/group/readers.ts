@@ -13,6 +13,7 @@ import type {
   TailRequest,
   TailStream,
 } from '../../proto/service.js';
+import type { History } from './archiving/history.js';
 import type { Store } from './store.js';
 import { isLoss } from '../log/corruption.js';
 import { isTooLate } from '../log/trim.js';
@@ -31,6 +32,9 @@ export const waitersMax = 65_536;
 
 /** Reads of the disk at a time: each holds a page in memory. */
 const diskReadsMax = 16;
+
+/** Concurrent reads of the archive. */
+const archiveReadsMax = 32;
 
 /** Reads that wait for one of these. */
 const diskReadsWaitingMax = 4096;
@@ -55,18 +59,27 @@ interface Waiter {
 
 export class Readers {
   readonly #store: ReadableLog;
+  readonly #history: History;
   readonly #clock: Clock;
   readonly #onFailed: (error: unknown) => void;
   readonly #waiters = new Set<Waiter>();
   readonly #tails = new Set<Tail>();
-  readonly #gate = new Gate(diskReadsMax);
+  readonly #gate = new Gate(diskReadsMax, 'the disk');
+  /** Separate, so that a slow archive does not delay local reads. */
+  readonly #archiveGate = new Gate(archiveReadsMax, 'the archive');
   /** Up to here waiters and tails have been told. */
   #toldOffset = 0;
   #stopped: LogLogError | null = null;
 
   /** `onFailed`: the disk does not give back what was written. */
-  constructor(store: ReadableLog, clock: Clock, onFailed: (error: unknown) => void) {
+  constructor(
+    store: ReadableLog,
+    history: History,
+    clock: Clock,
+    onFailed: (error: unknown) => void,
+  ) {
     this.#store = store;
+    this.#history = history;
     this.#clock = clock;
     this.#onFailed = onFailed;
   }
@@ -117,20 +130,23 @@ export class Readers {
   /** The page at an offset, empty at the end. */
   page(offset: number, limit: number): Page | Promise<Page> {
     const { log, readableOffset: commitOffset } = this.#store;
-    const { firstOffset } = log;
-    if (offset < firstOffset) {
-      const reason = `offset ${offset} has been trimmed; the log begins at ${firstOffset}`;
-      throw new LogLogError('OFFSET_TRIMMED', reason, { firstOffset });
-    }
+    this.#history.checkRetained(offset);
     if (offset >= commitOffset) {
       return { offset, next: offset, commitOffset, batches: Buffer.alloc(0) };
     }
     const bytesMax = Math.min(Math.max(limit || pageBytesDefault, headerBytes), pageBytesMax);
+    if (offset < log.firstOffset) return this.#readEvicted(offset, bytesMax, commitOffset);
     const recent = log.readRecent(offset, bytesMax, commitOffset);
     if (recent !== undefined) {
       return { offset: recent.offset, next: recent.next, commitOffset, batches: recent.bytes };
     }
-    return this.#gate.run(() => this.#readDisk(offset, bytesMax, commitOffset));
+    return this.#gate
+      .run(() => this.#readDisk(offset, bytesMax, commitOffset))
+      .catch((error: unknown) => {
+        if (!isTooLate(error)) throw error;
+        // The segment was removed meanwhile, and may be in the archive.
+        return this.page(offset, limit);
+      });
   }
 
   /** More may have become readable. */
@@ -150,6 +166,13 @@ export class Readers {
     this.#stopped = error;
     for (const waiter of this.#waiters) waiter.fail(error);
     for (const tail of this.#tails) tail.end(error);
+  }
+
+  async #readEvicted(offset: number, bytesMax: number, commitOffset: number): Promise<Page> {
+    const page = await this.#archiveGate.run(() =>
+      this.#history.read(offset, bytesMax, commitOffset),
+    );
+    return { offset: page.offset, next: page.next, commitOffset, batches: page.bytes };
   }
 
   async #readDisk(offset: number, bytesMax: number, commitOffset: number): Promise<Page> {
@@ -307,15 +330,17 @@ class Tail implements TailStream {
 /** Runs a few at a time, and the others in the order in which they came. */
 class Gate {
   readonly #queue: (() => void)[] = [];
+  readonly #resource: string;
   #free: number;
 
-  constructor(width: number) {
+  constructor(width: number, resource: string) {
+    this.#resource = resource;
     this.#free = width;
   }
 
   async run<Result>(work: () => Promise<Result>): Promise<Result> {
     if (this.#queue.length >= diskReadsWaitingMax) {
-      throw tooMany('reads are waiting for the disk', diskReadsWaitingMax);
+      throw tooMany(`reads are waiting for ${this.#resource}`, diskReadsWaitingMax);
     }
     if (this.#free > 0) this.#free -= 1;
     else await new Promise<void>((resolve) => this.#queue.push(resolve));

@@ -1,12 +1,14 @@
 /**
  * Removes old entries by itself, as far as the options ask for it. The leader decides, and trims the log on
  * every node (trimmer.ts). Only whole segments are removed, and the newest one always stays.
+ * With an archive they are evicted instead of trimmed, and stay readable.
  */
 import type { Clock } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import { decodeHeader } from '../../proto/batch.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { NodeSettings } from '../identity/options.js';
+import { isProtected, machineCursors } from '../log/cursors.js';
 import { apartMsMax } from './cluster-clock.js';
 import { reservedBytes } from './disk-quota.js';
 import type { Orderer } from './orderer.js';
@@ -23,9 +25,6 @@ const retryMs = 10_000;
 /** Between two looks while everything that is due is still needed. */
 const neededMs = 100;
 
-/** Cursors of replicated state. Without what they have not read, the state would be lost. */
-const neededCursors = /^machine\//;
-
 /** How long old entries are kept for a node that gets the log. */
 const waitMsMax = 600_000;
 
@@ -38,7 +37,12 @@ export interface RetentionParts {
   /** The least that a peer has on disk, of those that answer this leader. */
   readonly matched: () => number;
   readonly orderer: Pick<Orderer, 'problem'>;
-  readonly trimmer: Pick<Trimmer, 'trim'>;
+  readonly trimmer: Pick<Trimmer, 'trim' | 'firstOffset'>;
+  readonly archiver: {
+    readonly isEnabled: boolean;
+    readonly removableOffset: number;
+    evict(before: number): Promise<void>;
+  };
   readonly logger: Logger;
   /** Called when `isDeferred` becomes true. */
   readonly onDeferred: () => void;
@@ -95,23 +99,24 @@ export class Retention {
 
   /** This node leads, and has removed what it trimmed before. */
   get #mayTrim(): boolean {
-    const { orderer, store } = this.#parts;
-    const { log, tip } = store;
-    const isSettled = tip.trim === null || tip.trim.offset <= log.firstOffset;
+    const { orderer, store, trimmer } = this.#parts;
+    const isSettled = trimmer.firstOffset === store.log.firstOffset;
     return isSettled && this.#bases.length > 1 && orderer.problem === undefined;
   }
 
   /** Where the log can begin, ascending: now, or after a trim. */
   get #bases(): readonly number[] {
     const { log, readableOffset } = this.#parts.store;
-    return log.segments.slice(0, segmentsPerTrimMax + 1).filter((base) => base <= readableOffset);
+    const end = Math.min(readableOffset, this.#parts.archiver.removableOffset);
+    return log.segments.slice(0, segmentsPerTrimMax + 1).filter((base) => base <= end);
   }
 
   async #trimIfDue(): Promise<void> {
-    const { clock, orderer, trimmer, logger } = this.#parts;
+    const { clock, orderer, trimmer, archiver, logger } = this.#parts;
     try {
       const due = await this.#allowed();
       if (due === undefined) return;
+      if (archiver.isEnabled) return await archiver.evict(due.before);
       const { firstOffset } = await trimmer.trim(due.before);
       logger.info({ firstOffset, reason: due.reason }, 'removed old entries');
       const cursors = this.#cursorsBefore(firstOffset).map(([name]) => name);
@@ -138,7 +143,7 @@ export class Retention {
     if (needed >= due.before) return due;
     this.#defer();
     const free = this.#bases.findLast((base) => base <= needed) ?? 0;
-    const mayHurry = !cursors.some(([name]) => neededCursors.test(name));
+    const mayHurry = !cursors.some(([name]) => isProtected(name));
     const urgent = mayHurry ? await this.#due(2) : undefined;
     if (urgent !== undefined && urgent.before > free) return urgent;
     if (free > store.log.firstOffset) return { ...due, before: free };
@@ -162,7 +167,10 @@ export class Retention {
   }
 
   #cursorsBefore(offset: number): (readonly [name: string, offset: number])[] {
-    return [...this.#parts.store.committed.cursors].filter(([, position]) => position < offset);
+    const { store, archiver } = this.#parts;
+    const cursors = [...store.committed.cursors].filter(([, position]) => position < offset);
+    // Consumers can read evicted entries. A machine must be able to start while the archive is unavailable.
+    return archiver.isEnabled ? cursors.filter(([name]) => machineCursors.test(name)) : cursors;
   }
 
   /** What is too much if `factor` times the length and the age of the options are kept. */

@@ -1,7 +1,7 @@
 /**
  * Trims the log. The leader computes the base where the log is to begin, and orders a `trim` batch with its
  * digest. When that is committed and on its own disk, each node computes the same base, and only then
- * deletes what is before it.
+ * deletes what is before it. Nodes execute an eviction (archiving/archive-removal.ts) in the same way.
  */
 import type { Clock, Timer } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -11,6 +11,7 @@ import type { Logger } from '../../common/logger.js';
 import type { BaseFile, EncodedBase } from '../log/base.js';
 import { dropBasesBefore, encodeBase, loadBase, saveBase, stateAt } from '../log/base.js';
 import { isLoss } from '../log/corruption.js';
+import { checkUnreferenced } from '../log/cursors.js';
 import type { Place } from '../log/scan.js';
 import type { Trim } from '../log/trim.js';
 import type { BaseTransfer } from './base-transfer.js';
@@ -27,6 +28,7 @@ interface Computed extends EncodedBase {
 export interface TrimmerParts {
   readonly clock: Clock;
   readonly store: Store;
+  readonly lineage: number;
   readonly orderer: Pick<Orderer, 'problem' | 'trim'>;
   readonly bases: Pick<BaseTransfer, 'forTrim'>;
   readonly logger: Logger;
@@ -57,8 +59,25 @@ export class Trimmer {
    */
   async trim(before: number): Promise<TrimReply> {
     const { store, orderer } = this.#parts;
+    this.checkTrim(before);
+    const offset = store.log.segments.findLast((base) => base <= before) ?? 0;
+    const base = await this.baseAt(offset);
+    if (store.tip.archive !== null) {
+      throw new LogLogError('UNAVAILABLE', 'archiving was enabled during the trim; retry');
+    }
+    // Another trim may have been ordered meanwhile.
+    if (base !== undefined && offset > this.firstOffset) {
+      checkUnreferenced(store.tip.cursors, offset);
+      await orderer.trim({ offset, digest: base.digest });
+    }
+    return { firstOffset: this.firstOffset };
+  }
+
+  /** Throws unless this node leads and `before` is an offset in the log. */
+  checkTrim(before: number): void {
+    const { store, orderer } = this.#parts;
     if (orderer.problem !== undefined) throw orderer.problem;
-    const { log, readableOffset: end } = store;
+    const { readableOffset: end } = store;
     if (!Number.isSafeInteger(before) || before < 0) {
       const reason = `offset must be a non-negative integer, got ${before}`;
       throw new LogLogError('OFFSET_INVALID', reason);
@@ -67,27 +86,25 @@ export class Trimmer {
       const reason = `cannot trim before ${before}: the log ends at ${end}`;
       throw new LogLogError('OFFSET_BEYOND_END', reason, { end });
     }
-    const offset = log.segments.findLast((base) => base <= before) ?? 0;
-    const base = await this.#exclusively(async () =>
-      offset > this.#firstOffset ? this.#compute(offset) : undefined,
-    );
-    // Another trim may have been ordered meanwhile.
-    if (base !== undefined && offset > this.#firstOffset) {
-      await orderer.trim({ offset, digest: base.digest });
-    }
-    return { firstOffset: this.#firstOffset };
   }
 
-  /** Where the log begins, or will soon. */
-  get #firstOffset(): number {
+  /** The base where a local segment starts; undefined unless that is after `firstOffset`. */
+  baseAt(offset: number): Promise<EncodedBase | undefined> {
+    return this.#exclusively(async () =>
+      offset > this.firstOffset ? this.#compute(offset) : undefined,
+    );
+  }
+
+  /** Where the log on the disk begins, or will soon. */
+  get firstOffset(): number {
     const { log, tip } = this.#parts.store;
-    return Math.max(log.firstOffset, tip.trim?.offset ?? 0);
+    return Math.max(log.firstOffset, tip.localTrim(this.#parts.lineage)?.offset ?? 0);
   }
 
   /** More is committed or durable, and perhaps a `trim` batch. */
   advance(): void {
     const { store, onFailed } = this.#parts;
-    const { trim } = store.committed;
+    const trim = store.committed.localTrim(this.#parts.lineage);
     if (trim === null || trim.offset <= store.log.firstOffset || this.#isRunning) return;
     if (this.#committed?.trim !== trim) this.#committed = { trim, end: store.commitOffset };
     // Before the trim is on this disk, a power cut would take it away, and what it deletes with it. Of a log
@@ -131,7 +148,9 @@ export class Trimmer {
       await dropBasesBefore(disk, directory, store.log.firstOffset);
       this.#computed = null;
       if (store.log.firstOffset !== trim.offset) return;
-      logger.info({ firstOffset: trim.offset }, 'trimmed the log');
+      if (trim.offset <= store.committed.firstOffset)
+        logger.info({ firstOffset: trim.offset }, 'trimmed the log');
+      else logger.info({ localOffset: trim.offset }, 'evicted archived segments');
       if (!this.#isStopped) onTrimmed(base.place);
     } catch (error) {
       const passes = isLoss(error) || (error instanceof DiskError && error.noSpace);

@@ -3,6 +3,7 @@ import { bodyBytesMax, nodesMax } from '../../proto/limits.js';
 import type { Logger } from '../../common/logger.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
+import { parseArchiveUrl } from '../../common/parse/archive-url.js';
 import { quiet } from '../../common/logger.js';
 import type { NodeId } from '../raft/types.js';
 import type { HostPort } from './host-port.js';
@@ -70,6 +71,16 @@ export interface NodeOptions extends SecurityOptions {
   readonly retainAgeMs?: number;
   /** The leader removes the oldest segments while its file system has less room than this. */
   readonly retainFreeBytes?: number;
+  /**
+   * `s3://bucket/prefix` or `file:///path`, the same on every node. The leader copies the log there, and the
+   * `retain` options then only free disk space: older entries are read from the archive. `off` on every node
+   * ends archiving, and trims the entries that are no longer on disk.
+   */
+  readonly archive?: string;
+  /** How often the entries of an incomplete segment are archived; 60 seconds by default. */
+  readonly archiveIntervalMs?: number;
+  /** The leader trims archived segments whose newest entry is older. By default they are kept forever. */
+  readonly archiveRetainAgeMs?: number;
 }
 
 const nodeOptionTypes: OptionTypes<NodeOptions> = {
@@ -102,6 +113,9 @@ const nodeOptionTypes: OptionTypes<NodeOptions> = {
   retainBytes: optionTypes.number,
   retainAgeMs: optionTypes.number,
   retainFreeBytes: optionTypes.number,
+  archive: optionTypes.text,
+  archiveIntervalMs: optionTypes.number,
+  archiveRetainAgeMs: optionTypes.number,
 };
 
 /** A Map has no enumerable properties, so it would silently configure a single-node cluster. */
@@ -145,6 +159,10 @@ export interface NodeSettings extends Pick<SecurityOptions, 'tls' | 'access'> {
   /** Infinity: for good. */
   readonly retainAgeMs: number;
   readonly retainFreeBytes: number;
+  /** A canonical URL, or `archiveOff`. */
+  readonly archive: string | undefined;
+  readonly archiveIntervalMs: number;
+  readonly archiveRetainAgeMs: number;
 }
 
 const mebibyte = 2 ** 20;
@@ -164,6 +182,8 @@ export const defaults = {
   retainBytes: Infinity,
   retainAgeMs: Infinity,
   retainFreeBytes: 0,
+  archiveIntervalMs: 60_000,
+  archiveRetainAgeMs: Infinity,
 } as const;
 
 /** Checks and completes options. Throws CONFIG_INVALID. */
@@ -215,8 +235,25 @@ export function resolveOptions(options: NodeOptions): NodeSettings {
         ? peerAddress?.replace(/\d+$/, '0')
         : options.advertise,
     logger: options.logger ?? quiet,
+    archive: checkedArchive(options),
     ...checkedNumbers(options),
   };
+}
+
+/** The value of the `archive` option that ends archiving. */
+export const archiveOff = 'off';
+
+/** Throws CONFIG_INVALID. */
+export function parseArchiveOption(text: string): string {
+  return text === archiveOff ? text : parseArchiveUrl(text).url;
+}
+
+function checkedArchive({ archive, archiveRetainAgeMs }: NodeOptions): string | undefined {
+  if (archive !== undefined) return parseArchiveOption(archive);
+  if (archiveRetainAgeMs === undefined) return undefined;
+  throw invalid(
+    'archiveRetainAgeMs (--archive-retain-age) requires archive (--archive); without an archive, use retainAgeMs (--retain-age)',
+  );
 }
 
 function checkedPeers({ id: own, peers: given }: NodeOptions): ReadonlyMap<NodeId, string> {
@@ -300,6 +337,8 @@ function checkedNumbers(options: NodeOptions) {
     retainBytes: integer('retainBytes', '--retain-bytes', 64 * 1024),
     retainAgeMs: integer('retainAgeMs', '--retain-age', 1000),
     retainFreeBytes: integer('retainFreeBytes', '--retain-free', 0),
+    archiveIntervalMs: integer('archiveIntervalMs', '--archive-interval', 1000),
+    archiveRetainAgeMs: integer('archiveRetainAgeMs', '--archive-retain-age', 1000),
   };
 }
 

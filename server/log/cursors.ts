@@ -1,11 +1,34 @@
 /** Named cursors: how far consumers have read. A `cursor` batch saves or removes one. */
 import { checkEntries, encodeEntries } from '../../proto/entries.js';
-import { assert } from '../../proto/errors.js';
+import { assert, LogLogError } from '../../proto/errors.js';
 import { entryLengthBytes } from '../../proto/limits.js';
 import { asCount, asList, asText } from '../disk/json-file.js';
 
 /** Offsets by name, in the order in which the names came into the log. */
 export type Cursors = ReadonlyMap<string, number>;
+
+/** Cursors of replicated state. Retention keeps what they have not read, or the state would be lost. */
+export const machineCursors = /^machine\//;
+
+/** Cursors of state that refers to entries of the log. They prevent every trim, but no eviction. */
+export const referenceCursors = /^archive\//;
+
+/** Whether automatic trims must never pass this cursor. */
+export function isProtected(name: string): boolean {
+  return machineCursors.test(name) || referenceCursors.test(name);
+}
+
+/** Throws CONDITION_FAILED if entries before `offset` are still referenced. */
+export function checkUnreferenced(cursors: Cursors, offset: number): void {
+  for (const [name, position] of cursors) {
+    if (position >= offset || !referenceCursors.test(name)) continue;
+    throw new LogLogError(
+      'CONDITION_FAILED',
+      `cannot remove the entries before offset ${offset}: cursor ${name} marks those from ` +
+        `${position} on as in use; wait until it has advanced`,
+    );
+  }
+}
 
 /** Two entries: the name, and the offset in decimal digits. Without an offset, the cursor is removed. */
 export function cursorBody(name: string, offset: number | undefined): Buffer {

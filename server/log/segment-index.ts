@@ -52,6 +52,11 @@ export class SegmentIndex {
     return this.#starts[this.#countUpTo(offset) - 1] ?? this.baseOffset;
   }
 
+  /** The first known start of a batch after `offset`. */
+  startAfter(offset: number): number | undefined {
+    return this.#starts[this.#countUpTo(offset)];
+  }
+
   encode(endOffset: number): Buffer {
     const checksumAt = startsAt + this.#starts.length * startBytes;
     const bytes = Buffer.alloc(checksumAt + checksumBytes);
@@ -171,7 +176,7 @@ export async function readSealedIndex(
 
 /** The header of the batch that holds the byte at `offset`; throws DATA_CORRUPT. */
 export async function findBatch(
-  window: SegmentWindow,
+  window: Pick<SegmentWindow, 'baseOffset' | 'bytesAt'>,
   index: SegmentIndex,
   offset: number,
 ): Promise<BatchHeader> {

@@ -100,6 +100,10 @@ export interface NodeReport {
   readonly firstOffset?: number;
   /** The offset up to which the sender can store appends and keep its reserved disk space. */
   readonly offsetLimit?: number;
+  /** The sender's `archive` option. */
+  readonly archive?: string;
+  /** Set if the sender's log records an archive. */
+  readonly hasArchive?: boolean;
 }
 
 /** Sent to every connected peer once per second, and after each trim. */

@@ -234,6 +234,7 @@ t.test('status --json keeps its names', async (t) => {
       peerBytesSent: Number,
       lineage: Number,
       removed: false,
+      archive: null,
       error: null,
       staged: {
         matchedBatches: Number,

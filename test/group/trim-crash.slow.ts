@@ -57,6 +57,7 @@ async function trim(store: Store): Promise<void> {
     const trimmer = new Trimmer({
       clock: systemClock,
       store,
+      lineage: 1,
       bases: { forTrim: () => undefined },
       orderer: { problem: undefined, trim: async () => undefined },
       logger: quiet,

@@ -40,6 +40,7 @@ async function started() {
   const trimmer = new Trimmer({
     clock,
     store,
+    lineage: 1,
     bases: { forTrim: () => undefined },
     orderer: { problem: undefined, trim: async (trim) => void ordered.push(trim) },
     logger: quiet,

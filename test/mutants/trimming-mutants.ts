@@ -4,8 +4,8 @@ import type { Mutation } from './mutation.js';
 
 export const trimmingMutations: readonly Mutation[] = [
   breaks('a trim is committed first', 'trim-uncommitted', 'deletes what a trim gives up too soon', [
-    'const { trim } = store.committed;',
-    'const { trim } = store.tip;',
+    'store.committed.localTrim(this.#parts.lineage)',
+    'store.tip.localTrim(this.#parts.lineage)',
     'advance',
   ]),
   breaks('a trim is committed first', 'trim-starved', 'never trims while the log grows', [

@@ -1,0 +1,78 @@
+/**
+ * Deletes objects that no restore needs: tails that another object contains, and the trimmed part of the log.
+ *
+ * A restore that lacks the `trim` batch expects the trimmed objects, and a running restore or a lagging node may
+ * still read them. So they are deleted only some time after that batch is archived. A marker object records
+ * that moment, so the delay survives restarts and leader changes.
+ */
+import type { LogState } from '../log/log-state.js';
+import type { Inventory } from './inventory.js';
+import type { StoredObject } from './object-store.js';
+import type { Uploader } from './uploader.js';
+
+export const deleteDelayMsDefault = 24 * 60 * 60 * 1000;
+
+/** Uploads continue after this many deletions. */
+const deletesPerRunMax = 32;
+
+export class Cleanup {
+  readonly #delayMs: number;
+  /** A trim without a marker, and an offset after its batch. */
+  #unmarked: { readonly offset: number; readonly batchEnd: number } | null = null;
+
+  constructor(delayMs: number) {
+    this.#delayMs = delayMs;
+  }
+
+  /** Returns whether more is to be deleted now. */
+  async run(uploader: Uploader, committed: LogState, nowMs: number): Promise<boolean> {
+    const { inventory, segmentsEnd } = uploader;
+    await this.#markTrim(uploader, committed, nowMs);
+    const due = inventory.all('trim').filter(({ timeMs }) => timeMs + this.#delayMs <= nowMs);
+    const obsolete = [
+      ...containedTails(inventory, committed.firstOffset, segmentsEnd),
+      ...objectsBefore(inventory, Math.min(committed.firstOffset, due.at(-1)?.offset ?? 0)),
+      ...due,
+    ];
+    for (const { name } of obsolete.slice(0, deletesPerRunMax)) await inventory.delete(name);
+    return obsolete.length > deletesPerRunMax;
+  }
+
+  async #markTrim(
+    uploader: Uploader,
+    { firstOffset, endOffset }: LogState,
+    nowMs: number,
+  ): Promise<void> {
+    const { inventory } = uploader;
+    const marked = inventory.all('trim').at(-1)?.offset ?? 0;
+    if (marked >= firstOffset || objectsBefore(inventory, firstOffset).length === 0) return;
+    this.#unmarked ??= { offset: firstOffset, batchEnd: endOffset };
+    if (uploader.endOffset < this.#unmarked.batchEnd) return;
+    await inventory.put(inventory.bucket.names.trim(this.#unmarked.offset, nowMs), []);
+    this.#unmarked = null;
+  }
+}
+
+/** Bases come first, so that the oldest remaining base is always followed by its segments. */
+function objectsBefore(inventory: Inventory, before: number): StoredObject[] {
+  if (before === 0) return [];
+  return (['base', 'tail', 'segment', 'index'] as const)
+    .flatMap((type) => inventory.all(type))
+    .filter(({ offset }) => offset < before);
+}
+
+function containedTails(
+  inventory: Inventory,
+  firstOffset: number,
+  segmentsEnd: number,
+): StoredObject[] {
+  const tails = inventory.all('tail').sort((a, b) => a.offset - b.offset || b.end - a.end);
+  const contained: StoredObject[] = [];
+  let coveredEnd = segmentsEnd;
+  for (const tail of tails) {
+    if (tail.offset < firstOffset) continue;
+    if (tail.end <= coveredEnd) contained.push(tail);
+    else if (tail.size === tail.end - tail.offset) coveredEnd = tail.end;
+  }
+  return contained;
+}

@@ -1,0 +1,73 @@
+/** Reads consecutive batches of one segment and verifies their digests and hash chain before an upload. */
+import type { Clock } from '../../common/clock.js';
+import { hasDigest } from '../../proto/batch.js';
+import { assert } from '../../proto/errors.js';
+import type { Page } from '../log/recent.js';
+import { batchesOf } from '../log/recent.js';
+import type { OnBatch, Place } from '../log/scan.js';
+import { misfit, placeAfter } from '../log/scan.js';
+import type { SegmentFormat } from '../log/segment.js';
+import { corrupt, encodeSegmentHeader, fitsSegment } from '../log/segment.js';
+import { SegmentIndex } from '../log/segment-index.js';
+import type { Inventory } from './inventory.js';
+
+/** Hashing this much delays an append by well under a millisecond. */
+const pageBytes = 256 * 1024;
+
+export interface RunSource {
+  readonly clock: Clock;
+  readonly format: SegmentFormat;
+  readonly read: (offset: number, limit: number, below: number) => Promise<Page>;
+}
+
+export interface Run {
+  readonly start: Place;
+  readonly end: Place;
+  readonly parts: readonly Buffer[];
+  readonly index: SegmentIndex;
+}
+
+/** From `start` to the end of the segment at `baseOffset`, or to `below`. Throws DATA_CORRUPT. */
+export async function readRun(
+  { clock, format: { segmentBytesMax }, read }: RunSource,
+  baseOffset: number,
+  start: Place,
+  below: number,
+  onBatch?: OnBatch,
+): Promise<Run> {
+  const index = new SegmentIndex(baseOffset);
+  const parts: Buffer[] = [];
+  let end = start;
+  while (end.offset < below) {
+    const page = await read(end.offset, pageBytes, below);
+    assert(page.next > end.offset, 'a run ends between two batches');
+    for (const batch of batchesOf(page)) {
+      const { header, headerBytes, body } = batch;
+      if (!fitsSegment(header, baseOffset, segmentBytesMax)) break;
+      const reason = hasDigest(batch)
+        ? misfit(header, headerBytes, end, baseOffset, segmentBytesMax)
+        : 'body digest does not match';
+      if (reason !== undefined) throw corrupt(baseOffset, end.offset, reason);
+      index.add(header.offset);
+      onBatch?.(header, body);
+      end = placeAfter(header);
+    }
+    if (end.offset > page.offset) parts.push(page.bytes.subarray(0, end.offset - page.offset));
+    if (end.offset < page.next) break;
+    await new Promise<void>((resolve) => clock.soon(resolve));
+  }
+  return { start, end, parts, index };
+}
+
+/** Uploads a run that is a complete segment. The index goes first, so that every segment has one. */
+export async function putSegment(
+  inventory: Inventory,
+  format: SegmentFormat,
+  { start, end, parts, index }: Run,
+): Promise<void> {
+  const { names } = inventory.bucket;
+  const { offset: baseOffset, chain, term } = start;
+  const header = encodeSegmentHeader({ ...format, baseOffset, chain, term });
+  await inventory.put(names.index(baseOffset), [index.encode(end.offset)]);
+  await inventory.put(names.segment(baseOffset), [header, ...parts]);
+}

@@ -1,0 +1,44 @@
+/** What the leader's archive tasks need of their group. */
+import type { Clock } from '../../../common/clock.js';
+import type { Buckets } from '../../archive/bucket.js';
+import type { Identity } from '../../identity/identity.js';
+import type { NodeSettings } from '../../identity/options.js';
+import type { NodeReport } from '../../peers/peer-messages.js';
+import type { NodeId } from '../../raft/types.js';
+import type { Members } from '../members.js';
+import type { Orderer } from '../orderer.js';
+import type { Replica } from '../replica.js';
+import type { Store } from '../store.js';
+import type { Trimmer } from '../trimmer.js';
+import type { History } from './history.js';
+
+export interface ArchiveContext {
+  readonly settings: Pick<
+    NodeSettings,
+    'archive' | 'archiveIntervalMs' | 'archiveRetainAgeMs' | 'logger'
+  >;
+  readonly identity: Identity;
+  /** Whether this node is a founder that started before the first entry was appended. */
+  readonly isNewCluster: boolean;
+  readonly deleteDelayMs: number;
+  readonly clock: Clock;
+  /** The time of the cluster, as in the timestamps of entries. */
+  readonly nowMs: () => number;
+  readonly store: Store;
+  readonly history: History;
+  readonly buckets: Buckets;
+  readonly members: Members;
+  /** The latest report of each connected peer. */
+  readonly reports: ReadonlyMap<NodeId, NodeReport>;
+  readonly replica: Pick<Replica, 'leadingTerm' | 'membership' | 'changeMembers'>;
+  readonly orderer: Pick<Orderer, 'trim' | 'archive'>;
+  readonly trimmer: Pick<Trimmer, 'trim' | 'checkTrim' | 'baseAt' | 'firstOffset'>;
+}
+
+/** One term of a leader. */
+export interface LeaderContext extends ArchiveContext {
+  /** Aborted when the term ends. */
+  readonly signal: AbortSignal;
+  /** Throws NOT_LEADER or NO_LEADER after the term: what was decided in it may no longer be ordered. */
+  readonly checkLeading: () => void;
+}

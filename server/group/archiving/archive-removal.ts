@@ -1,0 +1,158 @@
+/**
+ * Orders the removal of archived entries. An eviction removes them from the disks, a trim also from the archive.
+ * Both upload the base at their offset first, and neither passes the uploaded segments.
+ */
+import { asLogLogError, LogLogError } from '../../../proto/errors.js';
+import type { TrimReply } from '../../../proto/service.js';
+import { downloadBase } from '../../archive/bucket.js';
+import type { Inventory } from '../../archive/inventory.js';
+import { missingObject } from '../../archive/object-store.js';
+import { readRun } from '../../archive/verified-run.js';
+import type { EncodedBase } from '../../log/base.js';
+import { encodeBase } from '../../log/base.js';
+import { checkUnreferenced, isProtected } from '../../log/cursors.js';
+import type { LeaderContext } from './archive-context.js';
+import { Expiry } from './expiry.js';
+import type { UploadSession } from './upload-session.js';
+
+/** The pause after a trim by age has failed. */
+const retryMs = 10_000;
+
+export class ArchiveRemoval {
+  readonly #context: LeaderContext;
+  readonly #uploads: UploadSession;
+  readonly #expiry: Expiry;
+  readonly #cursorExpiry: Expiry;
+  #isTrimming = false;
+  #expiryDueMs = 0;
+
+  constructor(context: LeaderContext, uploads: UploadSession) {
+    this.#context = context;
+    this.#uploads = uploads;
+    const { archiveRetainAgeMs } = context.settings;
+    this.#expiry = new Expiry(context, archiveRetainAgeMs);
+    this.#cursorExpiry = new Expiry(context, 2 * archiveRetainAgeMs);
+  }
+
+  /** Where `archiveRetainAgeMs` would trim the log if there were no cursors. */
+  get expiredOffset(): number {
+    return this.#expiry.offset;
+  }
+
+  /** Resolves when the eviction of the segments before `offset`, where one starts, is committed. */
+  async evict(offset: number): Promise<void> {
+    const { store, trimmer, orderer, checkLeading } = this.#context;
+    const { inventory } = this.#uploads.requireArchived(offset);
+    const base = await trimmer.baseAt(offset);
+    if (base === undefined) return;
+    await this.#confirmStored(inventory, offset);
+    await inventory.put(inventory.bucket.names.base(offset), base.parts);
+    checkLeading();
+    const { archive } = store.tip;
+    if (archive === null || offset <= trimmer.firstOffset) return;
+    await orderer.archive({ ...archive, evict: { offset, digest: base.digest } });
+  }
+
+  /** Like `Trimmer.trim`. Throws UNAVAILABLE while the entries are not archived; clients retry. */
+  async trim(before: number): Promise<TrimReply> {
+    const { store, trimmer, orderer, checkLeading } = this.#context;
+    if (this.#isTrimming) throw new LogLogError('UNAVAILABLE', 'another trim is in progress');
+    const offset = this.#segmentStart(before);
+    if (offset <= store.tip.firstOffset) return { firstOffset: store.tip.firstOffset };
+    const { inventory } = this.#uploads.requireArchived(offset);
+    this.#isTrimming = true;
+    try {
+      const base = (await trimmer.baseAt(offset)) ?? (await this.#coldBase(inventory, offset));
+      await inventory.put(inventory.bucket.names.base(offset), base.parts);
+      checkLeading();
+      checkUnreferenced(store.tip.cursors, offset);
+      await orderer.trim({ offset, digest: base.digest });
+      this.#uploads.review(false);
+      return { firstOffset: offset };
+    } catch (error) {
+      // The end of the term cancels requests. The client is to retry on the new leader.
+      checkLeading();
+      throw error;
+    } finally {
+      this.#isTrimming = false;
+    }
+  }
+
+  /** Trims what is older than `archiveRetainAgeMs`. Called every second; never rejects. */
+  async expire(): Promise<void> {
+    const { settings, clock, signal } = this.#context;
+    const { archiveRetainAgeMs, logger } = settings;
+    if (archiveRetainAgeMs === Infinity || clock.monotonicMs() < this.#expiryDueMs) return;
+    this.#expiryDueMs = Infinity;
+    try {
+      const before = await this.#dueOffset();
+      if (before !== undefined) {
+        const { firstOffset } = await this.trim(before);
+        const reason = `archiveRetainAgeMs is ${archiveRetainAgeMs}`;
+        logger.info({ firstOffset, reason }, 'removed old entries');
+        const cursors = this.#cursorsBefore(firstOffset);
+        if (cursors.length > 0)
+          logger.warn({ cursors }, 'removed entries that a cursor has not read');
+      }
+      this.#expiryDueMs = 0;
+    } catch (error) {
+      this.#expiryDueMs = clock.monotonicMs() + retryMs;
+      const { code, message: reason } = asLogLogError(error);
+      if (!signal.aborted) logger.warn({ code, reason }, 'cannot remove old entries yet');
+    }
+  }
+
+  /** The listing may be an hour old, and the objects are about to become the only copy. */
+  async #confirmStored(inventory: Inventory, before: number): Promise<void> {
+    const { store, names, signal } = inventory.bucket;
+    for (const offset of this.#context.store.log.segments.filter((base) => base < before)) {
+      const name = names.segment(offset);
+      const [stored] = await store.list(name, signal);
+      if (stored?.name === name && stored.size === inventory.sizeOf(name)) continue;
+      this.#uploads.review(true);
+      throw missingObject(store, name);
+    }
+  }
+
+  #segmentStart(offset: number): number {
+    const { log, tip } = this.#context.store;
+    if (offset <= tip.firstOffset) return offset;
+    const local = log.segments.findLast((base) => base <= offset);
+    if (local !== undefined) return local;
+    const segments = this.#uploads.requireArchived(offset).inventory.all('segment');
+    return segments.findLast((segment) => segment.offset <= offset)?.offset ?? 0;
+  }
+
+  /** Replays the segments after the nearest earlier base, at most those of one eviction. */
+  async #coldBase(inventory: Inventory, offset: number): Promise<EncodedBase> {
+    const { store, history, clock } = this.#context;
+    const nearest = inventory.all('base').findLast((base) => base.offset <= offset)?.offset ?? 0;
+    const from = Math.max(nearest, store.committed.firstOffset);
+    const state = from === 0 ? store.genesis : (await downloadBase(inventory.bucket, from)).state;
+    while (state.endOffset < offset) {
+      await readRun(history.source, state.endOffset, state.place, offset, (...batch) =>
+        state.apply(...batch),
+      );
+    }
+    return encodeBase(state, () => new Promise((resolve) => clock.soon(resolve)));
+  }
+
+  /** As with `retainAgeMs`, a protected cursor prevents a trim, and any other doubles the age. */
+  async #dueOffset(): Promise<number | undefined> {
+    const { uploader } = this.#uploads;
+    if (uploader === undefined || this.#isTrimming) return undefined;
+    await this.#expiry.update(uploader);
+    await this.#cursorExpiry.update(uploader);
+    const { cursors, firstOffset } = this.#context.store.tip;
+    const limits = [...cursors].map(([name, offset]) =>
+      isProtected(name) ? offset : Math.max(offset, this.#cursorExpiry.offset),
+    );
+    const before = Math.min(this.#expiry.offset, ...limits);
+    return before >= (uploader.inventory.segmentEnd(firstOffset) ?? Infinity) ? before : undefined;
+  }
+
+  #cursorsBefore(before: number): string[] {
+    const { cursors } = this.#context.store.committed;
+    return [...cursors].filter(([, offset]) => offset < before).map(([name]) => name);
+  }
+}

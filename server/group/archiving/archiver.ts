@@ -1,0 +1,194 @@
+/** Runs the archive tasks while this node leads, and reports their progress. */
+import { LogLogError } from '../../../proto/errors.js';
+import type { ArchiveStatus, TrimReply } from '../../../proto/service.js';
+import { archiveOff } from '../../identity/options.js';
+import type { NodeReport } from '../../peers/peer-messages.js';
+import type { ArchiveContext } from './archive-context.js';
+import { ArchiveRemoval } from './archive-removal.js';
+import { UploadSession } from './upload-session.js';
+
+/** How long a leader that shuts down waits for its last upload. */
+const flushMsMax = 1500;
+
+/** A new leader reports no lag for this long, unless it has listed the archive or failed to. */
+const unknownLagMsMax = 10_000;
+
+interface Leadership {
+  readonly term: number;
+  readonly sinceMs: number;
+  readonly ending: AbortController;
+  readonly uploads: UploadSession;
+  readonly removal: ArchiveRemoval;
+}
+
+export class Archiver {
+  readonly #context: ArchiveContext;
+  #leadership: Leadership | undefined;
+  /** No unarchived batch is older than `timeMs`. `offset` is that of the batch it was read from. */
+  #oldest: { offset: number | undefined; timeMs: number | undefined } = {
+    offset: undefined,
+    timeMs: undefined,
+  };
+
+  constructor(context: ArchiveContext) {
+    this.#context = context;
+  }
+
+  /** Whether the log has an archive, or is configured to get one. Only archived entries are removed then. */
+  get isEnabled(): boolean {
+    return this.#url !== undefined;
+  }
+
+  get #url(): string | undefined {
+    const { store, settings } = this.#context;
+    const recorded = store.tip.archive ?? store.committed.archive;
+    return recorded?.url ?? (settings.archive === archiveOff ? undefined : settings.archive);
+  }
+
+  /** Whether this node or a peer knows of an archive. */
+  get isExpected(): boolean {
+    const reports = [...this.#context.reports.values()];
+    return this.isEnabled || reports.some(({ hasArchive }) => hasArchive === true);
+  }
+
+  /** What this node tells its peers. */
+  get report(): NodeReport {
+    const { archive } = this.#context.settings;
+    const hasArchive = this.#context.store.tip.archive !== null;
+    return { ...(archive !== undefined && { archive }), ...(hasArchive && { hasArchive }) };
+  }
+
+  /** Retention may remove the segments before this offset from the disks. */
+  get removableOffset(): number {
+    return this.isEnabled ? (this.#leadership?.uploads.evictableOffset ?? 0) : Infinity;
+  }
+
+  get status(): ArchiveStatus | undefined {
+    const url = this.#url;
+    if (url === undefined) return undefined;
+    const { store, nowMs } = this.#context;
+    const common = { url, localOffset: store.log.firstOffset };
+    const archivedOffset = this.#archivedOffset;
+    if (archivedOffset === undefined) return common;
+    const problem = this.#leadership?.uploads.problem;
+    const lagBytes = Math.max(0, store.commitOffset - archivedOffset);
+    const sinceMs = this.#oldest.timeMs ?? store.committed.lastTimeMs;
+    const lagMs = lagBytes === 0 ? 0 : Math.max(0, nowMs() - sinceMs);
+    return {
+      ...common,
+      archivedOffset,
+      lagBytes,
+      lagMs,
+      expiredOffset: this.#leadership?.removal.expiredOffset ?? 0,
+      ...(problem !== undefined && { problem }),
+    };
+  }
+
+  /** Called when more is committed or durable, and when the role changes. */
+  advance(): void {
+    this.#review()?.uploads.advance();
+  }
+
+  /** Called every second. */
+  tick(): void {
+    this.#context.history.expire();
+    const leadership = this.#review();
+    if (leadership === undefined) return;
+    leadership.uploads.run();
+    void leadership.removal.expire();
+    void this.#measureLag();
+  }
+
+  /** Trims the log, with or without an archive. */
+  trim(before: number): Promise<TrimReply> {
+    const { trimmer } = this.#context;
+    if (!this.isEnabled) return trimmer.trim(before);
+    trimmer.checkTrim(before);
+    return this.#removal().trim(before);
+  }
+
+  evict(before: number): Promise<void> {
+    return this.#removal().evict(before);
+  }
+
+  /** Tries to upload the rest of the log before a shutdown. */
+  async flush(): Promise<void> {
+    const flushed = this.#review()?.uploads.flush();
+    if (flushed === undefined) return;
+    await new Promise<void>((resolve) => {
+      const timer = this.#context.clock.after(flushMsMax, resolve);
+      void flushed.then(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
+  }
+
+  /** Call after the replica has stopped. */
+  stop(): void {
+    this.#review();
+    this.#context.history.stop();
+    this.#context.buckets.close();
+  }
+
+  #removal(): ArchiveRemoval {
+    const leadership = this.#review();
+    if (leadership !== undefined) return leadership.removal;
+    throw new LogLogError('UNAVAILABLE', 'the leader has changed; retry');
+  }
+
+  /** Tasks start once the first batch of the term is committed: the recorded archive is final then. */
+  #review(): Leadership | undefined {
+    if (this.#leadership === undefined && !this.isEnabled) return undefined;
+    const { replica, store } = this.#context;
+    const term = replica.leadingTerm;
+    if (this.#leadership?.term === term) return this.#leadership;
+    this.#leadership?.ending.abort();
+    const isReady = term === store.committed.lastTerm;
+    this.#leadership = isReady ? this.#begin(term) : undefined;
+    return this.#leadership;
+  }
+
+  #begin(term: number): Leadership {
+    const { replica, members, clock } = this.#context;
+    const ending = new AbortController();
+    const { signal } = ending;
+    const checkLeading = (): void => {
+      if (signal.aborted || replica.leadingTerm !== term) throw members.notLeader();
+    };
+    const context = { ...this.#context, signal, checkLeading };
+    const uploads = new UploadSession(context);
+    const removal = new ArchiveRemoval(context, uploads);
+    this.#oldest = { offset: undefined, timeMs: undefined };
+    return { term, sinceMs: clock.monotonicMs(), ending, uploads, removal };
+  }
+
+  /** Without a listing of a restorable archive, the whole local part counts as lag. */
+  get #archivedOffset(): number | undefined {
+    if (this.#leadership === undefined || !this.isEnabled) return undefined;
+    const { store, clock } = this.#context;
+    const { uploads, sinceMs } = this.#leadership;
+    if (uploads.uploader !== undefined) return uploads.uploader.endOffset;
+    const isStarting =
+      uploads.problem === undefined && clock.monotonicMs() - sinceMs < unknownLagMsMax;
+    return isStarting ? undefined : store.log.firstOffset;
+  }
+
+  async #measureLag(): Promise<void> {
+    const { store, history, nowMs } = this.#context;
+    const offset = this.#archivedOffset;
+    if (offset === undefined || offset === this.#oldest.offset) return;
+    if (offset >= store.readableOffset) {
+      this.#oldest = { offset: undefined, timeMs: nowMs() };
+      return;
+    }
+    this.#oldest = { ...this.#oldest, offset };
+    const oldest = this.#oldest;
+    try {
+      oldest.timeMs = Math.min(nowMs(), await history.timeAt(offset));
+    } catch {
+      // The uploader reads the same batch, and reports the error.
+      oldest.offset = undefined;
+    }
+  }
+}

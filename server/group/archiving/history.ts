@@ -1,0 +1,129 @@
+/**
+ * The log as readers see it: the evicted part in the archive, followed by the part on this disk. Raft, repair
+ * and the scrubber know only the local part.
+ *
+ * The archive is read at the URL that the log records, whatever this node is configured with.
+ */
+import { setMaxListeners } from 'node:events';
+import type { Clock } from '../../../common/clock.js';
+import { asLogLogError, LogLogError } from '../../../proto/errors.js';
+import type { Buckets } from '../../archive/bucket.js';
+import { downloadBase } from '../../archive/bucket.js';
+import { ColdReader } from '../../archive/cold-reader.js';
+import type { RunSource } from '../../archive/verified-run.js';
+import { encodeBase, readBase } from '../../log/base.js';
+import { isLoss } from '../../log/corruption.js';
+import type { Page } from '../../log/recent.js';
+import { batchesOf } from '../../log/recent.js';
+import { isTooLate } from '../../log/trim.js';
+import type { Store } from '../store.js';
+
+export interface HistoryParts {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly buckets: Buckets;
+  /** Whether anything other than the committed state indicates an archive. */
+  readonly expectsArchive: () => boolean;
+}
+
+export class History {
+  /** Reads the whole log, for uploads and bases. */
+  readonly source: RunSource;
+  readonly #parts: HistoryParts;
+  readonly #stopping = new AbortController();
+  #cold: ColdReader | undefined;
+
+  constructor(parts: HistoryParts) {
+    const { clock, store } = parts;
+    this.#parts = parts;
+    this.source = { clock, format: store.files.format, read: (...range) => this.read(...range) };
+    // Each request in flight adds a listener.
+    setMaxListeners(0, this.#stopping.signal);
+  }
+
+  /**
+   * Everything before this offset is trimmed. A node that has just restarted or installed a base may not have
+   * reached the `archive` batch yet. It must not report evicted entries as trimmed: readers would skip them.
+   */
+  get firstOffset(): number {
+    const { log, committed } = this.#parts.store;
+    if (committed.firstOffset >= log.firstOffset) return log.firstOffset;
+    const mayBeEvicted = committed.archive !== null || this.#parts.expectsArchive();
+    return mayBeEvicted ? committed.firstOffset : log.firstOffset;
+  }
+
+  /** Throws OFFSET_TRIMMED. */
+  checkRetained(offset: number): void {
+    const { firstOffset } = this;
+    if (offset >= firstOffset) return;
+    const reason = `offset ${offset} has been trimmed; the log begins at ${firstOffset}`;
+    throw new LogLogError('OFFSET_TRIMMED', reason, { firstOffset });
+  }
+
+  /** Like `Log.read`. A failure of the archive is UNAVAILABLE or DATA_CORRUPT. */
+  async read(offset: number, limit: number, below: number): Promise<Page> {
+    const { log } = this.#parts.store;
+    if (offset >= log.firstOffset) {
+      try {
+        return await log.read(offset, limit, below);
+      } catch (error) {
+        if (!isTooLate(error)) throw error;
+      }
+    }
+    const end = Math.min(below, log.firstOffset);
+    return this.#fromArchive(offset, (cold) => cold.read(offset, limit, end));
+  }
+
+  /** The timestamp of the committed batch that holds `offset`; Infinity at the end of the log. */
+  async timeAt(offset: number): Promise<number> {
+    const [batch] = batchesOf(await this.read(offset, 1, this.#parts.store.readableOffset));
+    return batch?.header.timeMs ?? Infinity;
+  }
+
+  /** The base file at `firstOffset` or at the start of the local part. */
+  async base(offset: number): Promise<Buffer> {
+    const { files, genesis } = this.#parts.store;
+    if (offset === 0) return Buffer.concat((await encodeBase(genesis)).parts);
+    const local = await readBase(files.disk, files.directory, offset);
+    if (local !== undefined) return local;
+    const { bytes } = await this.#fromArchive(offset, ({ bucket }) => downloadBase(bucket, offset));
+    return bytes;
+  }
+
+  expire(): void {
+    this.#cold?.expire();
+  }
+
+  stop(): void {
+    this.#stopping.abort();
+  }
+
+  async #fromArchive<T>(offset: number, read: (cold: ColdReader) => Promise<T>): Promise<T> {
+    this.checkRetained(offset);
+    try {
+      return await read(await this.#coldReader());
+    } catch (error) {
+      this.checkRetained(offset);
+      if (isLoss(error)) throw error;
+      const reason = `cannot read offset ${offset} from the archive: ${asLogLogError(error).message}`;
+      throw new LogLogError('UNAVAILABLE', reason, { cause: error });
+    }
+  }
+
+  async #coldReader(): Promise<ColdReader> {
+    const { store, clock, buckets } = this.#parts;
+    const { archive } = store.committed;
+    if (archive === null) {
+      const reason = 'this node has not yet learned whether older entries are archived or trimmed';
+      throw new LogLogError('UNAVAILABLE', `${reason}; retry, or use another node`);
+    }
+    const bucket = await buckets.open(archive, this.#stopping.signal);
+    if (
+      this.#cold?.bucket.store !== bucket.store ||
+      this.#cold.bucket.names.lineage !== archive.lineage
+    ) {
+      this.#cold = new ColdReader(bucket, clock, store.files.format.segmentBytesMax);
+    }
+    return this.#cold;
+  }
+}
