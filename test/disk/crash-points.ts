@@ -11,12 +11,14 @@ export async function atEveryCrash(
 ): Promise<number> {
   for (let nth = 1; ; nth += 1) {
     const disk = await prepare();
+    const cutAt = disk.operations + nth;
     disk.cutPowerAt(nth);
     const finished = await Promise.race([
       work(disk).then(() => true),
       disk.powerCut.then(() => false),
     ]);
     for (let seed = 1; seed <= survivorsEach; seed += 1) await check(disk.crash(seed));
-    if (finished) return nth - 1;
+    // An operation that throws, such as opening a missing file, skips its power cut.
+    if (finished && disk.operations < cutAt) return nth - 1;
   }
 }
