@@ -206,6 +206,22 @@ export function startProgress(
   };
 }
 
+/** Shows a bar from the first report of `work` until it ends. */
+export async function withProgress<T>(
+  label: string,
+  work: (onProgress: (doneBytes: number, totalBytes: number) => void) => Promise<T>,
+): Promise<T> {
+  let progress: Progress | undefined;
+  try {
+    return await work((doneBytes, totalBytes) => {
+      progress ??= startProgress(label, totalBytes);
+      progress.update(doneBytes);
+    });
+  } finally {
+    progress?.stop();
+  }
+}
+
 function timeLeft(elapsedMs: number, share: number): string {
   const seconds = Math.ceil((elapsedMs / 1000) * (1 / share - 1));
   if (!Number.isFinite(seconds)) return 'starting';

@@ -3,11 +3,13 @@ import { Command } from 'commander';
 import { access } from 'node:fs/promises';
 import { systemClock, systemRandom } from '../common/system.js';
 import type { Recovered } from '../server/index.js';
-import { recoverNode, systemDisk } from '../server/index.js';
+import { archiveEndIfAhead, recoverNode, systemDisk, withStore } from '../server/index.js';
 import type { JsonOption } from './command-options.js';
-import { examples, jsonOption } from './command-options.js';
-import { printLines } from './output.js';
+import { examples, jsonOption, withinDeadline } from './command-options.js';
+import { describeError, printLines, warn } from './output.js';
 import { parsePath } from './paths.js';
+
+const archiveTimeoutMs = 30_000;
 
 interface RecoverCommandOptions extends JsonOption {
   readonly data: string;
@@ -41,7 +43,31 @@ export function recoverCommand(): Command {
           ? [JSON.stringify(recovered)]
           : [...lossLines(recovered), `${id} is the only member of ${acceptLossOf} now`]),
       );
+      await compareWithArchive(recovered);
     });
+}
+
+/** Only warns: the node is usable either way, and recovery leaves the old lineage's objects intact. */
+async function compareWithArchive({ archive, ...log }: Recovered): Promise<void> {
+  if (archive === undefined) return;
+  const { url, lineage } = archive;
+  try {
+    const end = await withinDeadline(archiveTimeoutMs, (signal) =>
+      withStore(url, (store) =>
+        archiveEndIfAhead({ store, clock: systemClock, signal }, { ...log, lineage }),
+      ),
+    );
+    if (end === undefined) return;
+    warn(
+      `the archive ends at ${end} and has entries that this node lacks` +
+        `; to keep them, do not start this node, and run 'loglog restore ${url} --lineage ${lineage}' with a new --data`,
+    );
+  } catch (error) {
+    warn(
+      `cannot compare the log with its archive: ${describeError(error).message}` +
+        `; compare the end of the log with that in 'loglog verify ${url} --lineage ${lineage}'`,
+    );
+  }
 }
 
 function lossLines({ endOffset, committedOffset, ...log }: Recovered): string[] {

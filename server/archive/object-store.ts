@@ -45,6 +45,19 @@ export function storeFailure(operation: StoreOperation, url: string, reason: str
   return new LogLogError('UNAVAILABLE', `cannot ${operation} ${url}: ${reason}`);
 }
 
+/** The store rejected the request, so it will fail until the configuration changes. */
+export function storeRefusal(operation: StoreOperation, url: string, reason: string): LogLogError {
+  return new StoreRefusal('UNAVAILABLE', storeFailure(operation, url, reason).message);
+}
+
+class StoreRefusal extends LogLogError {}
+
+export function isOutage(error: unknown): boolean {
+  return (
+    error instanceof LogLogError && error.code === 'UNAVAILABLE' && !(error instanceof StoreRefusal)
+  );
+}
+
 export function missingObject({ url }: ObjectStore, name: string): LogLogError {
   return new LogLogError(
     'DATA_CORRUPT',

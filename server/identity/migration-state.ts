@@ -1,4 +1,4 @@
-/** Identity files that a node must not start on: that of format 1, and that of an unfinished migration. */
+/** Identity files that a node must not start on: that of format 1, and those of an unfinished migration or restore. */
 import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import type { SlotFormat } from '../disk/slot-file.js';
@@ -8,6 +8,9 @@ export const format1Identity: SlotFormat = { fileName: 'identity', magic: 'LLid'
 
 /** Written first by a migration, and replaced atomically by the real identity as its last step. */
 export const placeholderIdentity: SlotFormat = { ...format1Identity, version: 0 };
+
+/** The same for a restore. */
+export const restoringIdentity: SlotFormat = { ...format1Identity, version: 0xffff };
 
 /** Whether the directory has a readable identity file of this version. */
 export async function hasIdentityOf(
@@ -24,12 +27,18 @@ export async function hasIdentityOf(
   }
 }
 
-/** Throws FORMAT_UNKNOWN if the directory needs `loglog migrate`. */
+/** Throws FORMAT_UNKNOWN if the directory needs `loglog migrate` or `loglog restore`. */
 export async function checkMigrated(disk: Disk, directory: string): Promise<void> {
   if (await hasIdentityOf(disk, directory, format1Identity)) {
     throw new LogLogError(
       'FORMAT_UNKNOWN',
       `data directory ${directory} uses format 1; convert it with 'loglog migrate ${directory} --data NEW'`,
+    );
+  }
+  if (await hasIdentityOf(disk, directory, restoringIdentity)) {
+    throw new LogLogError(
+      'FORMAT_UNKNOWN',
+      `the restore into ${directory} did not finish; run 'loglog restore' again, or empty the directory`,
     );
   }
   if (await hasIdentityOf(disk, directory, placeholderIdentity)) {

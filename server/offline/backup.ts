@@ -17,12 +17,14 @@ import type { BackupManifest } from '../log/backup-manifest.js';
 import { loadManifest, saveManifest } from '../log/backup-manifest.js';
 import { decodeBase, digestOfBase, loadBase, readBase } from '../log/base.js';
 import { loadCheckpoint } from '../log/checkpoint.js';
+import type { LogState } from '../log/log-state.js';
 import { fileHeaderBytes, segmentsIn } from '../log/segment.js';
 import { listSegments, openWindow } from '../log/segment-files.js';
 import type { LineageEnvironment } from './lineage.js';
-import { beginLineage } from './lineage.js';
+import { beginRestoredLineage } from './lineage.js';
 import type { OfflineEnvironment } from './offline-log.js';
 import { OfflineLog } from './offline-log.js';
+import { inRestoreDirectory } from './restore-directory.js';
 
 /** The log that is copied. */
 export interface CopiedLog extends BackupManifest {
@@ -122,6 +124,10 @@ export class LogCopy {
     return this.#log.store.endOffset;
   }
 
+  get state(): LogState {
+    return this.#log.store.tip;
+  }
+
   /** Whole, committed batches. They are durable when it resolves. Throws DATA_CORRUPT if they do not fit. */
   async append(bytes: Buffer): Promise<void> {
     const { endOffset, endChain } = this.#log.store.tip;
@@ -158,10 +164,7 @@ export async function restoreBackup(
   checkName('id (--id)', id);
   checkName('clusterName (--cluster-name)', clusterName);
   const source = await copiedLogIn(disk, backup);
-  await disk.makeDirectory(directory);
-  const lock = await disk.lock(directory);
-  try {
-    await checkEmpty(disk, directory, new Set(['lock']));
+  return inRestoreDirectory(disk, directory, async () => {
     const copy = await LogCopy.openRestored(environment, directory, source);
     try {
       for await (const bytes of batchesIn(disk, backup)) await copy.append(bytes);
@@ -179,11 +182,9 @@ export async function restoreBackup(
     }
     const { clusterId, segmentBytesMax } = source;
     const cluster = { clusterId, segmentBytesMax, clusterName, nodeId: id };
-    await beginLineage(environment, directory, cluster);
+    await beginRestoredLineage(environment, directory, cluster);
     return endOffset;
-  } finally {
-    await lock.release();
-  }
+  });
 }
 
 async function copiedLogIn(disk: Disk, directory: string): Promise<CopiedLog> {

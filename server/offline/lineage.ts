@@ -17,6 +17,8 @@ import { drawIncarnation, drawNumber } from '../identity/directory.js';
 import { HardState } from '../identity/hard-state.js';
 import type { Identity } from '../identity/identity.js';
 import { loadIdentity, saveIdentity } from '../identity/identity.js';
+import type { ArchiveState } from '../log/archive-state.js';
+import { archiveBody, archiveVersion } from '../log/archive-state.js';
 import type { LogState } from '../log/log-state.js';
 import { membershipBody } from '../log/membership-body.js';
 import { findMember, foundedBy } from '../raft/membership.js';
@@ -42,7 +44,11 @@ export interface Recovered {
   readonly lastTerm: number;
   /** The latest that the node has heard of; a leader of a later term than `lastTerm` may have appended. */
   readonly term: number;
+  /** Where the lost cluster archived its log, if it did. */
+  readonly archive?: Pick<ArchiveState, 'url' | 'lineage'>;
 }
+
+type FoundingKind = 'membership' | 'archive';
 
 /** Of the identity, what stays. */
 type ClusterOfOne = Pick<Identity, 'clusterId' | 'clusterName' | 'nodeId' | 'segmentBytesMax'>;
@@ -82,50 +88,90 @@ export async function recoverNode(
   }
 }
 
-/** The caller holds the directory's lock. */
-export async function beginLineage(
+async function beginLineage(
   { disk, clock, random }: LineageEnvironment,
   directory: string,
-  cluster: ClusterOfOne,
+  old: Identity,
 ): Promise<Recovered> {
-  const { clusterId, nodeId, clusterName, segmentBytesMax } = cluster;
   const term = await lastTermHeard(disk, directory);
-  const log = await OfflineLog.open({ disk, clock }, directory, cluster);
+  const log = await OfflineLog.open({ disk, clock }, directory, old);
   const { tip, commitOffset } = log.store;
-  const { lastTerm, lastTimeMs, endOffset } = tip;
+  const { lastTerm, lastTimeMs, endOffset, archive } = tip;
   const recovered = {
-    clusterId,
+    clusterId: old.clusterId,
     endOffset,
     lastTerm,
     committedOffset: commitOffset,
     lastTimeMs: endOffset === 0 ? null : lastTimeMs,
     term: Math.max(term, lastTerm),
+    ...(archive !== null && { archive: { url: archive.url, lineage: old.lineage } }),
   };
-  const incarnation = drawIncarnation(random);
+  const identity = newIdentity(old, random);
   const newTerm = recovered.term + 1;
   try {
-    await saveIdentity(disk, directory, {
-      clusterId,
-      clusterName,
-      nodeId,
-      segmentBytesMax,
-      incarnation,
-      lineage: drawNumber(random),
-      members: [nodeId],
-      // A founder that never started would count as a member that has promised nothing.
-      founders: {},
-    });
+    await saveIdentity(disk, directory, identity);
     await log.start();
-    const alone = onlyMember(tip, nodeId, incarnation);
-    await log.append([membershipBatch(tip, clock, newTerm, alone)]);
+    const body = membershipBody(onlyMember(tip, identity));
+    await log.append([nextBatch(tip, clock, newTerm, 'membership', body)]);
   } finally {
     await log.close();
   }
-  const noPromises = { term: newTerm, vote: null, admitted: null };
-  const hardState = await HardState.create(disk, directory, noPromises);
-  await hardState.save(newTerm, null, incarnation);
-  await hardState.close();
+  await admit(disk, directory, newTerm, identity);
   return recovered;
+}
+
+/**
+ * Completes a restore; the caller holds the directory's lock. There is no old identity to retire, so the
+ * new one is saved last and marks the directory as complete. `archive` holds what was not downloaded.
+ */
+export async function beginRestoredLineage(
+  { disk, clock, random }: LineageEnvironment,
+  directory: string,
+  cluster: ClusterOfOne,
+  archive?: ArchiveState,
+): Promise<void> {
+  const identity = newIdentity(cluster, random);
+  const log = await OfflineLog.open({ disk, clock }, directory, cluster);
+  const term = log.store.tip.lastTerm + 1;
+  const append = (kind: FoundingKind, body: Buffer): Promise<void> =>
+    log.append([nextBatch(log.store.tip, clock, term, kind, body)]);
+  try {
+    await log.start();
+    const alone = onlyMember(log.store.tip, identity);
+    const version = archive === undefined ? alone.version : Math.max(alone.version, archiveVersion);
+    await append('membership', membershipBody({ ...alone, version }));
+    if (archive !== undefined) await append('archive', archiveBody(archive));
+  } finally {
+    await log.close();
+  }
+  await admit(disk, directory, term, identity);
+  await saveIdentity(disk, directory, identity);
+}
+
+function newIdentity(cluster: ClusterOfOne, random: RandomSource): Identity {
+  const { clusterId, nodeId, clusterName, segmentBytesMax } = cluster;
+  return {
+    clusterId,
+    clusterName,
+    nodeId,
+    segmentBytesMax,
+    incarnation: drawIncarnation(random),
+    lineage: drawNumber(random),
+    members: [nodeId],
+    // A founder that never started would count as a member that has promised nothing.
+    founders: {},
+  };
+}
+
+async function admit(
+  disk: Disk,
+  directory: string,
+  term: number,
+  { incarnation }: Identity,
+): Promise<void> {
+  const hardState = await HardState.create(disk, directory, { term, vote: null, admitted: null });
+  await hardState.save(term, null, incarnation);
+  await hardState.close();
 }
 
 /** 0 if the file is corrupt: what the node has promised binds it only in the lineage that it leaves. */
@@ -138,21 +184,21 @@ async function lastTermHeard(disk: Disk, directory: string): Promise<number> {
   }
 }
 
-function onlyMember({ memberships }: LogState, id: NodeId, incarnation: number): Membership {
+function onlyMember({ memberships }: LogState, { nodeId: id, incarnation }: Identity): Membership {
   const last = memberships.at(-1) ?? foundedBy([id], new Map());
   const address = findMember(last, id)?.address ?? '';
   const { version } = last;
   return { members: [{ id, incarnation, address }], voters: [id], previousVoters: [], version };
 }
 
-function membershipBatch(
+function nextBatch(
   { endOffset: offset, endChain, lastTimeMs }: LogState,
   clock: Clock,
   term: number,
-  membership: Membership,
+  kind: FoundingKind,
+  body: Buffer,
 ): Batch {
-  const body = membershipBody(membership);
   const timeMs = Math.max(lastTimeMs, clock.wallMs());
-  const fields = { ...ownProposal('membership', body), offset, term, timeMs };
+  const fields = { ...ownProposal(kind, body), offset, term, timeMs };
   return buildBatch(fields, body, endChain);
 }

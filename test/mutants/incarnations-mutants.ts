@@ -182,6 +182,7 @@ export const incarnationMutations: readonly Mutation[] = [
   changesNothing('one-number-fewer', 'never draws one of the numbers', [
     'Math.max(firstIncarnation + 1,',
     'Math.max(firstIncarnation + 2,',
+    'drawIncarnation',
   ]),
   breaks(
     'incarnations end',

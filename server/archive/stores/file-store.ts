@@ -7,7 +7,7 @@ import { DiskError } from '../../disk/disk.js';
 import { systemDisk as disk } from '../../disk/system-disk.js';
 import { attempt, unlessMissing } from '../../disk/system-errors.js';
 import type { ByteRange, ObjectStore, StoredObject, StoreOperation } from '../object-store.js';
-import { byName, missingObject, storeFailure } from '../object-store.js';
+import { byName, missingObject, storeFailure, storeRefusal } from '../object-store.js';
 import { runStoreCall } from '../store-call.js';
 
 const timeoutMs = 5 * 60_000;
@@ -135,7 +135,8 @@ export class FileStore implements ObjectStore {
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       const remedy = 'check the mount, its permissions and its free space';
-      throw storeFailure(operation, url, `${error.systemCode}; ${remedy}`);
+      const failure = error.systemCode === 'EACCES' ? storeRefusal : storeFailure;
+      throw failure(operation, url, `${error.systemCode}; ${remedy}`);
     } finally {
       pending = undefined;
     }

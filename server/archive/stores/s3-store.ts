@@ -7,7 +7,7 @@ import type { ArchiveLocation } from '../../../common/parse/archive-url.js';
 import { systemClock } from '../../../common/system.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { ByteRange, ObjectStore, StoredObject, StoreOperation } from '../object-store.js';
-import { byName, missingObject, storeFailure } from '../object-store.js';
+import { byName, missingObject, storeFailure, storeRefusal } from '../object-store.js';
 import { runStoreCall } from '../store-call.js';
 import { explain, failureOf, isTransient } from './s3-errors.js';
 import type { Variables } from './s3-settings.js';
@@ -139,9 +139,10 @@ export class S3Store implements ObjectStore {
           return await send(aborted);
         } catch (error) {
           const failure = failureOf(error);
+          const reason = explain(operation, failure);
+          if (failure.status === 403) throw storeRefusal(operation, url, reason);
           const delayMs = isTransient(failure) ? retryDelaysMs[attempt] : undefined;
-          if (delayMs === undefined)
-            throw storeFailure(operation, url, explain(operation, failure));
+          if (delayMs === undefined) throw storeFailure(operation, url, reason);
           await sleep(delayMs, undefined, { signal: aborted });
         }
       }

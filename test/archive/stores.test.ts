@@ -1,0 +1,98 @@
+/** The stores that need no server, and the settings of all stores. */
+import assert from 'node:assert/strict';
+import { readdir, utimes, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import t from 'tap';
+import { parseArchiveUrl } from '../../common/parse/archive-url.js';
+import { LogLogError } from '../../proto/errors.js';
+import { openStore } from '../../server/archive/stores/open-store.js';
+import { s3Settings } from '../../server/archive/stores/s3-settings.js';
+import { MemoryObjectStore } from '../../testing/memory-object-store.js';
+import { seededRandom } from '../../testing/seeded-random.js';
+import { VirtualClock } from '../../testing/virtual-clock.js';
+import { fc } from '../harness/seeds.js';
+import { temporaryDirectory } from '../harness/temporary.js';
+import { testContract } from './store-contract.js';
+
+t.test('the memory store meets the contract', async (t) => {
+  const clock = new VirtualClock();
+  await clock.run(testContract(t, new MemoryObjectStore(clock, seededRandom(1))));
+});
+
+t.test('the file store meets the contract', async (t) => {
+  const path = join(await temporaryDirectory(t), 'new é 100%');
+  await testContract(t, await openStore(pathToFileURL(path).href));
+});
+
+t.test('writers that share a directory publish whole objects and remove leftovers', async (t) => {
+  const path = await temporaryDirectory(t);
+  const url = pathToFileURL(path).href;
+  const [one, other] = [await openStore(url), await openStore(url)];
+  const parts = (letter: string): Buffer[] => Array.from({ length: 20 }, () => Buffer.from(letter));
+  await Promise.all([one.put('x', parts('a')), other.put('x', parts('b'))]);
+  t.match(String(await one.get('x')), /^(a{20}|b{20})$/);
+  for (const name of ['abandoned', 'active']) await writeFile(join(path, '.unfinished', name), '');
+  await utimes(join(path, '.unfinished', 'abandoned'), 1, 1);
+  await t.rejects(one.put('x/y', []), { code: 'UNAVAILABLE', message: /x\/y: E[A-Z]+; check/ });
+  t.same(await readdir(join(path, '.unfinished')), ['active']);
+  t.same(await one.list(''), [{ name: 'x', size: 20 }]);
+});
+
+t.test('archive URLs have one canonical form, and errors do not repeat them', async (t) => {
+  t.has(parseArchiveUrl('S3://logs/a/b/'), {
+    url: 's3://logs/a/b',
+    bucket: 'logs',
+    prefix: 'a/b/',
+  });
+  t.has(parseArchiveUrl('s3://logs/'), { url: 's3://logs', prefix: '' });
+  t.has(parseArchiveUrl('file:///a/../b c/'), { url: 'file:///b%20c', path: '/b c' });
+  const invalid = [
+    '',
+    '/hidden',
+    's3://',
+    's3://key:hidden@logs',
+    's3://logs?key=hidden',
+    's3://logs/../hidden',
+    'https://hidden',
+    'file://hidden/a',
+    'file:///',
+    'file:///hidden%',
+    `s3://logs/${'hidden'.repeat(200)}`,
+  ];
+  for (const text of invalid) {
+    t.throws(() => parseArchiveUrl(text), { code: 'CONFIG_INVALID', message: /^(?!.*hidden)/ });
+  }
+  const unit = fc.constantFrom('a', 'é', '/', '.', ' ', '%20', '%25', '%23', '%2f', '\\', '~');
+  fc.assert(
+    fc.property(fc.constantFrom('s3://logs/', 'file:///'), fc.string({ unit }), (start, rest) => {
+      let location;
+      try {
+        location = parseArchiveUrl(start + rest);
+      } catch (error) {
+        return assert.ok(error instanceof LogLogError);
+      }
+      assert.deepEqual(parseArchiveUrl(location.url), location);
+    }),
+  );
+});
+
+t.test('AWS variables select the endpoint, region, addressing and keys', async (t) => {
+  const endpoint = 'http://127.0.0.1:8333';
+  const custom = { AWS_ENDPOINT_URL: endpoint };
+  t.has(s3Settings(custom), { endpoint, region: 'us-east-1', forcePathStyle: true });
+  t.has(s3Settings({ ...custom, AWS_S3_FORCE_PATH_STYLE: 'false' }), { forcePathStyle: false });
+  t.has(s3Settings({ AWS_ENDPOINT_URL: 'other', AWS_ENDPOINT_URL_S3: endpoint }), { endpoint });
+  t.has(s3Settings({ AWS_REGION: '', AWS_DEFAULT_REGION: 'eu-west-1' }), {
+    region: 'eu-west-1',
+    forcePathStyle: false,
+  });
+  const keys = { AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'b\n', AWS_SESSION_TOKEN: 'c' };
+  t.same(s3Settings(keys).credentials, {
+    accessKeyId: 'a',
+    secretAccessKey: 'b',
+    sessionToken: 'c',
+  });
+  t.throws(() => s3Settings({ AWS_ACCESS_KEY_ID: 'a' }), /set both/);
+  t.throws(() => s3Settings({ AWS_ENDPOINT_URL: '127.0.0.1:8333' }), /must be an http/);
+});
