@@ -7,9 +7,12 @@ import { seeds } from '../harness/seeds.js';
 import { Campaign, describeTotals } from './campaign.js';
 import { explain } from './failure.js';
 
+/** The session request of a killed producer arrives after that of its successor. */
+const delayedSessionSeed = 659_592_223;
+
 /** One takes two to three seconds of a core. */
 const plans = [
-  { mode: 'survive', tried: seeds(30, 30) },
+  { mode: 'survive', tried: [delayedSessionSeed, ...seeds(30, 30)] },
   { mode: 'halt', tried: seeds(15, 15) },
 ] as const;
 

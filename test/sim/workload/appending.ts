@@ -132,8 +132,16 @@ export async function appendInTurn(actor: Actor): Promise<void> {
   const { dice, world } = actor;
   const appends: { readonly entry: Buffer; readonly opened: OpenAppend }[] = [];
   let acknowledged = 0;
+  /**
+   * Processes that were killed while opening their session. Sessions are ordered by their arrival at the leader, so
+   * each of these requests may still arrive and fence one successor.
+   */
+  let unansweredOpens = 0;
   const work = async (writer: Writer): Promise<void> => {
-    const last = await writer.last({ timeoutMs: 60_000 });
+    const last = await writer.last({ timeoutMs: 60_000 }).catch((error: LogLogError) => {
+      if (error.code === 'CLOSED') unansweredOpens += 1;
+      throw error;
+    });
     let next = appends.findIndex(({ entry }) => last?.data.equals(entry)) + 1;
     if (next < acknowledged) {
       const counts = `${next} entries instead of ${acknowledged}`;
@@ -160,7 +168,8 @@ export async function appendInTurn(actor: Actor): Promise<void> {
     const working = work(client.writer({ producer: actor.name })).catch((error: unknown) => {
       if (!(error instanceof LogLogError)) throw error;
       isTrimmed = error.code === 'OFFSET_TRIMMED';
-      actor.surprise(error, ['OFFSET_TRIMMED', 'DEADLINE', 'CLOSED']);
+      if (error.code === 'EPOCH_FENCED' && unansweredOpens > 0) unansweredOpens -= 1;
+      else actor.surprise(error, ['OFFSET_TRIMMED', 'DEADLINE', 'CLOSED']);
     });
     await world.cluster.sleep(dice.scaled(5, 3000));
     await client.close({ timeoutMs: 0 }).catch(ignoreDeadline);
