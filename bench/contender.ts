@@ -15,9 +15,19 @@ export interface Measured {
    * arrival of the entry at the reader. Null where single entries are not timed.
    */
   readonly latencyMs: LatencyMs | null;
+  /** CPU cores that the load generator used, if it can leave out preparation and verification. */
+  readonly driverCores?: number;
 }
 
-export const contenderNames = ['loglog', 'etcd', 'jetstream', 'jetstreamSynced', 'redis'] as const;
+export const contenderNames = [
+  'loglog',
+  'etcd',
+  'jetstream',
+  'jetstreamSynced',
+  'redis',
+  'ursula',
+  'external',
+] as const;
 export type ContenderName = (typeof contenderNames)[number];
 
 export interface Contender {

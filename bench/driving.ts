@@ -39,18 +39,15 @@ export async function measurePeer(
   seconds: number,
 ): Promise<Measured> {
   switch (workload.kind) {
-    case 'append':
-      return appendFor(
-        (entry) => log.append(entry),
-        workload.entryBytes,
-        workload.inFlight,
-        seconds,
-      );
+    case 'append': {
+      const appends = Array<Append>(workload.inFlight).fill((entry) => log.append(entry));
+      return appendFor(appends, workload.entryBytes, seconds);
+    }
     case 'bulk': {
       const { entryBytes } = workload;
       const append = (entry: Buffer) => log.appendInBulk?.(entry) ?? log.append(entry);
-      const inFlight = log.bulkInFlight(entryBytes);
-      return { ...(await appendFor(append, entryBytes, inFlight, seconds)), latencyMs: null };
+      const appends = Array<Append>(log.bulkInFlight(entryBytes)).fill(append);
+      return { ...(await appendFor(appends, entryBytes, seconds)), latencyMs: null };
     }
     case 'read':
       return readFor(log, workload, seconds);
@@ -59,16 +56,18 @@ export async function measurePeer(
   }
 }
 
-async function appendFor(
-  append: PeerLog['append'],
+type Append = PeerLog['append'];
+
+/** Calls each of `appends` in its own closed loop. */
+export async function appendFor(
+  appends: readonly Append[],
   entryBytes: number,
-  inFlight: number,
   seconds: number,
 ): Promise<Measured> {
   const entry = new Payload(entryBytes).entry();
   const latencies = new Latencies();
   const tally = new Tally({ seconds, warmUpSeconds: warmUpSecondsFor(seconds) });
-  const appendInTurn = async () => {
+  const appendInTurn = async (append: Append) => {
     let calledMs = performance.now();
     while (calledMs < tally.endMs) {
       await append(entry);
@@ -77,7 +76,7 @@ async function appendFor(
       calledMs = nowMs;
     }
   };
-  await Promise.all(Array.from({ length: inFlight }, appendInTurn));
+  await Promise.all(appends.map(appendInTurn));
   return { ...tally.measured(performance.now()), latencyMs: latencies.summary };
 }
 
@@ -121,7 +120,11 @@ export async function repeat(
   await Promise.all(Array.from({ length: inFlight }, workInTurn));
 }
 
-async function tailFor(log: PeerLog, workload: TailWorkload, seconds: number): Promise<Measured> {
+export async function tailFor(
+  log: Pick<PeerLog, 'append' | 'tail'>,
+  workload: TailWorkload,
+  seconds: number,
+): Promise<Measured> {
   const { entryBytes } = workload;
   const entry = new Payload(entryBytes).entry();
   const arrivals = new Arrivals(entryBytes);

@@ -22,8 +22,9 @@ export async function describeMachine(directory: string): Promise<string> {
   const cores = cpus();
   const memory = `${Math.round(totalmem() / 2 ** 30)} GiB of memory`;
   const load = (await readFile('/proc/loadavg', 'utf8')).split(' ', 3).join(' ');
+  const hasSha = /\b(sha_ni|sha2)\b/.test(await readFile('/proc/cpuinfo', 'utf8'));
   return [
-    `${cores.length} cores (${cores[0]?.model ?? 'unknown'})`,
+    `${cores.length} cores (${cores[0]?.model ?? 'unknown'}, ${hasSha ? 'with' : 'without'} SHA extensions)`,
     memory,
     `Linux ${release()}`,
     `data on ${await fileSystemOf(directory)}`,

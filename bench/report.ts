@@ -7,13 +7,16 @@ import type { Contender, ContenderName } from './contender.js';
 import { contenderNames } from './contender.js';
 import { warmUpSecondsFor } from './driving.js';
 import type { Result, Summary, WorkloadResult } from './results.js';
+import { isLatency } from './workloads.js';
 
-const titles: Record<ContenderName, string> = {
+export const titles: Record<ContenderName, string> = {
   loglog: 'LogLog',
   etcd: 'etcd',
   jetstream: 'JetStream',
   jetstreamSynced: 'JetStream, synced',
   redis: 'Redis',
+  ursula: 'Ursula',
+  external: 'server',
 };
 
 const acknowledgedAfter: Record<ContenderName, string> = {
@@ -22,6 +25,8 @@ const acknowledgedAfter: Record<ContenderName, string> = {
   jetstream: 'a quorum has **received** it (synced every 2 minutes)',
   jetstreamSynced: 'a quorum has synced',
   redis: 'the primary has synced, a replica has **received** it',
+  ursula: 'a quorum has synced',
+  external: 'unknown',
 };
 
 /** More than this of a core, with this much of the machine idle: the driver is what was measured. */
@@ -29,13 +34,32 @@ const driverCoresMax = 0.9;
 const idleCoresMax = 0.5;
 
 export interface ReportContext {
-  readonly contenders: readonly { readonly contender: Contender; readonly version: string }[];
+  readonly contenders: readonly {
+    readonly contender: Pick<Contender, 'name' | 'notes'>;
+    readonly version: string;
+  }[];
   readonly missing: readonly ContenderName[];
   readonly machine: string;
   readonly command: string;
-  readonly date: Date;
+  /** A string after a round trip through JSON. */
+  readonly date: Date | string;
   readonly rounds: number;
   readonly seconds: number;
+}
+
+/** What `--json` writes and `bench:report` reads. */
+export interface SavedResults extends Summary {
+  /** The npm script, which also names the section of docs/BENCHMARKS.md. */
+  readonly script: string;
+  readonly context: ReportContext;
+  /** Markdown for measurements that have no competitor. */
+  readonly appendix?: string;
+}
+
+export function markdownOf(results: SavedResults): string {
+  const { workloads, context, appendix = '' } = results;
+  const comparison = workloads.length === 0 ? '' : reportOf(results, context);
+  return `${`${comparison}\n${appendix}`.trim()}\n`;
 }
 
 export function reportOf(summary: Summary, context: ReportContext): string {
@@ -48,16 +72,16 @@ export function reportOf(summary: Summary, context: ReportContext): string {
     '',
     ...rateTable(summary, names),
     '',
-    'Entries per second; for `tail`, milliseconds from the call of an append to the arrival of its entry at a reader on a follower. Medians of the rounds, with the slowest and the fastest round in brackets. The last columns divide LogLog by the others: for rates, more is better; for `tail`, less. **Bold** means that LogLog is behind.',
+    'Entries per second, or milliseconds from the call of an append to its arrival at a reader. Medians of the rounds, with their range in brackets. The last columns divide LogLog by the others; **bold** means that LogLog is behind.',
     '',
     ...latencyTable(summary, names),
     '',
-    'Milliseconds from the call of an append to its acknowledgement (for `tail`, to its arrival at the reader): p50 / p99 / p99.9 / maximum, medians of the rounds.',
+    'Milliseconds from the call of an append to its acknowledgement (or its arrival at the reader): p50 / p99 / p99.9 / maximum, medians of the rounds.',
     '',
     ...(doubts.length === 0 ? [] : ['Doubtful:', '', ...doubts.map((line) => `- ${line}`), '']),
     ...context.contenders.map(
       ({ contender, version }) =>
-        `- **${titles[contender.name]}** (${version}): ${contender.notes}`,
+        `- **${titles[contender.name]}** (${version}): ${contender.notes}${driverShare(summary, contender.name)}`,
     ),
     ...context.missing.map((name) => `- **${titles[name]}** was not installed.`),
     '',
@@ -89,9 +113,16 @@ export async function writeReport(script: string, report: string): Promise<void>
   writeFileSync(path, await format(text, { ...config, filepath: path }));
 }
 
+/** Omitted for etcd, whose load generator is a separate process. */
+function driverShare({ workloads }: Summary, name: ContenderName): string {
+  if (name === 'etcd') return '';
+  const cores = Math.max(...workloads.map((workload) => workload[name]?.driverCores ?? 0));
+  return ` The load generator used at most ${cores.toFixed(2)} cores.`;
+}
+
 function introduction(context: ReportContext): string[] {
   const { date, machine, command, rounds, seconds } = context;
-  const day = date.toISOString().slice(0, 10);
+  const day = new Date(date).toISOString().slice(0, 10);
   return [
     `${day}; ${machine}. Three nodes and the client on this machine, over loopback. ${rounds} rounds of ${seconds} s per measurement, after a warm-up of ${warmUpSecondsFor(seconds)} s, each on an empty cluster; the order changes from round to round.`,
     '',
@@ -138,7 +169,7 @@ export function table([head = [], ...rows]: readonly (readonly string[])[]): str
 
 function figureOf(workload: string, result: Result | undefined): string {
   if (result === undefined) return '–';
-  if (workload === 'tail') {
+  if (isLatency(workload)) {
     const { latencyMs, p50MsSpread } = result;
     if (latencyMs === null || p50MsSpread === null) return '–';
     return `${milliseconds(latencyMs.p50)} ms (${p50MsSpread.map(milliseconds).join('–')})`;
@@ -160,7 +191,7 @@ function ratioOf(workload: WorkloadResult, name: Exclude<ContenderName, 'loglog'
 }
 
 function isBehind(workload: string, ratio: number): boolean {
-  return workload === 'tail' ? ratio > 1 : ratio < 1;
+  return isLatency(workload) ? ratio > 1 : ratio < 1;
 }
 
 function isHeldBack(result: Result | undefined): boolean {

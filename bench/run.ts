@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { cpus } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { orDeadline } from '../cli/command-options.js';
 import type { Cluster, Contender, ContenderName, Measured } from './contender.js';
 import type { Workload } from './workloads.js';
@@ -40,7 +40,9 @@ export async function run(options: RunOptions): Promise<Sample[]> {
     for (const workload of workloads) {
       for (const contender of rotated(contenders, round)) {
         signal.throwIfAborted();
-        const sample = await measureOne(contender, workload, options);
+        const sample = await inDirectory(options.directory, contender.name, (own) =>
+          measureOne(contender, workload, own, options),
+        );
         samples.push(sample);
         options.onSample(sample, samples.length, total);
       }
@@ -54,14 +56,28 @@ export function rotated<T>(items: readonly T[], by: number): T[] {
   return [...items.slice(start), ...items.slice(0, start)];
 }
 
+/** Runs `work` in a new directory below `parent`, and removes that afterwards. */
+export async function inDirectory<T>(
+  parent: string,
+  name: string,
+  work: (directory: string) => Promise<T>,
+): Promise<T> {
+  const directory = await mkdtemp(join(resolve(parent), `bench-${name}-`));
+  try {
+    return await work(directory);
+  } finally {
+    await rm(directory, { recursive: true, force: true, maxRetries: 5 });
+  }
+}
+
 async function measureOne(
   contender: Contender,
   workload: Workload,
-  { directory, seconds, signal }: RunOptions,
+  directory: string,
+  { seconds, signal }: RunOptions,
 ): Promise<Sample> {
-  const own = await mkdtemp(join(directory, `bench-${contender.name}-`));
   try {
-    const cluster = await contender.start(own);
+    const cluster = await contender.start(directory);
     try {
       await sync();
       const usage = new Usage();
@@ -69,15 +85,20 @@ async function measureOne(
         withinReason(cluster.measure(workload, seconds), seconds),
         signal,
       );
-      return { workload: workload.name, contender: contender.name, measured, ...usage.sinceThen };
+      const { driverCores, idleCores } = { ...usage.sinceThen, ...measured };
+      return {
+        workload: workload.name,
+        contender: contender.name,
+        measured,
+        driverCores,
+        idleCores,
+      };
     } finally {
       await cluster.stop();
     }
   } catch (error) {
     if (signal.aborted) throw signal.reason;
     throw new Error(`${contender.name}, ${workload.name}`, { cause: error });
-  } finally {
-    await rm(own, { recursive: true, force: true });
   }
 }
 
@@ -106,7 +127,7 @@ async function unlessAborted(
 }
 
 /** What earlier measurements have left to write is written before the next one. */
-async function sync(): Promise<void> {
+export async function sync(): Promise<void> {
   const [status] = (await once(spawn('sync', { stdio: 'ignore' }), 'exit')) as [number | null];
   if (status !== 0) throw new Error('sync has failed');
 }

@@ -55,6 +55,8 @@ export class ServerProcess {
     this.#child = spawn(command, args, {
       cwd: directory,
       detached: true,
+      // Inherited variables could tune a server, or make it export telemetry.
+      env: { PATH: process.env['PATH'] },
       stdio: ['ignore', log, log],
     });
     closeSync(log);

@@ -43,3 +43,15 @@ export const workloads: readonly Workload[] = [
   { name: 'read-1KiB', kind: 'read', entryBytes: kib, totalBytes: 256 * mib },
   { name: 'tail', kind: 'tail', entryBytes: 100 },
 ];
+
+/** Over HTTP, with one stream per connection. The tail reader uses SSE. */
+export const streamWorkloads: readonly Workload[] = [
+  { name: 'http-1', kind: 'append', entryBytes: 100, inFlight: 1 },
+  { name: 'http-256', kind: 'append', entryBytes: 100, inFlight: 256 },
+  { name: 'http-sse', kind: 'tail', entryBytes: 100 },
+];
+
+/** Whether the figure of a workload is its median latency rather than its throughput. */
+export function isLatency(name: string): boolean {
+  return [...workloads, ...streamWorkloads].some((one) => one.name === name && one.kind === 'tail');
+}

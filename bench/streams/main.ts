@@ -1,94 +1,60 @@
-/**
- * `npm run bench:streams`: appends to named streams over HTTP. It measures LogLog with one node and with three, or with
- * `--url` any server of the Durable Streams protocol.
- */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { Command } from 'commander';
-import { freeBasePort } from '../../cli/local-cluster.js';
-import { table } from '../report.js';
-import { StreamLoad } from './stream-load.js';
+/** `npm run bench:streams`: LogLog and Ursula over HTTP, or with `--url` any Durable Streams server. */
+import { Command, InvalidArgumentError, Option } from 'commander';
+import { names, runProgram } from '../command.js';
+import type { Contender, ContenderName } from '../contender.js';
+import type { ContestFlags } from '../contest.js';
+import { addContestOptions, publish, runContest } from '../contest.js';
+import { ursula } from '../peers/ursula.js';
+import { inDirectory } from '../run.js';
+import { streamWorkloads } from '../workloads.js';
+import { loglogStreams } from './loglog-streams.js';
+import { measureMemory } from './memory.js';
+import { measureStreams } from './stream-load.js';
 
-interface Flags {
+interface Flags extends ContestFlags {
   readonly url?: string;
-  readonly seconds: string;
-  readonly directory: string;
 }
 
-const concurrencies = [1, 64, 256];
-const sizes = [100, 1024];
+const script = 'bench:streams';
+const rows = [...streamWorkloads.map(({ name }) => name), 'memory'];
 
-const program = fileURLToPath(new URL('../../cli/main.js', import.meta.url));
+const command = new Command(script)
+  .description('measures appends to streams over HTTP, append-to-SSE latency and peak memory')
+  .addOption(names('--only <name,...>', 'rows', rows))
+  .addOption(names<ContenderName>('--peers <name,...>', 'systems', ['loglog', 'ursula']))
+  .addOption(
+    new Option('--url <url>', 'measure a running server, such as http://127.0.0.1:4437/v1/stream')
+      .argParser(parseUrl)
+      .conflicts('peers'),
+  );
 
-const command = new Command('bench:streams')
-  .description('measures appends to 1,000 named streams, and reading one')
-  .option(
-    '--url <url>',
-    'of the streams of a server that runs, such as http://127.0.0.1:4437/v1/stream',
-  )
-  .option('--seconds <count>', 'how long each row is measured', '5')
-  .option('--directory <directory>', 'on the disk to be measured', tmpdir())
-  .action(main);
+async function main(flags: Flags, signal: AbortSignal): Promise<void> {
+  const { url, only = rows, peers = ['loglog'] } = flags;
+  const contenders = url === undefined ? [loglogStreams, ursula] : [serverAt(url)];
+  const workloads = streamWorkloads.filter(({ name }) => only.includes(name));
+  const results = await runContest(script, contenders, workloads, flags, signal);
+  const appendix =
+    url === undefined && only.includes('memory') && peers.includes('loglog')
+      ? await inDirectory(flags.directory, 'memory', (own) => measureMemory(own, signal))
+      : '';
+  await publish({ ...results, appendix }, { ...flags, report: flags.report && url === undefined });
+}
 
-async function main({ url, seconds, directory }: Flags): Promise<void> {
-  const rows = [['server', 'bytes', 'at a time', 'appends/s', 'p50 ms', 'p99 ms', 'read MB/s']];
-  const measured = async (name: string, at: string) => {
-    for (const row of await measure(at, Number(seconds))) {
-      rows.push([name, ...row]);
-      process.stderr.write(`${name}: ${row.join(' ')}\n`);
-    }
+function serverAt(url: string): Contender {
+  return {
+    name: 'external',
+    notes: 'Started separately and not emptied between measurements, with any number of nodes.',
+    version: async () => url,
+    start: async () => ({
+      measure: (workload, seconds) => measureStreams([url], workload, seconds),
+      stop: async () => {},
+    }),
   };
-  if (url === undefined) {
-    for (const nodes of [1, 3]) {
-      const own = await mkdtemp(join(directory, 'bench-streams-'));
-      await withCluster(own, nodes, (at) => measured(`LogLog, ${nodes} of ${nodes} nodes`, at));
-      await rm(own, { recursive: true, force: true });
-    }
-  } else {
-    await measured(url, url);
-  }
-  process.stdout.write(`${table(rows).join('\n')}\n`);
 }
 
-async function measure(url: string, seconds: number): Promise<string[][]> {
-  const rows: string[][] = [];
-  for (const bytes of sizes) {
-    for (const count of concurrencies) {
-      const load = new StreamLoad(url, bytes);
-      await load.create();
-      const { perSecond, p50Ms, p99Ms } = await load.append(count, seconds * 1000);
-      const isLast = count === concurrencies.at(-1) && bytes === sizes.at(-1);
-      const read = isLast ? (await load.read()).toFixed(0) : '';
-      const numbers = [perSecond.toFixed(0), p50Ms.toFixed(2), p99Ms.toFixed(2), read];
-      rows.push([String(bytes), String(count), ...numbers]);
-      load.close();
-    }
-  }
-  return rows;
+function parseUrl(text: string): string {
+  if (URL.canParse(text) && text.startsWith('http://')) return text.replace(/\/+$/, '');
+  throw new InvalidArgumentError('Expected a URL that begins with http://.');
 }
 
-/** Processes of their own, so that the load does not stop them. */
-async function withCluster(
-  directory: string,
-  nodes: number,
-  run: (url: string) => Promise<void>,
-): Promise<void> {
-  const [port, streamsPort] = [await freeBasePort(nodes), await freeBasePort(1)];
-  const args = ['dev', '--nodes', String(nodes), '--port', String(port), '--data', directory];
-  const child = spawn(process.execPath, [program, ...args, '--streams', String(streamsPort)], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  try {
-    for await (const text of child.stdout) if (String(text).includes('streams are below')) break;
-    await run(`http://127.0.0.1:${streamsPort}/v1/stream`);
-  } finally {
-    child.kill('SIGTERM');
-    if (child.exitCode === null) await once(child, 'exit');
-  }
-}
-
-await command.parseAsync();
+await runProgram(addContestOptions(command), main);

@@ -1,90 +1,75 @@
-/** Requests to a server of named streams, over connections that stay open. */
-import { Agent, request } from 'node:http';
+/** Runs a workload against any Durable Streams server, and verifies the streams afterwards. */
 import { randomUUID } from 'node:crypto';
+import type { IncomingMessage } from 'node:http';
+import type { Measured } from '../contender.js';
+import { appendFor, tailFor } from '../driving.js';
+import type { TailWorkload, Workload } from '../workloads.js';
+import { HttpAppender, labelOf } from './http-appender.js';
+import { create, subscribe, verify } from './stream-requests.js';
 
-const streamsCount = 1000;
-
-/** To be read in pages. */
-const longStreamBytes = 32 * 2 ** 20;
-const chunkBytes = 2 ** 20;
-
-export interface Appends {
-  readonly perSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
+/** `roots` has one URL per node, below which its streams are. Connections use them in turn. */
+export async function openAppenders(
+  roots: readonly string[],
+  count: number,
+  entryBytes: number,
+): Promise<HttpAppender[]> {
+  const prefix = randomUUID().slice(0, 8);
+  const urls = Array.from(
+    { length: count },
+    (_, index) => new URL(`${roots[index % roots.length]}/${prefix}-${index}`),
+  );
+  await Promise.all(urls.map(create));
+  return urls.map((url) => new HttpAppender(url, entryBytes));
 }
 
-export class StreamLoad {
-  readonly #url: string;
-  readonly #body: Buffer;
-  readonly #agent = new Agent({ keepAlive: true, maxSockets: 256 });
-  #next = 0;
-
-  constructor(url: string, bytes: number) {
-    this.#url = `${url}/bench-${randomUUID()}`;
-    this.#body = Buffer.alloc(bytes, 'x');
-  }
-
-  async create(): Promise<void> {
-    const names = Array.from({ length: streamsCount }, (_, index) => String(index));
-    await Promise.all(names.map((name) => this.#send('PUT', name)));
-  }
-
-  /** So many requests at a time, each to the next stream. */
-  async append(count: number, durationMs: number): Promise<Appends> {
-    const tookMs: number[] = [];
+export async function measureStreams(
+  roots: readonly string[],
+  workload: Workload,
+  seconds: number,
+): Promise<Measured> {
+  const count = workload.kind === 'append' ? workload.inFlight : 1;
+  const appenders = await openAppenders(roots, count, workload.entryBytes);
+  const [first] = appenders;
+  try {
     const beganMs = performance.now();
-    const work = async () => {
-      while (performance.now() - beganMs < durationMs) {
-        this.#next = (this.#next + 1) % streamsCount;
-        const sentMs = performance.now();
-        await this.#send('POST', String(this.#next), this.#body);
-        tookMs.push(performance.now() - sentMs);
-      }
-    };
-    await Promise.all(Array.from({ length: count }, work));
-    const perSecond = (1000 * tookMs.length) / (performance.now() - beganMs);
-    tookMs.sort((a, b) => a - b);
-    const at = (share: number) => tookMs[Math.floor(share * tookMs.length)] ?? 0;
-    return { perSecond, p50Ms: at(0.5), p99Ms: at(0.99) };
+    const before = process.cpuUsage();
+    const appends = appenders.map((appender) => () => appender.append());
+    const measured =
+      workload.kind === 'tail' && first !== undefined
+        ? await measureTail(roots, first, workload, seconds)
+        : await appendFor(appends, workload.entryBytes, seconds);
+    const { user, system } = process.cpuUsage(before);
+    const driverCores = (user + system) / 1000 / (performance.now() - beganMs);
+    await Promise.all(appenders.map(verify));
+    return { ...measured, driverCores };
+  } finally {
+    for (const appender of appenders) appender.close();
   }
+}
 
-  /** Megabytes per second of a long stream, from its beginning to its end. */
-  async read(): Promise<number> {
-    await this.#send('PUT', 'long');
-    const chunk = Buffer.alloc(chunkBytes, 'x');
-    for (let sent = 0; sent < longStreamBytes; sent += chunkBytes) {
-      await this.#send('POST', 'long', chunk);
-    }
-    const beganMs = performance.now();
-    let offset = '-1';
-    for (let read = 0; read < longStreamBytes;) {
-      const { bytes, next } = await this.#send('GET', `long?offset=${offset}`);
-      read += bytes;
-      offset = next;
-    }
-    return longStreamBytes / 1000 / (performance.now() - beganMs);
-  }
-
-  close(): void {
-    this.#agent.destroy();
-  }
-
-  #send(method: string, path: string, body?: Buffer): Promise<{ bytes: number; next: string }> {
-    return new Promise((resolve, reject) => {
-      const headers = { 'content-type': 'application/octet-stream' };
-      const options = { method, headers, agent: this.#agent };
-      const sent = request(`${this.#url}-${path}`, options, (response) => {
-        let bytes = 0;
-        response.on('data', (chunk: Buffer) => (bytes += chunk.length));
-        response.on('end', () => {
-          const { statusCode = 0, headers: received } = response;
-          if (statusCode >= 300) reject(new Error(`${method} ${path}: status ${statusCode}`));
-          else resolve({ bytes, next: String(received['stream-next-offset']) });
-        });
-      });
-      sent.on('error', reject);
-      sent.end(body);
+async function measureTail(
+  roots: readonly string[],
+  appender: HttpAppender,
+  workload: TailWorkload,
+  seconds: number,
+): Promise<Measured> {
+  // This append follows any redirect, so that the reader can choose a different node.
+  await appender.append();
+  const other = roots.find((root) => new URL(root).host !== appender.url.host);
+  const url = new URL(appender.url.pathname, other ?? appender.url);
+  let response: IncomingMessage | undefined;
+  let expected = appender.acknowledged;
+  const tail = async (onEntry: (bytes: number) => void): Promise<void> => {
+    response = await subscribe(url, (data) => {
+      const entry = data.slice(-workload.entryBytes);
+      if (!entry.startsWith(labelOf(expected))) return;
+      expected += 1;
+      onEntry(entry.length);
     });
+  };
+  try {
+    return await tailFor({ append: () => appender.append(), tail }, workload, seconds);
+  } finally {
+    response?.destroy();
   }
 }
