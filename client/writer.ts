@@ -266,6 +266,16 @@ export interface AppendOptions extends CallOptions {
   readonly key?: string;
 }
 
+/**
+ * An internal option of `append`: the scope of an enclosing call, used instead of `timeoutMs` and `signal`. It spares
+ * `Machine.submit` a second timer and an AbortSignal per command. The append sets `onAbort`; the caller ends the scope.
+ */
+export const enclosingScope: unique symbol = Symbol('enclosingScope');
+
+export interface ScopedAppendOptions extends AppendOptions {
+  readonly [enclosingScope]?: Scope;
+}
+
 export const fenceOptionTypes: OptionTypes<Omit<AppendOptions, 'key'>> = {
   expect: optionTypes.offset,
   token: optionTypes.bytes,
@@ -302,16 +312,17 @@ export class Appender {
   append(
     kind: Terms['kind'],
     data: Bytes | readonly Bytes[],
-    options: AppendOptions,
+    options: ScopedAppendOptions,
   ): Promise<Appended> {
     return new Promise((resolve, reject) => {
       if (this.#closed !== undefined) throw this.#closed;
       const submission = new Submission(toEntries(data), termsOf(kind, options));
       const { timeoutMs = appendTimeoutMsDefault, signal } = options;
       const { clock } = this.#cluster.environment;
-      const scope = new Scope(clock, 'append', { timeoutMs, signal });
+      const enclosing = options[enclosingScope];
+      const scope = enclosing ?? new Scope(clock, 'append', { timeoutMs, signal });
       submission.onSettled = (error) => {
-        scope.end();
+        if (enclosing === undefined) scope.end();
         if (error === undefined) resolve(submission.appended);
         else reject(error);
       };

@@ -8,7 +8,7 @@ import type { CallOptions } from '../client/call-scope.js';
 import { callOptionTypes, deferred, Scope, untilAborted } from '../client/call-scope.js';
 import type { Deferred } from '../client/call-scope.js';
 import type { Logger } from '../common/logger.js';
-import { checkOptions, shown } from '../common/option-types.js';
+import { checkOptions } from '../common/option-types.js';
 import { asLogLogError, LogLogError, withOutcome } from '../proto/errors.js';
 import { Applier } from './applier.js';
 import { Barrier } from './barrier.js';
@@ -19,6 +19,7 @@ import { Comparison } from './comparison.js';
 import type { KeyValues } from './key-value-store.js';
 import type { MachineOptions } from './machine-options.js';
 import { machineOptionTypes, openStore } from './machine-options.js';
+import { PendingCommands } from './pending-commands.js';
 import { Snapshots } from './snapshots.js';
 import type { StateStore } from './state-store.js';
 
@@ -76,9 +77,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   readonly #store: StateStore<State>;
   readonly #codec: CommandCodec;
   readonly #session: Buffer;
-  /** Commands of this session whose results are awaited. */
-  readonly #pending = new Map<number, Deferred<Result>>();
-  #lastNumber = 0;
+  readonly #pending: PendingCommands<Result>;
   readonly #barrier: Barrier;
   readonly #snapshots: Snapshots<State>;
   readonly #applier: Applier<Result, State>;
@@ -145,6 +144,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#codec = codec;
     this.#store = store;
     this.#session = random.bytes(sessionBytes);
+    this.#pending = new PendingCommands(client, codec, this.#session);
     this.#scope = new Scope(clock, `machine ${options.name}`, {});
     this.#logger = options.logger ?? ('client' in log ? log.logger : client.environment.logger);
     this.#barrier = new Barrier(() => client.end());
@@ -181,7 +181,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       snapshots: this.#snapshots,
       signal: this.#scope.signal,
       appendSkip: (offset) => this.#append('skip', String(offset)),
-      onResult: (number, result) => this.#pending.get(number)?.resolve(result),
+      onResult: (number, result) => this.#pending.resolve(number, result),
       onWarning: (reason) => this.#warn(reason),
       onStopped: (reason) => this.#stop(reason),
       onResumed: () => this.#resume(),
@@ -221,25 +221,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     checkOptions('submit', options, callOptionTypes);
     this.#checkRunning();
     const { timeoutMs = submitTimeoutMsDefault, signal } = options;
-    const { clock } = this.#client.environment;
-    const scope = new Scope(clock, 'the command', { timeoutMs, signal }, this.#scope.signal);
-    this.#lastNumber = (this.#lastNumber + 1) % 2 ** 32;
-    const number = this.#lastNumber;
-    const result = deferred<Result>();
-    this.#pending.set(number, result);
-    try {
-      const data = bytesOf(command);
-      const entry = this.#codec.encode({ kind: 'command', session: this.#session, number, data });
-      const appended = this.#client.append(entry, { timeoutMs, signal: scope.signal });
-      // This node may apply the command before the leader's reply arrives.
-      await Promise.race([appended, result.promise]);
-      return await untilAborted(result.promise, scope.signal).catch((error: unknown) => {
-        throw withOutcome(asLogLogError(error), 'unknown');
-      });
-    } finally {
-      this.#pending.delete(number);
-      scope.end();
-    }
+    return await this.#pending.submit(command, { timeoutMs, signal });
   }
 
   /**
@@ -334,6 +316,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     if (this.#scope.reason !== undefined) return;
     const closed = new LogLogError('CLOSED', `machine ${this.name} is closed`);
     this.#scope.abort(closed);
+    this.#pending.abort(closed);
     this.#barrier.fail(closed);
     this.#snapshots.close();
     await this.#following;
@@ -374,7 +357,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     if (this.#stopped?.reason === reason) return;
     this.#stopped = { reason, over: this.#stopped?.over ?? deferred() };
     this.#barrier.fail(reason);
-    for (const result of this.#pending.values()) result.reject(withOutcome(reason, 'unknown'));
+    this.#pending.abort(reason);
     this.#logger?.error(
       { machine: this.name, code: reason.code, reason: reason.message },
       'state machine stopped',
@@ -405,16 +388,5 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     } finally {
       scope.end();
     }
-  }
-}
-
-function bytesOf(command: string | Uint8Array): Buffer {
-  try {
-    return Buffer.from(command);
-  } catch (cause) {
-    const message =
-      `a command must be a string or a Uint8Array, got ${shown(command)}; ` +
-      'encode it first, for example with submit(JSON.stringify(command))';
-    throw new LogLogError('INVALID_ARGUMENT', message, { cause });
   }
 }

@@ -1,0 +1,81 @@
+/** Commands of this replica, from `submit` until they are applied or given up. */
+import type { Limits } from '../client/call-scope.js';
+import { Scope } from '../client/call-scope.js';
+import type { Client } from '../client/client.js';
+import type { ScopedAppendOptions } from '../client/writer.js';
+import { enclosingScope } from '../client/writer.js';
+import { shown } from '../common/option-types.js';
+import { LogLogError, withOutcome } from '../proto/errors.js';
+import type { CommandCodec } from './command.js';
+
+interface Pending<Result> {
+  readonly scope: Scope;
+  readonly resolve: (result: Result) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+export class PendingCommands<Result> {
+  readonly #client: Client;
+  readonly #codec: CommandCodec;
+  readonly #session: Buffer;
+  readonly #byNumber = new Map<number, Pending<Result>>();
+  #lastNumber = 0;
+
+  constructor(client: Client, codec: CommandCodec, session: Buffer) {
+    this.#client = client;
+    this.#codec = codec;
+    this.#session = session;
+  }
+
+  submit(command: string | Uint8Array, limits: Limits): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      this.#lastNumber = (this.#lastNumber + 1) % 2 ** 32;
+      const number = this.#lastNumber;
+      const data = bytesOf(command);
+      const entry = this.#codec.encode({ kind: 'command', session: this.#session, number, data });
+      const scope = new Scope(this.#client.environment.clock, 'the command', limits);
+      this.#byNumber.set(number, { scope, resolve, reject });
+      const options: ScopedAppendOptions = { [enclosingScope]: scope };
+      // Until the acknowledgement, an abort rejects the append, which knows whether the entry was sent.
+      this.#client.append(entry, options).then(
+        () => this.#acknowledged(number, scope),
+        (error: unknown) => this.#take(number)?.reject(error),
+      );
+    });
+  }
+
+  /** The command was applied, possibly before its acknowledgement arrived. */
+  resolve(number: number, result: Result): void {
+    this.#take(number)?.resolve(result);
+  }
+
+  /** Rejects all commands, and withdraws those that have not been sent. */
+  abort(reason: LogLogError): void {
+    for (const { scope } of this.#byNumber.values()) scope.abort(reason);
+  }
+
+  #acknowledged(number: number, scope: Scope): void {
+    const giveUp = (reason: LogLogError): void =>
+      this.#take(number)?.reject(withOutcome(reason, 'unknown'));
+    if (scope.reason === undefined) scope.onAbort(giveUp);
+    else giveUp(scope.reason);
+  }
+
+  #take(number: number): Pending<Result> | undefined {
+    const pending = this.#byNumber.get(number);
+    this.#byNumber.delete(number);
+    pending?.scope.end();
+    return pending;
+  }
+}
+
+function bytesOf(command: string | Uint8Array): Buffer {
+  try {
+    return Buffer.isBuffer(command) ? command : Buffer.from(command);
+  } catch (cause) {
+    const message =
+      `a command must be a string or a Uint8Array, got ${shown(command)}; ` +
+      'encode it first, for example with submit(JSON.stringify(command))';
+    throw new LogLogError('INVALID_ARGUMENT', message, { cause });
+  }
+}
