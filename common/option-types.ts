@@ -79,7 +79,8 @@ export function checkOptions<Options extends object>(
     const type: OptionType = types[name];
     throw new LogLogError(type.code ?? code, `${call} needs the option ${name}, ${type.what}`);
   }
-  for (const [name, value] of Object.entries(options)) {
+  for (const name of Object.keys(options)) {
+    const value: unknown = options[name as keyof Options];
     const type: OptionType | undefined = Object.hasOwn(types, name)
       ? types[name as keyof Options]
       : undefined;

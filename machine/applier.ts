@@ -8,6 +8,7 @@ import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { lineagesDiffer } from '../proto/service.js';
 import type { Barrier } from './barrier.js';
 import type { CommandCodec, Sent } from './command.js';
+import { startsWith } from './command.js';
 import type { Comparison } from './comparison.js';
 import {
   asStoreFailure,
@@ -104,7 +105,8 @@ export class Applier<Result, State> {
     });
     let turnEndMs = clock.monotonicMs() + turnMsMax;
     for await (const entry of entries) {
-      await this.#apply(entry);
+      const written = this.#apply(entry);
+      if (written !== undefined) await written;
       if (clock.monotonicMs() < turnEndMs) continue;
       await new Promise<void>((resolve) => clock.soon(resolve));
       turnEndMs = clock.monotonicMs() + turnMsMax;
@@ -238,7 +240,7 @@ export class Applier<Result, State> {
       options.apply({ command, time, offset, version: this.version, store: store.state }),
     );
     const written = this.#commit(entry, this.#metadata);
-    if (session.equals(this.#parts.session)) onResult(number, result);
+    if (startsWith(session, this.#parts.session)) onResult(number, result);
     return written;
   }
 

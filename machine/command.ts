@@ -62,11 +62,11 @@ export class CommandCodec {
     const at = this.#start.length;
     const entry = Buffer.allocUnsafe(at + fieldsBytes + data.length);
     const isAdvisory = kind === 'compare' || kind === 'digest';
-    (isAdvisory ? this.#advisoryStart : this.#start).copy(entry);
+    entry.set(isAdvisory ? this.#advisoryStart : this.#start);
     entry.writeUInt8(isAdvisory ? advisoryKinds.indexOf(kind) : kinds.indexOf(kind), at);
-    session.copy(entry, at + 1);
+    entry.set(session, at + 1);
     entry.writeUInt32LE(number, at + 1 + sessionBytes);
-    data.copy(entry, at + fieldsBytes);
+    entry.set(data, at + fieldsBytes);
     return entry;
   }
 
@@ -86,13 +86,17 @@ export class CommandCodec {
   #kindOf(entry: Buffer): Sent['kind'] | undefined {
     const at = this.#start.length;
     const index = entry.readUInt8(at);
-    if (entry.compare(this.#start, 0, at, 0, at) !== 0) {
-      return entry.compare(this.#advisoryStart, 0, at, 0, at) === 0
-        ? advisoryKinds[index]
-        : undefined;
+    if (!startsWith(entry, this.#start)) {
+      return startsWith(entry, this.#advisoryStart) ? advisoryKinds[index] : undefined;
     }
     if (index < kinds.length) return kinds[index];
     const message = 'a later version of LogLog has written to this machine; upgrade this replica';
     throw new LogLogError('FORMAT_UNKNOWN', message);
   }
+}
+
+/** For a few bytes, a loop is faster than a call into native code. */
+export function startsWith(bytes: Buffer, prefix: Buffer): boolean {
+  for (let at = 0; at < prefix.length; at += 1) if (bytes[at] !== prefix[at]) return false;
+  return true;
 }

@@ -3,7 +3,7 @@
  * well. With one, they are on the disk, and in memory while they are new or in use.
  */
 import { createHash } from 'node:crypto';
-import { LogLogError } from '../proto/errors.js';
+import { assert, LogLogError } from '../proto/errors.js';
 import { StoreFailure } from './failures.js';
 import type { StateDisk, StoredValue } from './state-disk.js';
 import type { KeyRange } from './sorted-keys.js';
@@ -13,6 +13,7 @@ import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
 import type { Value } from './store-values.js';
 import { canonicalKey, checkedKey, storedOf, valueOf } from './store-values.js';
+import { costOf, ValueCache } from './value-cache.js';
 
 export type { Value };
 
@@ -37,6 +38,21 @@ export interface KeyValues {
   entries<Kind extends Value = Value>(range?: Entries): IterableIterator<[string, Kind]>;
 }
 
+/** Access without copies and key checks, for the state machines of this package. Keys must be well-formed text. */
+export interface RawKeyValues extends KeyValues {
+  firstKey(prefix: string): string | undefined;
+  keyBefore(key: string): string | undefined;
+  /** The stored bytes themselves. The caller must not modify them. */
+  borrow(key: string): Buffer | undefined;
+  /** Stores the bytes themselves. The caller must not modify them afterwards. */
+  adopt(key: string, bytes: Buffer): void;
+}
+
+export function rawOf(store: KeyValues): RawKeyValues {
+  assert(store instanceof KeyValueStore, 'raw access needs the built-in store');
+  return store;
+}
+
 /** Written and not read for long, beyond this: the next read comes from the disk. */
 const cacheBytesMax = 64 * 2 ** 20;
 
@@ -52,18 +68,14 @@ interface Copying {
   readonly changed: SortedKeys;
 }
 
-/** What a key and its entry in a map cost, roughly. */
-const overheadBytes = 100;
-
-export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
+export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   readonly state: KeyValues = this;
   applied: number;
   metadata: StateMetadata;
   readonly #disk: StateDisk | null;
   #keys: SortedKeys;
-  /** The least recently used first. Has at least what is not on the disk. */
-  readonly #values = new Map<string, StoredValue>();
-  #valueBytes = 0;
+  /** Has at least the values that are not on disk. */
+  readonly #values: ValueCache;
   /** Changed since the last write began. */
   #dirty = new Set<string>();
   #dirtyBytes = 0;
@@ -91,6 +103,10 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
   private constructor(disk: StateDisk | null, keys: SortedKeys) {
     this.#disk = disk;
     this.#keys = keys;
+    this.#values = new ValueCache(
+      disk === null ? Infinity : cacheBytesMax,
+      (key) => this.#dirty.has(key) || this.#leaving.has(key),
+    );
     this.applied = disk?.applied ?? 0;
     this.metadata = disk?.metadata ?? initialMetadata;
   }
@@ -137,6 +153,24 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
       if (value !== undefined) yield [key, value];
       key = reverse ? this.#keys.previous(key) : this.#keys.next(`${key}\0`);
     }
+  }
+
+  firstKey(prefix: string): string | undefined {
+    const key = this.#keys.next(prefix);
+    return key?.startsWith(prefix) ? key : undefined;
+  }
+
+  keyBefore(key: string): string | undefined {
+    return this.#keys.previous(key);
+  }
+
+  borrow(key: string): Buffer | undefined {
+    const stored = this.#stored(key);
+    return typeof stored === 'string' ? undefined : stored;
+  }
+
+  adopt(key: string, bytes: Buffer): void {
+    this.#change(key, bytes);
   }
 
   transact<Result>(change: () => Result): Result {
@@ -190,7 +224,7 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
         // A scan does not fill the cache: it would evict the working set.
         const value = before.has(key)
           ? before.get(key)
-          : (this.#values.get(key) ?? this.#read(key));
+          : (this.#values.peek(key) ?? this.#read(key));
         copying.from = `${key}\0`;
         before.delete(key);
         if (value !== undefined) yield encodeRecord(key, value);
@@ -209,7 +243,6 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
     this.applied = 0;
     this.#keys = new SortedKeys();
     this.#values.clear();
-    this.#valueBytes = 0;
     this.#dirty.clear();
     await this.#writing;
     await this.#disk?.clear();
@@ -255,19 +288,20 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
       copying.before.set(key, this.#stored(key));
       copying.changed.add(key);
     }
+    // First, so that the cache cannot evict the new value.
+    const wasDirty = this.#dirty.has(key);
+    if (!wasDirty && this.#disk !== null) this.#dirty.add(key);
+    const before = this.#values.set(key, value);
     if (value === undefined) this.#keys.delete(key);
-    else this.#keys.add(key);
-    this.#cache(key, value);
-    if (this.#disk === null) return;
-    this.#dirty.add(key);
-    this.#dirtyBytes += overheadBytes + (value?.length ?? 0);
+    else if (before === undefined) this.#keys.add(key);
+    if (this.#disk !== null) this.#dirtyBytes += costOf(value) - (wasDirty ? costOf(before) : 0);
   }
 
   #stored(key: string): StoredValue | undefined {
     const cached = this.#values.get(key);
-    if (this.#disk === null || (cached === undefined && !this.#keys.has(key))) return cached;
-    const stored = cached ?? this.#read(key);
-    this.#cache(key, stored);
+    if (cached !== undefined || this.#disk === null || !this.#keys.has(key)) return cached;
+    const stored = this.#read(key);
+    this.#values.set(key, stored);
     return stored;
   }
 
@@ -288,26 +322,6 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
     return this.#failure;
   }
 
-  /** As the one that was used last. */
-  #cache(key: string, value: StoredValue | undefined): void {
-    const before = this.#values.get(key);
-    if (before !== undefined) this.#valueBytes -= before.length + overheadBytes;
-    this.#values.delete(key);
-    if (value === undefined) return;
-    this.#values.set(key, value);
-    this.#valueBytes += value.length + overheadBytes;
-    if (this.#disk !== null && this.#valueBytes > cacheBytesMax) this.#evict();
-  }
-
-  #evict(): void {
-    for (const [key, value] of this.#values) {
-      if (this.#valueBytes <= cacheBytesMax / 2) return;
-      if (this.#dirty.has(key) || this.#leaving.has(key)) continue;
-      this.#values.delete(key);
-      this.#valueBytes -= value.length + overheadBytes;
-    }
-  }
-
   /** One write at a time; what changes meanwhile is for the next. */
   #write(): Promise<void> {
     this.#writing ??= this.#writeDirty().finally(() => (this.#writing = null));
@@ -317,7 +331,7 @@ export class KeyValueStore implements StateStore<KeyValues>, KeyValues {
   async #writeDirty(): Promise<void> {
     // A later write would record an offset whose changes the failed one has lost.
     if (this.#failure !== null) throw this.#failure;
-    const changes = [...this.#dirty].map((key) => [key, this.#values.get(key)] as const);
+    const changes = [...this.#dirty].map((key) => [key, this.#values.peek(key)] as const);
     this.#leaving = this.#dirty;
     this.#dirty = new Set();
     this.#dirtyBytes = 0;

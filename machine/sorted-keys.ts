@@ -72,7 +72,8 @@ export class SortedKeys {
 
   /** The first piece that ends at the key or later; the number of pieces if there is none. */
   #pieceOf(key: string): number {
-    let [low, high] = [0, this.#pieces.length];
+    let low = 0;
+    let high = this.#pieces.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       const last = this.#pieces[middle]?.at(-1) ?? '';
@@ -85,7 +86,8 @@ export class SortedKeys {
 
 /** The index of the first key at or after `key`. */
 function firstFrom(keys: readonly string[], key: string): number {
-  let [low, high] = [0, keys.length];
+  let low = 0;
+  let high = keys.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if ((keys[middle] ?? '') < key) low = middle + 1;

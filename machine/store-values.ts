@@ -6,15 +6,12 @@ import type { StoredValue } from './state-disk.js';
 /** A value of JSON, or bytes. Changing one does not change the store. */
 export type Value = string | number | boolean | null | Uint8Array | readonly unknown[] | object;
 
-/** UTF-8 cannot encode these. */
-const loneSurrogates = /\p{Surrogate}/gu;
-
 /**
- * The key as well-formed text. Undefined for symbols and objects, whose text may depend on the host: a Date
+ * The key as well-formed text, which UTF-8 can encode. Undefined for symbols and objects, whose text may depend on the host: a Date
  * prints its time zone.
  */
 export function canonicalKey(key: unknown): string | undefined {
-  if (typeof key === 'string') return key.replace(loneSurrogates, '\ufffd');
+  if (typeof key === 'string') return key.toWellFormed();
   if (Buffer.isBuffer(key)) return key.toString();
   return typeof key === 'symbol' || Object(key) === key ? undefined : String(key);
 }

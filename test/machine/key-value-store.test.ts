@@ -113,3 +113,12 @@ async function* piecesOf(records: readonly Buffer[]): AsyncGenerator<Buffer, voi
   const bytes = Buffer.concat(records);
   for (let at = 0; at < bytes.length; at += 777) yield bytes.subarray(at, at + 777);
 }
+
+t.test('a value larger than the cache is kept until it is written', async (t) => {
+  const directory = join(await temporaryDirectory(t), 'state');
+  const store = await KeyValueStore.open(await LevelDisk.open(directory, owner));
+  const length = 65 * 2 ** 20;
+  store.transact(() => store.set('large', Buffer.alloc(length)));
+  t.equal(store.get<Buffer>('large')?.length, length);
+  await store.close();
+});

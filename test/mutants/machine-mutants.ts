@@ -13,10 +13,10 @@ export const machineMutations: readonly Mutation[] = [
     'commands are applied once',
     'result-of-another',
     'gives a caller the result of a command that somebody else submitted',
-    ['if (session.equals(this.#parts.session)) onResult', 'onResult'],
+    ['if (startsWith(session, this.#parts.session)) onResult', 'onResult'],
   ),
   breaks('commands are applied once', 'any-name', 'applies the commands of other machines', [
-    'entry.compare(this.#start, 0, at, 0, at) !== 0',
+    '!startsWith(entry, this.#start)',
     'false',
   ]),
   breaks(
