@@ -74,8 +74,11 @@ function urlOf(request: IncomingMessage): URL {
   // Express removes the mount path from `url`.
   const { originalUrl = request.url ?? '' } = request as { originalUrl?: string };
   const origin = requestOrigin(request);
-  if (URL.canParse(originalUrl, origin)) return new URL(originalUrl, origin);
-  throw new Rejected(400, 'invalid request URL or Host header');
+  try {
+    return new URL(originalUrl, origin);
+  } catch {
+    throw new Rejected(400, 'invalid request URL or Host header');
+  }
 }
 
 function isSseReconnect(request: IncomingMessage): boolean {
@@ -93,9 +96,8 @@ async function answerTo(given: StreamRequest): Promise<Answer | undefined> {
   if (method === 'OPTIONS') return preflight(request);
   const name = pathBelow(base, url.pathname);
   if (name === undefined) throw new Rejected(404, `not found; streams are served under ${base}/`);
-  const query = url.searchParams;
   if (name === '') {
-    if (method === 'GET' || method === 'HEAD') return list(gateway, request, query);
+    if (method === 'GET' || method === 'HEAD') return list(gateway, request, url.searchParams);
     return { status: 405, headers: { allow: 'GET, HEAD, OPTIONS' } };
   }
   if (!isMethod(method)) return { status: 405, headers: { allow: allowedMethods } };
@@ -104,14 +106,13 @@ async function answerTo(given: StreamRequest): Promise<Answer | undefined> {
   if (method === 'PUT') return create(given, access);
   const permission = await gateway.authorize(access);
   await checkNotReserved(gateway, path);
-  const reading: ReadRequest = { ...given, query, access, permission };
+  if (method === 'POST') return append(given, path);
+  const reading: ReadRequest = { ...given, query: url.searchParams, access, permission };
   switch (method) {
     case 'GET':
       return read(reading);
     case 'HEAD':
       return head(reading);
-    case 'POST':
-      return append(given, path);
     case 'DELETE':
       return answerOf(gateway.store, await gateway.submit({ op: 'delete', path }));
   }

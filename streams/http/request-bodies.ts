@@ -24,30 +24,32 @@ export class RequestBodies {
   ): Promise<Result> {
     if (Number(request.headers['content-length'] ?? 0) > requestBytesMax) throw tooLarge();
     checkEncoding(request);
-    await this.#room();
-    const source = unreadBody(request);
+    if (this.#bytes > bytesAtOnce) await this.#room();
+    const kept = keptBody(request);
     const chunks: Buffer[] = [];
     let length = 0;
     let problem: Rejected | undefined;
+    const add = (chunk: Buffer): void => {
+      // The rest is read and dropped: a client that still sends does not read the response.
+      if (problem !== undefined) return;
+      length += chunk.length;
+      this.#bytes += chunk.length;
+      chunks.push(chunk);
+      if (length > requestBytesMax) problem = tooLarge();
+      else if (this.#bytes > bytesMax)
+        problem = new Rejected(
+          503,
+          `concurrent request bodies exceed ${bytesMax} bytes; retry later`,
+        );
+      if (problem !== undefined) chunks.length = 0;
+    };
     try {
-      for await (const chunk of source) {
-        // The rest is read and dropped: a client that still sends does not read the response.
-        if (problem !== undefined) continue;
-        length += chunk.length;
-        this.#bytes += chunk.length;
-        chunks.push(chunk);
-        if (length > requestBytesMax) problem = tooLarge();
-        else if (this.#bytes > bytesMax)
-          problem = new Rejected(
-            503,
-            `concurrent request bodies exceed ${bytesMax} bytes; retry later`,
-          );
-        if (problem !== undefined) chunks.length = 0;
-      }
+      if (kept === undefined) await readChunks(request, add);
+      else add(kept);
       if (problem !== undefined) throw problem;
       // An HTTP/2 request that was reset before reading began looks like one with an empty body.
-      if (request.aborted) throw new Rejected(400, 'the request was aborted during the upload');
-      return await use(Buffer.concat(chunks));
+      if (request.aborted) throw aborted();
+      return await use(Buffer.concat(chunks.splice(0)));
     } finally {
       this.#bytes -= length;
       for (const go of this.#waiting.splice(0)) go();
@@ -63,6 +65,24 @@ export class RequestBodies {
   }
 }
 
+/** Uses events, because an async iterator costs more than the rest of a small request. */
+function readChunks(request: IncomingMessage, add: (chunk: Buffer) => void): Promise<void> {
+  return new Promise((resolve, reject) => {
+    if (request.readableEnded) return resolve();
+    if (request.destroyed) return reject(aborted());
+    const onClose = (): void => {
+      if (request.readableEnded) return;
+      request.off('data', add);
+      reject(aborted());
+    };
+    request.on('data', add).on('end', resolve).on('error', onClose).on('close', onClose).resume();
+  });
+}
+
+function aborted(): Rejected {
+  return new Rejected(400, 'the request was aborted during the upload');
+}
+
 function checkEncoding({ headers }: IncomingMessage): void {
   const encoding = headers['content-encoding'] ?? '';
   if (/^(identity)?$/i.test(encoding)) return;
@@ -76,11 +96,11 @@ function checkEncoding({ headers }: IncomingMessage): void {
  * If middleware has read the body, only a Buffer that it kept is usable: serializing a parsed body again would alter
  * numbers, duplicate keys and incomplete characters. The status is 4xx because clients retry 5xx without reporting it.
  */
-function unreadBody(request: IncomingMessage): AsyncIterable<Buffer> | Iterable<Buffer> {
-  if (!request.readableDidRead && request.readableEncoding === null) return request;
+function keptBody(request: IncomingMessage): Buffer | undefined {
+  if (!request.readableDidRead && request.readableEncoding === null) return undefined;
   const { rawBody, body } = request as { rawBody?: unknown; body?: unknown };
   const kept = [rawBody, body].find((each) => Buffer.isBuffer(each));
-  if (kept !== undefined) return [kept];
+  if (kept !== undefined) return kept;
   throw new Rejected(
     400,
     'the request body was already consumed by other middleware, and nothing was stored; mount the streams handler before body parsers such as express.json()',

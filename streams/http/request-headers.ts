@@ -57,10 +57,10 @@ export function appendCommand(
 ): AppendCommand {
   const trimBefore = header(request, 'stream-trim-before');
   const contentType = header(request, 'content-type');
-  const command = { op: 'append', path, closes: closes(request), trimBefore } as const;
+  const isClosing = closes(request);
   const producer = producerOf(request);
   const ifMatch = header(request, 'if-match');
-  if (isEmpty && !command.closes && trimBefore === undefined) {
+  if (isEmpty && !isClosing && trimBefore === undefined) {
     throw new Rejected(400, 'an append requires a body, Stream-Closed: true or Stream-Trim-Before');
   }
   if (!isEmpty && contentType === undefined)
@@ -74,7 +74,16 @@ export function appendCommand(
     throw new Rejected(400, `If-Match must be a single offset, got '${ifMatch}'`);
   }
   const sequence = header(request, 'stream-seq');
-  return { ...command, contentType, producer, ifMatch: tag, sequence };
+  return {
+    op: 'append',
+    path,
+    closes: isClosing,
+    trimBefore,
+    contentType,
+    producer,
+    ifMatch: tag,
+    sequence,
+  };
 }
 
 /** JSON as messages, other bytes as they are. */

@@ -23,25 +23,22 @@ export interface StreamedBody {
   readonly pieces: AsyncIterable<Buffer>;
 }
 
-/** Stream content is untrusted: browsers must not sniff its type or run its scripts in the application's origin. */
-const securityHeaders: Headers = {
-  'x-content-type-options': 'nosniff',
-  'content-security-policy': "sandbox; default-src 'none'",
-};
-
 /** Keeps the names that middleware has already added. */
 export function addVary(response: ServerResponse, names: string): void {
   const earlier = response.getHeader('vary');
   response.setHeader('vary', earlier === undefined ? names : `${String(earlier)}, ${names}`);
 }
 
-export function writeHead(
-  response: ServerResponse,
-  status: number,
-  { vary, ...headers }: Headers,
-): void {
-  if (vary !== undefined) addVary(response, vary);
-  response.writeHead(status, { ...securityHeaders, ...headers });
+export function writeHead(response: ServerResponse, status: number, headers: Headers = {}): void {
+  // Stream content is untrusted: browsers must not sniff its type or run its scripts in the application's origin.
+  response.setHeader('x-content-type-options', 'nosniff');
+  response.setHeader('content-security-policy', "sandbox; default-src 'none'");
+  for (const name of Object.keys(headers)) {
+    const value = headers[name] ?? '';
+    if (name === 'vary') addVary(response, value);
+    else response.setHeader(name, value);
+  }
+  response.writeHead(status);
 }
 
 /** Rejects if a streamed body fails or the client disconnects. */
@@ -53,40 +50,36 @@ export async function send(
   const length = typeof body === 'string' ? Buffer.byteLength(body) : (body?.length ?? 0);
   // In a response to HEAD, Content-Length would have to be that of GET.
   const hasLength = status !== 204 && status !== 304 && response.req.method !== 'HEAD' && !isGzip;
-  writeHead(response, status, {
-    'cache-control': 'no-store',
-    ...headers,
-    ...(hasLength && { 'content-length': String(length) }),
-  });
+  response.setHeader('cache-control', 'no-store');
+  if (hasLength) response.setHeader('content-length', String(length));
+  writeHead(response, status, headers);
   if (typeof body !== 'object' || Buffer.isBuffer(body)) response.end(body);
   else if (!isGzip) await pipeline(body.pieces, response);
   else await pipeline(body.pieces, createGzip({ level: constants.Z_BEST_SPEED }), response);
 }
 
+const producerHeaders = [
+  ['epoch', 'producer-epoch'],
+  ['sequence', 'producer-seq'],
+  ['expected', 'producer-expected-seq'],
+  ['received', 'producer-received-seq'],
+] as const;
+
 /** The response to a write, or to a rejected request. */
 export function answerOf(store: KeyValues, { status, message, stream, producer }: Reply): Answer {
-  return {
-    status,
-    headers: {
-      ...(stream !== undefined && {
-        ...positionHeaders(store, stream, stream.tail),
-        // The protocol's pull request 243: so the next If-Match needs no request in between.
-        etag: `"${issuedOffset(store, stream, stream.tail)}"`,
-      }),
-      ...(producer?.epoch !== undefined && { 'producer-epoch': String(producer.epoch) }),
-      ...(producer?.sequence !== undefined && { 'producer-seq': String(producer.sequence) }),
-      ...(producer?.expected !== undefined && {
-        'producer-expected-seq': String(producer.expected),
-      }),
-      ...(producer?.received !== undefined && {
-        'producer-received-seq': String(producer.received),
-      }),
-      ...(status === 415 && { 'accept-encoding': 'identity' }),
-      ...(status === 429 || status === 503 ? { 'retry-after': '1' } : {}),
-      ...(message !== undefined && { 'content-type': 'text/plain; charset=utf-8' }),
-    },
-    ...(message !== undefined && { body: `${message}\n` }),
-  };
+  const headers = stream === undefined ? {} : positionHeaders(store, stream, stream.tail);
+  // The protocol's pull request 243: so the next If-Match needs no request in between.
+  if (stream !== undefined) headers['etag'] = `"${headers['stream-next-offset']}"`;
+  if (producer !== undefined) {
+    for (const [field, name] of producerHeaders) {
+      if (producer[field] !== undefined) headers[name] = String(producer[field]);
+    }
+  }
+  if (status === 415) headers['accept-encoding'] = 'identity';
+  if (status === 429 || status === 503) headers['retry-after'] = '1';
+  if (message === undefined) return { status, headers };
+  headers['content-type'] = 'text/plain; charset=utf-8';
+  return { status, headers, body: `${message}\n` };
 }
 
 /** Of a response that ends at this position. */
@@ -96,11 +89,11 @@ export function positionHeaders(
   position: number,
   previous?: string,
 ): Headers {
-  const isAtEnd = position === stream.tail;
-  return {
+  const headers: Headers = {
     'stream-next-offset': issuedOffset(store, stream, position, previous),
-    ...(isAtEnd && stream.isClosed && { 'stream-closed': 'true' }),
   };
+  if (position === stream.tail && stream.isClosed) headers['stream-closed'] = 'true';
+  return headers;
 }
 
 /** Numbers of intervals since the first version of the protocol. */
