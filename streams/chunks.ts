@@ -7,7 +7,8 @@
  * | 4 · n | where each of them ends, counted from the beginning of the chunk       |
  * | rest  | the bytes                                                              |
  */
-import type { KeyValues } from '../machine/key-value-store.js';
+import type { KeyValues, RawKeyValues } from '../machine/key-value-store.js';
+import { rawOf } from '../machine/key-value-store.js';
 import { dataPrefix, padded } from './stream-record.js';
 
 /**
@@ -18,6 +19,8 @@ const joinedBytesMax = 4096;
 
 /** A long append is several chunks, so that reading a part of it does not read all. */
 const chunkBytesMax = 64 * 2 ** 10;
+
+const emptyChunk: Buffer = Buffer.alloc(4);
 
 export interface Chunk {
   readonly start: number;
@@ -33,17 +36,13 @@ const chunkKey = (id: number, position: number) => `${chunkPrefix(id)}${padded(p
 /** Adds one append at `tail`, the end of the stream. */
 export function appendBytes(store: KeyValues, id: number, tail: number, bytes: Buffer): void {
   const end = tail + bytes.length;
-  const last = chunkBefore(store, id, tail);
-  if (
-    last !== undefined &&
-    last.bytes.length + 4 * last.ends.length + bytes.length <= joinedBytesMax
-  ) {
-    writeChunk(store, id, last.start, Buffer.concat([last.bytes, bytes]), [...last.ends, end]);
-    return;
-  }
+  if (joinLastChunk(rawOf(store), id, bytes)) return;
   for (let start = tail; start < end; start += chunkBytesMax) {
     const piece = bytes.subarray(start - tail, start - tail + chunkBytesMax);
-    writeChunk(store, id, start, piece, start + piece.length === end ? [end] : []);
+    rawOf(store).adopt(
+      chunkKey(id, start),
+      extended(emptyChunk, piece, start + piece.length === end),
+    );
   }
 }
 
@@ -76,17 +75,32 @@ export function chunkBefore(store: KeyValues, id: number, position: number): Chu
   return undefined;
 }
 
-function writeChunk(
-  store: KeyValues,
-  id: number,
-  start: number,
-  bytes: Buffer,
-  ends: readonly number[],
-): void {
-  const head = Buffer.alloc(4 * (1 + ends.length));
-  head.writeUInt32LE(ends.length, 0);
-  for (const [i, end] of ends.entries()) head.writeUInt32LE(end - start, 4 * (1 + i));
-  store.set(chunkKey(id, start), Buffer.concat([head, bytes]));
+/** False if the stream has no chunk, or the append does not fit into the last one. */
+function joinLastChunk(store: RawKeyValues, id: number, bytes: Buffer): boolean {
+  if (bytes.length > joinedBytesMax) return false;
+  const prefix = chunkPrefix(id);
+  // A colon sorts after all digits.
+  const key = store.keyBefore(`${prefix}:`);
+  if (!key?.startsWith(prefix)) return false;
+  const last = store.borrow(key);
+  if (last === undefined || last.length - 4 + bytes.length > joinedBytesMax) return false;
+  store.adopt(key, extended(last, bytes, true));
+  return true;
+}
+
+/** A copy of an encoded chunk with more bytes. */
+function extended(chunk: Buffer, bytes: Buffer, endsAppend: boolean): Buffer {
+  const count = chunk.readUInt32LE(0);
+  const headBytes = 4 * (1 + count);
+  const added = endsAppend ? 4 : 0;
+  const next = Buffer.allocUnsafe(chunk.length + added + bytes.length);
+  next.set(chunk, added);
+  next.set(bytes, added + chunk.length);
+  if (!endsAppend) return next;
+  next.copyWithin(0, added, added + headBytes);
+  next.writeUInt32LE(count + 1, 0);
+  next.writeUInt32LE(chunk.length - headBytes + bytes.length, headBytes);
+  return next;
 }
 
 function chunkOf(key: string, value: Buffer): Chunk {

@@ -3,6 +3,7 @@
  * that removes a long stream at once would keep all others waiting.
  */
 import type { KeyValues } from '../machine/key-value-store.js';
+import { rawOf } from '../machine/key-value-store.js';
 import { chunkBefore, chunkPrefix } from './chunks.js';
 import type { StreamRecord } from './stream-record.js';
 import { dataPrefix, deadlineMs, padded, streamAt, streamKey } from './stream-record.js';
@@ -45,8 +46,12 @@ export function scheduleExpiry(store: KeyValues, path: string, stream: StreamRec
 }
 
 /** True if the stream has expired. Whoever comes after the deadline finds nothing, also before the sweep. */
-export function expireStream(store: KeyValues, path: string, timeMs: number): boolean {
-  const stream = streamAt(store, path);
+export function expireStream(
+  store: KeyValues,
+  path: string,
+  timeMs: number,
+  stream: StreamRecord | undefined = streamAt(store, path),
+): boolean {
   if (stream === undefined || stream.isGone || deadlineMs(stream) > timeMs) return false;
   removeStream(store, path, stream);
   return true;
@@ -54,7 +59,9 @@ export function expireStream(store: KeyValues, path: string, timeMs: number): bo
 
 /** Every command does a little of what is due. Returns the paths of streams that have expired. */
 export function sweep(store: KeyValues, timeMs: number): string[] {
-  removeOld(store);
+  if (rawOf(store).firstKey(oldPrefix) !== undefined) removeOld(store);
+  const first = rawOf(store).firstKey(duePrefix);
+  if (first === undefined || first >= duePrefix + padded(timeMs + 1)) return [];
   const range = { prefix: duePrefix, to: duePrefix + padded(timeMs + 1), limit: checkedMax };
   const due = [...store.entries<string>(range)];
   for (const [key] of due) store.delete(key);

@@ -42,35 +42,38 @@ export function applyCommand({ command: entry, time, offset, store }: Command): 
   const { command, bytes } = decodeCommand(entry);
   const timeMs = time.getTime();
   const changed = [...sweep(store, timeMs), command.path];
-  expireStream(store, command.path, timeMs);
+  const stored = streamAt(store, command.path);
+  const found = expireStream(store, command.path, timeMs, stored)
+    ? streamAt(store, command.path)
+    : stored;
   if (command.op === 'create' && command.source !== undefined) {
     expireStream(store, command.source, timeMs);
   }
   try {
-    return { reply: carryOut({ store, timeMs, id: offset + 1, bytes }, command), changed };
+    return { reply: carryOut({ store, timeMs, id: offset + 1, bytes }, command, found), changed };
   } catch (error) {
     if (error instanceof Rejected) return { reply: error.reply, changed };
     throw error;
   }
 }
 
-function carryOut(step: Step, command: StreamCommand): Reply {
+function carryOut(step: Step, command: StreamCommand, found: StreamRecord | undefined): Reply {
   const { store, timeMs } = step;
   const { op, path } = command;
   switch (op) {
     case 'create':
       return create(step, command);
     case 'append':
-      return append(step, command, existingStream(store, path));
+      return append(step, command, existing(found));
     case 'touch': {
-      const stream = existingStream(store, path);
+      const stream = existing(found);
       return {
         status: 204,
         stream: command.isRead ? write(store, path, { ...stream, usedMs: timeMs }) : stream,
       };
     }
     case 'delete':
-      removeStream(store, path, existingStream(store, path));
+      removeStream(store, path, existing(found));
       return { status: 204 };
     default:
       throw new LogLogError(
@@ -82,7 +85,10 @@ function carryOut(step: Step, command: StreamCommand): Reply {
 
 /** Throws 404 or 410 if there is none. */
 export function existingStream(store: KeyValues, path: string): StreamRecord {
-  const stream = streamAt(store, path);
+  return existing(streamAt(store, path));
+}
+
+function existing(stream: StreamRecord | undefined): StreamRecord {
   if (stream === undefined) throw new Rejected(404, 'stream not found; create it with PUT');
   if (!stream.isGone) return stream;
   throw new Rejected(410, 'the stream was deleted; its forks are still readable');
@@ -158,7 +164,7 @@ function createAgain(stream: StreamRecord, command: CreateCommand): Reply {
 }
 
 function isSameType(one: string, other: string): boolean {
-  return mediaType(one) === mediaType(other);
+  return one === other || mediaType(one) === mediaType(other);
 }
 
 interface Source {

@@ -89,7 +89,8 @@ export function isOffsetOf({ id }: StreamRecord, token: string): boolean {
 
 /** `application/json` of `Application/JSON; charset=utf-8`. */
 export function mediaType(contentType: string): string {
-  return contentType.split(';', 1).join('').trim().toLowerCase();
+  const end = contentType.indexOf(';');
+  return (end < 0 ? contentType : contentType.slice(0, end)).trim().toLowerCase();
 }
 
 export function isJson(contentType: string): boolean {

@@ -14,6 +14,7 @@ export const raftMutations: readonly Mutation[] = [
   breaks('a leader is elected by a majority', 'vote-twice', 'votes for everybody who asks', [
     'return vote === candidate ||',
     'return true ||',
+    'canVoteFor',
   ]),
   breaks(
     'a leader is elected by a majority',

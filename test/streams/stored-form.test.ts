@@ -1,0 +1,28 @@
+/**
+ * Replicas compare digests of their stores, and a store may have been written by an earlier release. So the same
+ * commands must produce the same keys and bytes in every release.
+ */
+import { createHash } from 'node:crypto';
+import t from 'tap';
+import { KeyValueStore } from '../../machine/key-value-store.js';
+import { applyCommand } from '../../streams/state.js';
+import { encodeCommand } from '../../streams/stream-command.js';
+import { diceOf, seededRandom } from '../../testing/seeded-random.js';
+import { randomCommands } from './random-commands.js';
+
+/** Computed with version 0.1.0. */
+const expected = '8332e3e2994e1882df801835c328cfeb117e87caf68fc0716a20c7b5eddd50a8';
+
+t.test('commands produce the store of version 0.1.0, byte for byte', async (t) => {
+  const store = await KeyValueStore.open(null);
+  const next = randomCommands(diceOf(seededRandom(1)));
+  const hash = createHash('sha256');
+  for (let step = 1; step <= 5000; step += 1) {
+    const command = encodeCommand(...next(store));
+    store.transact(() =>
+      applyCommand({ command, store, offset: step, time: new Date(step * 500) }),
+    );
+    if (step % 50 === 0) for (const record of store.copy()) hash.update(record);
+  }
+  t.equal(hash.digest('hex'), expected);
+});
