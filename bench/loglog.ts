@@ -15,40 +15,46 @@ export const loglog: Contender = {
     return 'this checkout';
   },
 
-  async start(directory: string): Promise<Cluster> {
-    const basePort = await freeBasePort(nodeCount);
-    const cluster = new LocalCluster({
-      directory,
-      basePort,
-      count: nodeCount,
-      name: 'bench',
-      logLevel: 'error',
-    });
-    const kill = () => cluster.kill();
-    process.once('exit', kill);
-    const end = async () => {
-      kill();
-      await Promise.all([...cluster.processes.values()].map(({ ended }) => ended));
-      process.off('exit', kill);
-    };
-    try {
-      await cluster.start();
-      const client = await connect(cluster.addresses);
-      const what = 'the election of a leader';
-      await untilStatus(client, hasLeader, { timeoutMs: electionTimeoutMs, what });
-      return {
-        measure: (workload, seconds) => measureClient(client, workload, seconds),
-        async stop() {
-          try {
-            await client.close({ timeoutMs: 1 });
-          } finally {
-            await end();
-          }
-        },
-      };
-    } catch (error) {
-      await end();
-      throw error;
-    }
-  },
+  start: (directory) => startLogLog(directory),
 };
+
+/** `build` supplies the nodes and the client of another checkout. */
+export async function startLogLog(
+  directory: string,
+  build = { LocalCluster, connect },
+): Promise<Cluster> {
+  const basePort = await freeBasePort(nodeCount);
+  const cluster = new build.LocalCluster({
+    directory,
+    basePort,
+    count: nodeCount,
+    name: 'bench',
+    logLevel: 'error',
+  });
+  const kill = () => cluster.kill();
+  process.once('exit', kill);
+  const end = async () => {
+    kill();
+    await Promise.all([...cluster.processes.values()].map(({ ended }) => ended));
+    process.off('exit', kill);
+  };
+  try {
+    await cluster.start();
+    const client = await build.connect(cluster.addresses);
+    const what = 'the election of a leader';
+    await untilStatus(client, hasLeader, { timeoutMs: electionTimeoutMs, what });
+    return {
+      measure: (workload, seconds) => measureClient(client, workload, seconds),
+      async stop() {
+        try {
+          await client.close({ timeoutMs: 1 });
+        } finally {
+          await end();
+        }
+      },
+    };
+  } catch (error) {
+    await end();
+    throw error;
+  }
+}

@@ -1,0 +1,135 @@
+/** What each layer costs on top of the log: one embedded node, 100 B, concurrency 256. */
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
+import type { RequestListener } from 'node:http';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { localHost } from '../../cli/local-cluster.js';
+import type * as Library from '../../index.js';
+import { repeat, warmUpSecondsFor } from '../driving.js';
+import { urlOf } from '../servers.js';
+import { contentType } from '../streams/http-appender.js';
+import { create } from '../streams/stream-requests.js';
+
+const concurrency = 256;
+/** The number of streams, and of keys in the machine. */
+const keyCount = 1000;
+const body = 'x'.repeat(100);
+
+const wrkScript = `i = 0
+request = function()
+  i = (i + 1) % ${keyCount}
+  return wrk.format("POST", "/v1/stream/s" .. i, { ["Content-Type"] = "${contentType}" }, "${body}")
+end`;
+
+interface Setup {
+  readonly library: typeof Library;
+  readonly node: Library.Node;
+  readonly client: Library.Client;
+  readonly directory: string;
+  readonly seconds: number;
+}
+
+/** Operations per second, or null if the library does not have the layer. */
+type Layer = (setup: Setup) => Promise<number | null>;
+
+export const layers: Readonly<Record<string, Layer>> = {
+  append: ({ client, seconds }) => callRate(() => client.append(body), seconds),
+
+  async submit({ library, node, directory, seconds }) {
+    if (library.Machine === undefined) return null;
+    const machine = await library.Machine.open(node, {
+      name: 'bench',
+      directory: join(directory, 'state'),
+      apply: ({ command, store, offset }) => void store.set(`k${offset % keyCount}`, command),
+    });
+    return callRate(() => machine.submit(body), seconds).finally(() => machine.close());
+  },
+
+  // The upper bound for streams: a server that only appends the request body.
+  'bare-http': (setup) =>
+    requestRate(setup, (request, response) => {
+      const parts: Buffer[] = [];
+      request.on('data', (part: Buffer) => parts.push(part));
+      request.on('end', () => {
+        setup.client.append(Buffer.concat(parts)).then(
+          () => response.writeHead(204).end(),
+          () => response.writeHead(500).end(),
+        );
+      });
+    }),
+
+  async 'stream-post'(setup) {
+    const { library, node, directory } = setup;
+    if (library.Streams === undefined) return null;
+    const streams = await library.Streams.open(node, { directory: join(directory, 'state') });
+    return requestRate(setup, streams.handler()).finally(() => streams.close());
+  },
+};
+
+export const wrkLayers: readonly string[] = ['bare-http', 'stream-post'];
+
+export async function measureLayer(
+  layer: Layer,
+  library: typeof Library,
+  directory: string,
+  seconds: number,
+): Promise<number | null> {
+  // Unlike `clusterName`, every commit accepts `createIfEmpty`.
+  const node = await library.Node.start({
+    id: 'n1',
+    createIfEmpty: 'bench',
+    directory: join(directory, 'log'),
+  });
+  const client = node.client();
+  try {
+    return await layer({ library, node, client, directory, seconds });
+  } finally {
+    await client.close();
+    await node.stop();
+  }
+}
+
+async function callRate(call: () => Promise<unknown>, seconds: number): Promise<number> {
+  const rateFor = async (duration: number): Promise<number> => {
+    const beganMs = performance.now();
+    let count = 0;
+    const loop = async (): Promise<void> => {
+      for (; performance.now() - beganMs < 1000 * duration; count++) await call();
+    };
+    await Promise.all(Array.from({ length: concurrency }, loop));
+    return (1000 * count) / (performance.now() - beganMs);
+  };
+  await rateFor(warmUpSecondsFor(seconds));
+  return rateFor(seconds);
+}
+
+/** The server runs on this event loop, so the load has to come from another process. */
+async function requestRate(
+  { directory, seconds }: Setup,
+  handler: RequestListener,
+): Promise<number> {
+  const script = join(directory, 'post.lua');
+  await writeFile(script, wrkScript);
+  const server = createServer(handler).listen(0, localHost);
+  await once(server, 'listening');
+  const url = urlOf((server.address() as AddressInfo).port);
+  const rateFor = async (duration: number): Promise<number> => {
+    const args = ['-t1', `-c${concurrency}`, `-d${Math.ceil(duration)}s`, '-s', script, url];
+    const { stdout } = await promisify(execFile)('wrk', args);
+    const rate = /Requests\/sec:\s+([\d.]+)/.exec(stdout)?.[1];
+    if (rate === undefined || stdout.includes('Non-2xx')) throw new Error(`wrk failed: ${stdout}`);
+    return Number(rate);
+  };
+  try {
+    let next = 0;
+    await repeat(keyCount, 100, () => create(new URL(`/v1/stream/s${next++}`, url)));
+    await rateFor(warmUpSecondsFor(seconds));
+    return await rateFor(seconds);
+  } finally {
+    server.close().closeAllConnections();
+  }
+}

@@ -1,0 +1,94 @@
+/** `npm run bench:compare -- COMMIT`: the working tree against a commit, in alternating runs. */
+import { execFile } from 'node:child_process';
+import { tmpdir } from 'node:os';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { Command } from 'commander';
+import { countRange, number, secondsRange } from '../../test/harness/command-line.js';
+import { repositoryRoot } from '../../test/project/repository.js';
+import { invocation, names, runProgram, tell } from '../command.js';
+import { checkDisk, describeMachine } from '../machine.js';
+import { writeReport } from '../report.js';
+import { inDirectory, rotated, sync } from '../run.js';
+import { versionOf } from '../servers.js';
+import { workloads } from '../workloads.js';
+import type { Checkout } from './baseline.js';
+import { findBaseline } from './baseline.js';
+import { layers, wrkLayers } from './layers.js';
+import type { Figures } from './ratios.js';
+import { ratioTable } from './ratios.js';
+
+interface Flags {
+  readonly only: readonly string[];
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly directory: string;
+  readonly report?: true;
+}
+
+const script = 'bench:compare';
+const sampleFile = fileURLToPath(new URL('sample.js', import.meta.url));
+const preparationSecondsMax = 300;
+
+const layerRows = Object.keys(layers);
+const allRows = [...workloads.map(({ name }) => name), ...layerRows];
+const defaultRows = ['100B-1', '100B-256', '1KiB-bulk', '16KiB-64', 'tail', ...layerRows];
+
+const command = new Command(script)
+  .description('compares the speed of the working tree with that of a commit')
+  .argument('<commit>', 'a git revision, or the directory of a built checkout')
+  .addOption(names('--only <name,...>', 'rows', allRows).default(defaultRows, defaultRows.join()))
+  .addOption(number('--rounds <count>', 'rounds of all measurements', countRange, 3))
+  .addOption(number('--seconds <count>', 'seconds per measurement', secondsRange, 2))
+  .option('--report', 'write the table to docs/BENCHMARKS.md')
+  .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
+
+async function main(flags: Flags, signal: AbortSignal): Promise<void> {
+  const rows = allRows.filter((row) => flags.only.includes(row));
+  await checkDisk(flags.directory);
+  if (rows.some((row) => wrkLayers.includes(row))) await checkWrk();
+  const baseline = { ...(await findBaseline(command.args[0] ?? '')), figures: {} as Figures };
+  const current = { name: 'this checkout', path: repositoryRoot, figures: {} as Figures };
+  const machine = await describeMachine(flags.directory);
+  for (let round = 0; round < flags.rounds; round++) {
+    for (const row of rows) {
+      for (const side of rotated([current, baseline], round)) {
+        const figure = await sample(side, row, flags, signal);
+        if (figure !== null) (side.figures[row] ??= []).push(figure);
+        tell(`round ${round + 1}, ${row}, ${side.name}: ${figure?.toFixed(2) ?? 'not supported'}`);
+      }
+    }
+  }
+  const day = new Date().toISOString().slice(0, 10);
+  const report = [
+    `${day}; ${machine}. ${flags.rounds} alternating rounds of ${flags.seconds} s per measurement.`,
+    ['```sh', invocation(script), '```'].join('\n'),
+    ratioTable(current.figures, baseline.figures, baseline.name).join('\n'),
+    'Operations per second, or median latency. Medians of the rounds, with their range in brackets. Ratios are formed within each round; **bold** means that this checkout was behind in every round.\n',
+  ].join('\n\n');
+  process.stdout.write(report);
+  if (flags.report) await writeReport(script, report);
+}
+
+async function checkWrk(): Promise<void> {
+  // wrk prints its version with exit status 1.
+  if ((await versionOf('wrk', ['--version']).catch(() => 'installed')) !== undefined) return;
+  throw new Error(`${wrkLayers.join(' and ')} need wrk; install it, or select rows with --only`);
+}
+
+function sample(
+  checkout: Checkout,
+  row: string,
+  { directory, seconds }: Flags,
+  signal: AbortSignal,
+): Promise<number | null> {
+  return inDirectory(directory, 'compare', async (own) => {
+    await sync();
+    const args = [sampleFile, checkout.path, row, String(seconds), own];
+    const timeout = 1000 * (2 * seconds + preparationSecondsMax);
+    const { stdout } = await promisify(execFile)(process.execPath, args, { signal, timeout });
+    return JSON.parse(stdout) as number | null;
+  });
+}
+
+await runProgram(command, main);
