@@ -55,3 +55,25 @@ export const streamWorkloads: readonly Workload[] = [
 export function isLatency(name: string): boolean {
   return [...workloads, ...streamWorkloads].some((one) => one.name === name && one.kind === 'tail');
 }
+
+/** Describes a workload for readers who do not know its name. */
+export function titleOf(name: string): string {
+  const workload = [...workloads, ...streamWorkloads].find((one) => one.name === name);
+  if (workload === undefined) throw new Error(`unknown workload ${name}`);
+  const isHttp = streamWorkloads.includes(workload);
+  const size = sizeOf(workload.entryBytes);
+  switch (workload.kind) {
+    case 'append':
+      return `${isHttp ? 'HTTP, ' : ''}${size}, concurrency ${workload.inFlight}`;
+    case 'bulk':
+    case 'read':
+      return `${size}, ${workload.kind}`;
+    case 'tail':
+      return isHttp ? 'HTTP, append-to-SSE latency' : 'Append-to-reader latency';
+  }
+}
+
+function sizeOf(bytes: number): string {
+  if (bytes >= mib) return `${bytes / mib} MiB`;
+  return bytes >= kib ? `${bytes / kib} KiB` : `${bytes} B`;
+}

@@ -1,0 +1,104 @@
+/** An SVG bar chart of LogLog's speed relative to each peer with the same durability. */
+import { titles } from './report.js';
+import type { WorkloadResult } from './results.js';
+import { isLatency, titleOf } from './workloads.js';
+
+const peers = ['etcd', 'jetstreamSynced', 'ursula'] as const;
+
+const width = 820;
+const margin = 20;
+const peerRight = 370;
+const plot = { left: 425, right: 760, top: 92 };
+const rowHeight = 20;
+const groupGap = 10;
+
+/** The background is opaque, because a page's theme may differ from the system's. */
+const style = `
+text { font: 13px system-ui, sans-serif; fill: #1f2328 }
+.heading { font-size: 16px; font-weight: 600 }
+.muted { fill: #59636e }
+.page { fill: #fff }
+.faster { fill: #2f81d6 }
+.slower { fill: #d9730d }
+path { stroke: #888; stroke-opacity: 0.25 }
+.parity { stroke-opacity: 1 }
+@media (prefers-color-scheme: dark) {
+  text { fill: #e6edf3 }
+  .muted { fill: #9ea7b3 }
+  .page { fill: #0d1117 }
+}`;
+
+interface Bar {
+  readonly peer: string;
+  /** Above 1, LogLog is faster. */
+  readonly speedup: number;
+}
+
+export function chartOf(workloads: readonly WorkloadResult[]): string {
+  const exponents = workloads.flatMap(barsOf).map(({ speedup }) => Math.log2(speedup));
+  if (exponents.length === 0) {
+    throw new Error(`the chart needs results for loglog and one of ${peers.join(', ')}`);
+  }
+  const min = Math.floor(Math.min(-1, ...exponents));
+  const max = Math.ceil(Math.max(1, ...exponents));
+  const xOf = (speedup: number): number =>
+    Math.round(plot.left + ((Math.log2(speedup) - min) / (max - min)) * (plot.right - plot.left));
+
+  const rows: string[] = [];
+  let y = plot.top;
+  for (const workload of workloads.filter((one) => barsOf(one).length > 0)) {
+    rows.push(`<path d="M${margin} ${y - groupGap / 2}H${width - margin}"/>`);
+    rows.push(text(margin, y + 14, titleOf(workload.name)));
+    for (const bar of barsOf(workload)) {
+      rows.push(...drawBar(bar, xOf(1), xOf(bar.speedup), y));
+      y += rowHeight;
+    }
+    y += groupGap;
+  }
+  const ticks = Array.from({ length: max - min + 1 }, (_, index) => 2 ** (min + index));
+  const heading = 'LogLog relative to other systems that sync on a quorum';
+  const height = y + groupGap;
+  return [
+    `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" role="img">`,
+    `<title>${heading}</title>`,
+    `<style>${style}\n</style>`,
+    '<rect class="page" width="100%" height="100%" rx="6"/>',
+    text(margin, 30, heading, 'start', 'heading'),
+    text(
+      margin,
+      50,
+      'Three nodes. Right of 1×, LogLog has higher throughput or lower latency. Logarithmic scale.',
+      'start',
+      'muted',
+    ),
+    ...ticks.map((tick) =>
+      text(xOf(tick), plot.top - 12, tick < 1 ? `1/${1 / tick}×` : `${tick}×`, 'middle', 'muted'),
+    ),
+    ...rows,
+    `<path class="parity" d="M${xOf(1)} ${plot.top - groupGap / 2}V${y - groupGap / 2}"/>`,
+    '</svg>\n',
+  ].join('\n');
+}
+
+function barsOf({ name, ratios }: WorkloadResult): Bar[] {
+  return peers.flatMap((peer) => {
+    const ratio = ratios[peer];
+    if (ratio === undefined) return [];
+    if (!(ratio > 0)) throw new Error(`${name} has a ratio of ${ratio}; measure it again`);
+    return { peer: titles[peer], speedup: isLatency(name) ? 1 / ratio : ratio };
+  });
+}
+
+function drawBar({ peer, speedup }: Bar, from: number, to: number, y: number): string[] {
+  const isFaster = speedup >= 1;
+  const label = `${speedup.toFixed(speedup < 10 ? 2 : 0)}×`;
+  return [
+    text(peerRight, y + 14, peer, 'end', 'muted'),
+    `<rect class="${isFaster ? 'faster' : 'slower'}" x="${Math.min(from, to)}" y="${y + 3}" width="${Math.abs(to - from)}" height="14"/>`,
+    isFaster ? text(to + 5, y + 14, label) : text(to - 5, y + 14, label, 'end'),
+  ];
+}
+
+function text(x: number, y: number, content: string, anchor = 'start', kind = 'label'): string {
+  return `<text class="${kind}" x="${x}" y="${y}" text-anchor="${anchor}">${content}</text>`;
+}
