@@ -41,12 +41,12 @@ export const layers: Readonly<Record<string, Layer>> = {
 
   async submit({ library, node, directory, seconds }) {
     if (library.Machine === undefined) return null;
-    const machine = await library.Machine.open(node, {
+    await using machine = await library.Machine.open(node, {
       name: 'bench',
       directory: join(directory, 'state'),
-      apply: ({ command, store, offset }) => void store.set(`k${offset % keyCount}`, command),
+      apply: ({ command, store, offset }) => store.set(`k${offset % keyCount}`, command),
     });
-    return callRate(() => machine.submit(body), seconds).finally(() => machine.close());
+    return await callRate(() => machine.submit(body), seconds);
   },
 
   // The upper bound for streams: a server that only appends the request body.
@@ -65,8 +65,8 @@ export const layers: Readonly<Record<string, Layer>> = {
   async 'stream-post'(setup) {
     const { library, node, directory } = setup;
     if (library.Streams === undefined) return null;
-    const streams = await library.Streams.open(node, { directory: join(directory, 'state') });
-    return requestRate(setup, streams.handler()).finally(() => streams.close());
+    await using streams = await library.Streams.open(node, { directory: join(directory, 'state') });
+    return await requestRate(setup, streams.handler());
   },
 };
 

@@ -30,9 +30,13 @@ async function measure(): Promise<number | null> {
   tuneV8();
   const { LocalCluster } = (await load('cli/local-cluster.js')) as typeof Launcher;
   const cluster = await startLogLog(directory, { LocalCluster, connect: library.connect });
-  const measured = await cluster.measure(workload, Number(seconds)).finally(() => cluster.stop());
-  if (workload.kind === 'tail') return measured.latencyMs?.p50 ?? null;
-  return measured.entries / measured.seconds;
+  try {
+    const measured = await cluster.measure(workload, Number(seconds));
+    if (workload.kind === 'tail') return measured.latencyMs?.p50 ?? null;
+    return measured.entries / measured.seconds;
+  } finally {
+    await cluster.stop();
+  }
 }
 
 process.stdout.write(JSON.stringify(await measure()), () => process.exit());

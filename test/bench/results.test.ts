@@ -1,5 +1,7 @@
 import t from 'tap';
 import type { LatencyMs } from '../../cli/bench/measurement.js';
+import { chartOf } from '../../bench/chart.js';
+import { ratioTable } from '../../bench/compare/ratios.js';
 import type { ContenderName } from '../../bench/contender.js';
 import { parseSummary } from '../../bench/peers/etcd-tool.js';
 import { doubtsAbout, reportOf } from '../../bench/report.js';
@@ -115,4 +117,28 @@ Latency distribution:
   });
   t.throws(() => parseSummary(`${summary}\nError distribution:\n  [3]\ttimed out\n`));
   t.throws(() => parseSummary('command not found'));
+});
+
+t.test('commits are compared round by round, and so are layers', async (t) => {
+  const current = { tail: [2, 4, 6], append: [100, 200, 400], submit: [50, 20, 100] };
+  const baseline = { tail: [1, 1, 2], append: [200, 100, 100] };
+  t.same(ratioTable(current, baseline, 'old').slice(2), [
+    '| `tail` | 4.00 ms (2.00–6.00) | 1.00 ms (1.00–2.00) | **3.00 (2.00–4.00)** |',
+    '| `append` | 200 (100–400) | 100 (100–200) | 2.00 (0.50–4.00) |',
+    '| `submit` | 50 (20–100) | – | – |',
+    '| `submit` ÷ `append` | 0.25 (0.10–0.50) | – | – |',
+  ]);
+});
+
+t.test('the chart shows higher latency as a loss, and omits peers that do not sync', async (t) => {
+  const chart = chartOf([
+    { name: '100B-1', ratios: { etcd: 4, jetstream: 3 } },
+    { name: 'http-sse', ratios: { ursula: 2 } },
+  ]);
+  const bars = [...chart.matchAll(/>(\w+)<.text>\n<rect class="(\w+)".*\n.*>(.+)×/g)];
+  t.same(
+    bars.map((bar) => bar.slice(1).join(' ')),
+    ['etcd faster 4.00', 'Ursula slower 0.50'],
+  );
+  t.throws(() => chartOf([{ name: 'tail', ratios: {} }]), /needs results/);
 });
