@@ -54,6 +54,7 @@ async function createProgram([name = '']: readonly string[] = []): Promise<Comma
     .configureOutput({ outputError: () => undefined })
     .addHelpText('after', examples('loglog dev', 'loglog append hello', 'loglog tail'))
     .addHelpText('after', exitHelp);
+  if (name === '--version' || name === '-V') return program;
   // Without the name of a command, the user is shown all of them.
   const named = commands.get(name);
   for (const load of named === undefined ? commands.values() : [named]) {

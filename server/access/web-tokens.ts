@@ -1,7 +1,11 @@
 /** JSON web tokens: whom they name, and what their issuer says that these may do. */
 import { readFileSync } from 'node:fs';
 import type { JSONWebKeySet, JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
-import { createLocalJWKSet, createRemoteJWKSet, errors, jwtVerify } from 'jose';
+// The package's index would also load encryption and signing at every start of a node.
+import * as errors from 'jose/errors';
+import { createLocalJWKSet } from 'jose/jwks/local';
+import { createRemoteJWKSet } from 'jose/jwks/remote';
+import { jwtVerify } from 'jose/jwt/verify';
 import type { Clock } from '../../common/clock.js';
 import { LiveFiles } from '../../common/live-files.js';
 import type { Logger } from '../../common/logger.js';
