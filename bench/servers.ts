@@ -1,17 +1,16 @@
 /** Servers of peers as child processes of this one, which ends them unless it is killed itself. */
-import type { ChildProcess } from 'node:child_process';
-import { execFile, spawn } from 'node:child_process';
-import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { clientPorts, freeBasePort, localHost } from '../cli/local-cluster.js';
+import { Subprocess } from '../cli/subprocess.js';
+import { lastLinesOf } from '../test/harness/processes.js';
 
 const nodeCount = 3;
 const readyTimeoutMs = 30_000;
-const stopTimeoutMs = 5000;
 const pollMs = 50;
-const lastLinesMax = 5;
 
 export interface ServerPlan {
   readonly id: string;
@@ -36,64 +35,25 @@ export function urlOf(port: number): string {
   return `http://${localHost}:${port}`;
 }
 
-export class ServerProcess {
-  readonly #child: ChildProcess;
+export class ServerProcess extends Subprocess {
   readonly #logFile: string;
-  readonly #ended: Promise<void>;
-  readonly #kill = () => this.#child.kill('SIGKILL');
-  #isStopping = false;
-  #failure: Error | undefined;
 
-  /** A process group of its own: Ctrl-C is for this process alone, which then stops the servers. */
-  constructor(
-    command: string,
-    args: readonly string[],
-    { id, directory }: Pick<ServerPlan, 'id' | 'directory'>,
-  ) {
-    this.#logFile = join(directory, 'log.txt');
-    const log = openSync(this.#logFile, 'a');
-    this.#child = spawn(command, args, {
-      cwd: directory,
-      detached: true,
-      // Inherited variables could tune a server, or make it export telemetry.
-      env: { PATH: process.env['PATH'] },
-      stdio: ['ignore', log, log],
-    });
-    closeSync(log);
-    process.once('exit', this.#kill);
-    this.#ended = new Promise((resolve) => {
-      const end = (how: string) => {
-        process.off('exit', this.#kill);
-        if (!this.#isStopping) this.#failure = new Error(this.#describe(`${id}: ${how}`));
-        resolve();
-      };
-      this.#child.once('error', (error) => end(error.message));
-      this.#child.once('exit', (status, signal) => end(signal ?? `exit status ${status}`));
-    });
+  constructor(command: string, args: readonly string[], { directory }: ServerPlan) {
+    const file = join(directory, 'log.txt');
+    // Inherited variables could tune a server, or make it export telemetry.
+    super(command, args, { cwd: directory, env: { PATH: process.env['PATH'] }, log: { file } });
+    this.#logFile = file;
+    const kill = () => this.signal('SIGKILL');
+    process.once('exit', kill);
+    this.child.once('exit', () => process.off('exit', kill));
   }
 
-  /** Throws if the process has ended by itself. */
+  /** Throws if the process has ended. */
   check(): void {
-    if (this.#failure !== undefined) throw this.#failure;
-  }
-
-  async kill(): Promise<void> {
-    this.#isStopping = true;
-    this.#kill();
-    await this.#ended;
-  }
-
-  async stop(): Promise<void> {
-    this.#isStopping = true;
-    this.#child.kill('SIGTERM');
-    const timer = setTimeout(this.#kill, stopTimeoutMs);
-    await this.#ended;
-    clearTimeout(timer);
-  }
-
-  #describe(how: string): string {
-    const lines = readFileSync(this.#logFile, 'utf8').trimEnd().split('\n').slice(-lastLinesMax);
-    return [how, ...lines].join('\n');
+    const { spawnfile, signalCode, exitCode } = this.child;
+    if (signalCode === null && exitCode === null) return;
+    const how = `${spawnfile} ended with ${signalCode ?? `exit status ${exitCode}`}`;
+    throw new Error([how, ...lastLinesOf(this.#logFile)].join('\n'));
   }
 }
 

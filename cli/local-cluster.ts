@@ -1,6 +1,4 @@
 /** A cluster on this machine, each node a `loglog serve` process. */
-import type { ChildProcess } from 'node:child_process';
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
@@ -12,14 +10,14 @@ import type { Client, ClusterStatus } from '../index.js';
 import { assert, LogLogError } from '../proto/errors.js';
 import type { LogLevel } from './command-options.js';
 import { orDeadline } from './command-options.js';
+import type { LogTarget } from './subprocess.js';
+import { Subprocess } from './subprocess.js';
 
 export const mainFile = fileURLToPath(new URL('main.js', import.meta.url));
 export const localHost = '127.0.0.1';
 
 /** For starting the processes, and again for electing the first leader. */
 export const startTimeoutMs = 30_000;
-/** `serve` stops within 5 s. After this it is killed. */
-const stopTimeoutMs = 6000;
 
 /** The n-th node serves clients at the base port plus 10 n, and other nodes one port above. */
 const portsPerNode = 10;
@@ -139,36 +137,24 @@ export function serveArguments(
   ];
 }
 
-export class NodeProcess {
+export class NodeProcess extends Subprocess {
   readonly plan: NodePlan;
-  readonly processId: number;
-  /** Resolves with how the process ended: `exit status 1`, `SIGKILL`. */
-  readonly ended: Promise<string>;
-  readonly #child: ChildProcess;
   readonly #serving: Promise<unknown>;
 
-  /** `log` is the file descriptor for what it logs, which goes to stderr otherwise. */
   constructor(
     plan: NodePlan,
     args: readonly string[],
-    log: number | 'inherit' = 'inherit',
+    log: LogTarget = 'inherit',
     program = mainFile,
   ) {
-    // Its own process group keeps Ctrl-C from the node: this process stops it in order. If this
-    // process is killed, the IPC channel closes and the node stops by itself.
-    this.#child = spawn(process.execPath, [program, ...args], {
-      detached: true,
+    // If this process is killed, the IPC channel closes and the node stops by itself.
+    super(process.execPath, [program, ...args], {
       env: withoutSettings(process.env),
-      stdio: ['ignore', 'ignore', log, 'ipc'],
+      log,
+      ipc: true,
     });
-    const { pid } = this.#child;
-    assert(pid !== undefined, 'this program can start itself');
     this.plan = plan;
-    this.processId = pid;
-    this.ended = new Promise((resolve) => {
-      this.#child.once('exit', (status, signal) => resolve(signal ?? `exit status ${status}`));
-    });
-    this.#serving = new Promise((resolve) => this.#child.once('message', resolve));
+    this.#serving = new Promise((resolve) => this.child.once('message', resolve));
   }
 
   /** Resolves once the node serves clients. Throws if it ends instead; its log says why. */
@@ -177,17 +163,6 @@ export class NodeProcess {
     if (how !== undefined) {
       throw new LogLogError('UNAVAILABLE', `node ${this.plan.id} did not start: ${how}`);
     }
-  }
-
-  signal(signal: NodeJS.Signals): void {
-    this.#child.kill(signal);
-  }
-
-  async stop(): Promise<void> {
-    this.signal('SIGTERM');
-    const timer = setTimeout(() => this.signal('SIGKILL'), stopTimeoutMs);
-    await this.ended;
-    clearTimeout(timer);
   }
 }
 

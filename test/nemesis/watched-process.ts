@@ -1,9 +1,9 @@
 /** One `loglog serve` process, whether anybody asked it to end, and what it logged last. */
 import type { ChildProcess } from 'node:child_process';
 import { spawn } from 'node:child_process';
-import { closeSync, openSync, readFileSync } from 'node:fs';
 import type { NodePlan } from '../../cli/local-cluster.js';
 import { NodeProcess } from '../../cli/local-cluster.js';
+import { lastLinesOf } from '../harness/processes.js';
 
 export interface ProcessEnd {
   /** `exit status 1`, `SIGKILL`. */
@@ -13,8 +13,6 @@ export interface ProcessEnd {
   /** The last lines that it logged. */
   readonly lastLines: readonly string[];
 }
-
-const lastLinesMax = 8;
 
 export class WatchedProcess {
   readonly ended: Promise<ProcessEnd>;
@@ -26,9 +24,7 @@ export class WatchedProcess {
 
   /** What it logs is added to `logFile`. */
   constructor(plan: NodePlan, args: readonly string[], logFile: string) {
-    const log = openSync(logFile, 'a');
-    this.#node = new NodeProcess(plan, args, log);
-    closeSync(log);
+    this.#node = new NodeProcess(plan, args, { file: logFile });
     this.ended = this.#node.ended.then((how) => {
       this.#isRunning = false;
       return { how, isUnexpected: !this.#isExpectedToEnd, lastLines: lastLinesOf(logFile) };
@@ -90,9 +86,4 @@ export class WatchedProcess {
     this.#isExpectedToEnd = true;
     this.#node.signal('SIGKILL');
   }
-}
-
-function lastLinesOf(logFile: string): string[] {
-  const lines = readFileSync(logFile, 'utf8').trimEnd().split('\n');
-  return lines.slice(-lastLinesMax);
 }

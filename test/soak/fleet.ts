@@ -1,5 +1,4 @@
 /** Three members, each a process. In time every one of them is replaced by another on an empty disk. */
-import { closeSync, openSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NodePlan } from '../../cli/local-cluster.js';
@@ -13,7 +12,7 @@ interface Member {
   readonly plan: NodePlan;
   /** The same for every start. */
   readonly args: readonly string[];
-  process: NodeProcess;
+  readonly process: NodeProcess;
 }
 
 export class Fleet {
@@ -68,15 +67,12 @@ export class Fleet {
   }
 
   async kill(id: string): Promise<void> {
-    const member = this.#member(id);
-    member.process.signal('SIGKILL');
-    await member.process.ended;
+    await this.#member(id).process.kill();
   }
 
   async restart(id: string): Promise<void> {
-    const member = this.#member(id);
-    member.process = this.#launch(member.plan, member.args);
-    await member.process.serving();
+    const { plan, args } = this.#member(id);
+    await this.#start(plan, args).serving();
   }
 
   signal(id: string, signal: NodeJS.Signals): void {
@@ -90,8 +86,7 @@ export class Fleet {
   }
 
   async close(): Promise<void> {
-    for (const { process } of this.#members.values()) process.signal('SIGKILL');
-    await Promise.all([...this.#members.values()].map(({ process }) => process.ended));
+    await Promise.all([...this.#members.values()].map(({ process }) => process.kill()));
   }
 
   #member(id: string): Member {
@@ -108,21 +103,12 @@ export class Fleet {
     return { ...plan, id, directory: join(this.#directory, id) };
   }
 
-  #start(plan: NodePlan, given: readonly string[]): NodeProcess {
-    const args = [...given, ...this.#flags];
-    const process = this.#launch(plan, args);
+  /** The node logs to `<id>.log`. */
+  #start(plan: NodePlan, args: readonly string[]): NodeProcess {
+    const log = { file: `${plan.directory}.log` };
+    const process = new NodeProcess(plan, [...args, ...this.#flags], log);
     this.#members.set(plan.id, { plan, args, process });
     return process;
-  }
-
-  /** What it logs is in `<id>.log`. */
-  #launch(plan: NodePlan, args: readonly string[]): NodeProcess {
-    const log = openSync(`${plan.directory}.log`, 'a');
-    try {
-      return new NodeProcess(plan, args, log);
-    } finally {
-      closeSync(log);
-    }
   }
 }
 
