@@ -18,4 +18,7 @@ export function runTap(args, env = {}) {
   process.exit(status ?? 1);
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) runTap(process.argv.slice(2));
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  // These tests use no network. With extra CAs, every process parses all root certificates at startup.
+  runTap(process.argv.slice(2), { NODE_EXTRA_CA_CERTS: undefined });
+}

@@ -1,4 +1,4 @@
-/** As client-memory.test.ts, with every kind of call alone and all together, for longer, on more connections. */
+/** As unread-replies.slow.ts, with every kind of call alone and all together, for longer, on more connections. */
 import type { Test } from 'tap';
 import t from 'tap';
 import { connect } from '../../index.js';
