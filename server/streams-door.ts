@@ -50,11 +50,16 @@ export async function openStreamsDoor(
  * whose host name may even point here. Such a page is accepted only if `allowed` names its origin.
  */
 function isLocal({ headers }: IncomingMessage, allowed: readonly string[]): boolean {
-  const { origin = 'http://localhost' } = headers;
+  const { origin } = headers;
   const host = String(headers[':authority'] ?? headers.host);
-  return isLoopback(`http://${host}`) && (isLoopback(origin) || allowed.includes(origin));
+  return (
+    isLoopback(`http://${host}`) &&
+    (origin === undefined || isLoopback(origin) || allowed.includes(origin))
+  );
 }
 
 function isLoopback(url: string): boolean {
+  // The usual spellings need no parsing.
+  if (/^http:\/\/(localhost|127\.0\.0\.1):\d+$/.test(url)) return true;
   return URL.canParse(url) && /^(localhost|127\.[\d.]+|\[::1\])$/.test(new URL(url).hostname);
 }
