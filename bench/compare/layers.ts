@@ -78,12 +78,11 @@ export async function measureLayer(
   directory: string,
   seconds: number,
 ): Promise<number | null> {
-  // Unlike `clusterName`, every commit accepts `createIfEmpty`.
-  const node = await library.Node.start({
-    id: 'n1',
-    createIfEmpty: 'bench',
-    directory: join(directory, 'log'),
-  });
+  const options = { id: 'n1', directory: join(directory, 'log') };
+  const node = await library.Node.start({ ...options, clusterName: 'bench' }).catch(() =>
+    // Builds of storage format 1 have no `clusterName`.
+    library.Node.start({ ...options, createIfEmpty: 'bench' }),
+  );
   const client = node.client();
   try {
     return await layer({ library, node, client, directory, seconds });

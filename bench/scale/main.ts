@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { tuneV8 } from '../../cli/v8.js';
+import { number, secondsRange } from '../../test/harness/command-line.js';
 import { checkDisk, describeMachine } from '../machine.js';
 import { table, writeReport } from '../report.js';
 import { measureReaders } from './scale-readers.js';
@@ -21,6 +22,7 @@ const quick = { ...whole, seconds: 2, segments: 500 };
 interface Flags {
   readonly only?: readonly Part[];
   readonly quick?: true;
+  readonly seconds?: number;
   readonly report: boolean;
   readonly directory: string;
 }
@@ -31,6 +33,13 @@ const command = new Command('bench:scale')
     new Option('--only <part,...>', `some of ${partNames.join(', ')}`).argParser(parseParts),
   )
   .option('--quick', `${quick.seconds} s each, and ${quick.segments} segments`)
+  .addOption(
+    number(
+      '--seconds <count>',
+      `seconds per measurement, instead of ${whole.seconds}`,
+      secondsRange,
+    ),
+  )
   .option('--no-report', 'leave docs/BENCHMARKS.md alone, as all but whole runs do')
   .option('--directory <directory>', 'on the disk to be measured', tmpdir())
   .action(main);
@@ -39,10 +48,12 @@ async function main(flags: Flags): Promise<void> {
   const directory = resolve(flags.directory);
   await checkDisk(directory);
   const machine = await describeMachine(directory);
+  const size = flags.quick ? quick : whole;
+  const seconds = flags.seconds ?? size.seconds;
   const rows: Row[] = [];
   for (const part of flags.only ?? partNames) {
     const own = await mkdtemp(join(directory, `bench-scale-${part}-`));
-    const options: ScaleOptions = { ...(flags.quick ? quick : whole), directory: own };
+    const options: ScaleOptions = { ...size, seconds, directory: own };
     try {
       for (const row of await parts[part](options)) {
         rows.push(row);
@@ -53,7 +64,12 @@ async function main(flags: Flags): Promise<void> {
     }
   }
   const day = new Date().toISOString().slice(0, 10);
-  const report = [`${day}; ${machine}.`, '', ...table([['what', 'measured'], ...rows]), ''];
+  const report = [
+    `${day}; ${machine}. ${seconds} s per measurement.`,
+    '',
+    ...table([['what', 'measured'], ...rows]),
+    '',
+  ];
   process.stdout.write(report.join('\n'));
   const isWhole = flags.only === undefined && flags.quick === undefined;
   if (flags.report && isWhole) await writeReport('bench:scale', report.join('\n'));
