@@ -43,3 +43,37 @@ export const workloads: readonly Workload[] = [
   { name: 'read-1KiB', kind: 'read', entryBytes: kib, totalBytes: 256 * mib },
   { name: 'tail', kind: 'tail', entryBytes: 100 },
 ];
+
+/** Over HTTP, with one stream per connection. The tail reader uses SSE. */
+export const streamWorkloads: readonly Workload[] = [
+  { name: 'http-1', kind: 'append', entryBytes: 100, inFlight: 1 },
+  { name: 'http-256', kind: 'append', entryBytes: 100, inFlight: 256 },
+  { name: 'http-sse', kind: 'tail', entryBytes: 100 },
+];
+
+/** Whether the figure of a workload is its median latency rather than its throughput. */
+export function isLatency(name: string): boolean {
+  return [...workloads, ...streamWorkloads].some((one) => one.name === name && one.kind === 'tail');
+}
+
+/** Describes a workload for readers who do not know its name. */
+export function titleOf(name: string): string {
+  const workload = [...workloads, ...streamWorkloads].find((one) => one.name === name);
+  if (workload === undefined) throw new Error(`unknown workload ${name}`);
+  const isHttp = streamWorkloads.includes(workload);
+  const size = sizeOf(workload.entryBytes);
+  switch (workload.kind) {
+    case 'append':
+      return `${isHttp ? 'HTTP, ' : ''}${size}, concurrency ${workload.inFlight}`;
+    case 'bulk':
+    case 'read':
+      return `${size}, ${workload.kind}`;
+    case 'tail':
+      return isHttp ? 'HTTP, append-to-SSE latency' : 'Append-to-reader latency';
+  }
+}
+
+function sizeOf(bytes: number): string {
+  if (bytes >= mib) return `${bytes / mib} MiB`;
+  return bytes >= kib ? `${bytes / kib} KiB` : `${bytes} B`;
+}
