@@ -16,8 +16,8 @@ const keyPrefix = 'k:';
 const markerPrefix = 'batch:';
 const markerRange = { gte: markerPrefix, lt: 'batch;' };
 
-/** Of the head. */
-const format = 1;
+/** Formats of the head. Version 0.1.0 ignores the version of the state, so it must not open one that was upgraded. */
+const formats = { initial: 1, upgraded: 2 } as const;
 
 interface Head {
   readonly format: number;
@@ -45,7 +45,9 @@ export class LevelDisk implements StateDisk {
     try {
       const bytes = await database.get(headKey);
       const head =
-        bytes === undefined ? { format, owner, applied: 0 } : checkedHead(bytes, owner, directory);
+        bytes === undefined
+          ? { format: formats.initial, owner, applied: 0 }
+          : checkedHead(bytes, owner, directory);
       return new LevelDisk(database, head, await checkedMarker(database));
     } catch (error) {
       await database.close();
@@ -95,6 +97,7 @@ export class LevelDisk implements StateDisk {
       if (value === undefined) batch.del(keyPrefix + key);
       else batch.put(keyPrefix + key, bytesOf(value));
     }
+    const format = metadata.version > 1 ? formats.upgraded : formats.initial;
     const head: Head = { format, owner: this.#owner, applied, metadata };
     batch.put(headKey, Buffer.from(JSON.stringify(head)));
     batch.del(markerPrefix + this.#lastBatch);
@@ -168,7 +171,7 @@ function isLocked(cause: unknown): boolean {
 
 function checkedHead(bytes: Buffer, owner: string, directory: string): Head {
   const head = JSON.parse(bytes.toString()) as Head;
-  if (head.format !== format) {
+  if (head.format !== formats.initial && head.format !== formats.upgraded) {
     const message = `state in ${directory} has the unknown format ${head.format}; run a later version`;
     throw new LogLogError('FORMAT_UNKNOWN', message);
   }
