@@ -9,6 +9,8 @@
  */
 import type { KeyValues, RawKeyValues } from '../machine/key-value-store.js';
 import { rawOf } from '../machine/key-value-store.js';
+import type { Extent } from './extents.js';
+import { ColdData, extentIn } from './extents.js';
 import { dataPrefix, padded } from './stream-record.js';
 
 /**
@@ -22,6 +24,11 @@ const chunkBytesMax = 64 * 2 ** 10;
 
 const emptyChunk: Buffer = Buffer.alloc(4);
 
+/** What streams are read from. Reads throw ColdData for an extent that `unpack` does not have. */
+export interface StreamData extends Pick<KeyValues, 'get' | 'entries'> {
+  readonly unpack?: (extent: Extent) => Buffer | undefined;
+}
+
 export interface Chunk {
   readonly start: number;
   readonly end: number;
@@ -31,7 +38,8 @@ export interface Chunk {
 }
 
 export const chunkPrefix = (id: number) => `${dataPrefix(id)}@`;
-const chunkKey = (id: number, position: number) => `${chunkPrefix(id)}${padded(position)}`;
+export const chunkKey = (id: number, position: number): string =>
+  `${chunkPrefix(id)}${padded(position)}`;
 
 /** Adds one append at `tail`, the end of the stream. */
 export function appendBytes(store: KeyValues, id: number, tail: number, bytes: Buffer): void {
@@ -48,30 +56,48 @@ export function appendBytes(store: KeyValues, id: number, tail: number, bytes: B
 
 /** Those with bytes from `from` up to `to`. */
 export function* chunksBetween(
-  store: KeyValues,
+  store: StreamData,
   id: number,
   from: number,
   to: number,
 ): Generator<Chunk, void> {
   if (from >= to) return;
-  const first = chunkBefore(store, id, from + 1);
+  const first = chunkStartBefore(store, id, from + 1);
   const range = {
     prefix: chunkPrefix(id),
-    from: chunkKey(id, first?.start ?? from),
+    from: chunkKey(id, first ?? from),
     to: chunkKey(id, to),
   };
-  for (const [key, value] of store.entries<Buffer>(range)) yield chunkOf(key, value);
+  for (const [key, value] of store.entries<Buffer>(range))
+    yield chunkOf(startIn(key), unpacked(store, key, value));
 }
 
-/** The last one that begins before the position. */
-export function chunkBefore(store: KeyValues, id: number, position: number): Chunk | undefined {
+function unpacked(store: StreamData, key: string, value: Buffer): Buffer {
+  const extent = extentIn(value);
+  if (extent === undefined) return value;
+  const chunk = store.unpack?.(extent);
+  if (chunk === undefined) throw new ColdData(key, extent);
+  return chunk;
+}
+
+export function firstChunkStart(store: KeyValues, id: number): number | undefined {
+  const key = rawOf(store).firstKey(chunkPrefix(id));
+  return key === undefined ? undefined : startIn(key);
+}
+
+/** The start of the last chunk or extent that begins before the position. */
+export function chunkStartBefore(
+  store: StreamData,
+  id: number,
+  position: number,
+): number | undefined {
   const range = {
     prefix: chunkPrefix(id),
     to: chunkKey(id, position),
     reverse: true,
     limit: 1,
   };
-  for (const [key, value] of store.entries<Buffer>(range)) return chunkOf(key, value);
+  for (const [key] of store.entries(range)) return startIn(key);
   return undefined;
 }
 
@@ -83,7 +109,8 @@ function joinLastChunk(store: RawKeyValues, id: number, bytes: Buffer): boolean 
   const key = store.keyBefore(`${prefix}:`);
   if (!key?.startsWith(prefix)) return false;
   const last = store.borrow(key);
-  if (last === undefined || last.length - 4 + bytes.length > joinedBytesMax) return false;
+  if (last === undefined || extentIn(last) !== undefined) return false;
+  if (last.length - 4 + bytes.length > joinedBytesMax) return false;
   store.adopt(key, extended(last, bytes, true));
   return true;
 }
@@ -103,8 +130,27 @@ function extended(chunk: Buffer, bytes: Buffer, endsAppend: boolean): Buffer {
   return next;
 }
 
-function chunkOf(key: string, value: Buffer): Chunk {
-  const start = Number(key.slice(key.lastIndexOf('@') + 1));
+/** The number of stream bytes in an encoded chunk or extent. */
+export function streamBytesIn(value: Buffer): number {
+  return extentIn(value)?.streamBytes ?? value.length - 4 * (1 + value.readUInt32LE(0));
+}
+
+/** One encoded chunk with the content of consecutive ones. */
+export function mergedChunk(values: readonly Buffer[]): Buffer {
+  const chunks: Chunk[] = [];
+  for (const value of values) chunks.push(chunkOf(chunks.at(-1)?.end ?? 0, value));
+  const ends = chunks.flatMap((chunk) => chunk.ends);
+  const head = Buffer.allocUnsafe(4 * (1 + ends.length));
+  head.writeUInt32LE(ends.length, 0);
+  for (const [i, end] of ends.entries()) head.writeUInt32LE(end, 4 * (1 + i));
+  return Buffer.concat([head, ...chunks.map(({ bytes }) => bytes)]);
+}
+
+function startIn(key: string): number {
+  return Number(key.slice(key.lastIndexOf('@') + 1));
+}
+
+function chunkOf(start: number, value: Buffer): Chunk {
   const count = value.readUInt32LE(0);
   const ends = Array.from({ length: count }, (_, i) => start + value.readUInt32LE(4 * (1 + i)));
   const bytes = value.subarray(4 * (1 + count));

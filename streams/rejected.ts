@@ -17,6 +17,8 @@ export interface Reply {
   /** The stream after the request. */
   readonly stream?: StreamRecord | undefined;
   readonly producer?: ProducerReply;
+  /** The command had no effect, and must be submitted again with a resolved position. */
+  readonly needsPosition?: true;
 }
 
 export class Rejected extends Error {

@@ -4,7 +4,8 @@
  */
 import type { KeyValues } from '../machine/key-value-store.js';
 import { rawOf } from '../machine/key-value-store.js';
-import { chunkBefore, chunkPrefix } from './chunks.js';
+import { chunkPrefix, chunkStartBefore } from './chunks.js';
+import { removeData } from './extents.js';
 import type { StreamRecord } from './stream-record.js';
 import { dataPrefix, deadlineMs, padded, streamAt, streamKey } from './stream-record.js';
 
@@ -57,11 +58,16 @@ export function expireStream(
   return true;
 }
 
+export function isSweepDue(store: KeyValues, timeMs: number): boolean {
+  if (rawOf(store).firstKey(oldPrefix) !== undefined) return true;
+  const first = rawOf(store).firstKey(duePrefix);
+  return first !== undefined && first < duePrefix + padded(timeMs + 1);
+}
+
 /** Every command does a little of what is due. Returns the paths of streams that have expired. */
 export function sweep(store: KeyValues, timeMs: number): string[] {
-  if (rawOf(store).firstKey(oldPrefix) !== undefined) removeOld(store);
-  const first = rawOf(store).firstKey(duePrefix);
-  if (first === undefined || first >= duePrefix + padded(timeMs + 1)) return [];
+  if (!isSweepDue(store, timeMs)) return [];
+  removeOld(store);
   const range = { prefix: duePrefix, to: duePrefix + padded(timeMs + 1), limit: checkedMax };
   const due = [...store.entries<string>(range)];
   for (const [key] of due) store.delete(key);
@@ -85,11 +91,11 @@ function removeOld(store: KeyValues): void {
       ? { prefix: dataPrefix(id) }
       : { prefix: chunkPrefix(id), to: firstKeptKey(store, id, end) };
   const keys = [...store.entries({ ...range, limit: removedMax })].map(([each]) => each);
-  for (const each of keys) store.delete(each);
+  for (const each of keys) removeData(store, each);
   if (keys.length < removedMax) store.delete(key);
 }
 
 /** A chunk that also has bytes after `end` stays. */
 function firstKeptKey(store: KeyValues, id: number, end: number): string {
-  return chunkPrefix(id) + padded(chunkBefore(store, id, end + 1)?.start ?? 0);
+  return chunkPrefix(id) + padded(chunkStartBefore(store, id, end + 1) ?? 0);
 }

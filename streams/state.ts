@@ -7,13 +7,15 @@ import type { KeyValues } from '../machine/key-value-store.js';
 import type { Command } from '../machine/machine-options.js';
 import { LogLogError } from '../proto/errors.js';
 import { appendBytes } from './chunks.js';
-import { endOfMessages, messagesIn } from './json-messages.js';
+import { positionFor } from './command-positions.js';
+import { ColdData } from './extents.js';
+import { messagesIn } from './json-messages.js';
+import { applyPack, tieredVersion } from './packing.js';
 import type { Reply } from './rejected.js';
 import { Rejected } from './rejected.js';
 import { expireStream, removeBeginning, removeStream, scheduleExpiry, sweep } from './removal.js';
 import type { AppendCommand, CreateCommand, StreamCommand } from './stream-command.js';
 import { decodeCommand } from './stream-command.js';
-import { positionOf, readPage } from './stream-page.js';
 import { isRepeated, lastSequence, recordRequest } from './stream-producers.js';
 import type { ProducerRequest, StreamRecord } from './stream-record.js';
 import { isJson, mediaType, offsetToken, streamAt, streamKey } from './stream-record.js';
@@ -36,10 +38,31 @@ export interface Applied {
   readonly reply: Reply;
   /** Paths of the streams that have changed. */
   readonly changed: readonly string[];
+  /** At most so many stream bytes have entered the store; negative if they have left it. */
+  readonly addedBytes: number;
+  /** For a pack, the gateway that wrote it. */
+  readonly packer?: number;
 }
 
-export function applyCommand({ command: entry, time, offset, store }: Command): Applied {
+const unresolved: Reply = {
+  status: 503,
+  message: 'the stream changed while an offset in its tiered data was being resolved; retry',
+  needsPosition: true,
+};
+
+export function applyCommand({
+  command: entry,
+  time,
+  offset,
+  store,
+  version = 1,
+}: Command & { readonly version?: number }): Applied {
   const { command, bytes } = decodeCommand(entry);
+  if (command.op === 'pack') {
+    // Before the upgrade, no cursor protects the pack from trimming.
+    const freed = version < tieredVersion ? 0 : applyPack(store, command, bytes, offset);
+    return { reply: { status: 204 }, changed: [], addedBytes: -freed, packer: command.packer };
+  }
   const timeMs = time.getTime();
   const changed = [...sweep(store, timeMs), command.path];
   const stored = streamAt(store, command.path);
@@ -50,9 +73,11 @@ export function applyCommand({ command: entry, time, offset, store }: Command): 
     expireStream(store, command.source, timeMs);
   }
   try {
-    return { reply: carryOut({ store, timeMs, id: offset + 1, bytes }, command, found), changed };
+    const reply = carryOut({ store, timeMs, id: offset + 1, bytes }, command, found);
+    return { reply, changed, addedBytes: bytes.length };
   } catch (error) {
-    if (error instanceof Rejected) return { reply: error.reply, changed };
+    if (error instanceof Rejected) return { reply: error.reply, changed, addedBytes: 0 };
+    if (error instanceof ColdData) return { reply: unresolved, changed, addedBytes: 0 };
     throw error;
   }
 }
@@ -101,7 +126,7 @@ function write(store: KeyValues, path: string, stream: StreamRecord): StreamReco
 
 function create(step: Step, command: CreateCommand): Reply {
   const { store, timeMs, id } = step;
-  const { op: _, path, contentType: wanted, isClosed, ...wish } = command;
+  const { op: _, resolved: _resolved, path, contentType: wanted, isClosed, ...wish } = command;
   const found = streamAt(store, path);
   if (found !== undefined) return createAgain(found, command);
   const source = wish.source === undefined ? undefined : sourceOf(store, command, wish.source);
@@ -174,7 +199,7 @@ interface Source {
 }
 
 function sourceOf(store: KeyValues, command: CreateCommand, path: string): Source {
-  const { contentType, anchor, skip = 0 } = command;
+  const { contentType } = command;
   const stream = streamAt(store, path);
   if (stream === undefined)
     throw new Rejected(404, 'source stream not found; check Stream-Forked-From');
@@ -191,19 +216,7 @@ function sourceOf(store: KeyValues, command: CreateCommand, path: string): Sourc
       `the fork exceeds the nesting limit of ${forksNestedMax}; copy the data to a new stream`,
     );
   }
-  const from = anchor === undefined ? stream.tail : positionOf(store, stream, anchor);
-  return { path, stream, cut: skip === 0 ? from : cutInside(store, stream, from, skip) };
-}
-
-/** Within one append: bytes, or messages of JSON. */
-function cutInside(store: KeyValues, stream: StreamRecord, from: number, skip: number): number {
-  const { bytes } = readPage(store, stream, from, 1);
-  const length = isJson(stream.contentType) ? endOfMessages(bytes, skip) : skip;
-  if (length !== undefined && length <= bytes.length) return from + length;
-  throw new Rejected(
-    400,
-    `Stream-Fork-Sub-Offset ${skip} is past the end of the append at Stream-Fork-Offset`,
-  );
+  return { path, stream, cut: positionFor(store, stream, command) };
 }
 
 function append(
@@ -237,8 +250,7 @@ function append(
     const message = `Stream-Seq '${sequence}' must sort after '${stream.sequence}'; values are compared as strings, so pad numbers with zeros`;
     throw new Rejected(409, message, { stream });
   }
-  const { trimBefore } = command;
-  const start = trimBefore === undefined ? stream.start : positionOf(store, stream, trimBefore);
+  const start = positionFor(store, stream, command);
   if (bytes.length > 0) appendBytes(store, stream.id, stream.tail, bytes);
   const next = write(store, path, {
     ...stream,

@@ -2,12 +2,23 @@
 import { LogLogError } from '../proto/errors.js';
 import type { ProducerRequest, Wish } from './stream-record.js';
 
+export const machineName = 'streams';
+
+/** A position that depends on tiered data, which `apply` cannot read. It holds while `id` and `start` are unchanged. */
+export interface ResolvedPosition {
+  readonly id: number;
+  readonly start: number;
+  readonly position: number;
+}
+
 export interface CreateCommand extends Wish {
   readonly op: 'create';
   readonly path: string;
   /** A fork has that of its source if there is none. */
   readonly contentType?: string | undefined;
   readonly isClosed: boolean;
+  /** The cut in the source. */
+  readonly resolved?: ResolvedPosition | undefined;
 }
 
 export interface AppendCommand {
@@ -22,6 +33,8 @@ export interface AppendCommand {
   readonly ifMatch?: string | undefined;
   /** Forget everything before this offset. */
   readonly trimBefore?: string | undefined;
+  /** The position of `trimBefore`. */
+  readonly resolved?: ResolvedPosition | undefined;
 }
 
 /** A stream may have expired. If not, and somebody reads it, it lives for its time to live again. */
@@ -38,19 +51,40 @@ export interface DeleteCommand {
 
 export type StreamCommand = CreateCommand | AppendCommand | TouchCommand | DeleteCommand;
 
+/** Stream data from `from` up to `to`, as one encoded chunk of `length` bytes. */
+export interface PackItem {
+  readonly path: string;
+  readonly id: number;
+  readonly from: number;
+  readonly to: number;
+  readonly length: number;
+  /** The CRC-32 of the chunks or extents that the item replaces. */
+  readonly replaces: number;
+}
+
+/** Moves data out of the store. The payload is the chunks of the items, in order. */
+export interface PackCommand {
+  readonly op: 'pack';
+  /** A random id of the gateway that wrote it. */
+  readonly packer: number;
+  readonly items: readonly PackItem[];
+}
+
+type AnyCommand = StreamCommand | PackCommand;
+
 /** Raised when older nodes must not apply what newer ones write. */
 const version = 1;
 
 const lineEnd = '\n';
 
-export function encodeCommand(command: StreamCommand, bytes: Buffer): Buffer {
+export function encodeCommand(command: AnyCommand, bytes: Buffer): Buffer {
   const line = JSON.stringify({ version, ...command }) + lineEnd;
   return Buffer.concat([Buffer.from(line), bytes]);
 }
 
-export function decodeCommand(entry: Buffer): { command: StreamCommand; bytes: Buffer } {
+export function decodeCommand(entry: Buffer): { command: AnyCommand; bytes: Buffer } {
   const end = entry.indexOf(lineEnd);
-  const line = JSON.parse(entry.toString('utf8', 0, end)) as StreamCommand & { version: number };
+  const line = JSON.parse(entry.toString('utf8', 0, end)) as AnyCommand & { version: number };
   const { version: written, ...command } = line;
   // Skipping it would make this node differ from the others.
   if (written !== version) {

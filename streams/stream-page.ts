@@ -1,5 +1,5 @@
 /** Reading a stream. A fork has no copy of its source: what is before the cut is read there. */
-import type { KeyValues } from '../machine/key-value-store.js';
+import type { StreamData } from './chunks.js';
 import { chunksBetween } from './chunks.js';
 import { Rejected } from './rejected.js';
 import type { StreamRecord } from './stream-record.js';
@@ -23,7 +23,7 @@ interface Part {
 
 /** Whole appends from a position on. Empty at the end of the stream. */
 export function readPage(
-  store: KeyValues,
+  store: StreamData,
   stream: StreamRecord,
   from: number,
   bytesMax = pageBytesMax,
@@ -45,7 +45,7 @@ export function readPage(
 
 /** The bytes between two positions, regardless of where appends end. */
 export function readBytes(
-  store: KeyValues,
+  store: StreamData,
   stream: StreamRecord,
   from: number,
   to: number,
@@ -64,7 +64,7 @@ export function readBytes(
  * keeps that id, so that the reader's offsets never decrease.
  */
 export function issuedOffset(
-  store: KeyValues,
+  store: StreamData,
   stream: StreamRecord,
   position: number,
   previous = '',
@@ -83,7 +83,7 @@ export function issuedOffset(
  * What a token means in this stream. A fork also takes the tokens of its sources, up to the cut. Tokens of an earlier
  * stream at the same path are rejected with 410: their bytes were other ones.
  */
-export function positionOf(store: KeyValues, stream: StreamRecord, token: string): number {
+export function positionOf(store: StreamData, stream: StreamRecord, token: string): number {
   if (token === '-1') return stream.start;
   const [, id, digits] = /^(\d{16})_(\d{16})$/.exec(token) ?? [];
   const position = Number(digits);
@@ -111,7 +111,7 @@ export function positionOf(store: KeyValues, stream: StreamRecord, token: string
 }
 
 /** Its sources first, and itself last. */
-function partsOf(store: KeyValues, stream: StreamRecord): Part[] {
+function partsOf(store: StreamData, stream: StreamRecord): Part[] {
   const parts: Part[] = [];
   let to = stream.tail;
   for (let each: StreamRecord | undefined = stream; each !== undefined;) {
@@ -125,7 +125,7 @@ function partsOf(store: KeyValues, stream: StreamRecord): Part[] {
 
 /** Chunks, without what comes after the cut of a fork. There the fork begins, so an append ends. */
 function* piecesFrom(
-  store: KeyValues,
+  store: StreamData,
   stream: StreamRecord,
   from: number,
 ): Generator<{ bytes: Buffer; start: number; ends: readonly number[] }, void> {
@@ -140,7 +140,7 @@ function* piecesFrom(
   }
 }
 
-function isBetweenAppends(store: KeyValues, stream: StreamRecord, position: number): boolean {
+function isBetweenAppends(store: StreamData, stream: StreamRecord, position: number): boolean {
   if (position === stream.start) return true;
   for (const { ends } of piecesFrom(store, stream, position - 1)) return ends.includes(position);
   return false;

@@ -4,10 +4,11 @@
  * | key                        | value                                                     |
  * | -------------------------- | --------------------------------------------------------- |
  * | `stream/PATH`              | a `StreamRecord`                                          |
- * | `data/ID/@POSITION`        | bytes from this position on (chunks.ts)                   |
+ * | `data/ID/@POSITION`        | bytes from this position on (chunks.ts, extents.ts)       |
  * | `data/ID/=PRODUCER`        | what a producer has appended last (stream-producers.ts)   |
  * | `due/MILLISECONDS/ID`      | path of a stream that may expire at this time             |
  * | `old/ID`                   | position before which the data can go; null: all          |
+ * | `pack/OFFSET`              | number of extents that refer to the pack at this offset   |
  */
 import type { KeyValues } from '../machine/key-value-store.js';
 
@@ -56,6 +57,8 @@ export interface StreamRecord {
   /** The last `Stream-Seq`. */
   readonly sequence?: string | undefined;
   readonly producers: number;
+  /** With tiering: the stream's own data before this position is in extents. */
+  readonly packed?: number;
 }
 
 const digits = 16;
@@ -64,7 +67,7 @@ export const padded = (number: number) => String(number).padStart(digits, '0');
 export const streamKey = (path: string) => `stream/${path}`;
 export const dataPrefix = (id: number) => `data/${padded(id)}/`;
 
-export function streamAt(store: KeyValues, path: string): StreamRecord | undefined {
+export function streamAt(store: Pick<KeyValues, 'get'>, path: string): StreamRecord | undefined {
   return store.get<StreamRecord>(streamKey(path));
 }
 

@@ -2,17 +2,13 @@
 import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
-import { systemClock, systemRandom } from '../common/system.js';
 import type { MachineLog } from '../machine/machine.js';
-import { Machine } from '../machine/machine.js';
-import type { Permission, StreamAccess } from './http/gateway.js';
-import { Gateway } from './http/gateway.js';
+import type { Gateway, Permission, StreamAccess } from './http/gateway.js';
 import type { RequestHandler } from './http/http.js';
 import { requestHandler } from './http/http.js';
 import { checkOrigins } from './http/origins.js';
-import { Watchers } from './http/watchers.js';
-import type { Applied } from './state.js';
-import { applyCommand } from './state.js';
+import { openGateway } from './http/open-gateway.js';
+import { enableTiering } from './tiering/enable.js';
 
 export interface StreamsOptions {
   /** Where this node keeps the streams. Without it, they are in memory, and a restart reads the log again. */
@@ -26,6 +22,8 @@ export interface StreamsOptions {
    * 256 MiB by default; `Infinity` for no limit. Server memory does not depend on it.
    */
   readonly catchUpBytesMax?: number;
+  /** With tiering, stream data beyond this size leaves the store; 256 MiB by default. */
+  readonly hotBytes?: number;
   /** As for `Machine.open`. */
   readonly acceptLineage?: number;
   /** Logger for failed requests and for the state machine behind the streams. */
@@ -38,10 +36,12 @@ const streamsOptionTypes: OptionTypes<StreamsOptions> = {
   longPollMs: optionTypes.milliseconds,
   acceptLineage: optionTypes.number,
   catchUpBytesMax: optionTypes.limit,
+  hotBytes: optionTypes.limit,
   logger: optionTypes.object,
 };
 
 const longPollMsDefault = 20_000;
+const hotBytesDefault = 256 * 2 ** 20;
 
 /** JavaScript clients decode a response into one string, which V8 limits to 512 MiB. */
 const catchUpBytesMaxDefault = 256 * 2 ** 20;
@@ -84,7 +84,6 @@ const handlerOptionTypes: OptionTypes<HandlerOptions> = {
  * ```
  */
 export class Streams {
-  readonly #machine: Machine<Applied>;
   readonly #gateway: Gateway;
 
   /**
@@ -106,36 +105,40 @@ export class Streams {
   static async open(log: MachineLog, options: StreamsOptions = {}): Promise<Streams> {
     checkOptions('Streams.open', options, streamsOptionTypes);
     const { directory, authorize = () => true, longPollMs = longPollMsDefault, logger } = options;
-    const { catchUpBytesMax = catchUpBytesMaxDefault } = options;
-    const watchers = new Watchers(systemClock);
-    const machine = await Machine.open<Applied>(log, {
-      name: 'streams',
+    const { catchUpBytesMax = catchUpBytesMaxDefault, hotBytes = hotBytesDefault } = options;
+    const settings = { longPollMs, catchUpBytesMax, hotBytes, authorize, logger };
+    const gateway = await openGateway(log, settings, {
       acceptLineage: options.acceptLineage,
       ...(directory !== undefined && { directory }),
       ...(logger !== undefined && { logger }),
-      apply(command) {
-        const applied = applyCommand(command);
-        watchers.notify(applied.changed);
-        return applied;
-      },
     });
-    return new Streams(
-      machine,
-      new Gateway({
-        machine,
-        watchers,
-        clock: systemClock,
-        random: systemRandom,
-        longPollMs,
-        catchUpBytesMax,
-        authorize,
-        logger,
-      }),
-    );
+    return new Streams(gateway);
   }
 
-  private constructor(machine: Machine<Applied>, gateway: Gateway) {
-    this.#machine = machine;
+  /**
+   * Lets old stream data leave the stores of all gateways. The cluster needs an archive. This cannot be undone, and
+   * stops gateways of version 0.1.0. Calling it again is harmless.
+   *
+   * ```js
+   * import { pathToFileURL } from 'node:url';
+   * import { Node, Streams } from '@loglog/loglog';
+   *
+   * const archive = pathToFileURL('./archive').href;
+   * const node = await Node.start({ id: 'n1', clusterName: 'example', directory: './data', archive });
+   * await Streams.enableTiering(node);
+   * await node.stop();
+   * ```
+   */
+  static async enableTiering(log: MachineLog): Promise<void> {
+    const client = 'client' in log ? log.client() : log;
+    try {
+      await enableTiering(client);
+    } finally {
+      if (client !== log) await client.close();
+    }
+  }
+
+  private constructor(gateway: Gateway) {
     this.#gateway = gateway;
   }
 
@@ -178,8 +181,7 @@ export class Streams {
    * ```
    */
   async close(): Promise<void> {
-    this.#gateway.parts.watchers.close();
-    await this.#machine.close();
+    await this.#gateway.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,5 +1,5 @@
 /** Encodes stream data as the `data:` fields of Server-Sent Events. */
-import type { KeyValues } from '../../machine/key-value-store.js';
+import type { StreamData } from '../chunks.js';
 import { asArray } from '../json-messages.js';
 import { readBytes } from '../stream-page.js';
 import type { StreamRecord } from '../stream-record.js';
@@ -25,7 +25,7 @@ export interface DataEvent {
 export class DataEvents {
   #last: (DataEvent & { readonly key: string }) | undefined;
 
-  read(store: KeyValues, stream: StreamRecord, from: number): DataEvent {
+  read(store: StreamData, stream: StreamRecord, from: number): DataEvent {
     if (from === stream.tail) return { fields: '', next: from, isUpToDate: true };
     const key = `${offsetToken(stream, from)} ${stream.start} ${stream.tail} ${stream.isClosed}`;
     if (this.#last?.key === key) return this.#last;

@@ -5,6 +5,8 @@ import type { Logger } from '../../common/logger.js';
 import { isPlainName } from '../../common/stream-names.js';
 import type { KeyValues } from '../../machine/key-value-store.js';
 import type { Machine } from '../../machine/machine.js';
+import type { StreamData } from '../chunks.js';
+import { resolvePosition } from '../command-positions.js';
 import type { Reply } from '../rejected.js';
 import { Rejected } from '../rejected.js';
 import type { Applied } from '../state.js';
@@ -21,6 +23,8 @@ import {
   renewalFraction,
   streamAt,
 } from '../stream-record.js';
+import type { ColdReads } from '../tiering/cold-reads.js';
+import type { Packer } from '../tiering/packer.js';
 import { DataEvents } from './data-events.js';
 import { RequestBodies } from './request-bodies.js';
 import { storedPath } from './stored-names.js';
@@ -29,6 +33,7 @@ import type { Watchers } from './watchers.js';
 
 /** While there is no leader, requests are held: not every client sends a request again after an error. */
 const holdMs = 25_000;
+const hold = { timeoutMs: holdMs };
 
 /** Behind a load balancer, requests of one producer can overtake each other. An early one waits for so long. */
 const earlyMsMax = 250;
@@ -53,6 +58,8 @@ export type Permission = boolean | 'public';
 export interface GatewayParts {
   readonly machine: Machine<Applied>;
   readonly watchers: Watchers;
+  readonly cold: ColdReads;
+  readonly packer: Packer;
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly longPollMs: number;
@@ -79,9 +86,26 @@ export class Gateway {
   }
 
   async submit(command: StreamCommand, bytes: Buffer = noBytes): Promise<Reply> {
-    const entry = encodeCommand(command, bytes);
-    const { reply } = await this.parts.machine.submit(entry, { timeoutMs: holdMs });
-    return reply;
+    const { machine, cold, packer } = this.parts;
+    if (bytes.length > 0 && packer.hot.isThrottled) await packer.hot.untilUnthrottled(holdMs);
+    const { reply } = await machine.submit(encodeCommand(command, bytes), hold);
+    if (!reply.needsPosition || (command.op !== 'create' && command.op !== 'append')) return reply;
+    const resolved = await cold.read((data) => resolvePosition(data, command));
+    return (await machine.submit(encodeCommand({ ...command, resolved }, bytes), hold)).reply;
+  }
+
+  /** Reads the stream as this replica has it now. `attempt` is repeated after tiered data has been loaded for it. */
+  read<Result>(
+    path: string,
+    attempt: (data: StreamData, stream: StreamRecord) => Result,
+  ): Promise<Result> {
+    return this.parts.cold.read((data) => attempt(data, existingStream(this.store, path)));
+  }
+
+  async close(): Promise<void> {
+    this.parts.watchers.close();
+    this.parts.packer.close();
+    await this.parts.machine.close();
   }
 
   /** The path under which the stream with this name is stored, or would be. */
@@ -134,7 +158,7 @@ export class Gateway {
 
   /** After it, this node has everything that was acknowledged before the call. */
   barrier(): Promise<void> {
-    return this.parts.machine.barrier({ timeoutMs: holdMs });
+    return this.parts.machine.barrier(hold);
   }
 
   /** The stream with everything that was acknowledged before the call. Throws 404 or 410 if there is none. */

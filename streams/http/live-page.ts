@@ -2,7 +2,7 @@
  * Pages for live readers. Clients decode each event or long-poll response separately, so a page of text must not end
  * inside a UTF-8 sequence. Appends often do, for example with the tokens of a language model.
  */
-import type { KeyValues } from '../../machine/key-value-store.js';
+import type { StreamData } from '../chunks.js';
 import { assert } from '../../proto/errors.js';
 import type { Page } from '../stream-page.js';
 import { readPage } from '../stream-page.js';
@@ -20,7 +20,7 @@ export function isText({ contentType }: StreamRecord): boolean {
 
 /** The page is empty only if it is up to date. */
 export function readLivePage(
-  store: KeyValues,
+  store: StreamData,
   stream: StreamRecord,
   from: number,
   bytesMax: number,

@@ -4,6 +4,8 @@
  */
 import type { ServerResponse } from 'node:http';
 import type { Timer } from '../../common/clock.js';
+import type { StreamData } from '../chunks.js';
+import { ColdData } from '../extents.js';
 import { issuedOffset } from '../stream-page.js';
 import type { StreamRecord } from '../stream-record.js';
 import { isJson, streamAt } from '../stream-record.js';
@@ -48,6 +50,8 @@ export class SseReader {
   readonly #firstOffset: string;
   #position: number;
   #isFull = false;
+  /** The next event waits for tiered data. */
+  #isLoading = false;
   /** Whether the last control event said so. */
   #isUpToDate = false;
   #hasBegun = false;
@@ -111,24 +115,50 @@ export class SseReader {
   }
 
   #advance(): void {
-    const { store, events, parts } = this.#gateway;
-    if (parts.watchers.isClosed) return this.#end();
-    while (!this.#isFull && !this.#isStopped) {
-      const stream = streamAt(store, this.#access.path);
-      // The client learns the reason from the status of its next request.
-      if (stream?.id !== this.#id || stream.isGone || stream.start > this.#position)
-        return this.#end();
-      const event = events.read(store, stream, this.#position);
-      const isOver = stream.isClosed && event.next === stream.tail;
-      const isNew = event.next > this.#position || !this.#isUpToDate || isOver;
-      if (!isNew) return;
-      this.#isFull = !this.#response.write(this.#encode(stream, event, isOver));
-      this.#position = event.next;
-      this.#isUpToDate = event.isUpToDate;
-      this.#hasBegun = true;
-      if (isOver) return this.#end();
-      if (event.isUpToDate) return;
+    const { watchers, cold } = this.#gateway.parts;
+    if (watchers.isClosed) return this.#end();
+    try {
+      let hasMore = !this.#isLoading;
+      while (hasMore && !this.#isFull) hasMore = this.#sendEvent(cold.cached);
+    } catch (error) {
+      if (!(error instanceof ColdData)) throw error;
+      void this.#sendColdEvent();
     }
+  }
+
+  async #sendColdEvent(): Promise<void> {
+    const { cold, logger } = this.#gateway.parts;
+    this.#isLoading = true;
+    try {
+      await cold.read((data) => this.#sendEvent(data));
+      this.#isLoading = false;
+      this.#advance();
+    } catch (error) {
+      logger?.warn({ reason: String(error) }, 'stream request failed');
+      // The client reconnects at its last position.
+      this.#end();
+    }
+  }
+
+  /** Returns whether another event may follow at once. */
+  #sendEvent(data: StreamData): boolean {
+    if (this.#isStopped) return false;
+    const stream = streamAt(data, this.#access.path);
+    if (stream?.id !== this.#id || stream.isGone || stream.start > this.#position) {
+      // The client learns the reason from the status of its next request.
+      this.#end();
+      return false;
+    }
+    const event = this.#gateway.events.read(data, stream, this.#position);
+    const isOver = stream.isClosed && event.next === stream.tail;
+    const isNew = event.next > this.#position || !this.#isUpToDate || isOver;
+    if (!isNew) return false;
+    this.#isFull = !this.#response.write(this.#encode(stream, event, isOver));
+    this.#position = event.next;
+    this.#isUpToDate = event.isUpToDate;
+    this.#hasBegun = true;
+    if (isOver) this.#end();
+    return !event.isUpToDate;
   }
 
   /** The data event has its own id, because the connection can break before the control event that follows it. */

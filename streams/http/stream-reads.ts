@@ -1,13 +1,14 @@
 /** GET and HEAD of a stream: catch-up reads, long polls, and the start of Server-Sent Events. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { isDeepStrictEqual } from 'node:util';
+import type { StreamData } from '../chunks.js';
 import { Rejected } from '../rejected.js';
-import { existingStream } from '../state.js';
 import { pageBytesMax, positionOf, readPage } from '../stream-page.js';
 import type { StreamRecord } from '../stream-record.js';
 import { isJson, isOffsetOf, offsetToken, streamAt } from '../stream-record.js';
 import { cacheHeaders, isNotModified, prefersGzip } from './caching.js';
 import type { StreamRange } from './catch-up-body.js';
-import { catchUpBody, catchUpRange, pageBody, pieceBytes } from './catch-up-body.js';
+import { catchUpBody, catchUpRange, checkReadable, pageBody, pieceBytes } from './catch-up-body.js';
 import type { Gateway, Permission, StreamAccess } from './gateway.js';
 import type { LivePage } from './live-page.js';
 import { isText, readLivePage } from './live-page.js';
@@ -59,8 +60,7 @@ async function follow(given: ReadRequest, requested: string): Promise<Answer | u
   // An EventSource reconnects to its original URL, and sends its position in this header.
   const lastId = header(request, 'last-event-id') || requested;
   const offset = lastId.replace(finalIdSuffix, '');
-  const stream = await gateway.current(access.path, true);
-  const position = startOf(gateway, stream, offset);
+  const { stream, position } = await liveStart(given, offset);
   // 204 tells an EventSource to stop reconnecting.
   if (lastId !== offset && stream.isClosed && position === stream.tail) {
     return { status: 204, headers: positionHeaders(gateway.store, stream, position, offset) };
@@ -70,15 +70,29 @@ async function follow(given: ReadRequest, requested: string): Promise<Answer | u
   return undefined;
 }
 
+interface CatchUp {
+  readonly range: StreamRange;
+  readonly body: Content['body'];
+}
+
 async function catchUp(given: ReadRequest, offset: string): Promise<Answer> {
   const { gateway, request, access } = given;
-  const range =
-    settledRange(gateway, access.path, offset) ??
-    rangeFrom(gateway, await gateway.current(access.path, true), offset);
+  const attempt = (data: StreamData, stream: StreamRecord): CatchUp => {
+    const range = catchUpRange(gateway, data, stream, startOf(data, stream, offset));
+    return { range, body: catchUpBody(gateway, data, access.path, range) };
+  };
+  let found = mayBeSettled(gateway, access.path, offset)
+    ? await gateway.read(access.path, attempt)
+    : undefined;
+  if (found === undefined || found.range.to === found.range.stream.tail) {
+    await gateway.current(access.path, true);
+    found = await gateway.read(access.path, attempt);
+  }
+  const { range, body } = found;
   const { stream, from, to } = range;
   const isCompressible = to - from > pieceBytes && (isText(stream) || isJson(stream.contentType));
   return dataAnswer(given, offset, range, {
-    body: catchUpBody(gateway, access.path, range),
+    body,
     isUpToDate: to === stream.tail,
     isReusable: to < stream.tail || stream.isClosed,
     isGzip: isCompressible && prefersGzip(request),
@@ -86,21 +100,28 @@ async function catchUp(given: ReadRequest, offset: string): Promise<Answer> {
 }
 
 /** A range that ends before the tail never changes, so it needs no round trip to the leader. */
-function settledRange(gateway: Gateway, path: string, offset: string): StreamRange | undefined {
+function mayBeSettled(gateway: Gateway, path: string, offset: string): boolean {
   const stream = streamAt(gateway.store, path);
-  if (stream === undefined || stream.isGone || gateway.needsTouch(stream, true)) return undefined;
+  if (stream === undefined || stream.isGone || gateway.needsTouch(stream, true)) return false;
+  const limit = Math.max(0, stream.tail - gateway.parts.catchUpBytesMax);
   // Other tokens mean something else when the stream has been created again.
-  if (!isOffsetOf(stream, offset) || offset > offsetToken(stream, stream.tail)) return undefined;
-  const range = rangeFrom(gateway, stream, offset);
-  return range.to < stream.tail ? range : undefined;
+  return isOffsetOf(stream, offset) && offset < offsetToken(stream, limit);
 }
 
-function rangeFrom(gateway: Gateway, stream: StreamRecord, offset: string): StreamRange {
-  return catchUpRange(gateway, stream, startOf(gateway, stream, offset));
+function startOf(data: StreamData, stream: StreamRecord, offset: string): number {
+  return offset === 'now' ? stream.tail : positionOf(data, stream, offset);
 }
 
-function startOf({ store }: Gateway, stream: StreamRecord, offset: string): number {
-  return offset === 'now' ? stream.tail : positionOf(store, stream, offset);
+/** Where a live read begins, after everything that was acknowledged before the call has been applied. */
+async function liveStart(
+  { gateway, access }: ReadRequest,
+  offset: string,
+): Promise<{ stream: StreamRecord; position: number }> {
+  await gateway.current(access.path, true);
+  return gateway.read(access.path, (data, stream) => ({
+    stream,
+    position: startOf(data, stream, offset),
+  }));
 }
 
 async function longPoll(given: ReadRequest, offset: string): Promise<Answer> {
@@ -109,8 +130,7 @@ async function longPoll(given: ReadRequest, offset: string): Promise<Answer> {
   const gone = new AbortController();
   response.once('close', () => gone.abort());
   const endMs = clock.monotonicMs() + longPollMs;
-  const first = await gateway.current(access.path, true);
-  const from = startOf(gateway, first, offset);
+  const { stream: first, position: from } = await liveStart(given, offset);
   const release = gateway.renewals.hold(access.path, first);
   const { stream, page } = await waitForPage(given, first, from, endMs, gone.signal).finally(
     release,
@@ -149,19 +169,18 @@ async function waitForPage(
     const leftMs = endMs - clock.monotonicMs();
     // Reporting that there is no new data requires a linearizable read.
     if (leftMs <= 0) await gateway.current(path, false);
-    const stream = existingStream(gateway.store, path);
-    if (stream.id !== first.id || stream.start > from) {
-      throw new Rejected(
-        410,
-        'the stream was deleted or trimmed during the read; read again from -1',
-      );
-    }
-    const page = readLivePage(gateway.store, stream, from, pageBytesMax);
-    if (page.bytes.length > 0 || stream.isClosed || gone.aborted) return { stream, page };
-    // An incomplete character is acknowledged data too, and its remainder may never arrive.
-    if (leftMs <= 0)
-      return { stream, page: { ...readPage(gateway.store, stream, from), isUpToDate: true } };
-    await watchers.wait(path, leftMs, gone);
+    const { stream, page } = await gateway.read(path, (data, current) => {
+      checkReadable(first, current, from);
+      const whole = readLivePage(data, current, from, pageBytesMax);
+      if (whole.bytes.length > 0 || leftMs > 0) return { stream: current, page: whole };
+      // An incomplete character is acknowledged data too, and its remainder may never arrive.
+      return { stream: current, page: { ...readPage(data, current, from), isUpToDate: true } };
+    });
+    if (page.bytes.length > 0 || stream.isClosed || gone.aborted || leftMs <= 0)
+      return { stream, page };
+    // A command may have been applied since the read, and would not wake a new watcher.
+    if (isDeepStrictEqual(stream, streamAt(gateway.store, path)))
+      await watchers.wait(path, leftMs, gone);
   }
 }
 

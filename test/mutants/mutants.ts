@@ -9,6 +9,7 @@ import type { Mutation } from './mutation.js';
 import { raftMutations } from './raft-mutants.js';
 import { repairMutations } from './repair-mutants.js';
 import { serverMutations } from './server-mutants.js';
+import { tieringMutations } from './tiering-mutants.js';
 import { trimmingMutations } from './trimming-mutants.js';
 import { uploadMutations } from './uploads-mutants.js';
 
@@ -88,6 +89,12 @@ export const areas: readonly Area[] = [
     mutations: machineMutations,
     isCore: false,
     tests: ['machine', 'group/retention.test.js'],
+  },
+  {
+    name: 'tiering',
+    mutations: tieringMutations,
+    isCore: false,
+    tests: ['streams/tiering.test.js'],
   },
   {
     name: 'access',

@@ -77,6 +77,8 @@ export const rules = {
   'commands are applied once': 'in the order of the log, and whoever submitted one gets its result',
   'state outlives its commands': 'copies in the log are whole, and kept until there is a newer one',
   'replicas do not diverge silently': 'after a restore, a local failure, or a change of code',
+  'tiering preserves streams':
+    'packs replace equal bytes, and stay in the log while they are in use',
   'clients keep order': 'each entry once, under one sequence, to the current leader',
 } as const;
 

@@ -37,7 +37,8 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^machine\//, /^(proto|common|client|machine)\//],
   [/^testing\//, /^(proto|common|server|client|machine|testing)\//],
   [/^streams\/(http\/|streams\.ts$)/, /^(proto|common|client|machine|streams)\//],
-  [/^streams\//, /^(proto|machine|streams\/(?!http))/],
+  [/^streams\/tiering\//, /^(proto|common|client|machine|streams\/(?!http))/],
+  [/^streams\//, /^(proto|machine|streams\/(?!http|tiering))/],
   [/^cli\//, /^(cli\/|client\/|proto\/|common\/|server\/index\.ts$|index\.ts$)/],
   [/^index\.ts$/, /^(proto|common|server|client|machine|streams)\//],
 ];

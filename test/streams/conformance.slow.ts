@@ -3,10 +3,12 @@ import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import type { Test } from 'tap';
 import t from 'tap';
 import { installInto } from '../harness/installed-package.js';
 import { temporaryDirectory } from '../harness/temporary.js';
-import { serveStreams } from './streams-server.js';
+import { serveStreams, serveTieredStreams } from './streams-server.js';
+import { extentsIn } from './tiered-cluster.js';
 
 /** Raise them on purpose: the protocol still grows. */
 const packages = ['@durable-streams/server-conformance-tests@0.3.6', 'vitest@4.1.12'];
@@ -35,27 +37,37 @@ await writeFile(join(directory, 'suite.mjs'), suite);
 await writeFile(join(directory, 'vitest.config.mjs'), config);
 await installInto(directory, ...packages);
 
+async function checkProtocol(t: Test, url: string) {
+  const file = join(directory, `${new URL(url).port}.json`);
+  const vitest = join(directory, 'node_modules', 'vitest', 'vitest.mjs');
+  const args = [vitest, 'run', '--reporter=json', `--outputFile=${file}`];
+  // It fails when a test does; the file says which.
+  await run(process.execPath, args, {
+    cwd: directory,
+    env: { ...process.env, STREAMS_URL: url },
+    timeout: timeoutMs,
+  }).catch(() => undefined);
+  const { numPassedTests, testResults } = JSON.parse(await readFile(file, 'utf8')) as Results;
+  const failed = testResults
+    .flatMap(({ assertionResults }) => assertionResults)
+    .filter(({ status }) => status === 'failed')
+    .map(({ fullName }) => fullName);
+  t.same(failed, []);
+  t.equal(numPassedTests, testsExpected);
+}
+
 for (const count of [1, 3]) {
   t.test(`the protocol holds with requests to ${count} of ${count} nodes`, async (t) => {
     const { url } = await serveStreams(t, count, { longPollMs });
-    const file = join(directory, `${count}.json`);
-    const vitest = join(directory, 'node_modules', 'vitest', 'vitest.mjs');
-    const args = [vitest, 'run', '--reporter=json', `--outputFile=${file}`];
-    // It fails when a test does; the file says which.
-    await run(process.execPath, args, {
-      cwd: directory,
-      env: { ...process.env, STREAMS_URL: url },
-      timeout: timeoutMs,
-    }).catch(() => undefined);
-    const { numPassedTests, testResults } = JSON.parse(await readFile(file, 'utf8')) as Results;
-    const failed = testResults
-      .flatMap(({ assertionResults }) => assertionResults)
-      .filter(({ status }) => status === 'failed')
-      .map(({ fullName }) => fullName);
-    t.same(failed, []);
-    t.equal(numPassedTests, testsExpected);
+    await checkProtocol(t, url);
     const lists = new Set<string>();
     for (let i = 0; i < count; i += 1) lists.add(await (await fetch(`${url}/v1/stream/`)).text());
     t.equal(lists.size, 1, 'every node has the same streams');
   });
 }
+
+t.test('the protocol holds when all data is packed before each request', async (t) => {
+  const { url, gateway } = await serveTieredStreams(t);
+  await checkProtocol(t, url);
+  t.ok(extentsIn(gateway).length > testsExpected);
+});

@@ -3,11 +3,16 @@ import type { RequestListener, Server } from 'node:http';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import type { StreamsOptions } from '../../index.js';
 import { Streams } from '../../index.js';
+import type { Gateway } from '../../streams/http/gateway.js';
+import { requestHandler } from '../../streams/http/http.js';
+import { openGateway } from '../../streams/http/open-gateway.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
+import { settings } from './tiered-cluster.js';
 
 export interface StreamsServer {
   /** Without a path. */
@@ -44,6 +49,27 @@ export async function serveStreams(
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
   return { url: `http://127.0.0.1:${port}`, streams, cluster };
+}
+
+/** One node with tiering, which packs all stream data before it serves a request. */
+export async function serveTieredStreams(
+  t: Pick<Test, 'teardown'>,
+): Promise<{ url: string; gateway: Gateway }> {
+  const archive = pathToFileURL(await temporaryDirectory(t)).href;
+  const limits = { segmentBytesMax: 2 ** 18, retainBytes: 2 ** 18 };
+  const node = (await EmbeddedCluster.start(t, 1, { archive, ...limits })).node('n1');
+  await Streams.enableTiering(node);
+  const gateway = await openGateway(node, settings, { snapshotBytes: 2 ** 18 });
+  t.teardown(() => gateway.close());
+  const handler = requestHandler(gateway, '/v1/stream', undefined);
+  const pack = () => gateway.parts.packer.pack();
+  const url = await serveListener(t, (request, response) => {
+    // The first round leaves the last chunk of a busy stream.
+    void pack()
+      .then(pack)
+      .then(() => handler(request, response));
+  });
+  return { url, gateway };
 }
 
 /** Serves `listener` on a free port until the test ends, and returns the URL without a path. */

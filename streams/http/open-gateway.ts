@@ -1,0 +1,49 @@
+/** Connects a gateway to the state machine of the streams, and to tiering. */
+import type { MachineOptions } from '../../machine/machine-options.js';
+import type { MachineLog } from '../../machine/machine.js';
+import { Machine } from '../../machine/machine.js';
+import type { GatewayParts } from './gateway.js';
+import { Gateway } from './gateway.js';
+import { Watchers } from './watchers.js';
+import { tieredVersion } from '../packing.js';
+import type { Applied } from '../state.js';
+import { applyCommand } from '../state.js';
+import { machineName } from '../stream-command.js';
+import { ColdReads } from '../tiering/cold-reads.js';
+import { Packer } from '../tiering/packer.js';
+
+export interface GatewaySettings extends Pick<
+  GatewayParts,
+  'longPollMs' | 'catchUpBytesMax' | 'authorize' | 'logger'
+> {
+  readonly hotBytes: number;
+}
+
+export async function openGateway(
+  log: MachineLog,
+  { hotBytes, ...settings }: GatewaySettings,
+  options: Omit<MachineOptions<Applied>, 'name' | 'apply'>,
+): Promise<Gateway> {
+  const client = 'client' in log ? log.client() : log;
+  // The machine closes a client that it has received from a node.
+  const shared = 'client' in log ? { id: log.id, logger: log.logger, client: () => client } : log;
+  const { clock, random } = client.environment;
+  const logger = settings.logger ?? ('client' in log ? log.logger : client.environment.logger);
+  const watchers = new Watchers(clock);
+  let packer: Packer | undefined = undefined;
+  const machine = await Machine.open<Applied>(shared, {
+    ...options,
+    name: machineName,
+    version: tieredVersion,
+    migrate: () => packer?.start(),
+    apply(command) {
+      const applied = applyCommand(command);
+      watchers.notify(applied.changed);
+      packer?.applied(applied);
+      return applied;
+    },
+  });
+  const cold = new ColdReads(machine, client);
+  packer = new Packer({ machine, client, cold, hotBytes, logger });
+  return new Gateway({ ...settings, machine, watchers, cold, packer, clock, random });
+}

@@ -1,0 +1,74 @@
+/**
+ * Applies `pack` commands. An item takes effect only if the values that it replaces are unchanged, so duplicates and
+ * races with appends, trims, deletes and other packs are harmless.
+ */
+import { crc32 } from 'node:zlib';
+import type { KeyValues } from '../machine/key-value-store.js';
+import { rawOf } from '../machine/key-value-store.js';
+import { chunkKey, chunkStartBefore, streamBytesIn } from './chunks.js';
+import { addExtent, removeData } from './extents.js';
+import type { PackCommand, PackItem } from './stream-command.js';
+import type { StreamRecord } from './stream-record.js';
+import { streamAt, streamKey } from './stream-record.js';
+
+/** The version of the machine's state from which packs are written. */
+export const tieredVersion = 2;
+
+/** Before this position, the stream's data is packed, belongs to its source, or is being removed. */
+export function hotStart({ packed, source, forks, start }: StreamRecord): number {
+  return Math.max(packed ?? source?.cut ?? 0, forks === 0 ? start : 0);
+}
+
+export function checksumOf(values: readonly Buffer[]): number {
+  return values.reduce((checksum, value) => crc32(value, checksum), 0);
+}
+
+/** Returns the number of stream bytes that have left the store. */
+export function applyPack(
+  store: KeyValues,
+  { items }: PackCommand,
+  payload: Buffer,
+  pack: number,
+): number {
+  let next = 0;
+  let freed = 0;
+  for (const item of items) {
+    const { path, id, from, to, length } = item;
+    const at = next;
+    next += length;
+    const stream = streamAt(store, path);
+    if (stream?.id !== id || leavesHotData(store, stream, from)) continue;
+    const keys = replacedKeys(store, item);
+    if (keys === undefined) continue;
+    for (const key of keys) removeData(store, key);
+    const checksum = crc32(payload.subarray(at, next));
+    addExtent(store, chunkKey(id, from), { streamBytes: to - from, pack, at, length, checksum });
+    freed += Math.max(0, to - hotStart(stream));
+    if (to > (stream.packed ?? 0)) store.set(streamKey(path), { ...stream, packed: to });
+  }
+  return freed;
+}
+
+/** If an earlier item was ignored, its chunks must not end up below `packed`, where no packer looks. */
+function leavesHotData(store: KeyValues, stream: StreamRecord, from: number): boolean {
+  return from > hotStart(stream) && chunkStartBefore(store, stream.id, from) !== undefined;
+}
+
+/** Undefined if the values have changed since the item was built. */
+function replacedKeys(
+  store: KeyValues,
+  { id, from, to, replaces }: PackItem,
+): string[] | undefined {
+  const keys: string[] = [];
+  const values: Buffer[] = [];
+  let position = from;
+  while (position < to) {
+    const key = chunkKey(id, position);
+    const value = rawOf(store).borrow(key);
+    if (value === undefined) return undefined;
+    keys.push(key);
+    values.push(value);
+    position += streamBytesIn(value);
+  }
+  return position === to && checksumOf(values) === replaces ? keys : undefined;
+}

@@ -1,0 +1,47 @@
+/** Switches the streams of a cluster to tiering, without loading them. */
+import type { Client } from '../../client/client.js';
+import { CommandCodec, sessionBytes } from '../../machine/command.js';
+import { LogLogError } from '../../proto/errors.js';
+import { tieredVersion } from '../packing.js';
+import { machineName } from '../stream-command.js';
+
+/** At or below the oldest live pack. Nodes refuse to trim past it. */
+export const packsCursor = 'archive/streams';
+
+/** How long a new leader may take to reach its archive. */
+const archiveWaitMs = 10_000;
+const pollMs = 100;
+
+export async function enableTiering(client: Client): Promise<void> {
+  await untilArchiving(client);
+  // 0 is safe whatever has been packed before. The gateways advance it.
+  await client.cursor(packsCursor).save(0);
+  const session = Buffer.alloc(sessionBytes);
+  const data = Buffer.from(String(tieredVersion));
+  await client.append(
+    new CommandCodec(machineName).encode({ kind: 'upgrade', session, number: 0, data }),
+  );
+}
+
+/** A working archive also implies that all nodes respect the cursor. */
+async function untilArchiving(client: Client): Promise<void> {
+  const { clock } = client.environment;
+  await client.end();
+  const deadlineMs = clock.monotonicMs() + archiveWaitMs;
+  for (;;) {
+    const { nodes } = await client.status();
+    const archives = nodes.flatMap((node) => (node.reachable ? (node.archive ?? []) : []));
+    const problem = archives.find((archive) => archive.problem !== undefined)?.problem;
+    if (problem === undefined && archives.some(({ archivedOffset = 0 }) => archivedOffset > 0))
+      return;
+    if (archives.length === 0) {
+      const message = 'stream tiering requires an archive; set archive (--archive) on every node';
+      throw new LogLogError('CONFIG_INVALID', message);
+    }
+    if (clock.monotonicMs() > deadlineMs) {
+      const reason = problem ?? 'the first upload is still in progress; retry later';
+      throw new LogLogError('UNAVAILABLE', `stream tiering requires a working archive: ${reason}`);
+    }
+    await new Promise<void>((resolve) => clock.after(pollMs, resolve));
+  }
+}

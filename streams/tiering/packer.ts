@@ -1,0 +1,243 @@
+/**
+ * The background work of tiering: packs hot data, merges small extents, and moves live extents out of the part of the
+ * log that retention wants to trim. Every gateway runs it. They take turns only to avoid duplicate work.
+ */
+import { Scope, sleep } from '../../client/call-scope.js';
+import type { Client } from '../../client/client.js';
+import type { Clock } from '../../common/clock.js';
+import type { Logger } from '../../common/logger.js';
+import type { Machine } from '../../machine/machine.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { livePacks } from '../extents.js';
+import { tieredVersion } from '../packing.js';
+import { isSweepDue } from '../removal.js';
+import type { Applied } from '../state.js';
+import { encodeCommand } from '../stream-command.js';
+import type { ColdReads } from './cold-reads.js';
+import { packsCursor } from './enable.js';
+import { backlogBytesMax, HotData } from './hot-data.js';
+import { hotItems, liveItems, mergedItem } from './pack-items.js';
+import { PackWriter } from './pack-writer.js';
+
+/** Mean pauses. They are randomized, so that one gateway starts before the others. */
+const packPauseMs = 100;
+const maintenancePauseMs = 5000;
+const retryMs = 10_000;
+
+/** Another gateway keeps its turn for so long after its last pack. */
+const turnMs = 2000;
+
+/** Reads from the log that merging and repacking issue at a time. */
+const concurrentReads = 16;
+
+/** Limits of one round of maintenance. */
+const sweepsMax = 1000;
+const repacksMax = 4096;
+
+/** Streams that wait for a merge. Others are merged after their next pack. */
+const mergesMax = 100_000;
+
+/** Without live packs the cursor follows the log in such steps, because saving it extends the log. */
+const cursorStepBytes = 2 ** 15;
+
+/** Short, so that a position is not retried into a cluster that was restored meanwhile. */
+const cursorTimeoutMs = 2000;
+
+export interface PackerParts {
+  readonly machine: Machine<Applied>;
+  readonly client: Client;
+  readonly cold: ColdReads;
+  readonly hotBytes: number;
+  readonly logger: Logger | undefined;
+}
+
+export class Packer {
+  readonly hot: HotData;
+  readonly #parts: PackerParts;
+  readonly #clock: Clock;
+  readonly #scope: Scope;
+  readonly #id: number;
+  /** The last pack of another gateway. */
+  #rival = { id: 0, seenMs: -Infinity };
+  readonly #unmerged = new Set<string>();
+  #isSnapshotDue = false;
+  #isStarted = false;
+
+  constructor(parts: PackerParts) {
+    const { clock, random } = parts.client.environment;
+    this.#parts = parts;
+    this.#clock = clock;
+    this.#scope = new Scope(clock, 'stream tiering', {});
+    this.#id = 1 + random.bytes(4).readUInt32LE();
+    this.hot = new HotData(parts.machine.store, clock, parts.hotBytes, this.#scope.signal);
+    if (parts.machine.version >= tieredVersion) this.start();
+  }
+
+  /** Packing has its own loop, because maintenance may wait for the archive. */
+  start(): void {
+    if (this.#isStarted) return;
+    this.#isStarted = true;
+    void this.#repeat(packPauseMs, () => this.pack());
+    void this.#repeat(maintenancePauseMs, () => this.#maintain());
+  }
+
+  applied({ addedBytes, packer }: Applied): void {
+    if (this.#parts.machine.version < tieredVersion) return;
+    this.start();
+    this.hot.add(addedBytes);
+    if (packer !== undefined && packer !== this.#id)
+      this.#rival = { id: packer, seenMs: this.#clock.monotonicMs() };
+  }
+
+  close(): void {
+    this.#scope.abort(new LogLogError('CLOSED', 'the streams are closed'));
+  }
+
+  get #hasRival(): boolean {
+    return this.#clock.monotonicMs() - this.#rival.seenMs < turnMs;
+  }
+
+  /** Of gateways that have started together, the one with the lowest id continues. */
+  get #mustYield(): boolean {
+    return this.#hasRival && this.#rival.id < this.#id;
+  }
+
+  async #repeat(pauseMs: number, work: () => Promise<void>): Promise<void> {
+    const { machine, client, logger } = this.#parts;
+    let delayMs = pauseMs;
+    while (this.#scope.reason === undefined) {
+      try {
+        await sleep(
+          this.#clock,
+          delayMs * (0.5 + client.environment.random.fraction()),
+          this.#scope.signal,
+        );
+        delayMs = pauseMs;
+        // A restore can return to a state without tiering.
+        if (machine.version >= tieredVersion) await work();
+      } catch (error) {
+        const { code, message } = asLogLogError(error);
+        if (this.#scope.reason !== undefined || code === 'CLOSED') return this.close();
+        // A read-only gateway leaves the work to the others.
+        if (code !== 'PERMISSION_DENIED')
+          logger?.warn({ code, reason: message }, 'stream tiering failed; retrying');
+        delayMs = retryMs;
+      }
+    }
+  }
+
+  /** One round, if the store has too much hot data and no other gateway is packing. */
+  async pack(): Promise<void> {
+    const { machine, hotBytes } = this.#parts;
+    if (!this.hot.isScanDue || (this.#hasRival && !this.hot.isThrottled)) return;
+    await machine.barrier();
+    const streams = await this.hot.scan();
+    if (this.#hasRival) return sleep(this.#clock, turnMs, this.#scope.signal);
+    if (streams.length === 0) return;
+    let bytes = 0;
+    await this.#write(async (writer) => {
+      for (const { path } of streams) {
+        for (const packed of hotItems(machine.store, path, this.#clock.wallMs())) {
+          if (this.#mustYield) return;
+          await writer.add(packed);
+          bytes += packed.chunk.length;
+        }
+        if (this.#unmerged.size < mergesMax) this.#unmerged.add(path);
+      }
+    });
+    // Otherwise the local log would grow by a multiple of the last, untiered snapshot before the next one.
+    this.#isSnapshotDue ||= bytes > hotBytes + 2 * backlogBytesMax;
+  }
+
+  async #maintain(): Promise<void> {
+    const { machine } = this.#parts;
+    await this.#sweep();
+    await this.#saveCursor();
+    if (this.#isSnapshotDue) await machine.snapshot();
+    this.#isSnapshotDue = false;
+    await this.#repack();
+    await this.#merge();
+  }
+
+  /** Deleted and expired data is removed by later commands, which an idle cluster lacks. */
+  async #sweep(): Promise<void> {
+    const { machine } = this.#parts;
+    const command = encodeCommand({ op: 'touch', path: '', isRead: false }, Buffer.alloc(0));
+    for (
+      let left = sweepsMax;
+      left > 0 && isSweepDue(machine.store, this.#clock.wallMs());
+      left -= 1
+    ) {
+      const { size } = machine.store;
+      await machine.submit(command);
+      // By the leader's clock, nothing may be due yet.
+      if (machine.store.size === size) return;
+    }
+  }
+
+  /** Later packs have higher offsets, so the position stays safe however late it is saved. */
+  async #saveCursor(): Promise<void> {
+    const { machine, client } = this.#parts;
+    const cursor = client.cursor(packsCursor);
+    const saved = await cursor.position();
+    await machine.barrier();
+    const [oldest] = livePacks(machine.store);
+    const position = oldest ?? machine.applied;
+    const lag = position - (saved ?? Infinity);
+    if (lag >= 0 && lag <= (oldest === undefined ? cursorStepBytes : 0)) return;
+    await cursor.save(position, { timeoutMs: cursorTimeoutMs });
+  }
+
+  async #repack(): Promise<void> {
+    const { machine, client, cold } = this.#parts;
+    const { nodes } = await client.status();
+    const expired = Math.max(
+      0,
+      ...nodes.map((node) => (node.reachable ? (node.archive?.expiredOffset ?? 0) : 0)),
+    );
+    const offsets: number[] = [];
+    for (const offset of livePacks(machine.store)) {
+      if (offset >= expired || offsets.length === repacksMax) break;
+      offsets.push(offset);
+    }
+    if (offsets.length === 0 || this.#hasRival) return;
+    await this.#write(async (writer) => {
+      while (offsets.length > 0 && !this.#mustYield) {
+        const reads = offsets
+          .splice(0, concurrentReads)
+          .map(async (offset) => liveItems(machine.store, offset, await cold.pack(offset)));
+        for (const items of await Promise.all(reads))
+          for (const packed of items) await writer.add(packed);
+      }
+    });
+  }
+
+  async #merge(): Promise<void> {
+    const { machine, cold } = this.#parts;
+    const paths = [...this.#unmerged];
+    this.#unmerged.clear();
+    if (paths.length === 0) return;
+    await this.#write(async (writer) => {
+      while (paths.length > 0) {
+        const reads = paths
+          .splice(-concurrentReads)
+          .map((path) => mergedItem(machine.store, cold, path));
+        for (const packed of await Promise.all(reads))
+          if (packed !== undefined) await writer.add(packed);
+        await sleep(this.#clock, 0, this.#scope.signal);
+      }
+    });
+  }
+
+  /** Resolves when this replica has applied the packs. */
+  async #write(fill: (writer: PackWriter) => Promise<void>): Promise<void> {
+    const { machine, client } = this.#parts;
+    const writer = new PackWriter(client, this.#id, this.#scope.signal);
+    try {
+      await fill(writer);
+    } finally {
+      await writer.close();
+    }
+    await machine.barrier();
+  }
+}
