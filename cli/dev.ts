@@ -33,7 +33,7 @@ import { exitCodes, Output, warn } from './output.js';
 import { openStreamsDoor } from '../server/index.js';
 import { parsePath } from './paths.js';
 import type { ServedStreams, StreamsFlags } from './serve-streams.js';
-import { longPollOption, serveStreams, streamsPort } from './serve-streams.js';
+import { hotBytesOption, longPollOption, serveStreams, streamsPort } from './serve-streams.js';
 import { createLogger } from './serve.js';
 
 export const defaultPort = 7600;
@@ -41,7 +41,8 @@ export const defaultDirectory = 'loglog-data';
 /** After a node has ended. */
 const electionTimeoutMs = 10_000;
 
-interface DevCommandOptions extends RetentionOptions, ArchiveFlags, Pick<StreamsFlags, 'longPoll'> {
+interface DevCommandOptions
+  extends RetentionOptions, ArchiveFlags, Pick<StreamsFlags, 'longPoll' | 'streamsHotBytes'> {
   /** A port. */
   readonly streams?: number;
   /** A port. */
@@ -80,6 +81,7 @@ export function devCommand(): Command {
         .preset(String(streamsPort))
         .helpGroup('Streams:'),
     )
+    .addOption(hotBytesOption())
     .addOption(longPollOption())
     .addOption(logLevelOption('error'))
     .addOption(
@@ -115,7 +117,7 @@ async function runDev(given: DevCommandOptions): Promise<void> {
   const nodes = { directory: data, basePort: port, count, name: 'dev' };
   const options = { ...nodes, logLevel, flags, firstFlags };
   const output = new Output();
-  const { streams, longPoll } = given;
+  const { streams, streamsHotBytes: hotBytes, longPoll } = given;
   let served: ServedStreams | undefined;
   const onServing = async (client: Client) => {
     if (http !== undefined) {
@@ -123,7 +125,7 @@ async function runDev(given: DevCommandOptions): Promise<void> {
     }
     if (streams === undefined) return;
     const logger = createLogger('streams', logLevel);
-    const at = { directory: join(data, 'streams'), longPoll, logger };
+    const at = { directory: join(data, 'streams'), hotBytes, longPoll, logger };
     const address = `${localHost}:${streams}`;
     const door = await openStreamsDoor(address, { clusterName: 'dev' }, logger);
     served = await serveStreams(client, address, door, at);

@@ -24,6 +24,7 @@ const commands = new Map<string, () => Promise<Command>>([
   ['trim', async () => (await import('./status.js')).trimCommand()],
   ['cursors', async () => (await import('./status.js')).cursorsCommand()],
   ['upgrade', async () => (await import('./status.js')).upgradeCommand()],
+  ['streams', async () => (await import('./streams.js')).streamsCommand()],
   ['verify', async () => (await import('./verify.js')).verifyCommand()],
   ['backup', async () => (await import('./backup.js')).backupCommand()],
   ['restore', async () => (await import('./restore.js')).restoreCommand()],

@@ -19,7 +19,12 @@ import {
 import type { NamedOptions } from './configuration.js';
 import { parsePath } from './paths.js';
 import type { StreamsFlags } from './serve-streams.js';
-import { longPollOption, streamsOriginsOption, streamsPort } from './serve-streams.js';
+import {
+  hotBytesOption,
+  longPollOption,
+  streamsOriginsOption,
+  streamsPort,
+} from './serve-streams.js';
 
 type Tuning = Exclude<keyof typeof defaults, `${'retain' | 'archive'}${string}`>;
 
@@ -101,6 +106,7 @@ export const processOptions: readonly Option[] = [
     .preset(`127.0.0.1:${streamsPort}`)
     .helpGroup('Streams:'),
   streamsOriginsOption(),
+  hotBytesOption(),
   longPollOption(),
   logLevelOption('info'),
   timeoutOption('startup'),

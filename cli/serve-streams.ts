@@ -9,7 +9,7 @@ import type { Client, Node, StreamsOptions } from '../index.js';
 import { Streams } from '../index.js';
 import { LogLogError } from '../proto/errors.js';
 import type { StreamsDoor } from '../server/index.js';
-import { parseDuration } from './command-options.js';
+import { parseBytes, parseDuration } from './command-options.js';
 
 /** The protocol's own. */
 export const streamsPort = 4437;
@@ -22,11 +22,21 @@ export interface StreamsFlags {
   readonly streamsOrigins?: readonly string[];
   /** Milliseconds. */
   readonly longPoll?: number;
+  readonly streamsHotBytes?: number;
 }
 
 export function longPollOption(): Option {
   return new Option('--long-poll <duration>', 'long-poll timeout for --streams (default: 20s)')
     .argParser(parseDuration)
+    .helpGroup('Streams:');
+}
+
+export function hotBytesOption(): Option {
+  return new Option(
+    '--streams-hot-bytes <size>',
+    'stream data kept locally with tiering (default: 256MiB)',
+  )
+    .argParser(parseBytes)
     .helpGroup('Streams:');
 }
 
@@ -55,13 +65,23 @@ export async function serveStreams(
   log: Node | Client,
   address: string,
   door: StreamsDoor,
-  { longPoll, ...options }: { directory: string; longPoll: number | undefined; logger: Logger },
+  {
+    longPoll,
+    hotBytes,
+    ...options
+  }: {
+    directory: string;
+    hotBytes: number | undefined;
+    longPoll: number | undefined;
+    logger: Logger;
+  },
 ): Promise<ServedStreams> {
   const at = splitAddress(address);
   if (at === undefined) throw new LogLogError('CONFIG_INVALID', invalidAddress(address));
   const opening = openStreams(log, {
     ...options,
     authorize: door.authorize,
+    ...(hotBytes !== undefined && { hotBytes }),
     ...(longPoll !== undefined && { longPollMs: longPoll }),
   });
   // Requests that come early wait.

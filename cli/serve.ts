@@ -148,7 +148,7 @@ function tellSystemd(logger: Logger): void {
 function startStreams(
   node: Node,
   options: NodeOptions,
-  { streams, streamsOrigins, longPoll, data }: ProcessOptions,
+  { streams, streamsOrigins, streamsHotBytes, longPoll, data }: ProcessOptions,
   logger: Logger,
 ): { readonly failed: Promise<LogLogError>; close(): Promise<void> } {
   let served: ServedStreams | undefined;
@@ -158,6 +158,7 @@ function startStreams(
       const door = await openStreamsDoor(streams, options, logger, streamsOrigins);
       return serveStreams(node, streams, door, {
         directory: join(data, 'streams'),
+        hotBytes: streamsHotBytes,
         longPoll,
         logger,
       });
