@@ -17,7 +17,11 @@ export class StreamsCluster extends LocalCluster {
   /** The URL of each node's streams, the leader's first. */
   readonly roots: string[] = [];
 
-  static async start(directory: string, count: number): Promise<StreamsCluster> {
+  static async start(
+    directory: string,
+    count: number,
+    flags: readonly string[] = [],
+  ): Promise<StreamsCluster> {
     const basePort = await freeBasePort(count);
     const cluster = new StreamsCluster({
       directory,
@@ -25,6 +29,7 @@ export class StreamsCluster extends LocalCluster {
       count,
       name: 'bench',
       logLevel: 'error',
+      flags,
     });
     try {
       await cluster.start();
