@@ -3,8 +3,13 @@ import type { ObjectStore } from '../server/archive/object-store.js';
 import type { ProcessClock } from './process-clock.js';
 
 export function processStore(store: ObjectStore, clock: ProcessClock): ObjectStore {
-  const deliver = <T>(reply: Promise<T>): Promise<T> =>
-    reply.finally(() => new Promise<void>((resolve) => clock.soon(resolve)));
+  const deliver = async <T>(reply: Promise<T>): Promise<T> => {
+    try {
+      return await reply;
+    } finally {
+      await new Promise<void>((resolve) => clock.soon(resolve));
+    }
+  };
   return {
     url: store.url,
     put: (...request) => deliver(store.put(...request)),

@@ -74,12 +74,11 @@ export class Uploader {
     this.#skipUploaded();
   }
 
-  /** Uploads what follows `endOffset` in the same segment. */
+  /** Uploads what follows `endOffset` in an incomplete segment. Requires that something does. */
   async uploadTail(): Promise<void> {
-    if (this.#endOffset >= this.#local.readableOffset) return;
     const isMerged = this.#tailCount >= tailObjectsMax;
     const { start, end, parts } = await this.#read(isMerged ? this.#segmentsEnd : this.#endOffset);
-    if (end.offset <= this.#endOffset) return;
+    assert(end.offset > this.#endOffset, 'a tail extends the archive');
     await this.inventory.put(this.inventory.bucket.names.tail(start.offset, end.offset), parts);
     this.#tailCount = isMerged ? 1 : this.#tailCount + 1;
     this.#endOffset = end.offset;

@@ -141,7 +141,7 @@ export class Archiver {
   #review(): Leadership | undefined {
     if (this.#leadership === undefined && !this.isEnabled) return undefined;
     const { replica, store } = this.#context;
-    const term = replica.leadingTerm;
+    const term = this.isEnabled ? replica.leadingTerm : null;
     if (this.#leadership?.term === term) return this.#leadership;
     this.#leadership?.ending.abort();
     const isReady = term === store.committed.lastTerm;

@@ -29,7 +29,9 @@ export class UploadSession {
   #failure: string | undefined;
   /** Describes a missing object of the evicted part. */
   #gap: string | undefined;
-  #retryMs = retryMsMin;
+  /** Consecutive failures. */
+  #failures = 0;
+  #hasWarned = false;
   /** Monotonic times. */
   readonly #dueMs = { retry: 0, list: 0, tail: 0, cleanup: 0, warning: 0 };
 
@@ -83,61 +85,74 @@ export class UploadSession {
   }
 
   async #runSteps(): Promise<void> {
-    const { clock, settings, signal } = this.#context;
-    const hadProblem = this.problem !== undefined;
+    const { clock, signal } = this.#context;
     // A commit is reported in the middle of a Raft step, where nothing may be proposed.
     await Promise.resolve();
     try {
       while (await this.#step()) this.#failure = undefined;
       this.#failure = undefined;
-      this.#retryMs = retryMsMin;
+      this.#failures = 0;
     } catch (error) {
       if (signal.aborted) return;
       this.#failure = asLogLogError(error).message;
-      this.#dueMs.retry = clock.monotonicMs() + this.#retryMs;
-      this.#retryMs = Math.min(2 * this.#retryMs, retryMsMax);
+      this.#dueMs.retry =
+        clock.monotonicMs() + Math.min(retryMsMin * 2 ** this.#failures, retryMsMax);
+      this.#failures += 1;
     }
+    this.#logProblem();
+  }
+
+  /** A single failure is routine, and not logged. */
+  #logProblem(): void {
+    const { clock, settings } = this.#context;
     const { problem: reason } = this;
     if (reason === undefined) {
-      if (hadProblem) settings.logger.info({}, 'archiving resumed');
-    } else if (this.#isDue('warning')) {
+      if (this.#hasWarned) settings.logger.info({}, 'archiving resumed');
+      this.#hasWarned = false;
+    } else if (this.#failures !== 1 && this.#isDue('warning')) {
+      this.#hasWarned = true;
       this.#dueMs.warning = clock.monotonicMs() + warningIntervalMs;
       settings.logger.warn({ reason }, 'archiving failed; retrying');
     }
   }
 
-  /** Returns whether another step is due at once. */
+  /** Does the most urgent task. Returns false if none is due. */
   async #step(): Promise<boolean> {
-    const { store, clock, settings, identity, nowMs, checkLeading } = this.#context;
+    const { store, clock, settings, identity, trimmer, nowMs, checkLeading } = this.#context;
     checkLeading();
     const location = await reconcileLocation(this.#context);
     if (location === null) return false;
     this.#restorableOffset ??= store.commitOffset;
-    if (this.#uploader === undefined || this.#isDue('list'))
-      this.#uploader = await this.#list(location);
     const uploader = this.#uploader;
-    const { inventory } = uploader;
-    const isTailDue = this.#isDue('tail') || this.uploader === undefined;
-    if (uploader.hasCompleteSegment) {
-      await uploader.uploadSegment();
-    } else if (isTailDue && uploader.endOffset < store.readableOffset) {
-      const startMs = clock.monotonicMs();
-      await uploader.uploadTail();
-      this.#dueMs.tail = startMs + settings.archiveIntervalMs;
-    } else if (this.uploader !== undefined && !this.#isDue('cleanup')) {
-      return false;
-    }
-    this.#dueMs.cleanup = 0;
-    if (this.uploader === undefined && uploader.endOffset >= this.#restorableOffset) {
+    const hasManifest = this.uploader !== undefined;
+    const startMs = clock.monotonicMs();
+    const isTailDue = this.#isDue('tail') || !hasManifest;
+    if (
+      uploader === undefined ||
+      uploader.segmentsEnd < trimmer.firstOffset ||
+      this.#isDue('list')
+    ) {
+      this.#uploader = await this.#list(location);
+    } else if (!hasManifest && uploader.endOffset >= this.#restorableOffset) {
+      const { inventory } = uploader;
       await inventory.put(inventory.bucket.names.manifest, [encodeManifest(identity)]);
+    } else if (uploader.hasCompleteSegment) {
+      await uploader.uploadSegment();
+      this.#dueMs.cleanup = 0;
+    } else {
+      // Both run in one step, so that neither a slow nor a failing one starves the other.
+      const hasTail = isTailDue && uploader.endOffset < store.readableOffset;
+      if (!hasTail && !this.#isDue('cleanup')) return false;
+      if (hasTail) {
+        await uploader.uploadTail();
+        this.#dueMs.tail = startMs + settings.archiveIntervalMs;
+        this.#dueMs.cleanup = 0;
+        if (!hasManifest) return true;
+      }
+      const hasMore = await this.#cleanup.run(uploader, store.committed, nowMs());
+      if (!hasMore) this.#dueMs.cleanup = startMs + cleanupIntervalMs;
     }
-    if (uploader.hasCompleteSegment) return true;
-    if (await this.#cleanup.run(uploader, store.committed, nowMs())) return true;
-    this.#dueMs.cleanup = clock.monotonicMs() + cleanupIntervalMs;
-    return (
-      uploader.hasCompleteSegment ||
-      (this.#dueMs.tail === 0 && uploader.endOffset < store.readableOffset)
-    );
+    return true;
   }
 
   async #list(location: ArchiveState): Promise<Uploader> {
