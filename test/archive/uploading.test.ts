@@ -44,6 +44,27 @@ t.test('tails wait for the interval, but not at a shutdown', async (t) => {
   t.match(site.names('tail/').at(-1), new RegExp(`-0+${commitOffset}$`));
 });
 
+t.test('a leader without a quorum uploads only what is committed', async (t) => {
+  // The larger entry starts a new segment.
+  for (const bytes of [100, 20_000]) {
+    const site = await ArchivedCluster.start({ archive: url }, { size: 3 });
+    await site.append(3);
+    const { commitOffset } = await site.status();
+    const leader = await site.cluster.leader();
+    for (const follower of site.cluster.others(leader)) follower.crash();
+    const append = leader.service.append(
+      { entries: [Buffer.alloc(bytes)] },
+      new AbortController().signal,
+    );
+    const rejected = t.rejects(append, { name: 'LogLogError', outcome: 'unknown' });
+    await site.pass(100);
+    await site.run(leader.stop());
+    await rejected;
+    t.match(site.names('tail/').at(-1), new RegExp(`-0+${commitOffset}$`));
+    t.strictSame(site.names('.segment'), []);
+  }
+});
+
 t.test('the tails of a slow log are merged', async (t) => {
   const site = await ArchivedCluster.start(archiving);
   for (let i = 0; i < tailObjectsMax + 20; i += 1) await site.append(1, 1, 1100);

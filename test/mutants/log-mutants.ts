@@ -104,6 +104,7 @@ export const logMutations: readonly Mutation[] = [
   breaks('cuts are recorded', 'cut-left-lying', 'leaves the bytes that it cuts off', [
     'await overwrite(disk, directory, clusterId, kept, truncation);',
     'return;',
+    'applyTruncation',
   ]),
   breaks(
     'cuts are recorded',

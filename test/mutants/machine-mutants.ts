@@ -45,7 +45,7 @@ export const machineMutations: readonly Mutation[] = [
     'state outlives its commands',
     'state-trimmed',
     'removes entries that a machine still needs',
-    ['!cursors.some(([name]) => neededCursors.test(name))', 'true'],
+    ['!cursors.some(([name]) => isProtected(name))', 'true'],
   ),
   breaks(
     'replicas do not diverge silently',

@@ -10,6 +10,7 @@ import { raftMutations } from './raft-mutants.js';
 import { repairMutations } from './repair-mutants.js';
 import { serverMutations } from './server-mutants.js';
 import { tieringMutations } from './tiering-mutants.js';
+import { archiveMutations } from './archive-mutants.js';
 import { trimmingMutations } from './trimming-mutants.js';
 import { uploadMutations } from './uploads-mutants.js';
 
@@ -76,6 +77,12 @@ export const areas: readonly Area[] = [
       'raft/random.slow.js',
       'log',
     ],
+  },
+  {
+    name: 'archive',
+    mutations: archiveMutations,
+    isCore: false,
+    tests: ['archive/eviction.test.js', 'archive/uploading.test.js'],
   },
   {
     name: 'uploads',

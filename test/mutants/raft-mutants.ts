@@ -180,6 +180,7 @@ export const raftMutations: readonly Mutation[] = [
     [
       'Math.min(leaderCommit, core.state.matchedOffset)',
       'Math.min(leaderCommit, core.state.log.endOffset)',
+      'followCommit',
     ],
   ),
   breaks('followers commit what matched', 'matched-is-end', 'takes all of its log for matched', [

@@ -24,6 +24,7 @@ export const trimmingMutations: readonly Mutation[] = [
   breaks('old entries go by themselves', 'cursor-ignored', 'removes what a cursor has not read', [
     '([, position]) => position < offset',
     '([, position]) => position < 0',
+    'Retention',
   ]),
   breaks('old entries go by themselves', 'next-segment-age', 'takes the age of the next segment', [
     'await this.#parts.store.log.read(before - 1, 1, before);',

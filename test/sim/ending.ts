@@ -25,6 +25,10 @@ const scrubMsMax = 30_000;
 /** An append that was given up may still be in flight. */
 const quietMs = 5000;
 
+/** Longer than retention pauses after a failure. */
+const evictionRetryMs = 15_000;
+const drainRoundsMax = 10;
+
 /** Reports what is wrong to the monitor. */
 export async function endRun(world: World, workload: Workload, recorder: Recorder): Promise<void> {
   const { cluster, nodes, electorate, losses } = world;
@@ -44,9 +48,11 @@ export async function endRun(world: World, workload: Workload, recorder: Recorde
   await findAllRot(world);
   await within(world, 'every client to be answered', workload.finish());
   await cluster.clock.pass(quietMs);
+  if (world.bucket !== undefined) await drainArchive(world);
   const log = await checkNodes(world);
   await cluster.clock.run(workload.close());
   await checkDisks(world, log);
+  await world.bucket?.checkAgainst(log);
   const batches = batchesIn(log);
   const history = { operations: recorder.operations, final: dataBatches(batches) };
   for (const { kind, message } of checkHistory(history)) {
@@ -72,6 +78,22 @@ async function endInDoubt(world: World, workload: Workload, recorder: Recorder):
     const readable = await clock.run(readAll(node, world.archive).catch(() => Buffer.alloc(0)));
     truth.compare(node.id, dataBatches(batchesIn(readable)));
   }
+}
+
+/** The backlog is uploaded and evicted, after which the log no longer grows. */
+async function drainArchive(world: World): Promise<void> {
+  const { cluster, bucket, monitor } = world;
+  // Early crashes can keep a new cluster from finalizing automatically.
+  const client = cluster.client('finalize');
+  await within(world, 'finalizing', client.changeMembers({ type: 'finalize' }));
+  await cluster.clock.run(client.close());
+  for (let round = 0; round < drainRoundsMax; round += 1) {
+    await until(world, 'the archive to catch up', () => bucket?.isDrained === true);
+    const { committedEnd } = monitor;
+    await cluster.clock.pass(evictionRetryMs);
+    if (monitor.committedEnd === committedEnd) return;
+  }
+  monitor.report('the archive keeps appending to an idle log');
 }
 
 /** Of the voters, at random, as few as can go on. */

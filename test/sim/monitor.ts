@@ -43,10 +43,15 @@ interface Watch {
   readonly onReadable: () => void;
 }
 
+function localOffsetOf({ archive, firstOffset }: NodeStatus): number {
+  return archive?.localOffset ?? firstOffset;
+}
+
 export class Monitor {
   readonly violations: string[] = [];
   elections = 0;
   leaderIndex = 0;
+  onStatus: ((status: NodeStatus) => void) | undefined;
   readonly #stagingBytesMax: number;
   readonly #watched: readonly Watched[];
   readonly #emptyLog: () => DiskLog;
@@ -138,10 +143,10 @@ export class Monitor {
     if (watched === undefined || status === undefined || node.reachable !== watched.service) {
       return false;
     }
-    const { commitOffset, durableOffset, firstOffset, admitted } = status;
+    const { commitOffset, durableOffset, admitted } = status;
     if (node.failure !== null || !admitted) return false;
     if (Math.min(commitOffset, durableOffset) < end) return false;
-    watched.log.cut(firstOffset, () => undefined);
+    watched.log.cut(localOffsetOf(status), () => undefined);
     if (watched.log.follow(node.disk, durableOffset, this.#onBatch) !== undefined) return false;
     watched.trust = 'whole';
     return true;
@@ -196,6 +201,7 @@ export class Monitor {
       before.commitOffset === status.commitOffset &&
       before.durableOffset === status.durableOffset;
     watched.status = status;
+    this.onStatus?.(status);
     this.#checkStaging(node, status);
     if (!isSame) this.#check(watched, status, before);
   }
@@ -219,7 +225,8 @@ export class Monitor {
   }
 
   #followDisk({ node, log, trust }: Watched, status: NodeStatus): void {
-    const { durableOffset, firstOffset } = status;
+    const { durableOffset } = status;
+    const firstOffset = localOffsetOf(status);
     // Where each copy has a bad place, nobody knows yet what is committed.
     if (firstOffset > this.#committed.end) return;
     if (firstOffset > 0) log.begin(this.#committed, firstOffset);

@@ -97,6 +97,7 @@ export function drawPlan(seed: number, mode: Mode): Plan {
       referenceWaitMs: dice.pick([0, 5, 20, 20, 200]),
       checkpointBytesMax: Math.round(dice.scaled(4096, 2 ** 20)),
       scrubIntervalMs: Math.round(dice.scaled(5000, 600_000)),
+      ...drawArchive(dice.stream('archive')),
     },
     disk: {
       usualMs: dice.scaled(0.1, 5),
@@ -120,6 +121,15 @@ export function drawPlan(seed: number, mode: Mode): Plan {
 
 /** The least that a node takes: room for one batch of the largest size. */
 const stagingBytesMin = 16_777_731;
+
+function drawArchive(dice: Dice): Partial<NodeOptions> {
+  if (!dice.chance(0.3)) return {};
+  return {
+    archive: 's3://simulated/archive',
+    archiveIntervalMs: Math.round(dice.scaled(1000, 20_000)),
+    ...(dice.chance(0.85) && { retainBytes: dice.pick([1, 1, 2, 4]) * fixedSize.segmentBytesMax }),
+  };
+}
 
 function drawSpares(dice: Dice): number {
   return dice.chance(0.3) ? 1 + dice.below(3) : 0;

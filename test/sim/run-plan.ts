@@ -5,6 +5,7 @@ import { TraceHash } from '../../testing/trace-hash.js';
 import { Dice } from './dice.js';
 import { endRun } from './ending.js';
 import { carryOut } from './faults.js';
+import { scheduleBucketFaults } from './faults/bucket-faults.js';
 import { calm } from './faults/network-faults.js';
 import { Monitor } from './monitor.js';
 import type { Mode, Plan } from './plan.js';
@@ -52,6 +53,7 @@ export async function runPlan(plan: Plan): Promise<RunResult> {
     spares,
     node,
     trace,
+    archiveDeleteDelayMs: 20_000,
     diskDelayMs: () => diskDice.fraction() * (diskDice.chance(slowShare) ? slowMs : usualMs),
   });
   const { clock } = cluster;
@@ -107,6 +109,8 @@ async function drive(world: World, trace: TraceHash, recorder: Recorder): Promis
   for (const action of plan.actions) {
     world.after(action.atMs, () => carryOut(world, action));
   }
+  const { archive } = plan.node;
+  if (archive !== undefined) scheduleBucketFaults(world, cluster.objectStore(archive));
   const workload = new Workload(world, recorder);
   for (let leftMs = plan.durationMs; leftMs > 0; leftMs -= stretchMs) {
     await clock.pass(Math.min(leftMs, stretchMs));

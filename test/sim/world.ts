@@ -1,6 +1,7 @@
 /** What the faults, the clients and the checks of one run share. */
 import type { SimulatedCluster, SimulatedNode } from '../../testing/simulated-cluster.js';
 import { Archive } from './archive.js';
+import { BucketMonitor } from './bucket-monitor.js';
 import type { Target } from './plan.js';
 import { Dice } from './dice.js';
 import { Electorate } from './electorate.js';
@@ -20,6 +21,8 @@ export class World {
   readonly losses: Losses;
   readonly dice: Dice;
   readonly archive = new Archive();
+  /** Undefined in a run without the `archive` option. */
+  readonly bucket: BucketMonitor | undefined;
   /** How often each fault was really injected. */
   readonly counts: Record<string, number> = {};
   /** Machines that lost power, and processes that were killed. */
@@ -39,6 +42,8 @@ export class World {
     this.electorate = new Electorate(cluster.nodes, monitor);
     this.supervisor = new Supervisor(this);
     this.losses = new Losses(this);
+    const { archive: url } = plan.node;
+    this.bucket = url === undefined ? url : new BucketMonitor(this, cluster.objectStore(url));
   }
 
   get nodes(): readonly SimulatedNode[] {

@@ -110,6 +110,9 @@ export class Actor {
     if (expected.includes(error.code) || !isDemanding) return;
     // A node that was asked by its name may have left.
     if (error.code === 'UNKNOWN_NODE' && plan.spares > 0) return;
+    const mayBeCorrupted =
+      'bucket corruptBody' in this.world.counts && /^s3:(?!.* is missing)/.test(error.message);
+    if (error.code === 'DATA_CORRUPT' && mayBeCorrupted) return;
     if (supervisor.isExcused(error.code)) return;
     this.world.monitor.report(`${this.name} was told ${error.code}: ${error.message}`);
   }

@@ -33,6 +33,9 @@ export async function tail(actor: Actor, positions: Set<Position>): Promise<void
       if (!(error instanceof LogLogError)) throw error;
       actor.surprise(error, ['CANCELLED', 'CLOSED', 'OFFSET_TRIMMED']);
       if (error.firstOffset !== undefined) {
+        if (error.firstOffset > world.archive.end) {
+          world.monitor.report(`${actor.name} skips to ${error.firstOffset}, which is not trimmed`);
+        }
         position.next = error.firstOffset;
         position.stream = recorder.name('tail');
       }
