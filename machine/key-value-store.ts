@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { assert, LogLogError } from '../proto/errors.js';
 import { StoreFailure } from './failures.js';
-import type { StateDisk, StoredValue } from './state-disk.js';
+import type { DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
 import type { KeyRange } from './sorted-keys.js';
 import { SortedKeys } from './sorted-keys.js';
 import { decodeRecords, encodeRecord } from './state-records.js';
@@ -59,13 +59,19 @@ const cacheBytesMax = 64 * 2 ** 20;
 /** So much is written at a time, and twice as much makes the machine wait for the disk. */
 const dirtyBytesMax = 8 * 2 ** 20;
 
+/** Stands for a value in the disk snapshot, so that deleting much data during a copy needs no memory. */
+const inSnapshot: unique symbol = Symbol('inSnapshot');
+
 /** A state that is being copied while it changes. */
 interface Copying {
   /** Keys from here on are still to be copied. */
   from: string;
   /** What was there when the copy began, of keys that have changed since. Undefined: nothing. */
-  readonly before: Map<string, StoredValue | undefined>;
+  readonly before: Map<string, StoredValue | typeof inSnapshot | undefined>;
   readonly changed: SortedKeys;
+  readonly snapshot: DiskSnapshot | undefined;
+  /** Keys whose values had not been written when the copy began. */
+  readonly unwritten: ReadonlySet<string>;
 }
 
 export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
@@ -201,7 +207,13 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   }
 
   copy(): Generator<Buffer, void> {
-    const copying: Copying = { from: '', before: new Map(), changed: new SortedKeys() };
+    const copying: Copying = {
+      from: '',
+      before: new Map(),
+      changed: new SortedKeys(),
+      snapshot: this.#disk?.snapshot(),
+      unwritten: new Set([...this.#dirty, ...this.#leaving]),
+    };
     this.#copies.add(copying);
     return this.#copyRest(copying);
   }
@@ -227,10 +239,12 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
           : (this.#values.peek(key) ?? this.#read(key));
         copying.from = `${key}\0`;
         before.delete(key);
-        if (value !== undefined) yield encodeRecord(key, value);
+        if (value === undefined) continue;
+        yield encodeRecord(key, value === inSnapshot ? this.#read(key, copying.snapshot) : value);
       }
     } finally {
       this.#copies.delete(copying);
+      copying.snapshot?.close();
     }
   }
 
@@ -285,7 +299,9 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   #put(key: string, value: StoredValue | undefined): void {
     for (const copying of this.#copies) {
       if (key < copying.from || copying.before.has(key)) continue;
-      copying.before.set(key, this.#stored(key));
+      const isWritten =
+        copying.snapshot !== undefined && !copying.unwritten.has(key) && this.#keys.has(key);
+      copying.before.set(key, isWritten ? inSnapshot : this.#stored(key));
       copying.changed.add(key);
     }
     // First, so that the cache cannot evict the new value.
@@ -306,10 +322,10 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   }
 
   /** The value of an existing key that is not cached. */
-  #read(key: string): StoredValue {
+  #read(key: string, snapshot?: DiskSnapshot): StoredValue {
     let stored: StoredValue | undefined;
     try {
-      stored = this.#disk?.read(key);
+      stored = (snapshot ?? this.#disk)?.read(key);
     } catch (cause) {
       throw this.#fail(cause);
     }

@@ -6,7 +6,7 @@
  */
 import type { ClassicLevel } from 'classic-level';
 import { LogLogError } from '../proto/errors.js';
-import type { StateDisk, StoredValue } from './state-disk.js';
+import type { DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
 import type { StateMetadata } from './state-store.js';
 import { initialMetadata } from './state-store.js';
 
@@ -26,6 +26,9 @@ interface Head {
   /** Absent if version 0.1.0 wrote the head. */
   readonly metadata?: StateMetadata;
 }
+
+/** LevelDB maps each open table of 2 MiB into memory. This is its minimum, and allows 64 tables. */
+const maxOpenFiles = 74;
 
 /** The first byte of a value. */
 const kinds = { bytes: 0, json: 1 } as const;
@@ -78,10 +81,16 @@ export class LevelDisk implements StateDisk {
     }
   }
 
-  read(key: string): StoredValue | undefined {
+  snapshot(): DiskSnapshot {
+    const snapshot = this.#database.snapshot();
+    return { read: (key) => this.read(key, snapshot), close: () => void snapshot.close() };
+  }
+
+  read(key: string, snapshot?: ReturnType<Database['snapshot']>): StoredValue | undefined {
     // classic-level 3.0.0 truncates a string key if a multi-byte character crosses the end of its reused buffer.
     const bytes = this.#database.getSync<Buffer, Buffer>(Buffer.from(keyPrefix + key), {
       keyEncoding: 'buffer',
+      snapshot,
     });
     if (bytes === undefined) return undefined;
     return bytes[0] === kinds.json ? bytes.toString('utf8', 1) : bytes.subarray(1);
@@ -127,7 +136,11 @@ async function openDatabase(directory: string): Promise<Database> {
       'the option directory requires the package classic-level; install it, or omit directory to keep the state in memory';
     throw new LogLogError('CONFIG_INVALID', message, { cause });
   });
-  const database: Database = new Level(directory, { keyEncoding: 'utf8', valueEncoding: 'buffer' });
+  const database: Database = new Level(directory, {
+    keyEncoding: 'utf8',
+    valueEncoding: 'buffer',
+    maxOpenFiles,
+  });
   try {
     await database.open();
   } catch (error) {

@@ -4,6 +4,12 @@ import type { StateMetadata } from './state-store.js';
 /** Text is JSON. */
 export type StoredValue = string | Buffer;
 
+/** The content of a disk at one moment. */
+export interface DiskSnapshot {
+  read(key: string): StoredValue | undefined;
+  close(): void;
+}
+
 export interface StateDisk {
   /** The offset that was written last. */
   readonly applied: number;
@@ -13,6 +19,8 @@ export interface StateDisk {
   keys(): AsyncIterable<readonly string[]>;
   /** At once, so that `apply` need not wait. */
   read(key: string): StoredValue | undefined;
+  /** It may or may not include a write that is in progress. */
+  snapshot(): DiskSnapshot;
   /** All or nothing. Undefined deletes a key. */
   write(
     changes: readonly (readonly [key: string, value: StoredValue | undefined])[],

@@ -1,6 +1,6 @@
 /** Keeps the state of a machine while its process ends and begins again. */
 import type { Clock } from '../common/clock.js';
-import type { StateDisk, StoredValue } from '../machine/state-disk.js';
+import type { DiskSnapshot, StateDisk, StoredValue } from '../machine/state-disk.js';
 import type { StateMetadata } from '../machine/state-store.js';
 import { initialMetadata } from '../machine/state-store.js';
 
@@ -26,6 +26,11 @@ export class MemoryStateDisk implements StateDisk {
 
   read(key: string): StoredValue | undefined {
     return this.#values.get(key);
+  }
+
+  snapshot(): DiskSnapshot {
+    const values = new Map(this.#values);
+    return { read: (key) => values.get(key), close: () => values.clear() };
   }
 
   async write(

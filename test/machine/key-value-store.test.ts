@@ -122,3 +122,28 @@ t.test('a value larger than the cache is kept until it is written', async (t) =>
   t.equal(store.get<Buffer>('large')?.length, length);
   await store.close();
 });
+
+t.test(
+  'a snapshot has the values of its start, whether or not they had been written',
+  async (t) => {
+    const directory = join(await temporaryDirectory(t), 'state');
+    const store = await KeyValueStore.open(await LevelDisk.open(directory, owner));
+    const keys = ['written', 'writing', 'dirty'];
+    const change = (work: () => void) => {
+      store.transact(work);
+      return store.advance(store.applied + 1);
+    };
+    await change(() => keys.forEach((key) => store.set(key, 1)));
+    await store.flush();
+    // Large enough to start a write.
+    await change(() => store.set('writing', Buffer.alloc(2 ** 23)));
+    await change(() => store.set('dirty', 2));
+    const expected = Buffer.concat([...store.copy()]);
+    const snapshot = store.copy();
+    await change(() => keys.forEach((key) => store.delete(key)));
+    await change(() => store.set('new', 3));
+    await store.flush();
+    t.ok(Buffer.concat([...snapshot]).equals(expected));
+    await store.close();
+  },
+);
