@@ -32,10 +32,11 @@ t.test('writers that share a directory publish whole objects and remove leftover
   const parts = (letter: string): Buffer[] => Array.from({ length: 20 }, () => Buffer.from(letter));
   await Promise.all([one.put('x', parts('a')), other.put('x', parts('b'))]);
   t.match(String(await one.get('x')), /^(a{20}|b{20})$/);
-  for (const name of ['abandoned', 'active']) await writeFile(join(path, '.unfinished', name), '');
-  await utimes(join(path, '.unfinished', 'abandoned'), 1, 1);
+  for (const name of ['abandoned', 'active'])
+    await writeFile(join(path, `.unfinished-${name}`), '');
+  for (const name of ['.unfinished-abandoned', 'x']) await utimes(join(path, name), 1, 1);
   await t.rejects(one.put('x/y', []), { code: 'UNAVAILABLE', message: /x\/y: E[A-Z]+; check/ });
-  t.same(await readdir(join(path, '.unfinished')), ['active']);
+  t.same((await readdir(path)).sort(), ['.unfinished-active', 'x']);
   t.same(await one.list(''), [{ name: 'x', size: 20 }]);
 });
 

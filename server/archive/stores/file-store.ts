@@ -12,14 +12,14 @@ import { runStoreCall } from '../store-call.js';
 
 const timeoutMs = 5 * 60_000;
 
-/** Objects are written here and then renamed. */
-const unfinishedName = '.unfinished';
+/** An object is written to the root under a name with this prefix, and then renamed. */
+const unfinishedPrefix = '.unfinished-';
 
 /** An unfinished file of this age was left by a crash. */
 const unfinishedAgeMsMax = 60 * 60_000;
 
-/** Directories that hold no objects. The second is unreadable, and at the root of many volumes. */
-const unlisted: ReadonlySet<string> = new Set([unfinishedName, 'lost+found']);
+/** Hidden files, such as unfinished objects and NFS snapshots, and the unreadable directory of ext4. */
+const unlisted = /^\.|^lost\+found$/;
 
 export class FileStore implements ObjectStore {
   readonly url: string;
@@ -67,7 +67,7 @@ export class FileStore implements ObjectStore {
         const path = join(this.#root, directory);
         for (const entry of (await unlessMissing(`list ${path}`, readdir(path))) ?? []) {
           const name = directory + entry;
-          if (!name.startsWith(prefix) || unlisted.has(entry)) continue;
+          if (!name.startsWith(prefix) || unlisted.test(entry)) continue;
           const stats = await unlessMissing(`stat ${name}`, stat(join(path, entry)));
           if (stats?.isDirectory() === true) directories.push(`${name}/`);
           else if (stats !== undefined) objects.push({ name, size: stats.size });
@@ -97,11 +97,10 @@ export class FileStore implements ObjectStore {
   }
 
   async #publish(name: string, write: (path: string) => Promise<void>): Promise<void> {
-    const directory = join(this.#root, unfinishedName);
-    const unfinished = join(directory, randomUUID());
+    const unfinished = join(this.#root, unfinishedPrefix + randomUUID());
     const path = join(this.#root, name);
-    await disk.makeDirectory(directory);
-    await removeAbandoned(directory);
+    await disk.makeDirectory(this.#root);
+    await removeAbandoned(this.#root);
     try {
       await attempt(`write ${unfinished}`, write(unfinished));
       await attempt(`sync ${unfinished}`, syncFile(unfinished));
@@ -154,6 +153,7 @@ async function syncFile(path: string): Promise<void> {
 
 async function removeAbandoned(directory: string): Promise<void> {
   for (const name of await disk.list(directory)) {
+    if (!name.startsWith(unfinishedPrefix)) continue;
     const path = join(directory, name);
     const stats = await unlessMissing(`stat ${path}`, stat(path));
     if (stats === undefined || Date.now() - stats.mtimeMs < unfinishedAgeMsMax) continue;
