@@ -41,6 +41,7 @@ class ArchiveVerification {
   readonly #counts = { segments: 0, bytes: 0, batches: 0, entries: 0 };
   /** The hash chain at the offset of each intact base. */
   readonly #baseChains = new Map<number, string>();
+  readonly #notes: string[] = [];
   #problems: Problem[] = [];
   #manifest: BackupManifest | undefined;
   /** The newest base, advanced over the batches that follow it. It tells where the log begins. */
@@ -89,6 +90,7 @@ class ArchiveVerification {
       problems,
       notes: [
         ...notes,
+        ...this.#notes,
         `the log begins at offset ${firstOffset}`,
         ...(timeMs > 0
           ? [`the last intact batch was written at ${new Date(timeMs).toISOString()}`]
@@ -119,7 +121,11 @@ class ArchiveVerification {
       if (SegmentIndex.decode(bytes, offset, end) !== undefined) return;
       throw new LogLogError('DATA_CORRUPT', 'the index is corrupt, or its segment is truncated');
     });
-    await this.#attempt(offset, index);
+    const noteIfMissing = (error: unknown): void => {
+      if (!(error instanceof BadObject) || error.reason !== missingReason) throw error;
+      this.#notes.push(`${error.object} is missing; readers rebuild it from the segment`);
+    };
+    await this.#attempt(offset, index.catch(noteIfMissing));
     const range = { position: 0, length: fileHeaderBytes };
     const start = await this.#attempt(
       offset,

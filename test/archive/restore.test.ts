@@ -159,6 +159,14 @@ t.test('a batch may be larger than one download', async (t) => {
   t.has(await archive.clock.run(verifyArchive(archive)), [{ ok: true, endOffset: archive.end }]);
 });
 
+t.test('a missing index is only noted', async (t) => {
+  const archive = await BuiltArchive.create();
+  archive.store.objects.delete(archive.names.index(0));
+  t.match(await archive.clock.run(verifyArchive(archive)), [
+    { ok: true, notes: [/index is missing/] },
+  ]);
+});
+
 t.test('an older base replaces a corrupt one', async (t) => {
   const archive = await BuiltArchive.create();
   archive.store.objects.set(archive.names.base(archive.offsetOf(4)), Buffer.from('corrupt'));
