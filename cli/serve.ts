@@ -57,7 +57,7 @@ export function serveCommand(): Command {
         newCluster,
       } as DeprecatedNodeOptions;
       return check
-        ? checkServe(configuration, options)
+        ? checkServe(configuration, options, command.opts())
         : runServe(options, command.opts(), configuration.warnings());
     });
 }
@@ -66,11 +66,12 @@ export function serveCommand(): Command {
 async function checkServe(
   configuration: Configuration,
   options: DeprecatedNodeOptions,
+  { streams }: ProcessOptions,
 ): Promise<void> {
   await printLines(...configuration.lines(), '');
   for (const warning of configuration.warnings()) warn(warning);
   await currentOptions(options)
-    .then(checkNode)
+    .then((current) => checkNode(current, streams))
     .catch((error: unknown) => {
       const reason = error instanceof Error ? error.message : String(error);
       throw new LogLogError('CONFIG_INVALID', reason, { cause: error });

@@ -23,7 +23,6 @@ export type { DeprecatedNodeOptions } from './deprecated-options.js';
 export { currentOptions } from './deprecated-options.js';
 export { isolatedLogger } from './application-callbacks.js';
 export { withStore } from './archive/stores/open-store.js';
-export { checkAccess } from './archive/check-access.js';
 export type { Restored, RestorePoint } from './offline/archive-restore.js';
 export { restoreArchive } from './offline/archive-restore.js';
 export { verifyArchive } from './offline/archive-verify.js';

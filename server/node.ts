@@ -8,7 +8,10 @@ import { batchBytesMax } from '../proto/limits.js';
 import { checksumLibrary } from '../proto/checksum.js';
 import type { LogLogService } from '../proto/service.js';
 import { systemClock, systemRandom } from '../common/system.js';
-import { openStore } from './archive/stores/open-store.js';
+import { splitAddress } from '../common/parse/address.js';
+import { checkAccess } from './archive/check-access.js';
+import { checkDistinctPorts } from './identity/distinct-ports.js';
+import { openStore, withStore } from './archive/stores/open-store.js';
 import { guard } from './access/guarded-service.js';
 import { isolated, isolatedLogger } from './application-callbacks.js';
 import type { Directory } from './identity/directory.js';
@@ -119,11 +122,17 @@ export class ServerNode {
 }
 
 /**
- * Checks what can be checked without starting, also while the node runs. Writes nothing. Throws a LogLogError, or
- * the error of the operating system.
+ * Checks what can be checked without starting, also while the node runs. Writes only temporary objects to
+ * the archive. `streams` is a further listen address. Throws a LogLogError, or the error of the operating system.
  */
-export async function checkNode(options: NodeOptions): Promise<void> {
+export async function checkNode(options: NodeOptions, streams?: string): Promise<void> {
   const settings = resolveOptions(options);
+  checkDistinctPorts({
+    '--listen': settings.listen,
+    [options.peerListen === undefined ? '--peers' : '--peer-listen']: settings.peerListen,
+    '--http': settings.http,
+    '--streams': streams === undefined ? undefined : splitAddress(streams),
+  });
   accessSync(existingPart(resolve(settings.directory)), constants.R_OK | constants.W_OK);
   await checkDirectory(systemDisk, settings);
   const { access, certificates } = await openSecurity(settings);
@@ -131,6 +140,9 @@ export async function checkNode(options: NodeOptions): Promise<void> {
   const cert = certificates?.content.cert;
   if (cert !== undefined && settings.peerListen !== undefined) {
     checkNodeCertificate(cert, settings, systemClock.wallMs());
+  }
+  if (settings.archive !== undefined && settings.archive !== archiveOff) {
+    await withStore(settings.archive, (store) => checkAccess(store, systemRandom));
   }
 }
 
