@@ -105,3 +105,28 @@ groups:
             The data was repaired from other nodes. If this recurs, confirm with `loglog status`
             that the other nodes are healthy, stop the node, replace the disk, and start the node
             with an empty data directory.
+
+      - alert: LogLogArchiveFailing
+        expr: loglog_archive_is_failing == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} cannot archive the log'
+          description: >-
+            Appends continue, but retention frees no disk space. `loglog status` shows the cause and
+            its remedy. Test changed settings or credentials with `loglog serve --check`, then
+            restart the nodes one at a time.
+
+      # Keep the threshold well above --archive-interval.
+      - alert: LogLogArchiveBehind
+        expr: loglog_archive_lag_seconds > 900
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The archive of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind'
+          description: >-
+            Newer entries would be lost with the nodes, and they fill the disks. Check `loglog
+            status` and restore the connection to the object store; the backlog is then uploaded
+            automatically.

@@ -2,6 +2,7 @@
  * For each alert in deploy/alerts.yml: causes the condition, waits for its metric to show it, executes the remedy
  * and waits for the metric to recover. observe/prometheus.slow.ts checks the expressions themselves.
  */
+import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import root from 'tap';
 import { parse } from 'yaml';
@@ -223,6 +224,39 @@ const remedies: Readonly<Record<string, Remedy>> = {
     await t.resolves(site.run('loglog append avoids-the-link'));
     link.set('forward', open);
     await untilLatency(site, metric, 'fast', 'sleep 1');
+  },
+
+  async LogLogArchiveFailing(t, metric) {
+    const site = await Deployment.plan(t, 1);
+    const { flags } = site.node('n1');
+    const check = (): string => `loglog ${site.serveArguments('n1').join(' ')} --check`;
+    await site.run('touch mistyped');
+    flags['archive'] = pathToFileURL(site.path('mistyped')).href;
+    await site.start('n1');
+    await site.run('loglog append first');
+    await untilMetric(site, ['n1'], metric, (value) => value === 1);
+    t.match((await site.attempt('loglog status')).stdout.toString(), /cannot archive: .*ENOTDIR/);
+    t.match(await site.attempt(check()), { status: 2, stderr: /ENOTDIR/ });
+    flags['archive'] = pathToFileURL(site.path('archive')).href;
+    await site.run(check());
+    await site.stop('n1');
+    await site.start('n1');
+    await site.retry(`loglog verify ${flags['archive']} | grep ' 1 entries'`);
+    await untilMetric(site, ['n1'], metric, (value) => value === 0);
+  },
+
+  async LogLogArchiveBehind(t, metric) {
+    const site = await Deployment.plan(t, 1, { 'archive-interval': '1s' });
+    const url = pathToFileURL(site.path('archive')).href;
+    site.node('n1').flags['archive'] = url;
+    await site.run('mkdir volume; ln -s volume archive');
+    await site.start('n1');
+    await site.retry(`loglog verify ${url}`);
+    await site.run('mv volume detached; loglog append first');
+    await untilMetric(site, ['n1'], metric, (seconds) => seconds > 2);
+    await site.run('mv detached volume');
+    await untilMetric(site, ['n1'], metric, (seconds) => seconds === 0);
+    t.match(await site.run(`loglog verify ${url}`), ' 1 entries');
   },
 
   async LogLogDiskLosesData(t, metric) {
