@@ -31,6 +31,10 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
   useEndpoint(proxy.endpoint);
   const store = await openStore(`${archiveUrl}/faults`);
   t.teardown(() => store.close());
+  // The other tests run while this request waits for its timeout.
+  proxy.failNext('hang');
+  const timedOut = store.get('hangs').catch((error: unknown) => error);
+  await until('the request', () => proxy.requests.length > 0);
   t.beforeEach(() => {
     proxy.heal();
     useEndpoint(endpoint);
@@ -78,7 +82,7 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
     t.ok((await store.get('large'))?.equals(Buffer.concat(parts)));
   });
 
-  await t.test('a hanging request can be aborted, and otherwise times out', async (t) => {
+  await t.test('a hanging request can be aborted', async (t) => {
     const controller = new AbortController();
     const before = proxy.requests.length;
     proxy.fault = () => 'hang';
@@ -86,7 +90,6 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
     await until('the request', () => proxy.requests.length > before);
     controller.abort();
     await aborted;
-    await t.rejects(store.get('hangs'), { code: 'UNAVAILABLE', message: /TimeoutError/ });
   });
 
   await t.test('a listing spans pages, also if one has to be retried', async (t) => {
@@ -103,4 +106,6 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
     );
     t.equal(continuations, 2);
   });
+
+  t.match(await timedOut, { code: 'UNAVAILABLE', message: /TimeoutError/ });
 });

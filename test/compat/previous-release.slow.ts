@@ -1,12 +1,15 @@
 /** Release 0.1.0, built from git history, together with the current code. */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import t from 'tap';
 import { untilStatus } from '../../cli/local-cluster.js';
 import type { Client, LogLogError, ReadOptions } from '../../index.js';
 import { connect, Node } from '../../index.js';
 import { packageVersion } from '../../proto/generated.js';
+import { entriesOf, untilArchive, untilEvicted } from '../archive/archive-processes.js';
+import { archiveUrl, startSeaweed, withoutSeaweed } from '../harness/seaweed.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import type { Application } from './application.js';
@@ -259,4 +262,36 @@ t.test('a rolling upgrade and rollback lose nothing while both releases write', 
     cluster.ids.map(() => ({ incarnation: 1, version: packageVersion })),
   );
   t.not(packageVersion, previous.name, 'the releases can be told apart');
+});
+
+t.test('a cluster of 0.1.0 is upgraded to an archive, which its clients can read', async (t) => {
+  if (!withoutSeaweed) await startSeaweed(t);
+  const root = await temporaryDirectory(t);
+  const url = withoutSeaweed ? pathToFileURL(join(root, 'archive')).href : archiveUrl;
+  const flags = ['--segment-bytes', '64KiB'];
+  const cluster = await ProcessCluster.plan(t, 3, flags);
+  await cluster.start(previous.program);
+  await using client = await connect(cluster.addresses);
+  await using older = await openApplication(previous, cluster.addresses, join(root, 'running'));
+  for (let count = 0; count < 20; count++) await older.client.append(String(count).repeat(20_000));
+  await older.request('PUT', 'chat', ['before']);
+  await submitUntilSnapshot(older);
+  const entries = await entriesOf(older.client);
+  const { end } = await client.end();
+
+  flags.push('--archive', url, '--archive-interval', '1s', '--retain-bytes', '128KiB');
+  for (const id of cluster.ids) await switchNode(cluster, client, id, current);
+  await untilArchive(client, ({ problem = '' }) => problem.includes('loglog upgrade finalize'));
+  await loglog(current, 'upgrade', 'finalize', '--cluster', cluster.addresses.join());
+  await untilArchive(client, ({ archivedOffset = 0 }) => archivedOffset > end);
+  await older.request('POST', 'chat', ['after']);
+  // Otherwise eviction would wait for the first snapshot of the streams.
+  for (const { name } of await client.cursors()) await client.cursor(name).remove();
+  await untilEvicted(client);
+
+  t.same(await entriesOf(older.client, { from: 0, to: end }), entries);
+  await using rebuilt = await openApplication(previous, cluster.addresses, join(root, 'rebuilt'));
+  t.strictSame(await rebuilt.state(), await older.state());
+  t.strictSame(await messagesOf(rebuilt, 'chat'), ['before', 'after']);
+  t.match(await loglog(current, 'verify', url), 'no problems found');
 });

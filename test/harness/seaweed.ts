@@ -78,6 +78,7 @@ export async function startSeaweed(t: Pick<Test, 'teardown'>): Promise<Seaweed> 
     '-master.telemetry=false',
     '-master.peers=none',
     '-volume.max=100',
+    '-volume.preStopSeconds=0',
     '-volume.minFreeSpace=0',
     '-filer.localSocket=filer.sock',
     '-s3',

@@ -1,9 +1,12 @@
 /** The package as a stranger gets it: packed, installed into an empty folder, the examples in the documents run. */
+import { build } from 'esbuild';
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
+import { freeBasePort, localHost } from '../../cli/local-cluster.js';
+import { s3Variables } from '../harness/seaweed.js';
 import { installPacked } from '../harness/installed-package.js';
 import { filesBelow, readText } from './repository.js';
 import { runSnippet, snippetsIn } from './snippets.js';
@@ -41,6 +44,28 @@ t.test('the packed package installs, and the examples in the documents run with 
     t.equal(result.exitCode, 0, name, { result });
     if (snippet.output !== undefined) t.equal(result.stdout, snippet.output, `${name} prints it`);
   }
+});
+
+t.test('without the AWS SDK, the package bundles and names the install command', async (t) => {
+  const { directory: cwd } = await installPacked(t);
+  const contents = `
+    import { Node } from '@loglog/loglog';
+    const options = { id: 'n1', clusterName: 'example', directory: './data', thread: false };
+    Node.start({ ...options, archive: 's3://logs' }).then(
+      (node) => node.stop(),
+      (error) => console.log(error.code, error.message),
+    );`;
+  const stdin = { contents, resolveDir: cwd };
+  await build({
+    stdin,
+    bundle: true,
+    platform: 'node',
+    logLevel: 'error',
+    outfile: join(cwd, 'app.cjs'),
+  });
+  const env = s3Variables(`http://${localHost}:${await freeBasePort(1)}`);
+  const { stdout } = await run(process.execPath, ['app.cjs'], { cwd, env });
+  t.match(stdout, /^CONFIG_INVALID .*npm install .*@aws-sdk\/client-s3/);
 });
 
 t.test('its types compile with TypeScript 5.1, which looks into every one of them', async (t) => {
