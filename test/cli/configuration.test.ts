@@ -30,6 +30,7 @@ const examples: Readonly<Record<string, string>> = {
   '<bytes>': '48MiB',
   '<duration>': '7s',
   '<level>': 'error',
+  '<url>': 's3://bucket/prefix',
 };
 
 const exampleOf = ({ flags }: Option) => examples[/[<[].*|$/.exec(flags)?.[0] ?? ''] ?? flags;
