@@ -44,7 +44,9 @@ export function applyPack(
     const checksum = crc32(payload.subarray(at, next));
     addExtent(store, chunkKey(id, from), { streamBytes: to - from, pack, at, length, checksum });
     freed += Math.max(0, to - hotStart(stream));
-    if (to > (stream.packed ?? 0)) store.set(streamKey(path), { ...stream, packed: to });
+    if (to <= (stream.packed ?? 0)) continue;
+    const packedTail = to === stream.tail ? to : stream.packedTail;
+    store.set(streamKey(path), { ...stream, packed: to, packedTail } satisfies StreamRecord);
   }
   return freed;
 }

@@ -141,7 +141,8 @@ function* piecesFrom(
 }
 
 function isBetweenAppends(store: StreamData, stream: StreamRecord, position: number): boolean {
-  if (position === stream.start) return true;
+  // A reader that is up to date must not depend on tiered data.
+  if ([stream.start, stream.tail, stream.packedTail].includes(position)) return true;
   for (const { ends } of piecesFrom(store, stream, position - 1)) return ends.includes(position);
   return false;
 }

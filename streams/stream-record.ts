@@ -59,6 +59,8 @@ export interface StreamRecord {
   readonly producers: number;
   /** With tiering: the stream's own data before this position is in extents. */
   readonly packed?: number;
+  /** The last value of `packed` that was the tail at the time, and so is known to end an append. */
+  readonly packedTail?: number | undefined;
 }
 
 const digits = 16;

@@ -20,11 +20,11 @@ const cacheBytesMax = 32 * 2 ** 20;
 /** A miss loads this many consecutive extents of the stream concurrently. */
 const readAheadExtents = 8;
 
-/** Misses that are served at a time, and that may wait for their turn. */
-const loadingMax = 8;
+/** Packs that are read at a time, and that may wait for their turn. */
+const loadingMax = 64;
 const waitingMax = 10_000;
 
-/** Applies to a read from the log, and to the wait for a turn. */
+/** Includes the wait for a turn. */
 const readTimeoutMs = 10_000;
 
 export interface Pack {
@@ -73,7 +73,9 @@ export class ColdReads {
   async load(extent: Extent): Promise<Buffer> {
     const cached = this.#cached(extent);
     if (cached !== undefined) return cached;
-    const chunk = Buffer.from(chunkIn(await this.pack(extent.pack), extent));
+    const pack = await this.pack(extent.pack);
+    // Concurrent callers share one copy.
+    const chunk = this.#cached(extent) ?? chunkIn(pack, extent);
     this.#cache.set(cacheKey(extent), chunk);
     return chunk;
   }
@@ -82,7 +84,7 @@ export class ColdReads {
   pack(offset: number): Promise<Pack> {
     const pack =
       this.#reading.get(offset) ??
-      this.#readPack(offset).finally(() => this.#reading.delete(offset));
+      this.#readInTurn(offset).finally(() => this.#reading.delete(offset));
     this.#reading.set(offset, pack);
     return pack;
   }
@@ -103,7 +105,7 @@ export class ColdReads {
   /** This replica may lag behind a repack and the trim after it, or behind a restore. */
   async #loadUnlessMoved({ key, extent }: ColdData): Promise<Buffer | undefined> {
     try {
-      return await this.#inTurn(() => this.#loadAhead(key, extent));
+      return await this.#loadAhead(key, extent);
     } catch (error) {
       if (error instanceof Rejected || asLogLogError(error).code === 'DEADLINE') throw error;
       await this.#machine.barrier({ timeoutMs: readTimeoutMs });
@@ -124,15 +126,17 @@ export class ColdReads {
     return needed;
   }
 
-  async #inTurn(load: () => Promise<Buffer>): Promise<Buffer> {
+  /** Earlier reads have earlier deadlines, so the wait needs no timer. */
+  async #readInTurn(offset: number): Promise<Pack> {
     const { clock } = this.#client.environment;
     const deadlineMs = clock.monotonicMs() + readTimeoutMs;
     if (this.#waiting.length >= waitingMax) throw overloaded();
     if (this.#loading < loadingMax) this.#loading += 1;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {
-      if (clock.monotonicMs() > deadlineMs) throw overloaded();
-      return await load();
+      const timeoutMs = Math.ceil(deadlineMs - clock.monotonicMs());
+      if (timeoutMs <= 0) throw overloaded();
+      return await this.#readPack(offset, timeoutMs);
     } finally {
       const next = this.#waiting.shift();
       if (next === undefined) this.#loading -= 1;
@@ -140,8 +144,8 @@ export class ColdReads {
     }
   }
 
-  async #readPack(offset: number): Promise<Pack> {
-    const page = await this.#client.readPage({ offset, limit: 1, timeoutMs: readTimeoutMs });
+  async #readPack(offset: number, timeoutMs: number): Promise<Pack> {
+    const page = await this.#client.readPage({ offset, limit: 1, timeoutMs });
     const [entry] = verifyPage(page, offset).flatMap((batch) => [...entriesOf(batch, offset)]);
     const sent = entry?.offset === offset ? this.#codec.decode(entry.data) : undefined;
     const decoded = sent?.kind === 'command' ? decodeCommand(sent.data) : undefined;
@@ -152,7 +156,9 @@ export class ColdReads {
 
 /** Throws DATA_CORRUPT unless the pack has the chunk that the extent describes. */
 export function chunkIn({ payload }: Pack, { pack, at, length, checksum }: Extent): Buffer {
-  const chunk = payload.subarray(at, at + length);
+  // A view would keep the pack in memory, and a pooled copy its pool.
+  const chunk = Buffer.alloc(length);
+  chunk.set(payload.subarray(at, at + length));
   if (crc32(chunk) !== checksum) throw mismatch(pack);
   return chunk;
 }

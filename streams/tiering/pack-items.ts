@@ -105,6 +105,6 @@ export function* liveItems(
     const extent = extentIn(rawOf(store).borrow(chunkKey(item.id, item.from)));
     if (extent?.pack !== offset || extent.streamBytes !== item.to - item.from) continue;
     const replaces = checksumOf([encodeExtent(extent)]);
-    yield { chunk: Buffer.from(chunkIn(pack, extent)), item: { ...item, replaces } };
+    yield { chunk: chunkIn(pack, extent), item: { ...item, replaces } };
   }
 }

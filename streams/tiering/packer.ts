@@ -155,8 +155,9 @@ export class Packer {
     await this.#saveCursor();
     if (this.#isSnapshotDue) await machine.snapshot();
     this.#isSnapshotDue = false;
-    await this.#repack();
     await this.#merge();
+    // Last, because a lost pack makes it fail in every round, until its streams are deleted.
+    await this.#repack();
   }
 
   /** Deleted and expired data is removed by later commands, which an idle cluster lacks. */

@@ -5,6 +5,7 @@ import { livePacks } from '../../streams/extents.js';
 import type { Gateway } from '../../streams/http/gateway.js';
 import { applyCommand, existingStream } from '../../streams/state.js';
 import { encodeCommand } from '../../streams/stream-command.js';
+import { positionOf, readPage } from '../../streams/stream-page.js';
 import { offsetToken } from '../../streams/stream-record.js';
 import { enableTiering } from '../../streams/tiering/enable.js';
 import { backlogBytesMax } from '../../streams/tiering/hot-data.js';
@@ -75,7 +76,12 @@ t.test('a small cold stream costs two GETs, and an outage is an error', async (t
   await age(5);
   bucket.faults = { outage: 1 };
   await t.rejects(run(read(fresh, 'later')), /503/);
+  const idle = existingStream(fresh.store, 'later');
   t.equal((await run(fresh.submit(append('later'), Buffer.from('2,')))).status, 204);
+  const resumed = fresh.read('later', (data, stream) =>
+    readPage(data, stream, positionOf(data, stream, offsetToken(idle, idle.tail))),
+  );
+  t.equal(String((await run(resumed)).bytes), '2,', 'a reader that was up to date continues');
   bucket.faults = {};
   t.equal(await run(read(fresh, 'later')), '1,2,');
 });
