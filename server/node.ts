@@ -183,10 +183,7 @@ async function startNode(
     clock: systemClock,
     neighbours: {
       announce: (answer) => (cluster = answer),
-      ask: () =>
-        settings.join.length > 0
-          ? askAddresses(settings.join, systemClock, nodeCertificates)
-          : askPeers(othersOf(settings), systemClock, nodeCertificates),
+      ask: () => askCluster(settings, security),
     },
   });
   open.push(directory.hardState);
@@ -304,6 +301,15 @@ async function listenToPeers(
     inflightBytesMax: settings.peerInflightBytesMax,
     messageBytesMax: peerMessageBytesMax,
   });
+}
+
+function askCluster(
+  settings: NodeSettings,
+  { nodeCertificates }: Security,
+): ReturnType<typeof askPeers> {
+  return settings.join.length > 0
+    ? askAddresses(settings.join, systemClock, nodeCertificates)
+    : askPeers(othersOf(settings), systemClock, nodeCertificates);
 }
 
 function othersOf({ peers, id }: NodeSettings): ReadonlyMap<NodeId, string> {
