@@ -2,13 +2,14 @@
 import { Command } from 'commander';
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseCount } from '../../cli/command-options.js';
 import { connect, Streams } from '../../index.js';
 import { runProgram } from '../command.js';
+import { bytesBelow } from '../disk-usage.js';
 import { rate, table } from '../report.js';
 import { inDirectory } from '../run.js';
 import { StreamsCluster } from './loglog-streams.js';
@@ -25,15 +26,6 @@ const noise = randomBytes(2 ** 26);
 function bodyOf(stream: number, round: number): Buffer {
   const at = ((round * streamCount + stream) * appendBytes) % (noise.length - appendBytes);
   return noise.subarray(at, at + appendBytes);
-}
-
-async function bytesBelow(directory: string): Promise<number> {
-  const names = await readdir(directory, { recursive: true });
-  // Files disappear during the walk.
-  const files = await Promise.all(
-    names.map((name) => stat(join(directory, name)).catch(() => undefined)),
-  );
-  return files.reduce((sum, file) => sum + (file?.size ?? 0), 0);
 }
 
 /** Returns the elapsed seconds. */
