@@ -31,13 +31,16 @@ const sequentialLimitMin = 4096;
 
 const unusedMsMax = 10_000;
 
+/** A reader that pauses for longer loses its read-ahead to another reader. */
+const pauseMsMax = 500;
+
 /** Whole batches of one segment. They are verified page by page. */
 interface Range {
   readonly segment: ColdSegment;
   readonly from: number;
   readonly to: number;
-  /** Where the sequence of adjacent ranges began. */
-  readonly origin: number;
+  /** Shared by adjacent ranges. `origin` is where the first of them began. */
+  readonly sequence: { readonly origin: number };
   readonly bytes: Promise<Buffer>;
   isLoading: boolean;
   isRead: boolean;
@@ -97,18 +100,26 @@ export class ColdReader {
     }
   }
 
-  async #readAhead({ origin, from, to }: Range, below: number): Promise<void> {
+  async #readAhead({ sequence: { origin }, from, to }: Range, below: number): Promise<void> {
     if (from - origin < sequentialBytesMin) return;
     const end = Math.min(below, to + Math.min(aheadBytesMax, from - origin));
     for (let offset = to, count = 0; offset < end && count < aheadRangesMax; count += 1) {
       const segment = await this.#segments.find(offset);
       let range = this.#rangeWith(offset);
       const aheadBytes = bytesOf(this.#ranges.filter(({ isRead }) => !isRead));
-      if (aheadBytes + aheadRangeBytes > aheadBytesMax) return;
+      if (aheadBytes + aheadRangeBytes > aheadBytesMax) return this.#dropAbandoned();
       range ??= this.#start(segment, offset, aheadRangeBytes);
       if (range === undefined) return;
       offset = range.to;
     }
+  }
+
+  /** A reader that has finished leaves its read-ahead behind. */
+  #dropAbandoned(): void {
+    const oldestMs = this.#clock.monotonicMs() - pauseMsMax;
+    const recent = this.#ranges.filter(({ isLoading, usedMs }) => isLoading || usedMs > oldestMs);
+    const active = new Set(recent.map(({ sequence }) => sequence));
+    this.#ranges = this.#ranges.filter(({ isRead, sequence }) => isRead || active.has(sequence));
   }
 
   /** Starts a download between two entries of the index. Undefined while others occupy the memory. */
@@ -117,7 +128,7 @@ export class ColdReader {
     const from = index.startBefore(offset);
     const wantedEnd = offset + limit >= end ? end : index.startBefore(offset + limit);
     const to = Math.max(wantedEnd, index.startAfter(offset) ?? end);
-    const origin = this.#rangeWith(from - 1)?.origin ?? from;
+    const sequence = this.#rangeWith(from - 1)?.sequence ?? { origin: from };
     if (!this.#reserve(to - from)) return undefined;
     const position = positionOf(segment.offset, from);
     const bytes = download(this.bucket, name, { position, length: to - from });
@@ -125,7 +136,7 @@ export class ColdReader {
       segment,
       from,
       to,
-      origin,
+      sequence,
       bytes,
       isLoading: true,
       isRead: false,

@@ -61,6 +61,21 @@ t.test('a look-up downloads one range, and a scan reads ahead', async (t) => {
   );
 });
 
+t.test('a finished scan does not keep the next one from reading ahead', async (t) => {
+  const site = await ArchivedCluster.start({ ...evicting, segmentBytesMax: 2 ** 22 });
+  await site.append(60, 1_000_000);
+  const scan = async (from: number, to: number): Promise<void> => {
+    for (const offset of site.offsets.slice(from, to)) {
+      await site.run(readAt(site.cluster.node('n1'), offset, 2 ** 20));
+    }
+    await site.pass(1000);
+  };
+  await scan(20, 38);
+  await scan(0, 8);
+  site.store.faults = { outage: 1 };
+  await t.resolves(scan(8, 10), 'the next pages were downloaded in advance');
+});
+
 t.test('failures of the archive are errors, not gaps', async (t) => {
   const site = await ArchivedCluster.start(evicting);
   await site.append(20);

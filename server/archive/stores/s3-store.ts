@@ -2,6 +2,7 @@
 import type * as Sdk from '@aws-sdk/client-s3';
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
+import { finished } from 'node:stream/promises';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { ArchiveLocation } from '../../../common/parse/archive-url.js';
 import { systemClock } from '../../../common/system.js';
@@ -62,8 +63,10 @@ export class S3Store implements ObjectStore {
     };
     return this.#request('get', name, signal, async (abortSignal) => {
       try {
-        const { Body, ContentRange } = await this.#client.getObject(input, { abortSignal });
-        const bytes = Buffer.concat(await (Body as Readable).toArray());
+        const { Body, ContentLength, ContentRange } = await this.#client.getObject(input, {
+          abortSignal,
+        });
+        const bytes = await collect(Body as Readable, ContentLength);
         if (range === undefined || ContentRange !== undefined) return bytes;
         // HTTP allows a server to ignore the range.
         return Buffer.from(bytes.subarray(range.position, range.position + range.length));
@@ -148,6 +151,15 @@ export class S3Store implements ObjectStore {
       }
     });
   }
+}
+
+/** Copies each chunk as it arrives, so that chunks do not survive into the old generation of the heap. */
+async function collect(body: Readable, length: number | undefined): Promise<Buffer> {
+  if (length === undefined) return Buffer.concat(await body.toArray());
+  const bytes = Buffer.allocUnsafeSlow(length);
+  let filled = 0;
+  await finished(body.on('data', (chunk: Buffer) => (filled += chunk.copy(bytes, filled))));
+  return bytes.subarray(0, filled);
 }
 
 async function* slicesOf(parts: readonly Buffer[]): AsyncGenerator<Buffer> {
