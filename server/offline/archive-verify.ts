@@ -68,9 +68,8 @@ class ArchiveVerification {
     const firstOffset = this.#firstOffset(bases, end);
     // Trimmed objects are no longer needed, and the cluster may be deleting them.
     this.#problems = this.#problems.filter(({ offset }) => offset >= firstOffset);
-    if (firstOffset > 0 && !bases.includes(firstOffset)) {
-      this.#report(log.names.base(firstOffset), firstOffset, missingReason);
-    }
+    // The base of a recent trim may be newer than the listing.
+    if (!bases.includes(firstOffset)) await this.#attempt(firstOffset, log.base(firstOffset));
     for (const gap of log.segmentGaps({ offset: firstOffset, end: segmentsEnd }))
       this.#reportGap(gap);
     if (end === 0) this.#report(log.names.prefix, 0, 'every segment and tail is missing');

@@ -45,6 +45,12 @@ async function load(application: Application, rounds: Round[]): Promise<never> {
   }
 }
 
+/** Closes an application whose cluster is gone. */
+async function abandon(application: Application): Promise<void> {
+  await Promise.allSettled([application.client.close({ timeoutMs: 1 })]);
+  await Promise.allSettled([application[Symbol.asyncDispose]()]);
+}
+
 t.test(
   'three nodes are destroyed under load, and restored',
   { skip: withoutSeaweed },
@@ -67,6 +73,7 @@ t.test(
     const first = await appendEntries(early, 60);
     await untilEvicted(early);
     const lost = await openApplication(current, addresses, site.path('lost'));
+    t.teardown(() => abandon(lost));
     await lost.request('PUT', 'chat');
     const rounds: Round[] = [];
     const loading = load(lost, rounds).catch(() => undefined);
@@ -78,8 +85,7 @@ t.test(
       ({ lagBytes = 0 }) => lagBytes > 0,
     );
     await site.killAll();
-    await lost.client.close({ timeoutMs: 1 }).catch(() => undefined);
-    await Promise.resolve(lost[Symbol.asyncDispose]()).catch(() => undefined);
+    await abandon(lost);
     await loading;
     await site.run('rm -r n1 n2 n3 lost');
 
