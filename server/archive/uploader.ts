@@ -8,6 +8,7 @@ import type { Clock } from '../../common/clock.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { Log } from '../log/log.js';
 import type { SegmentRepair } from '../log/log-options.js';
+import type { Page } from '../log/recent.js';
 import { batchesOf } from '../log/recent.js';
 import type { Place } from '../log/scan.js';
 import { placeAfter } from '../log/scan.js';
@@ -18,6 +19,8 @@ import { putSegment, readRun } from './verified-run.js';
 
 /** More tails of one segment are replaced by a single one, which bounds the requests of a restore. */
 export const tailObjectsMax = 256;
+
+const backlogPageBytes = 4 * 2 ** 20;
 
 export interface LocalLog {
   readonly log: Log;
@@ -41,7 +44,7 @@ export class Uploader {
     this.#source = {
       clock,
       format: local.files.format,
-      read: (...range) => local.log.read(...range),
+      read: (...range) => this.#readPage(...range),
     };
     this.#segmentsEnd = from;
     this.#skipUploaded();
@@ -112,6 +115,13 @@ export class Uploader {
       if (isCorrupt) await this.#local.repair.repair(baseOffset);
       throw error;
     }
+  }
+
+  /** Small pages keep append latency low, but a saturated event loop ingests far more per turn. */
+  #readPage(offset: number, limit: number, below: number): Promise<Page> {
+    const { log, readableOffset, files } = this.#local;
+    const isBehind = readableOffset - offset > files.format.segmentBytesMax + backlogPageBytes;
+    return log.read(offset, isBehind ? backlogPageBytes : limit, below);
   }
 
   async #placeAt(offset: number): Promise<Place> {
