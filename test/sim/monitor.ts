@@ -229,6 +229,8 @@ export class Monitor {
     const firstOffset = localOffsetOf(status);
     // Where each copy has a bad place, nobody knows yet what is committed.
     if (firstOffset > this.#committed.end) return;
+    // While a base replaces the log, the durable offset is still that of the old one.
+    if (firstOffset > durableOffset) return;
     if (firstOffset > 0) log.begin(this.#committed, firstOffset);
     log.cut(durableOffset, (batch) => {
       if (trust === 'whole' && this.#committed.holds(batch)) {
