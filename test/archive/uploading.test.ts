@@ -141,7 +141,7 @@ t.test('switching off gives up the evicted entries, without access to the store'
   await site.append(15);
   const { localOffset } = await site.status();
   const cursor = site.client.cursor('archive/streams');
-  await site.run(cursor.save(0));
+  await site.run(cursor.save(localOffset ?? 0));
   site.store.faults = { outage: 1 };
   await site.restart({ archive: 'off', retainBytes });
   t.match(await site.status(), { firstOffset: 0, problem: /cursor archive\/streams/ });

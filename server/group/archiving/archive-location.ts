@@ -18,7 +18,7 @@ import { Inventory } from '../../archive/inventory.js';
 import { archiveOff } from '../../identity/options.js';
 import type { ArchiveState } from '../../log/archive-state.js';
 import { archiveVersion } from '../../log/archive-state.js';
-import { checkUnreferenced } from '../../log/cursors.js';
+import { referenceCursors } from '../../log/cursors.js';
 import type { LeaderContext } from './archive-context.js';
 
 /** Returns the archive to upload to; null if there is none, or not yet. Throws what prevents the change. */
@@ -101,8 +101,13 @@ async function startAt(context: LeaderContext, url: string): Promise<ArchiveStat
 /** Needs no access to the archive, which may be lost. */
 async function switchOff(context: LeaderContext, { url }: ArchiveState): Promise<void> {
   const { store, orderer, identity, settings } = context;
-  if (context.history.firstOffset < store.log.firstOffset) {
-    checkUnreferenced(store.tip.cursors, store.log.firstOffset);
+  // Without eviction, such a cursor would keep the whole log on disk.
+  const cursor = [...store.tip.cursors.keys()].find((name) => referenceCursors.test(name));
+  if (cursor !== undefined) {
+    throw new LogLogError(
+      'CONFIG_INVALID',
+      `cursor ${cursor} shows that tiered streams need an archive; set archive (--archive) to a URL on every node`,
+    );
   }
   const local = store.committed.localTrim(identity.lineage);
   // The eviction becomes a trim, so that a node that has not executed it yet still does.
