@@ -53,7 +53,10 @@ export async function openApplication(
       return apply(command);
     },
   });
-  const streams = await library.Streams.open(client, { directory: join(directory, 'streams') });
+  const streams = await library.Streams.open(client, {
+    directory: join(directory, 'streams'),
+    ...(library === current.library && { hotBytes: 1 }),
+  });
   const server = createServer({ keepAliveTimeout: 0 }, streams.handler());
   const address = await listen(server, { host: '127.0.0.1', port: 0 }, quiet);
   return {

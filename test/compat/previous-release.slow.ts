@@ -10,6 +10,7 @@ import { connect, Node } from '../../index.js';
 import { packageVersion } from '../../proto/generated.js';
 import { entriesOf, untilArchive, untilEvicted } from '../archive/archive-processes.js';
 import { archiveUrl, startSeaweed, withoutSeaweed } from '../harness/seaweed.js';
+import { EmbeddedCluster } from '../harness/embedded-cluster.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import type { Application } from './application.js';
@@ -294,4 +295,31 @@ t.test('a cluster of 0.1.0 is upgraded to an archive, which its clients can read
   t.strictSame(await rebuilt.state(), await older.state());
   t.strictSame(await messagesOf(rebuilt, 'chat'), ['before', 'after']);
   t.match(await loglog(current, 'verify', url), 'no problems found');
+});
+
+t.test('tiering packs a store of 0.1.0 in place, and stops gateways of 0.1.0', async (t) => {
+  const root = await temporaryDirectory(t);
+  const archive = pathToFileURL(join(root, 'archive')).href;
+  const { addresses } = await EmbeddedCluster.start(t, 1, { archive });
+  const open = (release: Release, name: string) =>
+    openApplication(release, addresses, join(root, name));
+  await using running = await open(previous, 'running');
+  const offset = nextOffset(await running.request('PUT', 'chat', ['a']));
+  await running.request('POST', 'chat', ['b']);
+  await (await open(previous, 'store'))[Symbol.asyncDispose]();
+  {
+    await using newer = await open(current, 'store');
+    await loglog(current, 'streams', 'enable-tiering', '--cluster', addresses.join());
+    for await (const { data } of newer.client.read({ follow: true }))
+      if (data.includes('"op":"pack"')) break;
+    await newer.request('POST', 'chat', ['c']);
+    t.strictSame(await messagesOf(newer, 'chat', offset), ['b', 'c']);
+  }
+  await t.rejects(running.request('GET', 'chat'), /503/);
+  for (const name of ['store', 'empty']) {
+    const directory = join(root, name, 'streams');
+    await t.rejects(previous.library.Streams.open(running.client, { directory }), {
+      code: 'FORMAT_UNKNOWN',
+    });
+  }
 });
