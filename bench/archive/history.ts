@@ -6,7 +6,7 @@ import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../index.js';
 import { withStore } from '../../server/index.js';
-import { untilArchive, untilEvicted } from '../../test/archive/archive-processes.js';
+import { untilArchive, untilArchived, untilEvicted } from '../../test/archive/archive-processes.js';
 import type { ProcessCluster } from '../../test/harness/process-cluster.js';
 import { archiveUrl, bucket, startSeaweed, useEndpoint } from '../../test/harness/seaweed.js';
 import { tell } from '../command.js';
@@ -38,6 +38,7 @@ export async function measureHistory(
   const { gigabytes, signal } = options;
   const { admin, endpoint } = await startSeaweed(scope);
   const { cluster, client } = await startCluster(scope, ['--archive', archiveUrl]);
+  await untilArchived(client);
   const count = (gigabytes * 1e9) / entryBytes;
   tell(`appending ${gigabytes} GB`);
   const startMs = performance.now();

@@ -21,8 +21,10 @@ const timeoutMs = 15 * 60_000;
 
 const retryDelaysMs = [100, 400] as const;
 
-/** An upload hashes or sends this much per turn of the event loop, so that it does not delay appends. */
+/** An upload hashes or sends this much at a time. */
 const sliceBytes = 128 * 1024;
+
+const turnMsMax = 10;
 
 export class S3Store implements ObjectStore {
   readonly url: string;
@@ -162,11 +164,20 @@ async function collect(body: Readable, length: number | undefined): Promise<Buff
   return bytes.subarray(0, filled);
 }
 
+/**
+ * Each turn of the event loop gives the upload as much time as other work took in the last. An upload
+ * thus barely delays appends on a quiet node, and is not starved on a busy one.
+ */
 async function* slicesOf(parts: readonly Buffer[]): AsyncGenerator<Buffer> {
+  let turnEndMs = 0;
   for (const part of parts) {
     for (let at = 0; at < part.length; at += sliceBytes) {
       yield part.subarray(at, at + sliceBytes);
+      const pausedMs = performance.now();
+      if (pausedMs < turnEndMs) continue;
       await nextTurn();
+      const resumedMs = performance.now();
+      turnEndMs = resumedMs + Math.min(resumedMs - pausedMs, turnMsMax);
     }
   }
 }
