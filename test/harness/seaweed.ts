@@ -59,7 +59,10 @@ export interface Seaweed {
   readonly admin: S3;
 }
 
-/** Starts a server with one bucket, and calls `useEndpoint`. */
+/**
+ * Starts a server with one bucket, and calls `useEndpoint`. For its first 15 seconds SeaweedFS delays
+ * all but tiny uploads, so a measurement must wait for one.
+ */
 export async function startSeaweed(t: Pick<Test, 'teardown'>): Promise<Seaweed> {
   const directory = await temporaryDirectory(t);
   const services = ['s3', 'master', 'volume', 'filer'];
