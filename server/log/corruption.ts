@@ -83,10 +83,23 @@ export async function judge(
   // has lost its end, and perhaps further batches.
   if (damage.type === 'body') {
     const end = positionOf(window.baseOffset, batchEnd(damage.header));
+    if (await mayHideBatch(window, end)) return 'tail';
     return end <= window.length ? 'within' : 'tail';
   }
   const goesOn = await batchBeginsAfter(window, positionOf(window.baseOffset, offset));
   return goesOn ? 'within' : 'tail';
+}
+
+/**
+ * Zeros after a corrupt batch may cover a further, acknowledged one. Once the corrupt batch is repaired, they would
+ * pass for an interrupted preallocation, and the node would vote without an entry that it has promised to keep.
+ */
+async function mayHideBatch(window: SegmentWindow, position: number): Promise<boolean> {
+  if (position + headerBytes > window.length) return false;
+  return (
+    isZero(await window.bytesAt(position, headerBytes)) &&
+    !(await batchBeginsAfter(window, position))
+  );
 }
 
 /** Whether the damage at `offset` of the last segment is a torn write. */

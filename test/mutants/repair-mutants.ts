@@ -5,6 +5,12 @@ import type { Mutation } from './mutation.js';
 export const repairMutations: readonly Mutation[] = [
   breaks(
     'recovery verifies',
+    'zeroed-batch-forgotten',
+    'takes a zeroed last batch for unwritten space',
+    ['await mayHideBatch(window, end)', 'false', 'judge'],
+  ),
+  breaks(
+    'recovery verifies',
     'block-unverified',
     'writes the beginning of a block again without verifying it',
     [
