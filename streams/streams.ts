@@ -124,7 +124,7 @@ export class Streams {
    * import { Node, Streams } from '@loglog/loglog';
    *
    * const archive = pathToFileURL('./archive').href;
-   * const node = await Node.start({ id: 'n1', clusterName: 'example', directory: './data', archive });
+   * const node = await Node.start({ id: 'n1', clusterName: 'example', directory: './tiered', archive });
    * await Streams.enableTiering(node);
    * await node.stop();
    * ```

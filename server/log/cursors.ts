@@ -10,8 +10,8 @@ export type Cursors = ReadonlyMap<string, number>;
 /** Cursors of replicated state. Retention keeps what they have not read, or the state would be lost. */
 export const machineCursors = /^machine\//;
 
-/** Cursors of state that refers to entries of the log. They prevent every trim, but no eviction. */
-export const referenceCursors = /^archive\//;
+/** The cursor of tiered streams, which refer to entries of the log. It prevents every trim, but no eviction. */
+export const referenceCursors = /^archive\/streams$/;
 
 /** Whether automatic trims must never pass this cursor. */
 export function isProtected(name: string): boolean {

@@ -95,7 +95,7 @@ class Run {
       const { end: to } = await client.end();
       const from = this.#entries.at(-1)?.end ?? 0;
       for await (const entry of client.read({ from, to, follow: true })) this.#entries.push(entry);
-      await client.cursor('archive/model').save(this.#entries.at(-1)?.offset ?? 0);
+      await client.cursor('machine/model').save(this.#entries.at(-1)?.offset ?? 0);
       await client.close();
     };
     await run(copy());
