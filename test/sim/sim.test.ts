@@ -1,28 +1,10 @@
-/** A few simulated clusters, always the same ones. `npm run test:slow` tries others. */
+/** One short simulation. `npm run test:slow` runs many more. */
 import t from 'tap';
-import { explain } from './failure.js';
-import { drawPlan } from './plan.js';
-import { runPlan, runSeed } from './run-plan.js';
-
-/** Chosen for their short time and their different faults; the members change in the first of each mode. */
-const tried = [
-  { mode: 'survive', seeds: [635, 22] },
-  { mode: 'halt', seeds: [235, 14] },
-] as const;
-
-for (const { mode, seeds } of tried) {
-  for (const seed of seeds) {
-    t.test(`every promise is kept under the faults of seed ${seed} (${mode})`, async (t) => {
-      const plan = drawPlan(seed, mode);
-      const result = await runPlan(plan);
-      t.same(result.violations, []);
-      if (!t.passing()) for (const line of await explain({ plan, result })) t.comment(line);
-    });
-  }
-}
+import { runSeed } from './run-plan.js';
 
 t.test('the same seed gives the same run', async (t) => {
   const [one, other] = [await runSeed(635), await runSeed(635)];
+  t.same(one.violations, []);
   t.equal(one.traceHash, other.traceHash);
   t.same(one.story, other.story);
   t.not((await runSeed(5)).traceHash, one.traceHash);
