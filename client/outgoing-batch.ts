@@ -275,7 +275,7 @@ export class OutgoingBatch {
   seal(): SealedBatch {
     this.#isSent = true;
     const body = this.#body.subarray(0, this.#bytes);
-    return { ...this.#terms, checksum: bodyChecksum(body), body };
+    return { checksum: bodyChecksum(body), body, ...this.#terms };
   }
 
   resolve(acknowledgement: Acknowledgement): void {

@@ -281,7 +281,7 @@ export class Producer {
     const { sealed, sequence, stagedAt } = flight;
     flight.attempts += 1;
     this.#sentCount += 1;
-    this.#leader.send({ ...sealed, sequence, stagedAt });
+    this.#leader.send({ sequence, stagedAt, ...sealed });
   }
 
   /** Gives the next batch its number and sends it to the leader, and a large body to the other nodes. */

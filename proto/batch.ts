@@ -160,7 +160,24 @@ export function buildBatch(
   const chain = nextChain(previousChain, bytes);
   bytes.write(chain, chainAt, chainBytes, 'hex');
   bytes.writeUInt32LE(crc32(bytes.subarray(0, checksumAt)), checksumAt);
-  return { header: { ...fields, bodyBytes: body.length, chain }, headerBytes: bytes, body };
+  // Not a spread: V8 11 gives `{ ...object, more }` a new hidden class each time, which slows every later access.
+  const { kind, offset, term, timeMs, entryCount, producer, epoch, sequence, key, digest } = fields;
+  const header = {
+    kind,
+    offset,
+    term,
+    timeMs,
+    bodyBytes: body.length,
+    entryCount,
+    producer,
+    epoch,
+    sequence,
+    bodyChecksum: fields.bodyChecksum,
+    key,
+    digest,
+    chain,
+  };
+  return { header, headerBytes: bytes, body };
 }
 
 export type DecodedHeader = { readonly ok: true; readonly header: BatchHeader } | Bad;

@@ -172,7 +172,7 @@ export class Outbox {
       if (item === undefined) return false;
       items.push(item);
     }
-    this.#transport.send(to, { ...rest, items });
+    this.#transport.send(to, { items, ...rest });
     return true;
   }
 

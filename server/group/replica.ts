@@ -134,7 +134,7 @@ export class Replica {
 
   /** An append of a leader, of which this node has every body. */
   append(from: NodeId, incarnation: number, head: AppendHead, batches: readonly Batch[]): void {
-    const message = { ...head, marks: batches.map(markOf) };
+    const message = { marks: batches.map(markOf), ...head };
     this.step({ type: 'message', from, incarnation, message }, batches);
   }
 
@@ -157,7 +157,7 @@ export class Replica {
     const { endOffset: offset, endChain } = tip;
     const { term } = this.#raft.state;
     const timeMs = this.#clusterClock.next(tip.lastTimeMs);
-    const batch = buildBatch({ ...proposal, offset, term, timeMs }, body, endChain);
+    const batch = buildBatch({ offset, term, timeMs, ...proposal }, body, endChain);
     this.#store.order(batch);
     if (this.#proposed.length === 0) this.#clock.soon(() => this.#flush());
     this.#proposed.push(batch);

@@ -152,7 +152,7 @@ export class WriteSession implements UploadStream<WriteBatch> {
     const checked = checkBatch(batch);
     if (checked instanceof LogLogError) return done({ type: 'rejected', error: checked });
     const identity = { producer: this.producer, epoch: this.#epoch, key: noKey };
-    this.#parts.orderer.submit({ ...batch, ...checked, ...identity, ...sums, done });
+    this.#parts.orderer.submit({ done, ...batch, ...checked, ...identity, ...sums });
   }
 
   #done(unanswered: Unanswered, result: AppendResult): void {

@@ -206,7 +206,8 @@ function successor(before: Producer | undefined, header: BatchHeader): Producer 
   const recent = before.recent
     .slice(-numbersPerBatch * (producerBatchesMax - 1))
     .concat(sequence, offset, end, shortened(header.digest));
-  return { ...before, timeMs, last: { sequence, offset, end }, recent };
+  const { session, epoch, isNamed } = before;
+  return { session, epoch, isNamed, timeMs, last: { sequence, offset, end }, recent };
 }
 
 function decideSequence(recent: readonly number[], { sequence, digest }: ProducerBatch): Verdict {
