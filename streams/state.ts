@@ -25,6 +25,8 @@ const forksNestedMax = 64;
 
 const contentTypeDefault = 'application/octet-stream';
 
+type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] };
+
 /** One command at its place in the log. */
 interface Step {
   readonly store: KeyValues;
@@ -64,7 +66,8 @@ export function applyCommand({
     return { reply: { status: 204 }, changed: [], addedBytes: -freed, packer: command.packer };
   }
   const timeMs = time.getTime();
-  const changed = [...sweep(store, timeMs), command.path];
+  const changed = sweep(store, timeMs);
+  changed.push(command.path);
   const stored = streamAt(store, command.path);
   const found = expireStream(store, command.path, timeMs, stored)
     ? streamAt(store, command.path)
@@ -252,18 +255,18 @@ function append(
   }
   const start = positionFor(store, stream, command);
   if (bytes.length > 0) appendBytes(store, stream.id, stream.tail, bytes);
-  const next = write(store, path, {
-    ...stream,
-    start,
-    usedMs: timeMs,
-    tail: stream.tail + bytes.length,
-    isClosed: stream.isClosed || closes,
-    closedBy: closes ? producer : stream.closedBy,
-    sequence: sequence ?? stream.sequence,
-    producers:
-      producer === undefined ? stream.producers : recordRequest(store, stream, producer, timeMs),
-  });
-  if (start > stream.start) removeBeginning(store, next);
+  const isTrimmed = start > stream.start;
+  // The record was parsed for this command, so it is updated in place. A copy costs as much as the rest of an append.
+  const next: Mutable<StreamRecord> = stream;
+  if (producer !== undefined) next.producers = recordRequest(store, stream, producer, timeMs);
+  next.start = start;
+  next.usedMs = timeMs;
+  next.tail += bytes.length;
+  next.isClosed ||= closes;
+  if (closes) next.closedBy = producer;
+  if (sequence !== undefined) next.sequence = sequence;
+  write(store, path, next);
+  if (isTrimmed) removeBeginning(store, next);
   if (producer === undefined) return { status: 204, stream: next };
   return { status: bytes.length > 0 ? 200 : 204, stream: next, producer };
 }

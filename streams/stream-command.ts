@@ -75,17 +75,27 @@ type AnyCommand = StreamCommand | PackCommand;
 /** Raised when older nodes must not apply what newer ones write. */
 const version = 1;
 
-const lineEnd = '\n';
+const lineStart = `{"version":${version},`;
+const lineEnd = 0x0a;
 
 export function encodeCommand(command: AnyCommand, bytes: Buffer): Buffer {
-  const line = JSON.stringify({ version, ...command }) + lineEnd;
-  return Buffer.concat([Buffer.from(line), bytes]);
+  const line = lineStart + JSON.stringify(command).slice(1);
+  const end = Buffer.byteLength(line);
+  const entry = Buffer.allocUnsafe(end + 1 + bytes.length);
+  entry.write(line);
+  entry[end] = lineEnd;
+  entry.set(bytes, end + 1);
+  return entry;
 }
 
 export function decodeCommand(entry: Buffer): { command: AnyCommand; bytes: Buffer } {
   const end = entry.indexOf(lineEnd);
-  const line = JSON.parse(entry.toString('utf8', 0, end)) as AnyCommand & { version: number };
-  const { version: written, ...command } = line;
+  const command = JSON.parse(entry.toString('utf8', 0, end)) as AnyCommand & {
+    version: number | undefined;
+  };
+  const { version: written } = command;
+  // Parts of a command are stored, and JSON omits an undefined field.
+  command.version = undefined;
   // Skipping it would make this node differ from the others.
   if (written !== version) {
     throw new LogLogError(

@@ -121,7 +121,12 @@ export class Gateway {
     return streamAt(this.store, path);
   }
 
-  async append(requested: AppendCommand, bytes: Buffer): Promise<Reply> {
+  append(command: AppendCommand, bytes: Buffer): Promise<Reply> {
+    const isPlain = command.ifMatch === undefined && command.producer === undefined;
+    return isPlain ? this.submit(command, bytes) : this.#appendConditionally(command, bytes);
+  }
+
+  async #appendConditionally(requested: AppendCommand, bytes: Buffer): Promise<Reply> {
     const { path, ifMatch } = requested;
     const command =
       ifMatch === undefined

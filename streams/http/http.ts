@@ -1,6 +1,7 @@
 /** The Durable Streams protocol: from a request to its response. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
+import { isPlainName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
 import { jsonDepthMax, withoutByteOrderMark } from '../json-messages.js';
 import { checkJson } from '../json-syntax.js';
@@ -36,7 +37,6 @@ const actions = {
 interface StreamRequest {
   readonly gateway: Gateway;
   readonly base: string;
-  readonly url: URL;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
 }
@@ -50,7 +50,7 @@ export function requestHandler(
     let answer: Answer | undefined;
     try {
       applyCors(request, response, origins);
-      answer = await answerTo({ gateway, base, url: urlOf(request), request, response });
+      answer = await answerTo({ gateway, base, request, response });
     } catch (error) {
       // The client has disconnected.
       if (request.errored) return;
@@ -59,7 +59,7 @@ export function requestHandler(
       answer =
         isTemporary && isSseReconnect(request) ? reconnectLater : answerOf(gateway.store, reply);
     }
-    if (answer !== undefined && !response.headersSent) await send(response, answer);
+    if (answer !== undefined && !response.headersSent) return send(response, answer);
   };
   // The compatibility API of node:http2 has everything that the handler uses.
   return (request, response) => {
@@ -70,12 +70,17 @@ export function requestHandler(
   };
 }
 
+/** A path without a query, escapes or dot segments, which URL parsing would leave unchanged. */
+const plainPath = /^(?:\/[\w-][\w.-]*)+$/;
+
+/** Express removes the mount path from `url`. */
+function targetOf(request: IncomingMessage): string {
+  return (request as { originalUrl?: string }).originalUrl ?? request.url ?? '';
+}
+
 function urlOf(request: IncomingMessage): URL {
-  // Express removes the mount path from `url`.
-  const { originalUrl = request.url ?? '' } = request as { originalUrl?: string };
-  const origin = requestOrigin(request);
   try {
-    return new URL(originalUrl, origin);
+    return new URL(targetOf(request), requestOrigin(request));
   } catch {
     throw new Rejected(400, 'invalid request URL or Host header');
   }
@@ -91,23 +96,25 @@ function isSseReconnect(request: IncomingMessage): boolean {
 }
 
 async function answerTo(given: StreamRequest): Promise<Answer | undefined> {
-  const { gateway, base, url, request } = given;
+  const { gateway, base, request } = given;
   const { method = '', headers } = request;
   if (method === 'OPTIONS') return preflight(request);
-  const name = pathBelow(base, url.pathname);
+  const target = targetOf(request);
+  const name = pathBelow(base, plainPath.test(target) ? target : urlOf(request).pathname);
   if (name === undefined) throw new Rejected(404, `not found; streams are served under ${base}/`);
   if (name === '') {
-    if (method === 'GET' || method === 'HEAD') return list(gateway, request, url.searchParams);
+    if (method === 'GET' || method === 'HEAD')
+      return list(gateway, request, urlOf(request).searchParams);
     return { status: 405, headers: { allow: 'GET, HEAD, OPTIONS' } };
   }
   if (!isMethod(method)) return { status: 405, headers: { allow: allowedMethods } };
-  const path = await gateway.resolve(name);
+  const path = isPlainName(name) ? name : await gateway.resolve(name);
   const access: StreamAccess = { action: actions[method], path, headers, request };
   if (method === 'PUT') return create(given, access);
   const permission = await gateway.authorize(access);
-  await checkNotReserved(gateway, path);
-  if (method === 'POST') return append(given, path);
-  const reading: ReadRequest = { ...given, query: url.searchParams, access, permission };
+  if (path.startsWith('__ds')) await checkNotReserved(gateway, path);
+  if (method === 'POST') return answerOf(gateway.store, await append(given, path));
+  const reading: ReadRequest = { ...given, query: urlOf(request).searchParams, access, permission };
   switch (method) {
     case 'GET':
       return read(reading);
@@ -119,7 +126,8 @@ async function answerTo(given: StreamRequest): Promise<Answer | undefined> {
 }
 
 async function create(given: StreamRequest, access: StreamAccess): Promise<Answer> {
-  const { gateway, base, url, request } = given;
+  const { gateway, base, request } = given;
+  const url = urlOf(request);
   const requested = createCommand(request, base, access.path);
   const source = requested.source && (await gateway.resolve(requested.source));
   const command = { ...requested, source };
@@ -158,14 +166,14 @@ async function checkNotReserved(gateway: Gateway, path: string): Promise<void> {
   );
 }
 
-function append({ gateway, request }: StreamRequest, path: string): Promise<Answer> {
-  return gateway.bodies.with(request, async (body) => {
+function append({ gateway, request }: StreamRequest, path: string): Promise<Reply> {
+  return gateway.bodies.with(request, (body) => {
     const command = appendCommand(request, path, body.length === 0);
     const bytes = contentOf(body, command.contentType);
     if (body.length > 0 && bytes.length === 0) {
       throw new Rejected(400, 'an append requires at least one message, got an empty array');
     }
-    return answerOf(gateway.store, await gateway.append(command, bytes));
+    return gateway.append(command, bytes);
   });
 }
 

@@ -4,7 +4,7 @@ import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
 import { LogLogError } from '../../proto/errors.js';
 import { Rejected } from '../rejected.js';
 import type { Answer } from './responses.js';
-import { addVary } from './responses.js';
+import { withVary } from './responses.js';
 
 /** Origins such as `https://app.example.com`, or `*` for all. */
 export type AllowedOrigins = '*' | readonly string[];
@@ -63,6 +63,8 @@ export function applyCors(
   response: ServerResponse,
   origins: AllowedOrigins | undefined,
 ): void {
+  // Browsers send Origin with every POST, and its response is not cached for others.
+  if (request.method === 'POST' && request.headers.origin === undefined) return;
   const exposed = response.getHeader('access-control-expose-headers');
   response.setHeader(
     'access-control-expose-headers',
@@ -72,7 +74,7 @@ export function applyCors(
   response.setHeader('cross-origin-resource-policy', isOpen ? 'cross-origin' : 'same-origin');
   if (isOpen) response.setHeader('access-control-allow-origin', '*');
   if (origins === undefined || origins === '*') return;
-  addVary(response, 'Origin');
+  response.setHeader('vary', withVary(response, 'Origin'));
   const { origin, 'sec-fetch-site': site } = request.headers;
   if (origin !== undefined && origins.includes(origin)) {
     response.setHeader('access-control-allow-origin', origin);

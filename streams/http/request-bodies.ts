@@ -49,7 +49,7 @@ export class RequestBodies {
       if (problem !== undefined) throw problem;
       // An HTTP/2 request that was reset before reading began looks like one with an empty body.
       if (request.aborted) throw aborted();
-      return await use(Buffer.concat(chunks.splice(0)));
+      return await use((chunks.length === 1 && chunks.pop()) || Buffer.concat(chunks.splice(0)));
     } finally {
       this.#bytes -= length;
       for (const go of this.#waiting.splice(0)) go();

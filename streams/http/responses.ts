@@ -24,38 +24,39 @@ export interface StreamedBody {
 }
 
 /** Keeps the names that middleware has already added. */
-export function addVary(response: ServerResponse, names: string): void {
+export function withVary(response: ServerResponse, names: string): string {
   const earlier = response.getHeader('vary');
-  response.setHeader('vary', earlier === undefined ? names : `${String(earlier)}, ${names}`);
+  return earlier === undefined ? names : `${String(earlier)}, ${names}`;
 }
 
-export function writeHead(response: ServerResponse, status: number, headers: Headers = {}): void {
+export function writeHead(
+  response: ServerResponse,
+  status: number,
+  headers?: Headers,
+  length?: number,
+): void {
+  const all: Headers = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' };
   // Stream content is untrusted: browsers must not sniff its type or run its scripts in the application's origin.
-  response.setHeader('x-content-type-options', 'nosniff');
-  response.setHeader('content-security-policy', "sandbox; default-src 'none'");
-  for (const name of Object.keys(headers)) {
-    const value = headers[name] ?? '';
-    if (name === 'vary') addVary(response, value);
-    else response.setHeader(name, value);
-  }
-  response.writeHead(status);
+  if (status !== 204) all['content-security-policy'] = "sandbox; default-src 'none'";
+  if (length !== undefined) all['content-length'] = String(length);
+  Object.assign(all, headers);
+  if (all['vary'] !== undefined) all['vary'] = withVary(response, all['vary']);
+  response.writeHead(status, all);
 }
 
-/** Rejects if a streamed body fails or the client disconnects. */
-export async function send(
+/** For a streamed body, returns a promise that rejects if the body fails or the client disconnects. */
+export function send(
   response: ServerResponse,
   { status, headers, body }: Answer,
-): Promise<void> {
+): Promise<void> | undefined {
   const isGzip = headers?.['content-encoding'] === 'gzip';
   const length = typeof body === 'string' ? Buffer.byteLength(body) : (body?.length ?? 0);
   // In a response to HEAD, Content-Length would have to be that of GET.
   const hasLength = status !== 204 && status !== 304 && response.req.method !== 'HEAD' && !isGzip;
-  response.setHeader('cache-control', 'no-store');
-  if (hasLength) response.setHeader('content-length', String(length));
-  writeHead(response, status, headers);
-  if (typeof body !== 'object' || Buffer.isBuffer(body)) response.end(body);
-  else if (!isGzip) await pipeline(body.pieces, response);
-  else await pipeline(body.pieces, createGzip({ level: constants.Z_BEST_SPEED }), response);
+  writeHead(response, status, headers, hasLength ? length : undefined);
+  if (typeof body !== 'object' || Buffer.isBuffer(body)) return void response.end(body);
+  if (!isGzip) return pipeline(body.pieces, response);
+  return pipeline(body.pieces, createGzip({ level: constants.Z_BEST_SPEED }), response);
 }
 
 const producerHeaders = [

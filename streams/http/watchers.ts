@@ -66,6 +66,7 @@ export class Watchers {
 
   /** Watchers hear of it later: at the moment, the change is being made. Many changes in one turn are one for them. */
   notify(paths: readonly string[]): void {
+    if (this.#count === 0) return;
     const watched = paths.filter((path) => this.#byPath.has(path));
     if (watched.length === 0) return;
     if (this.#changed.size === 0) this.#clock.soon(() => this.#tell());
