@@ -2,10 +2,12 @@
  * Creates a single-node cluster from an archive. The newest base and the batches after it are
  * downloaded; the node reads older segments from the archive. The archive is not modified.
  */
+import { printable } from '../../common/printable.js';
 import { batchEnd } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ObjectStore } from '../archive/object-store.js';
 import { checkName } from '../identity/options.js';
+import { isProtected } from '../log/cursors.js';
 import type { LogState } from '../log/log-state.js';
 import { ArchiveGap, downloadAfter } from './archived-batches.js';
 import { chooseLineage } from './archived-lineages.js';
@@ -178,7 +180,19 @@ async function coldStart(
   await log.base(start).catch((error: unknown) => {
     throw error instanceof BadObject ? lost(error, start + 1) : error;
   });
+  if (from === undefined) checkCursors(state, start);
   return start;
+}
+
+/** Trims after the restore point may have deleted a snapshot or pack that the state at that point needs. */
+function checkCursors({ cursors, firstOffset }: LogState, start: number): void {
+  for (const [name, position] of cursors) {
+    if (!isProtected(name) || Math.max(position, firstOffset) >= start) continue;
+    const reason =
+      `at this point, cursor ${printable(name)} needs the log from offset ${position}, but the archive now begins ` +
+      `at ${start}; choose a later --until, or add --from ${start} to restore without that state`;
+    throw new LogLogError('OFFSET_TRIMMED', reason, { firstOffset: start });
+  }
 }
 
 function beforeStart({ url }: ArchivedLog, firstOffset: number): LogLogError {

@@ -1,6 +1,7 @@
 /** Stream tiering on a simulated cluster, one behaviour at a time. */
 import t from 'tap';
 import { KeyValueStore } from '../../machine/key-value-store.js';
+import { restoreArchive } from '../../server/offline/archive-restore.js';
 import { livePacks } from '../../streams/extents.js';
 import type { Gateway } from '../../streams/http/gateway.js';
 import { applyCommand, existingStream } from '../../streams/state.js';
@@ -11,6 +12,7 @@ import { enableTiering } from '../../streams/tiering/enable.js';
 import { backlogBytesMax } from '../../streams/tiering/hot-data.js';
 import { hotItems } from '../../streams/tiering/pack-items.js';
 import type { PackedChunk } from '../../streams/tiering/pack-writer.js';
+import { MemoryDisk } from '../../testing/memory-disk.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { extentsIn, pagesOf, tieredCluster } from './tiered-cluster.js';
 
@@ -97,6 +99,29 @@ t.test('deleted data leaves the bucket, while older live data stays readable', a
   t.notOk(isStored());
   t.equal([...livePacks(gateway.store)].length, 1);
   t.equal(await run(read(await open('b'), 's')), '10,20,30,');
+});
+
+t.test('a point in time whose packs were deleted is not restored silently', async (t) => {
+  const { run, admin, cluster, bucket, age } = await enabled({ archiveRetainAgeMs: 30_000 });
+  await age(6);
+  const { end } = await run(admin.end());
+  await age(1);
+  // What a later trim of the first segment deletes.
+  for (const name of bucket.objects.keys())
+    if (/(base-|log\/)0{16}/.test(name)) bucket.objects.delete(name);
+  const { clock, random } = cluster;
+  const restore = (more = {}) =>
+    run(
+      restoreArchive({ disk: new MemoryDisk(), clock, random }, bucket, '/data', {
+        id: 'n1',
+        clusterName: 'drill',
+        until: { offset: end },
+        ...more,
+      }),
+    );
+  const message = await restore().then(() => 'restored', String);
+  t.match(message, /cursor archive\/streams needs/);
+  t.match(await restore({ from: Number(/--from (\d+)/.exec(message)?.[1]) }), { endOffset: end });
 });
 
 t.test('a slow stream keeps few extents, and an idle cluster stops writing', async (t) => {

@@ -40,7 +40,7 @@ export async function reconcileLocation(context: LeaderContext): Promise<Archive
     throw new LogLogError(
       'CONFIG_INVALID',
       `the log has an archive at ${recorded.url}, but archive (--archive) is not set on ` +
-        `${identity.nodeId}; set it on every node`,
+        `${identity.nodeId}; set it on every node${isOwn ? '' : ', unless this is a restore drill'}`,
     );
   }
   await switchOff(context, recorded);
