@@ -34,7 +34,7 @@ export function longPollOption(): Option {
 export function hotBytesOption(): Option {
   return new Option(
     '--streams-hot-bytes <size>',
-    'stream data kept locally with tiering (default: 256MiB)',
+    'stream data kept locally with tiering (default: 128MiB)',
   )
     .argParser(parseBytes)
     .helpGroup('Streams:');

@@ -22,7 +22,7 @@ export interface StreamsOptions {
    * 256 MiB by default; `Infinity` for no limit. Server memory does not depend on it.
    */
   readonly catchUpBytesMax?: number;
-  /** With tiering, stream data beyond this size leaves the store; 256 MiB by default. */
+  /** With tiering, stream data beyond this size leaves the store; 128 MiB by default. */
   readonly hotBytes?: number;
   /** As for `Machine.open`. */
   readonly acceptLineage?: number;
@@ -41,7 +41,7 @@ const streamsOptionTypes: OptionTypes<StreamsOptions> = {
 };
 
 const longPollMsDefault = 20_000;
-const hotBytesDefault = 256 * 2 ** 20;
+const hotBytesDefault = 128 * 2 ** 20;
 
 /** JavaScript clients decode a response into one string, which V8 limits to 512 MiB. */
 const catchUpBytesMaxDefault = 256 * 2 ** 20;

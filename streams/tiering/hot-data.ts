@@ -8,7 +8,7 @@ import type { StreamRecord } from '../stream-record.js';
 import { streamKey } from '../stream-record.js';
 
 /** Appends may outrun packing by this much. */
-export const backlogBytesMax = 128 * 2 ** 20;
+export const backlogBytesMax = 64 * 2 ** 20;
 
 /** Streams that were not used for so long are packed first. */
 const idleMs = 60_000;
