@@ -134,7 +134,7 @@ function withoutKernelLock(limitation: string): DirectoryLock {
 /**
  * Locks by an abstract Unix socket that is named after the directory's device and inode. The kernel removes
  * it with the process, however that ends. Containers with separate networks do not see each other's lock.
- * Whoever connects is told which process has it.
+ * A connecting process learns which process holds it.
  */
 async function lockBySocket(directory: string): Promise<DirectoryLock> {
   const { dev, ino } = await attempt(`stat ${directory}`, stat(directory, { bigint: true }));

@@ -8,7 +8,7 @@ import { ProcessCluster } from '../harness/process-cluster.js';
 import { runExample } from './run-example.js';
 
 t.test(
-  'streams-web: the page shows every tick, whoever goes away',
+  'streams-web: the page shows every tick, whichever node stops',
   { skip: withoutBrowser },
   async (t) => {
     const cluster = await ProcessCluster.start(t, 3);
