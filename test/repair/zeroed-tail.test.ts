@@ -10,7 +10,7 @@ t.test(
     const { clock } = cluster;
     const client = cluster.client();
     const leader = await cluster.leader();
-    const [lagging = leader, complete = leader] = cluster.others(leader);
+    const [lagging, complete] = cluster.others(leader);
     const first = await clock.run(client.append('first'));
     // The second batch ends 50 bytes into a sector, and the third fits into the rest.
     const length =
