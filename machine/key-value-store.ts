@@ -54,10 +54,10 @@ export function rawOf(store: KeyValues): RawKeyValues {
 }
 
 /** Written and not read for long, beyond this: the next read comes from the disk. */
-const cacheBytesMax = 64 * 2 ** 20;
+const cacheBytesMax = 32 * 2 ** 20;
 
 /** So much is written at a time, and twice as much makes the machine wait for the disk. */
-const dirtyBytesMax = 8 * 2 ** 20;
+const dirtyBytesMax = 4 * 2 ** 20;
 
 /** Stands for a value in the disk snapshot, so that deleting much data during a copy needs no memory. */
 const inSnapshot: unique symbol = Symbol('inSnapshot');

@@ -27,8 +27,8 @@ interface Head {
   readonly metadata?: StateMetadata;
 }
 
-/** LevelDB maps each open table of 2 MiB into memory. This is its minimum, and allows 64 tables. */
-const maxOpenFiles = 74;
+/** LevelDB maps each open table into memory. These are its minimums: 64 tables of 1 MiB. */
+const tableLimits = { maxOpenFiles: 74, maxFileSize: 2 ** 20 };
 
 /** The first byte of a value. */
 const kinds = { bytes: 0, json: 1 } as const;
@@ -139,7 +139,7 @@ async function openDatabase(directory: string): Promise<Database> {
   const database: Database = new Level(directory, {
     keyEncoding: 'utf8',
     valueEncoding: 'buffer',
-    maxOpenFiles,
+    ...tableLimits,
   });
   try {
     await database.open();

@@ -2,6 +2,7 @@
  * Appends numbered entries to one stream over one HTTP/1.1 connection. It writes a prebuilt request
  * to a raw socket, because `node:http` costs about as much CPU time as the servers under test.
  */
+import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,6 +13,9 @@ const sequenceDigits = 10;
 const attemptsMax = 200;
 const retryMs = 20;
 
+/** Text that does not compress: repeated characters would hide the cost of a compressing store. */
+const noise = Buffer.from(randomBytes(3 * 2 ** 18).toString('base64'));
+
 /** Shared by all connections: each read is decoded before the next one begins. */
 const readBuffer = Buffer.allocUnsafe(64 * 2 ** 10);
 
@@ -20,7 +24,7 @@ export function labelOf(sequence: number): string {
 }
 
 export function entryOf(sequence: number, entryBytes: number): Buffer {
-  const entry = Buffer.alloc(entryBytes, 'x');
+  const entry = Buffer.alloc(entryBytes, noise);
   entry.write(labelOf(sequence), 'latin1');
   return entry;
 }
