@@ -8,8 +8,8 @@ export const clientMutations: readonly Mutation[] = [
     'new-sequence-each-time',
     'sends a batch again under another sequence',
     [
-      '{ ...sealed, sequence, stagedAt }',
-      '{ ...sealed, sequence: flight.attempts > 1 ? this.#nextSequence++ : sequence, stagedAt }',
+      '{ sequence, stagedAt, ...sealed }',
+      '{ sequence: flight.attempts > 1 ? this.#nextSequence++ : sequence, stagedAt, ...sealed }',
       '#send',
     ],
   ),
