@@ -24,7 +24,7 @@ const packPauseMs = 100;
 const maintenancePauseMs = 5000;
 const retryMs = 10_000;
 
-/** Another gateway keeps its turn for so long after its last pack. */
+/** A gateway keeps its turn for so long after its last pack. */
 const turnMs = 2000;
 
 /** Reads from the log that merging and repacking issue at a time. */
@@ -57,8 +57,8 @@ export class Packer {
   readonly #clock: Clock;
   readonly #scope: Scope;
   readonly #id: number;
-  /** The last pack of another gateway. */
-  #rival = { id: 0, seenMs: -Infinity };
+  /** The gateway that packed last, and when. */
+  #turn = { packer: 0, seenMs: -Infinity };
   readonly #unmerged = new Set<string>();
   #isSnapshotDue = false;
   #isStarted = false;
@@ -85,21 +85,30 @@ export class Packer {
     if (this.#parts.machine.version < tieredVersion) return;
     this.start();
     this.hot.add(addedBytes);
-    if (packer !== undefined && packer !== this.#id)
-      this.#rival = { id: packer, seenMs: this.#clock.monotonicMs() };
+    if (packer === undefined || (this.#holder ?? packer) !== packer) return;
+    this.#turn = { packer, seenMs: this.#clock.monotonicMs() };
   }
 
   close(): void {
     this.#scope.abort(new LogLogError('CLOSED', 'the streams are closed'));
   }
 
-  get #hasRival(): boolean {
-    return this.#clock.monotonicMs() - this.#rival.seenMs < turnMs;
+  get #holder(): number | undefined {
+    return this.#clock.monotonicMs() - this.#turn.seenMs < turnMs ? this.#turn.packer : undefined;
   }
 
-  /** Of gateways that have started together, the one with the lowest id continues. */
-  get #mustYield(): boolean {
-    return this.#hasRival && this.#rival.id < this.#id;
+  get #hasRival(): boolean {
+    return (this.#holder ?? this.#id) !== this.#id;
+  }
+
+  /** Gateways notice the same work at the same time. Each appends an empty pack, and the first in the log wins. */
+  async #takeTurn(): Promise<boolean> {
+    if (this.#holder === undefined) {
+      await this.#parts.machine.submit(
+        encodeCommand({ op: 'pack', packer: this.#id, items: [] }, Buffer.alloc(0)),
+      );
+    }
+    return !this.#hasRival;
   }
 
   async #repeat(pauseMs: number, work: () => Promise<void>): Promise<void> {
@@ -132,13 +141,13 @@ export class Packer {
     if (!this.hot.isScanDue || (this.#hasRival && !this.hot.isThrottled)) return;
     await machine.barrier();
     const streams = await this.hot.scan();
-    if (this.#hasRival) return sleep(this.#clock, turnMs, this.#scope.signal);
     if (streams.length === 0) return;
+    if (!(await this.#takeTurn())) return sleep(this.#clock, turnMs, this.#scope.signal);
     let bytes = 0;
     await this.#write(async (writer) => {
       for (const { path } of streams) {
         for (const packed of hotItems(machine.store, path, this.#clock.wallMs())) {
-          if (this.#mustYield) return;
+          if (this.#hasRival) return;
           await writer.add(packed);
           bytes += packed.chunk.length;
         }
@@ -201,9 +210,9 @@ export class Packer {
       if (offset >= expired || offsets.length === repacksMax) break;
       offsets.push(offset);
     }
-    if (offsets.length === 0 || this.#hasRival) return;
+    if (offsets.length === 0 || !(await this.#takeTurn())) return;
     await this.#write(async (writer) => {
-      while (offsets.length > 0 && !this.#mustYield) {
+      while (offsets.length > 0 && !this.#hasRival) {
         const reads = offsets
           .splice(0, concurrentReads)
           .map(async (offset) => liveItems(machine.store, offset, await cold.pack(offset)));

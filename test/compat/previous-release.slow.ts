@@ -311,7 +311,7 @@ t.test('tiering packs a store of 0.1.0 in place, and stops gateways of 0.1.0', a
     await using newer = await open(current, 'store');
     await loglog(current, 'streams', 'enable-tiering', '--cluster', addresses.join());
     for await (const { data } of newer.client.read({ follow: true }))
-      if (data.includes('"op":"pack"')) break;
+      if (data.includes('"replaces":')) break;
     await newer.request('POST', 'chat', ['c']);
     t.strictSame(await messagesOf(newer, 'chat', offset), ['b', 'c']);
   }
