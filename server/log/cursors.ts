@@ -25,7 +25,7 @@ export function checkUnreferenced(cursors: Cursors, offset: number): void {
     throw new LogLogError(
       'CONDITION_FAILED',
       `cannot remove the entries before offset ${offset}: cursor ${name} marks those from ` +
-        `${position} on as in use; set --archive-retain-age so that gateways repack them, or ` +
+        `${position} on as in use; trim to that offset, set --archive-retain-age so that gateways repack them, or ` +
         'delete the streams that use them',
     );
   }
