@@ -49,8 +49,8 @@ export interface RawKeyValues extends KeyValues {
 }
 
 export function rawOf(store: KeyValues): RawKeyValues {
-  assert(store instanceof KeyValueStore, 'raw access needs the built-in store');
-  return store;
+  assert('adopt' in store, 'the store offers raw access');
+  return store as RawKeyValues;
 }
 
 /** Written and not read for long, beyond this: the next read comes from the disk. */

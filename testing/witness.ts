@@ -2,7 +2,8 @@
  * Sees what every replica does with each command, and what its submitter is told. All replicas must do the same, and to
  * everybody outside it must look as if one machine had done each command once, between question and answer.
  */
-import type { Entries, KeyValues, Value } from '../machine/key-value-store.js';
+import type { Entries, KeyValues, RawKeyValues, Value } from '../machine/key-value-store.js';
+import { rawOf } from '../machine/key-value-store.js';
 import type { MachineOptions, VersionedCommand } from '../machine/machine-options.js';
 
 /** Before each command: which one it is, since two may have the same bytes. */
@@ -142,7 +143,7 @@ function textOf(command: Buffer): string {
 }
 
 /** Notes what changes. */
-class WatchedStore implements KeyValues {
+class WatchedStore implements RawKeyValues {
   readonly #store: KeyValues;
   readonly #changes: unknown[];
 
@@ -170,6 +171,23 @@ class WatchedStore implements KeyValues {
   set(key: string, value: Value): void {
     this.#changes.push([key, value]);
     this.#store.set(key, value);
+  }
+
+  firstKey(prefix: string): string | undefined {
+    return rawOf(this.#store).firstKey(prefix);
+  }
+
+  keyBefore(key: string): string | undefined {
+    return rawOf(this.#store).keyBefore(key);
+  }
+
+  borrow(key: string): Buffer | undefined {
+    return rawOf(this.#store).borrow(key);
+  }
+
+  adopt(key: string, bytes: Buffer): void {
+    this.#changes.push([key, bytes]);
+    rawOf(this.#store).adopt(key, bytes);
   }
 
   delete(key: string): void {
