@@ -3,6 +3,7 @@
  * they have credits, and reads that wait for more.
  */
 import type { Clock, Timer } from '../../common/clock.js';
+import { Semaphore } from '../../common/semaphore.js';
 import { LogLogError } from '../../proto/errors.js';
 import { headerBytes } from '../../proto/limits.js';
 import type {
@@ -64,9 +65,9 @@ export class Readers {
   readonly #onFailed: (error: unknown) => void;
   readonly #waiters = new Set<Waiter>();
   readonly #tails = new Set<Tail>();
-  readonly #gate = new Gate(diskReadsMax, 'the disk');
+  readonly #gate = readLimit(diskReadsMax, 'the disk');
   /** Separate, so that a slow archive does not delay local reads. */
-  readonly #archiveGate = new Gate(archiveReadsMax, 'the archive');
+  readonly #archiveGate = readLimit(archiveReadsMax, 'the archive');
   /** Up to here waiters and tails have been told. */
   #toldOffset = 0;
   #stopped: LogLogError | null = null;
@@ -327,31 +328,10 @@ class Tail implements TailStream {
   }
 }
 
-/** Runs a few at a time, and the others in the order in which they came. */
-class Gate {
-  readonly #queue: (() => void)[] = [];
-  readonly #resource: string;
-  #free: number;
-
-  constructor(width: number, resource: string) {
-    this.#resource = resource;
-    this.#free = width;
-  }
-
-  async run<Result>(work: () => Promise<Result>): Promise<Result> {
-    if (this.#queue.length >= diskReadsWaitingMax) {
-      throw tooMany(`reads are waiting for ${this.#resource}`, diskReadsWaitingMax);
-    }
-    if (this.#free > 0) this.#free -= 1;
-    else await new Promise<void>((resolve) => this.#queue.push(resolve));
-    try {
-      return await work();
-    } finally {
-      const next = this.#queue.shift();
-      if (next === undefined) this.#free += 1;
-      else next();
-    }
-  }
+function readLimit(runningMax: number, resource: string): Semaphore {
+  return new Semaphore(runningMax, diskReadsWaitingMax, () =>
+    tooMany(`reads are waiting for ${resource}`, diskReadsWaitingMax),
+  );
 }
 
 function tooMany(what: string, limit: number): LogLogError {

@@ -2,6 +2,7 @@
 import { crc32 } from 'node:zlib';
 import type { Client } from '../../client/client.js';
 import { verifyPage } from '../../client/pages.js';
+import { Semaphore } from '../../common/semaphore.js';
 import { CommandCodec } from '../../machine/command.js';
 import type { Machine } from '../../machine/machine.js';
 import { ValueCache } from '../../machine/value-cache.js';
@@ -40,8 +41,7 @@ export class ColdReads {
   readonly #codec: CommandCodec;
   readonly #cache = new ValueCache(cacheBytesMax, () => false);
   readonly #reading = new Map<number, Promise<Pack>>();
-  readonly #waiting: (() => void)[] = [];
-  #loading = 0;
+  readonly #limit = new Semaphore(loadingMax, waitingMax, overloaded);
 
   constructor(machine: Machine<Applied>, client: Client) {
     this.#machine = machine;
@@ -127,21 +127,14 @@ export class ColdReads {
   }
 
   /** Earlier reads have earlier deadlines, so the wait needs no timer. */
-  async #readInTurn(offset: number): Promise<Pack> {
+  #readInTurn(offset: number): Promise<Pack> {
     const { clock } = this.#client.environment;
     const deadlineMs = clock.monotonicMs() + readTimeoutMs;
-    if (this.#waiting.length >= waitingMax) throw overloaded();
-    if (this.#loading < loadingMax) this.#loading += 1;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    try {
+    return this.#limit.run(() => {
       const timeoutMs = Math.ceil(deadlineMs - clock.monotonicMs());
       if (timeoutMs <= 0) throw overloaded();
-      return await this.#readPack(offset, timeoutMs);
-    } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#loading -= 1;
-      else next();
-    }
+      return this.#readPack(offset, timeoutMs);
+    });
   }
 
   async #readPack(offset: number, timeoutMs: number): Promise<Pack> {
