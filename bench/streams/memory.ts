@@ -1,5 +1,5 @@
 /** Peak memory of one node while much more data than fits its caches passes through it. */
-import { readFile } from 'node:fs/promises';
+import { peakResidentBytes } from '../../test/harness/peak-memory.js';
 import { rate, table } from '../report.js';
 import { StreamsCluster } from './loglog-streams.js';
 import { openAppenders } from './stream-load.js';
@@ -16,8 +16,7 @@ export async function measureMemory(directory: string, signal: AbortSignal): Pro
     const beganMs = performance.now();
     await work();
     const mibPerSecond = (1000 * totalMib) / (performance.now() - beganMs);
-    const status = await readFile(`/proc/${cluster.processes.get('n1')?.processId}/status`, 'utf8');
-    const peakMib = Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1]) / 1024;
+    const peakMib = (await peakResidentBytes(cluster.processes.get('n1')?.processId)) / 2 ** 20;
     return [what, `${rate(mibPerSecond)} MiB/s`, `${rate(peakMib)} MiB`];
   };
   try {

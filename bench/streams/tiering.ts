@@ -2,12 +2,12 @@
 import { Command } from 'commander';
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseCount } from '../../cli/command-options.js';
 import { connect, Streams } from '../../index.js';
+import { peakResidentBytes } from '../../test/harness/peak-memory.js';
 import { runProgram } from '../command.js';
 import { bytesBelow } from '../disk-usage.js';
 import { rate, table } from '../report.js';
@@ -71,7 +71,7 @@ async function measure(directory: string, gigabytes: number, signal: AbortSignal
         `stream ${stream} differs`,
       );
     });
-    const status = await readFile(`/proc/${cluster.processes.get('n1')?.processId}/status`, 'utf8');
+    const peakMib = (await peakResidentBytes(cluster.processes.get('n1')?.processId)) / 2 ** 20;
     const rows = [
       [`${gigabytes} GB in ${rate(streamCount)} streams`, 'measured'],
       ['append', `${rate((gigabytes * 1000) / writeSeconds)} MB/s`],
@@ -80,7 +80,7 @@ async function measure(directory: string, gigabytes: number, signal: AbortSignal
         `${rate((verifiedStreams * rounds * appendBytes) / 1e6 / readSeconds)} MB/s`,
       ],
       ['peak disk space', `${rate(peakDiskBytes / 1e6)} MB`],
-      ['peak resident memory', `${rate(Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1]) / 1024)} MiB`],
+      ['peak resident memory', `${rate(peakMib)} MiB`],
       ['archive', `${rate((await bytesBelow(archive)) / 1e6)} MB`],
     ];
     console.log(table(rows).join('\n'));

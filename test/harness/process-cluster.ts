@@ -1,9 +1,9 @@
 /** Clusters of `loglog serve` processes, to be killed, paused and started again. */
-import { readFile } from 'node:fs/promises';
 import type { Test } from 'tap';
 import type { LocalClusterOptions, NodeProcess } from '../../cli/local-cluster.js';
 import { freeBasePort, hasLeader, LocalCluster, untilStatus } from '../../cli/local-cluster.js';
 import type { Client } from '../../index.js';
+import { peakResidentBytes } from './peak-memory.js';
 import { temporaryDirectory } from './temporary.js';
 
 /** What is waited for comes at once, or on a busy machine late. */
@@ -75,7 +75,6 @@ export class ProcessCluster extends LocalCluster {
 
   /** The most resident memory that a node's process has had, from the system. */
   async residentBytesPeak(id: string): Promise<number> {
-    const status = await readFile(`/proc/${this.process(id).processId}/status`, 'utf8');
-    return Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1]) * 1024;
+    return peakResidentBytes(this.process(id).processId);
   }
 }
