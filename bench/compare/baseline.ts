@@ -9,7 +9,8 @@ import { repositoryRoot } from '../../test/project/repository.js';
 import { tell } from '../command.js';
 import { inDirectory } from '../run.js';
 
-const cache = join(repositoryRoot, 'node_modules', '.cache', 'bench');
+/** Below node_modules, TypeScript cannot resolve a package's imports of itself. */
+const cache = join(repositoryRoot, '.bench-cache');
 
 export interface Checkout {
   readonly name: string;
