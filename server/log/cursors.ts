@@ -24,9 +24,9 @@ export function checkUnreferenced(cursors: Cursors, offset: number): void {
     if (position >= offset || !referenceCursors.test(name)) continue;
     throw new LogLogError(
       'CONDITION_FAILED',
-      `cannot remove the entries before offset ${offset}: cursor ${name} marks those from ` +
-        `${position} on as in use; trim to that offset, set --archive-retain-age so that gateways repack them, or ` +
-        'delete the streams that use them',
+      `cannot remove the entries before offset ${offset}: cursor ${name} still needs the log from offset ` +
+        `${position}; trim to that offset, set --archive-retain-age so that gateways repack the data, or ` +
+        'delete the streams that use it',
     );
   }
 }
