@@ -6,12 +6,12 @@ import type { Logger } from '../common/logger.js';
 import { quiet } from '../common/logger.js';
 import { LogLogError } from '../proto/errors.js';
 import type { FromNode, Port, ToNode } from '../proto/port.js';
-import { isolated, isolatedLogger } from './application-callbacks.js';
+import { isolated, isolatedLogger } from './node/application-callbacks.js';
 import type { OnNodeEvent } from './group/node-event.js';
-import type { NodeOptions } from './identity/options.js';
-import { resolveOptions } from './identity/options.js';
-import type { FromThread, NodeFacts, ThreadData } from './thread-messages.js';
-import { decodeError, stopRequest } from './thread-messages.js';
+import type { NodeOptions } from './settings/options.js';
+import { resolveOptions } from './settings/options.js';
+import type { FromThread, NodeFacts, ThreadData } from './node/thread-messages.js';
+import { decodeError, stopRequest } from './node/thread-messages.js';
 
 /** The program of the thread, next to this file. A bundler does not see that it is needed. */
 function findProgram(): URL {

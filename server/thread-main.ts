@@ -4,9 +4,9 @@ import type { MessagePort } from 'node:worker_threads';
 import type { Logger } from '../common/logger.js';
 import { asLogLogError } from '../proto/errors.js';
 import { servePort } from './api/port-server.js';
-import { ServerNode } from './node.js';
-import type { FromThread, ThreadData } from './thread-messages.js';
-import { encodeError } from './thread-messages.js';
+import { ServerNode } from './node/node.js';
+import type { FromThread, ThreadData } from './node/thread-messages.js';
+import { encodeError } from './node/thread-messages.js';
 
 const { options, port } = workerData as ThreadData<MessagePort>;
 

@@ -1,7 +1,7 @@
 /** The consensus core of a node, as its disk has it. */
 import type { RandomSource } from '../../common/clock.js';
 import type { Directory } from '../identity/directory.js';
-import type { NodeSettings } from '../identity/options.js';
+import type { NodeSettings } from '../settings/options.js';
 import { foundedBy } from '../raft/membership.js';
 import { initialState, Raft } from '../raft/raft.js';
 import type { Store } from './store.js';

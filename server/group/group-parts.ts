@@ -21,7 +21,7 @@ import type { PeerLinks } from '../peers/peer-links.js';
 import { MemberRequests } from './member-requests.js';
 import type { Members } from './members.js';
 import type { OpenedStore } from './opening.js';
-import type { NodeSettings } from '../identity/options.js';
+import type { NodeSettings } from '../settings/options.js';
 import { Orderer } from './orderer.js';
 import { Outbox } from './outbox.js';
 import type { PeerTransport } from '../peers/peer-messages.js';

@@ -17,7 +17,7 @@ import { PeerLinks } from '../peers/peer-links.js';
 import { findMember, foundedBy } from '../raft/membership.js';
 import { Members } from './members.js';
 import { openStore, rejoin, warnOfStrangers } from './opening.js';
-import type { NodeSettings } from '../identity/options.js';
+import type { NodeSettings } from '../settings/options.js';
 import type { PeerMessage } from '../peers/peer-messages.js';
 import { termMax } from '../raft/types.js';
 import type { LogSummary, NodeId } from '../raft/types.js';

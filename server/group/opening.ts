@@ -9,7 +9,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { RepairCounters } from '../../proto/service.js';
 import type { Disk } from '../disk/disk.js';
 import type { Directory } from '../identity/directory.js';
-import type { NodeSettings } from '../identity/options.js';
+import type { NodeSettings } from '../settings/options.js';
 import { Corruption } from '../log/corruption.js';
 import type { PeerLinks } from '../peers/peer-links.js';
 import type { PeerMessage } from '../peers/peer-messages.js';

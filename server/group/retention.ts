@@ -7,7 +7,7 @@ import type { Clock } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import { decodeHeader } from '../../proto/batch.js';
 import { assert, LogLogError } from '../../proto/errors.js';
-import type { NodeSettings } from '../identity/options.js';
+import type { NodeSettings } from '../settings/options.js';
 import { isProtected, machineCursors } from '../log/cursors.js';
 import { apartMsMax } from './cluster-clock.js';
 import { reservedBytes } from './disk-quota.js';

@@ -12,8 +12,8 @@ import type { Clock } from '../../common/clock.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import { headerBytes } from '../../proto/limits.js';
 import type { StagedBody, StagedCounters } from '../../proto/service.js';
-import type { NodeSettings } from '../identity/options.js';
-import { stagedOverheadBytes } from '../identity/options.js';
+import type { NodeSettings } from '../settings/options.js';
+import { stagedOverheadBytes } from '../settings/options.js';
 
 export interface StagedUpload extends StagedBody {
   readonly producer: ProducerId;

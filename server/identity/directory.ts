@@ -17,9 +17,9 @@ import { loadIdentity, repairIdentity, saveIdentity } from './identity.js';
 import { asText } from '../disk/json-file.js';
 import { createSlots, readSlots } from '../disk/slot-file.js';
 import { segmentsIn } from '../log/segment.js';
-import type { NodeSettings } from './options.js';
-import { invalid } from './host-port.js';
-import { defaults } from './options.js';
+import type { NodeSettings } from '../settings/options.js';
+import { invalid } from '../settings/host-port.js';
+import { defaults } from '../settings/options.js';
 import { firstIncarnation } from '../raft/types.js';
 import type { PeerState } from '../raft/types.js';
 

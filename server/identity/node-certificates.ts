@@ -18,7 +18,7 @@ import {
 import type { LiveFiles } from '../../common/live-files.js';
 import type { Logger } from '../../common/logger.js';
 import type { NodeId } from '../raft/types.js';
-import { invalid } from './host-port.js';
+import { invalid } from '../settings/host-port.js';
 
 export function nodeUri(clusterName: string, id: NodeId): string {
   return `loglog://${clusterName}/node/${id}`;

@@ -6,7 +6,7 @@ import { printable } from '../../common/printable.js';
 import { batchEnd } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ObjectStore } from '../archive/object-store.js';
-import { checkName } from '../identity/options.js';
+import { checkName } from '../settings/options.js';
 import { isProtected } from '../log/cursors.js';
 import type { LogState } from '../log/log-state.js';
 import { ArchiveGap, downloadAfter } from './archived-batches.js';

@@ -12,7 +12,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import type { Disk } from '../disk/disk.js';
 import { checkEmpty } from '../identity/directory.js';
-import { checkName } from '../identity/options.js';
+import { checkName } from '../settings/options.js';
 import type { BackupManifest } from '../log/backup-manifest.js';
 import { loadManifest, saveManifest } from '../log/backup-manifest.js';
 import { decodeBase, digestOfBase, loadBase, readBase } from '../log/base.js';

@@ -4,7 +4,7 @@ import type { Batch } from '../../proto/batch.js';
 import { batchEnd } from '../../proto/batch.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
-import { defaults } from '../identity/options.js';
+import { defaults } from '../settings/options.js';
 import type { SegmentFormat } from '../log/segment.js';
 import { Store } from '../group/store.js';
 

@@ -5,7 +5,7 @@
 import type { Clock, Timer } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { DiskFile } from '../disk/disk.js';
-import type { NodeSettings } from '../identity/options.js';
+import type { NodeSettings } from '../settings/options.js';
 import type { Log } from '../log/log.js';
 import { scanBatches } from '../log/scan.js';
 import { foreignness, misplacement, positionOf } from '../log/segment.js';

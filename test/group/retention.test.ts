@@ -2,7 +2,7 @@
 import t from 'tap';
 import type { Client } from '../../client/client.js';
 import { quiet } from '../../common/logger.js';
-import type { NodeOptions } from '../../server/identity/options.js';
+import type { NodeOptions } from '../../server/settings/options.js';
 import { collect } from '../client/helpers.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 

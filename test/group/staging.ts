@@ -4,7 +4,7 @@ import { noKey, sumsOf } from '../../proto/batch.js';
 import { headerBytes } from '../../proto/limits.js';
 import type { PoolOptions, StagedUpload } from '../../server/group/staging-pool.js';
 import { StagingPool } from '../../server/group/staging-pool.js';
-import { stagedOverheadBytes } from '../../server/identity/options.js';
+import { stagedOverheadBytes } from '../../server/settings/options.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
 
 export const bodyBytes = 100;

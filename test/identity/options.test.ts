@@ -1,7 +1,7 @@
 import t from 'tap';
-import type { NodeOptions } from '../../server/identity/options.js';
+import type { NodeOptions } from '../../server/settings/options.js';
 import { Node } from '../../index.js';
-import { resolveOptions } from '../../server/identity/options.js';
+import { resolveOptions } from '../../server/settings/options.js';
 
 const valid: NodeOptions = {
   id: 'n1',

@@ -3,7 +3,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
-import { parseHostPort } from '../../server/identity/host-port.js';
+import { parseHostPort } from '../../server/settings/host-port.js';
 import { until } from '../harness/embedded-cluster.js';
 import { open, Proxy } from './proxy.js';
 

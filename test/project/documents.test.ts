@@ -180,7 +180,7 @@ t.test('every logged warning and error is documented', async (t) => {
     forwarding.toSorted(),
     [
       'cli/serve.ts', // configuration warnings
-      'server/application-callbacks.ts', // logger wrapper
+      'server/node/application-callbacks.ts', // logger wrapper
       'server/group/group.ts', // malformed peer messages
       'server/group/opening.ts', // malformed peer messages
       'server/node-thread.ts', // messages from the worker thread

@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import root from 'tap';
 import { parse } from 'yaml';
-import { parseHostPort } from '../../server/identity/host-port.js';
+import { parseHostPort } from '../../server/settings/host-port.js';
 import { until } from '../harness/embedded-cluster.js';
 import { open, Proxy } from '../nemesis/proxy.js';
 import { readText } from '../project/repository.js';

@@ -3,7 +3,7 @@
  * out when a failure is shrunk. Each seed has its own mix of faults (swarm testing: Groce et al.,
  * "Swarm Testing", 2012), because many failures need some fault to be absent.
  */
-import type { NodeOptions } from '../../server/identity/options.js';
+import type { NodeOptions } from '../../server/settings/options.js';
 import { Dice } from './dice.js';
 import type { FaultName } from './faults.js';
 import { enabledFaults, faultWeights } from './faults.js';

@@ -1,5 +1,5 @@
 /** One run of a cluster in bad weather, from beginning to end. It follows from its plan alone. */
-import { defaults } from '../../server/identity/options.js';
+import { defaults } from '../../server/settings/options.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { TraceHash } from '../../testing/trace-hash.js';
 import { Dice } from './dice.js';

@@ -2,7 +2,7 @@
 import type { Clock } from '../../../common/clock.js';
 import type { Buckets } from '../../archive/bucket.js';
 import type { Identity } from '../../identity/identity.js';
-import type { NodeSettings } from '../../identity/options.js';
+import type { NodeSettings } from '../../settings/options.js';
 import type { NodeReport } from '../../peers/peer-messages.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Members } from '../members.js';

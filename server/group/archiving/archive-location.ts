@@ -15,7 +15,7 @@
 import { LogLogError } from '../../../proto/errors.js';
 import { adopt } from '../../archive/adoption.js';
 import { Inventory } from '../../archive/inventory.js';
-import { archiveOff } from '../../identity/options.js';
+import { archiveOff } from '../../settings/options.js';
 import type { ArchiveState } from '../../log/archive-state.js';
 import { archiveVersion } from '../../log/archive-state.js';
 import { referenceCursors } from '../../log/cursors.js';

@@ -1,7 +1,7 @@
 /** Runs the archive tasks while this node leads, and reports their progress. */
 import { LogLogError } from '../../../proto/errors.js';
 import type { ArchiveStatus, TrimReply } from '../../../proto/service.js';
-import { archiveOff } from '../../identity/options.js';
+import { archiveOff } from '../../settings/options.js';
 import type { NodeReport } from '../../peers/peer-messages.js';
 import type { ArchiveContext } from './archive-context.js';
 import { ArchiveRemoval } from './archive-removal.js';

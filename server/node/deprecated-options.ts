@@ -2,13 +2,13 @@
  * Translates the deprecated node options of format 1 builds into current ones. They only supply the
  * cluster name: whether a node bootstraps or rejoins is always decided by identity/bootstrap.ts.
  */
-import { systemClock } from '../common/system.js';
-import { systemDisk } from './disk/system-disk.js';
-import { askPeers } from './identity/discovery.js';
-import { invalid } from './identity/host-port.js';
-import { loadIdentity } from './identity/identity.js';
-import type { NodeOptions } from './identity/options.js';
-import { resolveOptions } from './identity/options.js';
+import { systemClock } from '../../common/system.js';
+import { systemDisk } from '../disk/system-disk.js';
+import { askPeers } from '../identity/discovery.js';
+import { invalid } from '../settings/host-port.js';
+import { loadIdentity } from '../identity/identity.js';
+import type { NodeOptions } from '../settings/options.js';
+import { resolveOptions } from '../settings/options.js';
 
 export interface DeprecatedNodeOptions extends Omit<NodeOptions, 'clusterName'> {
   /** Omitting this is deprecated. The name is then read from the data directory or a running peer. */

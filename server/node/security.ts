@@ -1,11 +1,11 @@
 /** What a node needs to know who is at the other end of a connection. */
-import type { Certificates } from '../common/certificates.js';
-import { liveCertificates } from '../common/certificates.js';
-import type { LiveFiles } from '../common/live-files.js';
-import { systemClock } from '../common/system.js';
-import { Access } from './access/access.js';
-import { NodeCertificates, nodeUri } from './identity/node-certificates.js';
-import type { NodeSettings } from './identity/options.js';
+import type { Certificates } from '../../common/certificates.js';
+import { liveCertificates } from '../../common/certificates.js';
+import type { LiveFiles } from '../../common/live-files.js';
+import { systemClock } from '../../common/system.js';
+import { Access } from '../access/access.js';
+import { NodeCertificates, nodeUri } from '../identity/node-certificates.js';
+import type { NodeSettings } from '../settings/options.js';
 
 export interface Security {
   /** Who calls, and what they may do. */

@@ -1,10 +1,10 @@
 /** What a node in a thread of its own and the application's thread tell each other, besides calls. */
-import type { Logger } from '../common/logger.js';
-import { errorDetail } from '../proto/error-codec.js';
-import type { LogLogError } from '../proto/errors.js';
-import { asBuffer } from '../proto/port.js';
-import type { NodeEvent } from './group/node-event.js';
-import type { NodeOptions } from './identity/options.js';
+import type { Logger } from '../../common/logger.js';
+import { errorDetail } from '../../proto/error-codec.js';
+import type { LogLogError } from '../../proto/errors.js';
+import { asBuffer } from '../../proto/port.js';
+import type { NodeEvent } from '../group/node-event.js';
+import type { NodeOptions } from '../settings/options.js';
 
 /** For the worker: `port` is a MessagePort for calls. */
 export interface ThreadData<Port> {

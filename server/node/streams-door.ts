@@ -2,13 +2,13 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
 import { createServer } from 'node:http';
 import type { Server } from 'node:net';
-import { createHttp2Server } from '../common/http-server.js';
-import type { Logger } from '../common/logger.js';
-import type { StreamRequest } from './access/stream-access.js';
-import { authorizeWith } from './access/stream-access.js';
-import { parseHostPort } from './identity/host-port.js';
-import type { SecurityOptions } from './identity/security-options.js';
-import { checkSecurity } from './identity/security-options.js';
+import { createHttp2Server } from '../../common/http-server.js';
+import type { Logger } from '../../common/logger.js';
+import type { StreamRequest } from '../access/stream-access.js';
+import { authorizeWith } from '../access/stream-access.js';
+import { parseHostPort } from '../settings/host-port.js';
+import type { SecurityOptions } from '../settings/security-options.js';
+import { checkSecurity } from '../settings/security-options.js';
 import { openSecurity } from './security.js';
 
 /** Proxies keep idle connections for a minute. Closing one before they do may fail a request. */

@@ -1,5 +1,5 @@
 /** Keeps exceptions of the application's logger and event listeners out of the node. */
-import type { Logger } from '../common/logger.js';
+import type { Logger } from '../../common/logger.js';
 
 /** Reports the first failure as a process warning, because the logger may be what has failed. */
 export function isolated<Arguments extends unknown[]>(
