@@ -95,6 +95,8 @@ export const errorCodes = {
   LIMIT_INVALID: facts('INVALID_ARGUMENT', 'no', 'usage'),
   /** No member has this ID. Use one listed by `status`. */
   UNKNOWN_NODE: facts('NOT_FOUND', 'no', 'usage'),
+  /** The named log does not exist or was deleted. Use one listed by `loglog logs list`. */
+  UNKNOWN_LOG: facts('NOT_FOUND', 'no', 'usage'),
 
   // Conflicts with the state of the log.
 

@@ -1,0 +1,128 @@
+/** Named logs: what a node reports about them, and the changes that it accepts. */
+import { LogLogError } from './errors.js';
+
+/** Named logs in a cluster. */
+export const logsMax = 64;
+
+/** Replicas of named logs on one node. */
+export const replicasPerNodeMax = 32;
+
+/** A named log inherits none of these from the nodes. Without them, it keeps every entry. */
+export interface LogRetention {
+  readonly retainBytes?: number;
+  readonly retainAgeMs?: number;
+  readonly archiveRetainAgeMs?: number;
+}
+
+/** What a node last reported about its replica, about once per second. */
+export interface ReplicaInfo {
+  readonly node: string;
+  /** Where clients reach the node. */
+  readonly address?: string;
+  /** Whether the node is reachable and has opened the replica. The offsets are 0 otherwise. */
+  readonly running: boolean;
+  /** The first offset on the node's disk. */
+  readonly firstOffset: number;
+  readonly commitOffset: number;
+  /** Why the replica has stopped, or why its leader cannot complete a move yet. */
+  readonly problem?: string;
+}
+
+export interface LogInfo {
+  readonly name: string;
+  /** The directory below `logs/`. It changes when a name is reused or a log is restored. */
+  readonly key: string;
+  /** Selects the log as `clusterId` of a request. Absent while the log is being created. */
+  readonly id?: string;
+  readonly state: 'creating' | 'ready' | 'moving';
+  /** The intended number of replicas. `nodes` is shorter if the cluster was too small for it. */
+  readonly replicaCount: number;
+  /** The nodes that hold the log once any move is complete, sorted. */
+  readonly nodes: readonly string[];
+  /** Includes the replicas that a move is about to remove. */
+  readonly replicas: readonly ReplicaInfo[];
+  readonly leader?: string;
+  readonly retention: LogRetention;
+  /** The service that depends on the log, such as `streams`. Only nodes that run it receive replicas. */
+  readonly owner?: string;
+}
+
+export interface LogHost {
+  readonly id: string;
+  readonly address?: string;
+  /** As seen by the node that replies. */
+  readonly reachable: boolean;
+  /** The services that run on the node; see `LogInfo.owner`. */
+  readonly services: readonly string[];
+}
+
+/** A replica that the catalogue does not list: it was restored or recovered, or the catalogue was. */
+export interface UnregisteredReplica {
+  readonly name: string;
+  readonly key: string;
+  readonly node: string;
+}
+
+export interface ListLogsRequest {
+  /** Includes every change that was complete before the call. Requires a quorum of the default log. */
+  readonly linearizable: boolean;
+  readonly clusterId?: string;
+}
+
+export interface ListLogsReply {
+  /** Sorted by name. */
+  readonly logs: readonly LogInfo[];
+  readonly nodes: readonly LogHost[];
+  readonly unregistered: readonly UnregisteredReplica[];
+}
+
+/** Every change is idempotent. */
+export type LogChange =
+  | {
+      readonly type: 'create';
+      readonly name: string;
+      /** 1, 3 or 5. By default 3, or 1 in a cluster of fewer nodes. */
+      readonly replicaCount?: number;
+      /** By default, the reachable nodes with the fewest replicas. */
+      readonly nodes?: readonly string[];
+      readonly retention?: LogRetention;
+      readonly owner?: string;
+    }
+  /** Supersedes a move that is in progress. */
+  | { readonly type: 'move'; readonly key: string; readonly nodes: readonly string[] }
+  /** Replaces all retention settings. */
+  | { readonly type: 'retain'; readonly key: string; readonly retention: LogRetention }
+  /** `owner` must match that of the log. */
+  | { readonly type: 'delete'; readonly key: string; readonly owner?: string }
+  /** Registers a replica. `replaces` is the key of the log that has its name now, if there is one. */
+  | { readonly type: 'adopt'; readonly key: string; readonly replaces?: string };
+
+export interface ChangeLogsRequest {
+  readonly change: LogChange;
+  readonly clusterId?: string;
+}
+
+export interface ChangeLogsReply {
+  /** Absent after a deletion. */
+  readonly log?: LogInfo;
+}
+
+export interface CatalogueService {
+  listLogs(request: ListLogsRequest, signal: AbortSignal): Promise<ListLogsReply>;
+  /**
+   * Only the leader of the default log accepts it. It replies when the change is committed. A creation or move
+   * continues in the background, until the state is `ready`.
+   */
+  changeLogs(request: ChangeLogsRequest, signal: AbortSignal): Promise<ChangeLogsReply>;
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function checkLogName(name: unknown): asserts name is string {
+  if (typeof name === 'string' && /^[a-z0-9][a-z0-9._-]{0,62}$/.test(name)) return;
+  const shown = typeof name === 'string' ? JSON.stringify(name.slice(0, 80)) : typeof name;
+  throw new LogLogError(
+    'INVALID_ARGUMENT',
+    'a log name must be 1 to 63 lower-case letters, digits, dots, dashes or underscores, and start ' +
+      `with a letter or digit, got ${shown}`,
+  );
+}
