@@ -1,14 +1,16 @@
 /** The package's entry: the client, the node to embed, and what they have in common. */
 import { EventEmitter } from 'node:events';
 import type { Client } from './client/client.js';
-import { PortService } from './client/port-service.js';
+import { PortChannel } from './client/port-channel.js';
+import { remoteService } from './client/remote-service.js';
 import { createTracedClient } from './client/traced-client.js';
 import type { Transport } from './client/transport.js';
 import { grpcTransportAs, withLocalNode } from './client/transport.js';
 import { systemClock, systemRandom } from './common/system.js';
 import { loadTracing } from './common/tracing.js';
 import { LogLogError } from './proto/errors.js';
-import type { LeaderChange, LogLogService, NodeStatus } from './proto/service.js';
+import type { NodeApi } from './proto/methods.js';
+import type { LeaderChange, NodeStatus } from './proto/service.js';
 import { withProtocolVersion } from './proto/service.js';
 import type {
   DeprecatedNodeOptions,
@@ -76,11 +78,11 @@ export class Node extends EventEmitter<NodeEvents> {
   /** The option `logger`. Machines and streams on this node use it by default. */
   readonly logger: NodeOptions['logger'];
   readonly #server: RunningNode;
-  readonly #service: LogLogService;
+  readonly #service: NodeApi;
   /** To them, a client of this node shows its certificate. */
   readonly #others: Transport;
 
-  private constructor(server: RunningNode, service: LogLogService, { tls, logger }: NodeOptions) {
+  private constructor(server: RunningNode, service: NodeApi, { tls, logger }: NodeOptions) {
     super();
     this.logger = logger && isolatedLogger(logger);
     this.#others = grpcTransportAs(tls === undefined ? {} : { tls });
@@ -119,10 +121,10 @@ export class Node extends EventEmitter<NodeEvents> {
       node = new Node(server, server.service, options);
     } else {
       const thread = await NodeThread.start(options, onEvent);
-      const service = new PortService(thread.port);
+      const channel = new PortChannel(thread.port);
       const gone = new LogLogError('SHUTTING_DOWN', 'the node has stopped');
-      void thread.ended.then(() => service.abandon(gone));
-      node = new Node(thread, service, options);
+      void thread.ended.then(() => channel.abandon(gone));
+      node = new Node(thread, remoteService(channel), options);
     }
     return node;
   }

@@ -1,10 +1,10 @@
-/** A node that is reached by messages: the calls of LogLogService as messages of loglog.proto. */
+/** A node that is reached by messages: the calls of NodeApi as messages of loglog.proto. */
 import type { MethodDefinition } from '@grpc/grpc-js';
 import type { UploadRequest } from '../proto/client-codec.js';
 import type { LogLogError, Outcome } from '../proto/errors.js';
-import { loglogMethods } from '../proto/grpc.js';
+import type { NodeApi, NodeMethod } from '../proto/methods.js';
+import { forwardUnary, loglogMethods, unaryMethods } from '../proto/methods.js';
 import type {
-  LogLogService,
   TailHandlers,
   TailRequest,
   TailStream,
@@ -31,91 +31,66 @@ export interface StreamHandlers {
   onClose(error?: LogLogError): void;
 }
 
-/** `outcome` is that of a request that gets no reply. */
-export abstract class RemoteService implements LogLogService {
-  append: LogLogService['append'] = (request, signal) =>
-    this.call(loglogMethods.append, request, 'unknown', signal);
-
-  read: LogLogService['read'] = (request, signal) =>
-    this.call(loglogMethods.read, request, 'none', signal);
-
-  end: LogLogService['end'] = (request, signal) =>
-    this.call(loglogMethods.end, request, 'none', signal);
-
-  status: LogLogService['status'] = (request, signal) =>
-    this.call(loglogMethods.status, request, 'none', signal);
-
-  transfer: LogLogService['transfer'] = (request, signal) =>
-    this.call(loglogMethods.transfer, request, 'unknown', signal);
-
-  trim: LogLogService['trim'] = (request, signal) =>
-    this.call(loglogMethods.trim, request, 'unknown', signal);
-
-  changeMembers: LogLogService['changeMembers'] = (request, signal) =>
-    this.call(loglogMethods.changeMembers, request, 'unknown', signal);
-
-  saveCursor: LogLogService['saveCursor'] = (request, signal) =>
-    this.call(loglogMethods.saveCursor, request, 'unknown', signal);
-
-  readCursors: LogLogService['readCursors'] = (request, signal) =>
-    this.call(loglogMethods.readCursors, request, 'none', signal);
-
-  readBase: LogLogService['readBase'] = (request, signal) =>
-    this.call(loglogMethods.readBase, request, 'none', signal);
-
-  write: LogLogService['write'] = (hello, handlers) =>
-    this.#upload(loglogMethods.write, hello, handlers);
-
-  stage: LogLogService['stage'] = (hello, handlers) =>
-    this.#upload(loglogMethods.stage, hello, handlers);
-
-  tail(request: TailRequest, handlers: TailHandlers): TailStream {
-    const stream = this.open(loglogMethods.tail, 'none', handlers);
-    stream.onMessage((page) => handlers.onPage(page));
-    stream.write({ type: 'start', request });
-    return {
-      credit: (pages) => stream.write({ type: 'credits', pages }),
-      finish: () => stream.finish(),
-      close: () => stream.close(),
-    };
-  }
-
+/** Carries messages to a node. `outcome` is that of a request that gets no reply. */
+export interface Channel {
   /** One request, one reply. */
-  protected abstract call<Request, Reply>(
+  call<Request, Reply>(
     method: MethodDefinition<Request, Reply>,
     request: Request,
     outcome: Outcome,
     signal: AbortSignal,
   ): Promise<Reply>;
-
-  protected abstract open<Request, Reply>(
+  open<Request, Reply>(
     method: MethodDefinition<Request, Reply>,
     outcome: Outcome,
     handlers: StreamHandlers,
   ): MessageStream<Request, Reply>;
+}
 
-  #upload<Hello, Message extends { readonly body: Buffer }, Reply>(
-    method: MethodDefinition<UploadRequest<Hello, Message>, Reply>,
-    hello: Hello,
-    handlers: UploadHandlers<Reply>,
-  ): UploadStream<Message> {
-    const stream = this.open(method, 'unknown', handlers);
-    stream.onMessage((reply) => handlers.onReply(reply));
-    stream.write({ type: 'hello', hello });
-    let bytesUnsent = 0;
-    return {
-      send(message) {
-        const { length } = message.body;
-        bytesUnsent += length;
-        stream.write({ type: 'message', message }, () => {
-          const wasFull = bytesUnsent > bytesUnsentMax;
-          bytesUnsent -= length;
-          if (wasFull && bytesUnsent <= bytesUnsentMax && !stream.isClosed) handlers.onDrain();
-        });
-        return bytesUnsent <= bytesUnsentMax;
-      },
-      finish: () => stream.finish(),
-      close: () => stream.close(),
-    };
-  }
+export function remoteService(channel: Channel): NodeApi {
+  return {
+    ...forwardUnary((name, request, signal) =>
+      channel.call(unaryMethods[name], request, unaryMethods[name].outcome, signal),
+    ),
+    write: (hello, handlers) => upload(channel, loglogMethods.write, hello, handlers),
+    stage: (hello, handlers) => upload(channel, loglogMethods.stage, hello, handlers),
+    tail: (request, handlers) => tail(channel, request, handlers),
+  };
+}
+
+function tail(channel: Channel, request: TailRequest, handlers: TailHandlers): TailStream {
+  const stream = channel.open(loglogMethods.tail, loglogMethods.tail.outcome, handlers);
+  stream.onMessage((page) => handlers.onPage(page));
+  stream.write({ type: 'start', request });
+  return {
+    credit: (pages) => stream.write({ type: 'credits', pages }),
+    finish: () => stream.finish(),
+    close: () => stream.close(),
+  };
+}
+
+function upload<Hello, Message extends { readonly body: Buffer }, Reply>(
+  channel: Channel,
+  method: NodeMethod<UploadRequest<Hello, Message>, Reply>,
+  hello: Hello,
+  handlers: UploadHandlers<Reply>,
+): UploadStream<Message> {
+  const stream = channel.open(method, method.outcome, handlers);
+  stream.onMessage((reply) => handlers.onReply(reply));
+  stream.write({ type: 'hello', hello });
+  let bytesUnsent = 0;
+  return {
+    send(message) {
+      const { length } = message.body;
+      bytesUnsent += length;
+      stream.write({ type: 'message', message }, () => {
+        const wasFull = bytesUnsent > bytesUnsentMax;
+        bytesUnsent -= length;
+        if (wasFull && bytesUnsent <= bytesUnsentMax && !stream.isClosed) handlers.onDrain();
+      });
+      return bytesUnsent <= bytesUnsentMax;
+    },
+    finish: () => stream.finish(),
+    close: () => stream.close(),
+  };
 }

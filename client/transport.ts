@@ -8,17 +8,17 @@ import { errorFromGrpc } from '../proto/grpc.js';
 import type { Outcome } from '../proto/errors.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { batchBytesMax } from '../proto/limits.js';
-import type { LogLogService } from '../proto/service.js';
+import type { NodeApi } from '../proto/methods.js';
 import { AbandonedCalls } from './abandoned-calls.js';
 import { reasonOf } from './call-scope.js';
 import type { ClientTls } from './channel-credentials.js';
 import { channelCredentials } from './channel-credentials.js';
-import type { MessageStream, StreamHandlers } from './remote-service.js';
-import { RemoteService } from './remote-service.js';
+import type { Channel, MessageStream, StreamHandlers } from './remote-service.js';
+import { remoteService } from './remote-service.js';
 
 /** Connects when it is first used, and again after every failure. */
 export interface Connection {
-  readonly service: LogLogService;
+  readonly service: NodeApi;
   close(): void;
 }
 
@@ -29,11 +29,7 @@ export interface Transport {
 }
 
 /** Calls the node at `address` directly, and reaches all others through `others`. */
-export function withLocalNode(
-  address: string,
-  service: LogLogService,
-  others: Transport,
-): Transport {
+export function withLocalNode(address: string, service: NodeApi, others: Transport): Transport {
   return {
     open: (wanted) =>
       wanted === address ? { service, close: () => undefined } : others.open(wanted),
@@ -82,8 +78,8 @@ export function grpcTransportAs({ tls, token }: ClientIdentity): Transport {
         ...proxyOptions(address),
         ...options,
       });
-      const service = new GrpcService(client, metadata);
-      return { service, close: () => service.close() };
+      const channel = new GrpcChannel(client, metadata);
+      return { service: remoteService(channel), close: () => channel.close() };
     },
   };
 }
@@ -99,13 +95,12 @@ export const grpcTransport = grpcTransportAs({});
 /** What is sent with a call, besides these headers. */
 type MetadataWith = (headers?: Readonly<Record<string, string>>) => Metadata;
 
-class GrpcService extends RemoteService {
+class GrpcChannel implements Channel {
   readonly #client: Client;
   readonly #metadata: MetadataWith;
   readonly #abandoned = new AbandonedCalls(systemClock);
 
   constructor(client: Client, metadata: MetadataWith) {
-    super();
     this.#client = client;
     this.#metadata = metadata;
   }
@@ -115,7 +110,7 @@ class GrpcService extends RemoteService {
     this.#client.close();
   }
 
-  protected override open<Request, Reply>(
+  open<Request, Reply>(
     { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Reply>,
     outcome: Outcome,
     handlers: StreamHandlers,
@@ -136,7 +131,7 @@ class GrpcService extends RemoteService {
     return new GrpcStream(stream, outcome, handlers, this.#abandoned);
   }
 
-  protected override call<Request, Reply>(
+  call<Request, Reply>(
     method: MethodDefinition<Request, Reply>,
     request: Request,
     outcome: Outcome,

@@ -3,49 +3,25 @@
  * bytes on the wire; an absent text is empty on the wire.
  */
 import { chainBytes } from './batch.js';
-import type { WireErrorDetail, WireLeaderChange } from './error-codec.js';
-import {
-  errorFromWire,
-  errorToWire,
-  leaderFromWire,
-  leaderToWire,
-  present,
-  schema,
-} from './error-codec.js';
+import { errorFromWire, errorToWire, leaderFromWire, leaderToWire } from './error-codec.js';
 import type { MessageParts } from './message-parts.js';
+import type * as Wire from './messages.js';
+import { message, schema, withoutEmpty } from './schema.js';
 import type {
-  Acknowledgement,
-  AppendReply,
-  AppendRequest,
-  BasePiece,
-  EndReply,
-  LogLogService,
   NodeAddress,
   NodeStatus,
   Page,
-  ReadBaseRequest,
-  ReadRequest,
-  RepairCounters,
   Role,
   StagedBody,
-  StagedCounters,
   StageHello,
   StageReply,
   TailRequest,
-  TransferReply,
-  TrimReply,
-  TrimRequest,
-  VersionRange,
   WriteBatch,
   WriteHello,
   WriteReply,
 } from './service.js';
 import type { Codec } from './wire.js';
 import { bytesToHex, hexToBytes, malformed, required, WireEnum } from './wire.js';
-
-export type EndRequest = Parameters<LogLogService['end']>[0];
-export type StatusRequest = Parameters<LogLogService['status']>[0];
-export type TransferRequest = Parameters<LogLogService['transfer']>[0];
 
 /** What a client sends on a stream of batches or bodies: the hello first, and only then. */
 export type UploadRequest<Hello, Message> =
@@ -62,46 +38,12 @@ export type TailMessage =
     }
   | { readonly type: 'credits'; readonly pages: number };
 
-interface WireAppendRequest {
-  readonly entries: readonly Buffer[];
-  readonly expect?: number;
-  readonly token?: Buffer;
-  readonly clusterId: string;
-  readonly key: string;
-}
-const wireAppendRequest = schema.message<WireAppendRequest>('AppendRequest');
-
-export const appendRequest: Codec<AppendRequest> = {
-  encode: (request) => wireAppendRequest.encode(request),
-  decode(bytes) {
-    const { clusterId, key, ...rest } = wireAppendRequest.decode(bytes);
-    return { ...rest, ...present('clusterId', clusterId), ...present('key', key) };
-  },
-};
-
-interface WireStageHello {
-  readonly versions: VersionRange | null;
-  readonly clusterId: string;
-  readonly producer: string;
-  readonly session: number;
-}
-
-function helloFromWire<Hello extends WireStageHello>({
-  versions,
-  clusterId,
-  producer,
-  ...rest
-}: Hello) {
+function helloFromWire({ versions, ...hello }: Wire.StageHello): StageHello {
   return {
-    ...rest,
+    ...withoutEmpty(hello, ['clusterId', 'producer']),
     versions: required(versions, 'the range of versions'),
-    ...present('clusterId', clusterId),
-    ...present('producer', producer),
   };
 }
-
-/** Whom a hello means that names neither cluster nor producer. */
-const anyone = { clusterId: '', producer: '' };
 
 /** 0 means data. */
 const batchKinds = { data: 1, fence: 4, unknown: undefined } as const;
@@ -111,22 +53,22 @@ function batchKindFromWire(value: number): WriteBatch['kind'] {
   return value === batchKinds.fence ? 'fence' : 'unknown';
 }
 
-interface WireWriteRequest {
-  readonly hello?: WireStageHello & { readonly epoch: number };
-  readonly batch?: Omit<WriteBatch, 'kind'> & { readonly kind: number };
-}
-const wireWriteRequest = schema.message<WireWriteRequest>('WriteRequest');
-const wireWriteBatch = schema.submessageInParts<WireWriteRequest, 'batch'>('WriteRequest', 'batch');
+const wireWriteRequest = message('WriteRequest');
+const wireWriteBatch = schema.submessageInParts<Wire.WriteRequest, 'batch'>(
+  'WriteRequest',
+  'batch',
+);
 
 export const writeRequest: Codec<UploadRequest<WriteHello, WriteBatch>> = {
   ...encodedInParts((request) =>
     request.type === 'hello'
-      ? [wireWriteRequest.encode({ hello: { ...anyone, ...request.hello } }), nothing]
+      ? [wireWriteRequest.encode({ hello: request.hello }), nothing]
       : wireWriteBatch({ ...request.message, kind: batchKinds[request.message.kind] }),
   ),
   decode(bytes) {
     const { hello, batch } = wireWriteRequest.decode(bytes);
-    if (hello !== undefined) return { type: 'hello', hello: helloFromWire(hello) };
+    if (hello !== undefined)
+      return { type: 'hello', hello: { ...helloFromWire(hello), epoch: hello.epoch } };
     if (batch === undefined) throw malformed('write request is empty');
     return { type: 'message', message: { ...batch, kind: batchKindFromWire(batch.kind) } };
   },
@@ -138,17 +80,13 @@ function encodedInParts<Value>(encodeInParts: (value: Value) => MessageParts) {
   return { encodeInParts, encode: (value: Value) => Buffer.concat(encodeInParts(value)) };
 }
 
-interface WireStageRequest {
-  readonly hello?: WireStageHello;
-  readonly body?: StagedBody;
-}
-const wireStageRequest = schema.message<WireStageRequest>('StageRequest');
-const wireStagedBody = schema.submessageInParts<WireStageRequest, 'body'>('StageRequest', 'body');
+const wireStageRequest = message('StageRequest');
+const wireStagedBody = schema.submessageInParts<Wire.StageRequest, 'body'>('StageRequest', 'body');
 
 export const stageRequest: Codec<UploadRequest<StageHello, StagedBody>> = {
   ...encodedInParts((request) =>
     request.type === 'hello'
-      ? [wireStageRequest.encode({ hello: { ...anyone, ...request.hello } }), nothing]
+      ? [wireStageRequest.encode({ hello: request.hello }), nothing]
       : wireStagedBody(request.message),
   ),
   decode(bytes) {
@@ -159,137 +97,40 @@ export const stageRequest: Codec<UploadRequest<StageHello, StagedBody>> = {
   },
 };
 
-interface WireReadRequest {
-  readonly offset: number;
-  readonly limit: number;
-  readonly waitMs: number;
-  readonly clusterId: string;
-}
-const wireReadRequest = schema.message<WireReadRequest>('ReadRequest');
-
-export const readRequest: Codec<ReadRequest> = {
-  encode: (request) => wireReadRequest.encode(request),
-  decode(bytes) {
-    const { clusterId, ...rest } = wireReadRequest.decode(bytes);
-    return { ...rest, ...present('clusterId', clusterId) };
-  },
-};
-
-interface WireTailRequest {
-  readonly start?: WireTailStart;
-  readonly credits?: number;
-}
-interface WireTailStart {
-  readonly offset: number;
-  readonly limit: number;
-  readonly clusterId: string;
-  readonly credits: number;
-}
-const wireTailRequest = schema.message<WireTailRequest>('TailRequest');
+const wireTailRequest = message('TailRequest');
 
 export const tailMessage: Codec<TailMessage> = {
   encode(message) {
     if (message.type === 'credits') return wireTailRequest.encode({ credits: message.pages });
-    const { clusterId = '', ...rest } = message.request;
-    return wireTailRequest.encode({ start: { ...rest, clusterId, credits: message.pages ?? 0 } });
+    return wireTailRequest.encode({ start: { ...message.request, credits: message.pages } });
   },
   decode(bytes) {
     const { start, credits } = wireTailRequest.decode(bytes);
     if (start === undefined) return { type: 'credits', pages: credits ?? 0 };
-    const { clusterId, credits: pages, ...rest } = start;
-    const request = { ...rest, ...present('clusterId', clusterId) };
+    const { credits: pages, ...rest } = start;
+    const request = withoutEmpty(rest, ['clusterId']);
     return { type: 'start', request, ...(pages > 0 && { pages }) };
   },
 };
 
-const wireEndRequest = schema.message<{ linearizable: boolean; clusterId: string }>('EndRequest');
+export const nodeFromWire = (node: Wire.NodeAddress): NodeAddress =>
+  withoutEmpty(node, ['address']);
 
-export const endRequest: Codec<EndRequest> = {
-  encode: (request) => wireEndRequest.encode(request),
-  decode(bytes) {
-    const { linearizable, clusterId } = wireEndRequest.decode(bytes);
-    return { linearizable, ...present('clusterId', clusterId) };
-  },
-};
-
-const wireStatusRequest = schema.message<{ clusterId: string }>('StatusRequest');
-
-export const statusRequest: Codec<StatusRequest> = {
-  encode: (request) => wireStatusRequest.encode(request),
-  decode: (bytes) => present('clusterId', wireStatusRequest.decode(bytes).clusterId),
-};
-
-const wireTransferRequest = schema.message<{ to: string; clusterId: string }>('TransferRequest');
-
-export const transferRequest: Codec<TransferRequest> = {
-  encode: (request) => wireTransferRequest.encode(request),
-  decode(bytes) {
-    const { to, clusterId } = wireTransferRequest.decode(bytes);
-    return { ...present('to', to), ...present('clusterId', clusterId) };
-  },
-};
-
-const wireTrimRequest = schema.message<{ before: number; clusterId: string }>('TrimRequest');
-
-export const trimRequest: Codec<TrimRequest> = {
-  encode: (request) => wireTrimRequest.encode(request),
-  decode(bytes) {
-    const { before, clusterId } = wireTrimRequest.decode(bytes);
-    return { before, ...present('clusterId', clusterId) };
-  },
-};
-
-const wireReadBase = schema.message<{ position: number; clusterId: string }>('ReadBaseRequest');
-
-export const readBaseRequest: Codec<ReadBaseRequest> = {
-  encode: (request) => wireReadBase.encode(request),
-  decode(bytes) {
-    const { position, clusterId } = wireReadBase.decode(bytes);
-    return { position, ...present('clusterId', clusterId) };
-  },
-};
-
-export const readBaseReply: Codec<BasePiece> = schema.message<BasePiece>('ReadBaseResponse');
-export const trimReply: Codec<TrimReply> = schema.message<TrimReply>('TrimResponse');
-
-export type WireNode = Required<NodeAddress>;
-
-export const nodeToWire = ({ address = '', ...node }: NodeAddress): WireNode => ({
-  address,
-  ...node,
-});
-
-export const nodeFromWire = ({ address, ...node }: WireNode): NodeAddress => ({
-  ...node,
-  ...present('address', address),
-});
-
-export const appendReply: Codec<AppendReply> = schema.message<AppendReply>('AppendResponse');
 export const readReply = pageCodec('ReadResponse');
 export const tailReply = pageCodec('TailResponse');
-export const endReply: Codec<EndReply> = schema.message<EndReply>('EndResponse');
-export const transferReply: Codec<TransferReply> =
-  schema.message<TransferReply>('TransferResponse');
 
-function pageCodec(name: string): Codec<Page> {
-  const { encodeInParts, decode } = schema.messageInParts<Page>(name);
+function pageCodec(name: 'ReadResponse' | 'TailResponse'): Codec<Page> {
+  const { encodeInParts, decode } = schema.messageInParts<Wire.Messages[typeof name]>(name);
   return { ...encodedInParts(encodeInParts), decode };
 }
 
-interface WireWriteReply {
-  readonly welcome?: Omit<Extract<WriteReply, { type: 'welcome' }>, 'type' | 'last'> & {
-    readonly last: Acknowledgement | null;
-  };
-  readonly acknowledged?: { readonly items: readonly Acknowledgement[] };
-  readonly rejected?: { readonly sequence: number; readonly error: WireErrorDetail | null };
-}
-const wireWriteReply = schema.message<WireWriteReply>('WriteResponse');
+const wireWriteReply = message('WriteResponse');
 
 export const writeReply: Codec<WriteReply> = {
   encode(reply) {
     switch (reply.type) {
       case 'welcome':
-        return wireWriteReply.encode({ welcome: { ...reply, last: reply.last ?? null } });
+        return wireWriteReply.encode({ welcome: reply });
       case 'acknowledged':
         return wireWriteReply.encode({ acknowledged: { items: reply.acknowledgements } });
       case 'rejected': {
@@ -313,17 +154,7 @@ export const writeReply: Codec<WriteReply> = {
   },
 };
 
-interface WireStageReply {
-  readonly welcome?: {
-    readonly version: number;
-    readonly clusterId: string;
-    readonly nodeId: string;
-    readonly leader: WireLeaderChange | null;
-  };
-  readonly leader?: WireLeaderChange;
-  readonly missing?: { readonly sequences: readonly number[] };
-}
-const wireStageReply = schema.message<WireStageReply>('StageResponse');
+const wireStageReply = message('StageResponse');
 
 export const stageReply: Codec<StageReply> = {
   encode(reply) {
@@ -352,19 +183,7 @@ export const stageReply: Codec<StageReply> = {
   },
 };
 
-interface WireStatusReply extends Omit<
-  NodeStatus,
-  'versions' | 'role' | 'leader' | 'chain' | 'nodes' | 'staged' | 'repairs'
-> {
-  readonly versions: VersionRange | null;
-  readonly role: number;
-  readonly leader: WireLeaderChange | null;
-  readonly chain: Buffer;
-  readonly nodes: readonly WireNode[];
-  readonly staged: StagedCounters | null;
-  readonly repairs: RepairCounters | null;
-}
-const wireStatusReply = schema.message<WireStatusReply>('StatusResponse');
+const wireStatusReply = message('StatusResponse');
 
 const roles = new WireEnum<Role>(['follower', 'candidate', 'leader']);
 
@@ -375,7 +194,6 @@ export const statusReply: Codec<NodeStatus> = {
       role: roles.encode(status.role),
       leader: leaderToWire(status.leader.leader, status.leader.term),
       chain: hexToBytes(status.chain, chainBytes, 'the chain value'),
-      nodes: status.nodes.map(nodeToWire),
     }),
   decode(bytes) {
     const status = wireStatusReply.decode(bytes);

@@ -1,55 +1,30 @@
 /** Errors and leaders on the wire, which are part of several messages of loglog.proto. */
 import type { ErrorCode, LeaderHint, Outcome, Retry } from './errors.js';
 import { errorCodes, LogLogError } from './errors.js';
-import { loglogSchema } from './generated.js';
+import type * as Wire from './messages.js';
+import { message, withoutEmpty } from './schema.js';
 import type { LeaderChange } from './service.js';
-import type { Codec } from './wire.js';
-import { Schema, WireEnum } from './wire.js';
+import type { Codec, Sparse } from './wire.js';
+import { WireEnum } from './wire.js';
 
-export const schema = new Schema(loglogSchema, 'loglog.v1');
-
-/** `{ [name]: text }`, or nothing if the text is empty. */
-export function present<Name extends string>(
-  name: Name,
-  text: string,
-): { [name in Name]?: string } {
-  return text === '' ? {} : ({ [name]: text } as { [name in Name]: string });
-}
-
-export interface WireLeaderChange {
-  readonly id: string;
-  readonly address: string;
-  readonly term: number;
-}
-
-export function leaderToWire(leader: LeaderHint | undefined, term: number): WireLeaderChange {
+export function leaderToWire(leader: LeaderHint | undefined, term: number): Wire.LeaderChange {
   return { id: leader?.id ?? '', address: leader?.address ?? '', term };
 }
 
-export function leaderFromWire({ id, address, term }: WireLeaderChange): LeaderChange {
-  return { term, ...(id !== '' && { leader: { id, ...present('address', address) } }) };
+export function leaderFromWire({ id, address, term }: Wire.LeaderChange): LeaderChange {
+  return { term, ...(id !== '' && { leader: withoutEmpty({ id, address }, ['address']) }) };
 }
 
-export interface WireErrorDetail {
-  readonly code: string;
-  readonly message: string;
-  readonly retry: number;
-  readonly outcome: number;
-  readonly leader: WireLeaderChange | null;
-  readonly firstOffset?: number | undefined;
-  readonly end?: number | undefined;
-  readonly limit?: number | undefined;
-}
 const outcomes = new WireEnum<Outcome>(['none', 'unknown']);
 const retries = new WireEnum<Retry>(['safe', 'may-duplicate', 'no']);
-const wireErrorDetail = schema.message<WireErrorDetail>('ErrorDetail');
+const wireErrorDetail = message('ErrorDetail');
 
 export const errorDetail: Codec<LogLogError> = {
   encode: (error) => wireErrorDetail.encode(errorToWire(error)),
   decode: (bytes) => errorFromWire(wireErrorDetail.decode(bytes)),
 };
 
-export function errorToWire(error: LogLogError): WireErrorDetail {
+export function errorToWire(error: LogLogError): Sparse<Wire.ErrorDetail> {
   const { code, message, firstOffset, end, limit } = error;
   const retry = retries.encode(error.retry);
   const outcome = outcomes.encode(error.outcome);
@@ -57,7 +32,7 @@ export function errorToWire(error: LogLogError): WireErrorDetail {
   return { code, message, retry, outcome, leader, firstOffset, end, limit };
 }
 
-export function errorFromWire(detail: WireErrorDetail): LogLogError {
+export function errorFromWire(detail: Wire.ErrorDetail): LogLogError {
   const { code, message, leader, firstOffset, end, limit } = detail;
   const known = Object.hasOwn(errorCodes, code);
   const retry = retries.decode(detail.retry);
@@ -77,9 +52,4 @@ export function errorFromWire(detail: WireErrorDetail): LogLogError {
 }
 
 /** The shape of google.rpc.Status. */
-export interface RpcStatus {
-  readonly code: number;
-  readonly message: string;
-  readonly details: readonly { readonly typeUrl: string; readonly value: Buffer }[];
-}
-export const rpcStatus: Codec<RpcStatus> = schema.message<RpcStatus>('RpcStatus');
+export const rpcStatus: Codec<Wire.RpcStatus> = message('RpcStatus');

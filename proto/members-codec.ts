@@ -1,39 +1,25 @@
 /** The requests of operators as the bytes of loglog.proto. */
-import { nodeFromWire, nodeToWire } from './client-codec.js';
-import type { WireNode } from './client-codec.js';
-import { present, schema } from './error-codec.js';
-import type { ChangeMembersReply, ChangeMembersRequest, MemberChange } from './service.js';
+import { nodeFromWire } from './client-codec.js';
+import { chosen, message, messageWithOptional } from './schema.js';
+import type { ChangeMembersReply, ChangeMembersRequest } from './service.js';
 import type { Codec } from './wire.js';
-import { malformed } from './wire.js';
 
-type WireMemberChange = {
-  readonly [Type in MemberChange['type']]?: Omit<Extract<MemberChange, { type: Type }>, 'type'>;
-};
-const wireChangeMembers = schema.message<WireMemberChange & { readonly clusterId: string }>(
-  'ChangeMembersRequest',
-);
+const wireRequest = messageWithOptional('ChangeMembersRequest', ['clusterId']);
+const wireReply = message('ChangeMembersResponse');
 
 export const changeMembersRequest: Codec<ChangeMembersRequest> = {
-  encode: ({ change: { type, ...fields }, clusterId = '' }) =>
-    wireChangeMembers.encode({ clusterId, [type]: fields }),
+  encode: ({ change, clusterId }) => wireRequest.encode({ clusterId, [change.type]: change }),
   decode(bytes) {
-    const { clusterId, ...change } = wireChangeMembers.decode(bytes);
-    const [wanted] = Object.entries(change);
-    if (wanted === undefined) throw malformed('the membership change is missing or unknown');
-    const [type, fields] = wanted;
-    return { change: { type, ...fields } as MemberChange, ...present('clusterId', clusterId) };
+    const { clusterId, ...oneof } = wireRequest.decode(bytes);
+    const change = chosen(oneof, 'the membership change');
+    return { change, ...(clusterId !== undefined && { clusterId }) };
   },
 };
-const wireChangeMembersReply = schema.message<{
-  readonly nodes: readonly WireNode[];
-  readonly commitOffset: number;
-}>('ChangeMembersResponse');
 
 export const changeMembersReply: Codec<ChangeMembersReply> = {
-  encode: ({ nodes, ...rest }) =>
-    wireChangeMembersReply.encode({ nodes: nodes.map(nodeToWire), ...rest }),
+  encode: wireReply.encode,
   decode(bytes) {
-    const { nodes, ...rest } = wireChangeMembersReply.decode(bytes);
-    return { nodes: nodes.map(nodeFromWire), ...rest };
+    const { nodes, commitOffset } = wireReply.decode(bytes);
+    return { nodes: nodes.map(nodeFromWire), commitOffset };
   },
 };

@@ -13,7 +13,14 @@ export interface Codec<Value> {
 }
 
 /** What `encode` takes: a field that is left out or undefined has the default of its type. */
-type Sparse<Shape> = { readonly [Name in keyof Shape]?: Shape[Name] | undefined };
+export type Sparse<Shape> = {
+  readonly [Name in keyof Shape]?: SparseField<Shape[Name]> | undefined;
+};
+type SparseField<Value> = Value extends readonly (infer Item)[]
+  ? readonly SparseField<Item>[]
+  : Value extends Buffer
+    ? Value
+    : Sparse<Value>;
 
 /**
  * A message with the fields of its .proto file in camelCase: 64-bit integers are numbers, bytes
@@ -61,7 +68,7 @@ export class Schema {
     this.#package = packageName;
   }
 
-  /** `Shape` has to be what the .proto file says; nothing can check it. */
+  /** `Shape` must match the .proto file. `message` in schema.ts supplies the generated type. */
   message<Shape extends object>(name: string): WireMessage<Shape> {
     const type = this.#root.lookupType(`${this.#package}.${name}`);
     const integers = integersOf(type, name);

@@ -5,6 +5,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
+import { messageTypes } from './message-types.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const tsc = join(
@@ -16,6 +17,10 @@ const run = (...args) =>
   execFileSync(process.execPath, [tsc, ...args], { cwd: root, stdio: 'inherit' });
 
 rmSync(join(root, 'dist'), { recursive: true, force: true });
+writeFileSync(
+  join(root, 'proto', 'messages.d.ts'),
+  messageTypes(join(root, 'proto', 'loglog', 'v1', 'loglog.proto'), 'loglog.v1'),
+);
 try {
   run('-p', '.');
   run('-p', 'server/raft'); // the pure core, compiled without Node's types: it cannot name the outside world
@@ -37,6 +42,6 @@ const constants = Object.entries(generated).map(
 writeFileSync(join(root, 'dist', 'proto', 'generated.js'), constants.join(''));
 cpSync(join(root, 'proto'), join(root, 'dist', 'proto'), {
   recursive: true,
-  filter: (path) => path.endsWith('.proto') || statSync(path).isDirectory(),
+  filter: (path) => /(\.proto|messages\.d\.ts)$/.test(path) || statSync(path).isDirectory(),
 });
 chmodSync(join(root, 'dist', 'cli', 'main.js'), 0o755);

@@ -20,7 +20,7 @@ const sources = [
   'bench',
   'test',
 ];
-const settings = ['package.json', 'tsconfig.json', join('scripts', 'build.mjs')];
+const settings = ['package.json', 'tsconfig.json', 'scripts'];
 
 /** Milliseconds since 1970; 0 for what does not exist. */
 function changedMs(path) {

@@ -5,8 +5,9 @@
 import type { Transport } from '../client/transport.js';
 import type { Clock, RandomSource } from '../common/clock.js';
 import type { LogLogError } from '../proto/errors.js';
+import type { NodeApi, UnaryApi } from '../proto/methods.js';
+import { forwardUnary } from '../proto/methods.js';
 import type {
-  LogLogService,
   TailHandlers,
   TailRequest,
   TailStream,
@@ -24,7 +25,7 @@ const messagesMax = 16;
 
 /** A process that serves clients. */
 export interface Server {
-  readonly service: LogLogService;
+  readonly service: NodeApi;
   readonly clock: ProcessClock;
 }
 
@@ -143,7 +144,7 @@ export class ClientNetwork {
   }
 
   /** Once the first message is there. */
-  #reach(way: ClientWay, serve: (service: LogLogService) => void): void {
+  #reach(way: ClientWay, serve: (service: NodeApi) => void): void {
     way.send('request', () => {
       const server = this.#serverAt(way.ends.address);
       if (server === undefined) return way.break();
@@ -165,19 +166,11 @@ export class ClientNetwork {
     return afterMessages > 0 ? null : lastMessage;
   }
 
-  #service(ends: WayEnds): LogLogService {
-    const ask = <T>(call: (service: LogLogService) => Promise<T>) => this.#ask(ends, call);
+  #service(ends: WayEnds): NodeApi {
     return {
-      append: (request, signal) => ask((service) => service.append(request, signal)),
-      read: (request, signal) => ask((service) => service.read(request, signal)),
-      end: (request, signal) => ask((service) => service.end(request, signal)),
-      status: (request, signal) => ask((service) => service.status(request, signal)),
-      transfer: (request, signal) => ask((service) => service.transfer(request, signal)),
-      trim: (request, signal) => ask((service) => service.trim(request, signal)),
-      changeMembers: (request, signal) => ask((service) => service.changeMembers(request, signal)),
-      saveCursor: (request, signal) => ask((service) => service.saveCursor(request, signal)),
-      readCursors: (request, signal) => ask((service) => service.readCursors(request, signal)),
-      readBase: (request, signal) => ask((service) => service.readBase(request, signal)),
+      ...forwardUnary((name, request, signal) =>
+        this.#ask(ends, (service: UnaryApi) => service[name](request, signal)),
+      ),
       write: (hello, handlers) =>
         this.#upload(ends, (service, server) => service.write(hello, server), handlers),
       stage: (hello, handlers) =>
@@ -186,7 +179,7 @@ export class ClientNetwork {
     };
   }
 
-  #ask<T>(ends: WayEnds, call: (service: LogLogService) => Promise<T>): Promise<T> {
+  #ask<T>(ends: WayEnds, call: (service: NodeApi) => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const way = this.#open(ends, reject);
       const settle = (run: () => void) =>
@@ -205,7 +198,7 @@ export class ClientNetwork {
 
   #upload<Message, Reply>(
     ends: WayEnds,
-    open: (service: LogLogService, handlers: UploadHandlers<Reply>) => UploadStream<Message>,
+    open: (service: NodeApi, handlers: UploadHandlers<Reply>) => UploadStream<Message>,
     handlers: UploadHandlers<Reply>,
   ): UploadStream<Message> {
     const way = this.#open(ends, (error) => handlers.onClose(error));

@@ -1,52 +1,62 @@
 /** A node's service for one client: each call needs its right, and stays within the client's limits. */
 import type { Caller } from '../../common/caller.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
+import type { NodeApi, ReplyOf, RequestOf, UnaryApi, UnaryName } from '../../proto/methods.js';
+import { forwardUnary, loglogMethods } from '../../proto/methods.js';
 import type {
   AppendReply,
   AppendRequest,
-  LogLogService,
   MakeRoom,
   Page,
   ReadRequest,
-  StagedBody,
-  StageHello,
-  StageReply,
   TailHandlers,
   TailRequest,
   TailStream,
   UploadHandlers,
   UploadStream,
-  WriteBatch,
-  WriteHello,
-  WriteReply,
 } from '../../proto/service.js';
 import type { Access } from './access.js';
-import type { Visitor } from './visitor.js';
+import type { Allowed, Visitor } from './visitor.js';
 
 /** For each caller, the service with the rights and limits of that client. */
 export function guard(
-  service: LogLogService,
+  service: NodeApi,
   access: Access,
-): (caller: Caller) => LogLogService | Promise<LogLogService> {
+): (caller: Caller) => NodeApi | Promise<NodeApi> {
+  const guarded = new WeakMap<Visitor, NodeApi>();
+  const apiOf = (visitor: Visitor): NodeApi => {
+    const api = guarded.get(visitor) ?? new GuardedService(service, visitor).api;
+    guarded.set(visitor, api);
+    return api;
+  };
   return (caller) => {
     const visitor = access.identify(caller);
-    return visitor instanceof Promise
-      ? visitor.then((found) => new GuardedService(service, found))
-      : new GuardedService(service, visitor);
+    return visitor instanceof Promise ? visitor.then(apiOf) : apiOf(visitor);
   };
 }
 
-class GuardedService implements LogLogService {
-  readonly #service: LogLogService;
+class GuardedService {
+  /** The calls that are listed here need more than the permission in the method table. */
+  readonly api: NodeApi = {
+    ...forwardUnary((name, request, signal) => this.#unary(name, request, signal)),
+    append: (request, signal) => this.#append(request, signal),
+    read: (request, signal, makeRoom) => this.#read(request, signal, makeRoom),
+    tail: (request, handlers) => this.#tail(request, handlers),
+    write: (hello, handlers) =>
+      this.#upload('write', handlers, (own) => this.#service.write(hello, own)),
+    stage: (hello, handlers) =>
+      this.#upload('stage', handlers, (own) => this.#service.stage(hello, own)),
+  };
+  readonly #service: NodeApi;
   readonly #visitor: Visitor;
 
-  constructor(service: LogLogService, visitor: Visitor) {
+  constructor(service: NodeApi, visitor: Visitor) {
     this.#service = service;
     this.#visitor = visitor;
   }
 
-  async append(request: AppendRequest, signal: AbortSignal): Promise<AppendReply> {
-    const { rules, usage } = this.#visitor.demand('append', 'append');
+  async #append(request: AppendRequest, signal: AbortSignal): Promise<AppendReply> {
+    const { rules, usage } = this.#demand('append', request);
     const { waitMs } = usage;
     if (waitMs > 0) {
       const message = `client ${rules.name} has exceeded its rate limit in the access file; retry in ${Math.ceil(waitMs)} ms`;
@@ -57,31 +67,27 @@ class GuardedService implements LogLogService {
     return this.#service.append(request, signal);
   }
 
-  write(hello: WriteHello, handlers: UploadHandlers<WriteReply>): UploadStream<WriteBatch> {
-    return this.#upload('write', handlers, (own) => this.#service.write(hello, own));
-  }
-
-  stage(hello: StageHello, handlers: UploadHandlers<StageReply>): UploadStream<StagedBody> {
-    return this.#upload('stage', handlers, (own) => this.#service.stage(hello, own));
-  }
-
-  async read(request: ReadRequest, signal: AbortSignal, makeRoom?: MakeRoom): Promise<Page> {
-    const { usage } = this.#visitor.demand('read', 'read');
+  async #read(request: ReadRequest, signal: AbortSignal, makeRoom?: MakeRoom): Promise<Page> {
+    const { usage } = this.#demand('read', request);
     const { waitMs } = usage;
     if (waitMs > 0)
       await new Promise<void>((resolve) => this.#visitor.clock.after(waitMs, resolve));
     const page = await this.#service.read(request, signal, makeRoom);
     // The right may have gone while the call waited for entries.
-    const { rules } = this.#visitor.demand('read', 'read');
+    const { rules } = this.#demand('read', request);
     usage.transferred(page.batches.length, rules.limits);
     return page;
   }
 
-  tail(request: TailRequest, handlers: TailHandlers): TailStream {
-    const { rules, usage, onClose } = this.#visitor.demandStream('tail', 'read', (error) => {
-      handlers.onClose(error);
-      stream.close();
-    });
+  #tail(request: TailRequest, handlers: TailHandlers): TailStream {
+    const { rules, usage, onClose } = this.#visitor.demandStream(
+      'tail',
+      loglogMethods.tail.right,
+      (error) => {
+        handlers.onClose(error);
+        stream.close();
+      },
+    );
     const stream = this.#service.tail(request, {
       makeRoom: () => handlers.makeRoom?.(),
       onPage(page) {
@@ -103,56 +109,18 @@ class GuardedService implements LogLogService {
     };
   }
 
-  async end(...request: Parameters<LogLogService['end']>): ReturnType<LogLogService['end']> {
-    this.#visitor.demand('end');
-    return this.#service.end(...request);
+  async #unary<Name extends UnaryName>(
+    name: Name,
+    request: RequestOf<Name>,
+    signal: AbortSignal,
+  ): Promise<ReplyOf<Name>> {
+    this.#demand(name, request);
+    const service: UnaryApi = this.#service;
+    return service[name](request, signal);
   }
 
-  async status(
-    ...request: Parameters<LogLogService['status']>
-  ): ReturnType<LogLogService['status']> {
-    this.#visitor.demand('status');
-    return this.#service.status(...request);
-  }
-
-  async readBase(
-    ...request: Parameters<LogLogService['readBase']>
-  ): ReturnType<LogLogService['readBase']> {
-    this.#visitor.demand('readBase', 'read');
-    return this.#service.readBase(...request);
-  }
-
-  async readCursors(
-    ...request: Parameters<LogLogService['readCursors']>
-  ): ReturnType<LogLogService['readCursors']> {
-    this.#visitor.demand('readCursors', 'read');
-    return this.#service.readCursors(...request);
-  }
-
-  async saveCursor(
-    ...request: Parameters<LogLogService['saveCursor']>
-  ): ReturnType<LogLogService['saveCursor']> {
-    this.#visitor.demand('saveCursor', 'read');
-    return this.#service.saveCursor(...request);
-  }
-
-  async trim(...request: Parameters<LogLogService['trim']>): ReturnType<LogLogService['trim']> {
-    this.#visitor.demand('trim', 'admin', request[0]);
-    return this.#service.trim(...request);
-  }
-
-  async transfer(
-    ...request: Parameters<LogLogService['transfer']>
-  ): ReturnType<LogLogService['transfer']> {
-    this.#visitor.demand('transfer', 'admin', request[0]);
-    return this.#service.transfer(...request);
-  }
-
-  async changeMembers(
-    ...request: Parameters<LogLogService['changeMembers']>
-  ): ReturnType<LogLogService['changeMembers']> {
-    this.#visitor.demand('changeMembers', 'admin', request[0]);
-    return this.#service.changeMembers(...request);
+  #demand(name: UnaryName, request: object): Allowed {
+    return this.#visitor.demand(name, loglogMethods[name].right, request);
   }
 
   #upload<Message extends { readonly body: Buffer }, Reply>(
@@ -160,11 +128,15 @@ class GuardedService implements LogLogService {
     handlers: UploadHandlers<Reply>,
     open: (handlers: UploadHandlers<Reply>) => UploadStream<Message>,
   ): UploadStream<Message> {
-    const { rules, usage, onClose } = this.#visitor.demandStream(call, 'append', (error) => {
-      // Batches without an answer may be in the log, or get there.
-      handlers.onClose(withOutcome(error, 'unknown'));
-      stream.close();
-    });
+    const { rules, usage, onClose } = this.#visitor.demandStream(
+      call,
+      loglogMethods[call].right,
+      (error) => {
+        // Batches without an answer may be in the log, or get there.
+        handlers.onClose(withOutcome(error, 'unknown'));
+        stream.close();
+      },
+    );
     let isFull = false;
     let isPaused = false;
     const goOn = () => {

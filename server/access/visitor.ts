@@ -92,7 +92,7 @@ export class Visitor {
   /** The same for a stream, which ends when the right does. Call the result when it has closed. */
   demandStream(
     call: string,
-    right: Right,
+    right: Right | undefined,
     end: (error: LogLogError) => void,
   ): Allowed & { readonly onClose: () => void } {
     const allowed = this.demand(call, right);

@@ -14,7 +14,7 @@ import { constants, performServerHandshake } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Caller } from '../../common/caller.js';
 import type { Logger } from '../../common/logger.js';
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import { GrpcCall } from './grpc-call.js';
 import { watchPath } from './health-methods.js';
 import type { ConnectionMemory, MemoryBudget } from './memory-budget.js';

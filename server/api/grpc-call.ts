@@ -8,7 +8,8 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { constants } from 'node:http2';
 import { LogLogError } from '../../proto/errors.js';
-import { loglogMethods, statusFromError } from '../../proto/grpc.js';
+import { statusFromError } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import type { ConnectionMemory, Lease } from './memory-budget.js';
 import { messageOverheadBytes, MessageReader, prefixBytes } from './message-reader.js';
@@ -35,9 +36,7 @@ const timerMsMax = 2 ** 31 - 1;
 
 /** Calls that may take effect although their deadline has passed. */
 const mutatingPaths: ReadonlySet<unknown> = new Set(
-  (['append', 'write', 'transfer', 'trim', 'changeMembers', 'saveCursor'] as const).map(
-    (name) => loglogMethods[name].path,
-  ),
+  Object.values(loglogMethods).flatMap(({ path, outcome }) => (outcome === 'none' ? [] : [path])),
 );
 
 const ok: CallStatus = { code: 0, details: '' };

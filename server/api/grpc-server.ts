@@ -1,4 +1,4 @@
-/** Serves a LogLogService to gRPC clients: loglog.proto. */
+/** Serves a NodeApi to gRPC clients: loglog.proto. */
 import type { Server as SocketServer, Socket } from 'node:net';
 import { createServer } from 'node:net';
 import { createServer as createSecureServer } from 'node:tls';
@@ -13,7 +13,7 @@ import { quiet } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';
 import { asLogLogError, grpcStatus } from '../../proto/errors.js';
 import { statusFromError } from '../../proto/grpc.js';
-import type { LogLogService } from '../../proto/service.js';
+import type { NodeApi } from '../../proto/methods.js';
 import { ClientConnections } from './client-connections.js';
 import { healthMethods } from './health-methods.js';
 import type { MemoryLimits } from './memory-budget.js';
@@ -33,7 +33,7 @@ export const clientMemory: MemoryLimits = {
 const connectionsMaxDefault = 4096;
 
 /** The service for a caller. Throws a LogLogError for one that gets none. */
-export type Admit = (caller: Caller) => LogLogService | Promise<LogLogService>;
+export type Admit = (caller: Caller) => NodeApi | Promise<NodeApi>;
 
 interface GrpcServerOptions extends ListenAddress {
   /** By default everybody gets the service as it is. */
@@ -59,7 +59,7 @@ export class GrpcServer {
   }
 
   /** Throws ADDRESS_IN_USE or CONFIG_INVALID when it cannot listen there. */
-  static async start(service: LogLogService, options: GrpcServerOptions): Promise<GrpcServer> {
+  static async start(service: NodeApi, options: GrpcServerOptions): Promise<GrpcServer> {
     const {
       logger = quiet,
       connectionsMax = connectionsMaxDefault,

@@ -1,15 +1,15 @@
-/** Serves a LogLogService to another thread of this process. */
+/** Serves a NodeApi to another thread of this process. */
 import type { Logger } from '../../common/logger.js';
 import { grpcStatus } from '../../proto/errors.js';
 import type { FromNode, Port, ToNode } from '../../proto/port.js';
 import { asBuffer, transferable } from '../../proto/port.js';
-import type { LogLogService } from '../../proto/service.js';
+import type { NodeApi } from '../../proto/methods.js';
 import type { CallHandlers, CallStatus, ServerCall } from './server-call.js';
 import { methodsOf } from './methods.js';
 
 type PortToClient = Port<FromNode, ToNode>;
 
-export function servePort(port: PortToClient, service: LogLogService, logger: Logger): void {
+export function servePort(port: PortToClient, service: NodeApi, logger: Logger): void {
   const methods = methodsOf(logger);
   const calls = new Map<number, PortCall>();
   port.on('message', (message) => {

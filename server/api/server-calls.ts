@@ -4,7 +4,7 @@ import { tracing } from '../../common/tracing.js';
 import type { TailMessage, UploadRequest } from '../../proto/client-codec.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { GrpcStatusWithDetail } from '../../proto/grpc.js';
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import type {
   LogLogService,
   MakeRoom,

@@ -6,7 +6,8 @@ import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { connect } from '../../index.js';
 import { grpcStatus } from '../../proto/errors.js';
-import { errorFromGrpc, loglogMethods } from '../../proto/grpc.js';
+import { errorFromGrpc } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
 import { serve } from './grpc-fixture.js';
 import {

@@ -5,7 +5,7 @@ import { connect as connectSocket, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { errorFromGrpc } from '../../proto/grpc.js';
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import { GrpcServer } from '../../server/api/grpc-server.js';
 import { callUnary, drain, grpcClient, openWrite, serve, until } from './grpc-fixture.js';
 import { RecordingService, status } from './recording-service.js';

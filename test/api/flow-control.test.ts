@@ -5,7 +5,7 @@ import { runInNewContext } from 'node:vm';
 import t from 'tap';
 import type { UploadRequest } from '../../proto/client-codec.js';
 import { writeRequest } from '../../proto/client-codec.js';
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import type { WriteBatch, WriteHello } from '../../proto/service.js';
 import {
   connectionWindowBytes,

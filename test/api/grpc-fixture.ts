@@ -2,7 +2,7 @@
 import type { ClientDuplexStream, MethodDefinition, ServiceError } from '@grpc/grpc-js';
 import { Client, credentials } from '@grpc/grpc-js';
 import type { Logger } from '../../common/logger.js';
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import { GrpcServer } from '../../server/api/grpc-server.js';
 import { RecordingService } from './recording-service.js';
 

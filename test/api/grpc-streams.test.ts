@@ -2,7 +2,7 @@ import type { ServiceError } from '@grpc/grpc-js';
 import t from 'tap';
 import { errorFromGrpc } from '../../proto/grpc.js';
 import { LogLogError } from '../../proto/errors.js';
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import type { StageReply, WriteBatch, WriteReply } from '../../proto/service.js';
 import { pagesInFlightMax } from '../../server/api/server-calls.js';
 import { queuedRepliesMax } from '../../server/api/server-calls.js';

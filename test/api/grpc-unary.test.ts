@@ -5,7 +5,7 @@ import t from 'tap';
 import { errorFromGrpc } from '../../proto/grpc.js';
 import type { Outcome } from '../../proto/errors.js';
 import { LogLogError } from '../../proto/errors.js';
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import { messageBytesMax } from '../../server/api/message-reader.js';
 import type { ClientMethod } from './grpc-fixture.js';
 import { callUnary, grpcClient, serve, until } from './grpc-fixture.js';

@@ -1,7 +1,7 @@
 /** Too many connections: those without calls give way, and then readers. */
 import { once } from 'node:events';
 import t from 'tap';
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import { quiet } from '../../common/logger.js';
 import { callUnary, grpcClient, openTail, openWrite, serve, until } from './grpc-fixture.js';
 import { preface, rawSocket, settings } from './raw-http2.js';

@@ -1,7 +1,7 @@
 /** Frames that no gRPC library sends. Whatever a client does, it harms only itself. */
 import { once } from 'node:events';
 import t from 'tap';
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import { callUnary, serve } from './grpc-fixture.js';
 import {
   callHeaders,

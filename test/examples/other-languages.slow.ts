@@ -13,7 +13,7 @@ import { grpcTransport } from '../../client/transport.js';
 import { connect } from '../../index.js';
 import { batchEnd, decodeHeader } from '../../proto/batch.js';
 import { headerBytes } from '../../proto/limits.js';
-import type { LogLogService, Page } from '../../proto/service.js';
+import type { Page } from '../../proto/service.js';
 import { GrpcServer } from '../../server/api/grpc-server.js';
 import { linesOf, resultOf } from '../cli/shell.js';
 import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
@@ -109,19 +109,8 @@ function withFlag(page: Page): Page {
 async function serveFlagged(t: Test): Promise<string> {
   const cluster = await EmbeddedCluster.start(t, 1);
   const node = grpcTransport.open(cluster.node('n1').address);
-  const changed: LogLogService = {
-    append: (...call) => node.service.append(...call),
-    write: (...call) => node.service.write(...call),
-    stage: (...call) => node.service.stage(...call),
-    tail: (...call) => node.service.tail(...call),
-    end: (...call) => node.service.end(...call),
-    status: (...call) => node.service.status(...call),
-    transfer: (...call) => node.service.transfer(...call),
-    trim: (...call) => node.service.trim(...call),
-    changeMembers: (...call) => node.service.changeMembers(...call),
-    saveCursor: (...call) => node.service.saveCursor(...call),
-    readCursors: (...call) => node.service.readCursors(...call),
-    readBase: (...call) => node.service.readBase(...call),
+  const changed: typeof node.service = {
+    ...node.service,
     read: async (...call) => withFlag(await node.service.read(...call)),
   };
   const server = await GrpcServer.start(changed, { host: '127.0.0.1', port: 0 });

@@ -1,5 +1,5 @@
 /** What a client sends, as raw HTTP/2: every call of loglog.proto, and changed versions of it. */
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import type { FrameType } from '../api/raw-http2.js';
 import {
   callHeaders,

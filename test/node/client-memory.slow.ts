@@ -3,7 +3,7 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { connect } from '../../index.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import {
   allLoads,
   GreedyClient,

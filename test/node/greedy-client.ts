@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { MethodDefinition } from '@grpc/grpc-js';
 import type { UploadRequest } from '../../proto/client-codec.js';
 import { encodeEntries } from '../../proto/entries.js';
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import { grpcMessage } from '../api/raw-http2.js';
 import type { ProcessCluster } from '../harness/process-cluster.js';
 

@@ -7,7 +7,7 @@ import {
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-node';
 import t from 'tap';
-import { loglogMethods } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
 
 const exporter = new InMemorySpanExporter();

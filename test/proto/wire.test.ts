@@ -1,7 +1,8 @@
 import { deepStrictEqual } from 'node:assert/strict';
 import { fc } from '../harness/seeds.js';
 import t from 'tap';
-import { errorFromGrpc, loglogMethods, statusFromError } from '../../proto/grpc.js';
+import { errorFromGrpc, statusFromError } from '../../proto/grpc.js';
+import { loglogMethods } from '../../proto/methods.js';
 import type { ErrorCode, ErrorExtras, Outcome, Retry } from '../../proto/errors.js';
 import { errorCodes, LogLogError } from '../../proto/errors.js';
 import { serviceError } from './service-error.js';
@@ -152,14 +153,14 @@ const carried = <Value>(codec: Codec<Value>, values: fc.Arbitrary<Value>): Carri
 const range = { offset: integer, limit: uint32 };
 const all: Record<string, Carried> = {
   appendRequest: carried(
-    codec.appendRequest,
+    loglogMethods.append.request,
     record(
       { entries: fc.array(bytes({ maxLength: 100 })) },
       { expect: integer, token: bytes({ maxLength: 64 }), key: name, ...clusterId },
     ),
   ),
   appendReply: carried(
-    codec.appendReply,
+    loglogMethods.append.reply,
     record({
       offset: integer,
       end: integer,
@@ -185,7 +186,7 @@ const all: Record<string, Carried> = {
     stagedBody.map((message) => ({ type: 'message' as const, message })),
   ),
   stageReply: carried(codec.stageReply, stageReply),
-  readRequest: carried(codec.readRequest, record({ ...range, waitMs: uint32 }, clusterId)),
+  readRequest: carried(loglogMethods.read.request, record({ ...range, waitMs: uint32 }, clusterId)),
   readReply: carried(codec.readReply, page),
   tailReply: carried(codec.tailReply, page),
   tailStart: carried(
@@ -199,12 +200,12 @@ const all: Record<string, Carried> = {
     codec.tailMessage,
     record({ type: fc.constant('credits' as const), pages: uint32 }),
   ),
-  endRequest: carried(codec.endRequest, record({ linearizable: fc.boolean() }, clusterId)),
-  endReply: carried(codec.endReply, record({ end: integer, dataEnd: integer })),
-  statusRequest: carried(codec.statusRequest, record({}, clusterId)),
+  endRequest: carried(loglogMethods.end.request, record({ linearizable: fc.boolean() }, clusterId)),
+  endReply: carried(loglogMethods.end.reply, record({ end: integer, dataEnd: integer })),
+  statusRequest: carried(loglogMethods.status.request, record({}, clusterId)),
   statusReply: carried(codec.statusReply, nodeStatus),
-  transferRequest: carried(codec.transferRequest, record({}, { to: name, ...clusterId })),
-  transferReply: carried(codec.transferReply, record({ leader: text, term: integer })),
+  transferRequest: carried(loglogMethods.transfer.request, record({}, { to: name, ...clusterId })),
+  transferReply: carried(loglogMethods.transfer.reply, record({ leader: text, term: integer })),
   errorDetail: carried(errorDetail, error),
 };
 
@@ -309,19 +310,19 @@ t.test('a batch of a kind that only a later version knows is still a batch', asy
 t.test('an integer out of range is rejected, not truncated', async (t) => {
   const request = { offset: 0, limit: 1, waitMs: 0 };
   for (const bad of [-1, 0.5, NaN, Infinity, 2 ** 32]) {
-    t.throws(() => codec.readRequest.encode({ ...request, limit: bad }), {
+    t.throws(() => loglogMethods.read.request.encode({ ...request, limit: bad }), {
       code: 'INVALID_ARGUMENT',
       message: /^ReadRequest\.limit must be an integer from 0 to 4294967295/,
     });
   }
-  t.throws(() => codec.readRequest.encode({ ...request, offset: 2 ** 53 }), {
+  t.throws(() => loglogMethods.read.request.encode({ ...request, offset: 2 ** 53 }), {
     message: /^ReadRequest\.offset must be an integer from 0 to 9007199254740991/,
   });
   const reply = { offset: 0, end: 0, existing: false };
-  t.throws(() => codec.appendReply.encode({ ...reply, entryOffsets: [1, -1] }), {
+  t.throws(() => loglogMethods.append.reply.encode({ ...reply, entryOffsets: [1, -1] }), {
     message: /^AppendResponse\.entryOffsets/,
   });
-  t.throws(() => codec.readRequest.decode(Buffer.from('0880808080808080' + '10', 'hex')), {
+  t.throws(() => loglogMethods.read.request.decode(Buffer.from('0880808080808080' + '10', 'hex')), {
     message: /^ReadRequest\.offset/,
   });
 });

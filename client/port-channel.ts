@@ -7,8 +7,7 @@ import { errorFromGrpc } from '../proto/grpc.js';
 import type { FromNode, Port, PortStatus, ToNode } from '../proto/port.js';
 import { asBuffer, transferable } from '../proto/port.js';
 import { reasonOf } from './call-scope.js';
-import type { MessageStream, StreamHandlers } from './remote-service.js';
-import { RemoteService } from './remote-service.js';
+import type { Channel, MessageStream, StreamHandlers } from './remote-service.js';
 
 type PortToNode = Port<ToNode, FromNode>;
 
@@ -17,7 +16,7 @@ interface Call {
   fail(error: LogLogError): void;
 }
 
-export class PortService extends RemoteService {
+export class PortChannel implements Channel {
   readonly #port: PortToNode;
   readonly #calls = new Map<number, Call>();
   #lastCall = 0;
@@ -25,7 +24,6 @@ export class PortService extends RemoteService {
   #gone: LogLogError | null = null;
 
   constructor(port: PortToNode) {
-    super();
     this.#port = port;
     port.on('message', (message) => this.#calls.get(message.call)?.received(message));
   }
@@ -36,7 +34,7 @@ export class PortService extends RemoteService {
     for (const call of this.#calls.values()) call.fail(reason);
   }
 
-  protected override call<Request, Reply>(
+  call<Request, Reply>(
     method: MethodDefinition<Request, Reply>,
     request: Request,
     outcome: Outcome,
@@ -57,7 +55,7 @@ export class PortService extends RemoteService {
     });
   }
 
-  protected override open<Request, Reply>(
+  open<Request, Reply>(
     method: MethodDefinition<Request, Reply>,
     outcome: Outcome,
     handlers: StreamHandlers,
