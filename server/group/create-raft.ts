@@ -1,7 +1,7 @@
 /** The consensus core of a node, as its disk has it. */
 import type { RandomSource } from '../../common/clock.js';
 import type { Directory } from '../identity/directory.js';
-import type { NodeSettings } from '../settings/options.js';
+import type { LogSettings } from '../settings/log-settings.js';
 import { foundedBy } from '../raft/membership.js';
 import { initialState, Raft } from '../raft/raft.js';
 import type { Store } from './store.js';
@@ -16,7 +16,7 @@ const inflightMessagesMax = 256;
 const recentMarksMax = 4096;
 
 export function createRaft(
-  { id, peers, peerInflightBytesMax }: NodeSettings,
+  { id, peers, peerInflightBytesMax }: LogSettings,
   { hardState, identity, admitted }: Directory,
   { log, tip, commitOffset }: Store,
   random: RandomSource,

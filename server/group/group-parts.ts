@@ -21,7 +21,7 @@ import type { PeerLinks } from '../peers/peer-links.js';
 import { MemberRequests } from './member-requests.js';
 import type { Members } from './members.js';
 import type { OpenedStore } from './opening.js';
-import type { NodeSettings } from '../settings/options.js';
+import type { LogSettings } from '../settings/log-settings.js';
 import { Orderer } from './orderer.js';
 import { Outbox } from './outbox.js';
 import type { PeerTransport } from '../peers/peer-messages.js';
@@ -87,11 +87,11 @@ export class GroupParts {
   readonly capacity: Capacity;
   readonly history: History;
   readonly archiver: Archiver;
-  readonly #settings: NodeSettings;
+  readonly #settings: LogSettings;
   readonly #clock: Clock;
 
   constructor(
-    settings: NodeSettings,
+    settings: LogSettings,
     directory: Directory,
     environment: Environment,
     { links, donors, members, store, repaired }: Opened,

@@ -17,7 +17,7 @@ import { PeerLinks } from '../peers/peer-links.js';
 import { findMember, foundedBy } from '../raft/membership.js';
 import { Members } from './members.js';
 import { openStore, rejoin, warnOfStrangers } from './opening.js';
-import type { NodeSettings } from '../settings/options.js';
+import type { LogSettings } from '../settings/log-settings.js';
 import type { PeerMessage } from '../peers/peer-messages.js';
 import { termMax } from '../raft/types.js';
 import type { LogSummary, NodeId } from '../raft/types.js';
@@ -39,7 +39,7 @@ export class Group {
   readonly service: Service;
   /** Resolves with the reason if the group had to stop by itself. */
   readonly failed: Promise<LogLogError>;
-  readonly #settings: NodeSettings;
+  readonly #settings: LogSettings;
   readonly #clock: Clock;
   readonly #directory: Directory;
   readonly #parts: GroupParts;
@@ -53,7 +53,7 @@ export class Group {
 
   /** Reads the log, and repairs it if need be. Throws DATA_CORRUPT, FORMAT_UNKNOWN, DISK_FAILED. */
   static async open(
-    settings: NodeSettings,
+    settings: LogSettings,
     directory: Directory,
     environment: Environment,
   ): Promise<Group> {
@@ -80,7 +80,7 @@ export class Group {
   }
 
   private constructor(
-    settings: NodeSettings,
+    settings: LogSettings,
     directory: Directory,
     environment: Environment,
     opened: Opened,

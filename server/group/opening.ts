@@ -9,7 +9,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { RepairCounters } from '../../proto/service.js';
 import type { Disk } from '../disk/disk.js';
 import type { Directory } from '../identity/directory.js';
-import type { NodeSettings } from '../settings/options.js';
+import type { LogSettings } from '../settings/log-settings.js';
 import { Corruption } from '../log/corruption.js';
 import type { PeerLinks } from '../peers/peer-links.js';
 import type { PeerMessage } from '../peers/peer-messages.js';
@@ -30,7 +30,7 @@ const fromLeaders: ReadonlySet<PeerMessage['type']> = new Set(['heartbeat', 'app
 export interface OpeningParts {
   readonly disk: Disk;
   readonly clock: Clock;
-  readonly settings: NodeSettings;
+  readonly settings: LogSettings;
   readonly directory: Directory;
   readonly links: PeerLinks;
   readonly donors: PeerDonors;
@@ -65,7 +65,7 @@ export async function rejoin({
 }
 
 /** Somebody who gives a cluster of one node a longer list, for example, expects more copies. */
-export function warnOfStrangers({ peers, logger }: NodeSettings, { ids }: Members): void {
+export function warnOfStrangers({ peers, logger }: LogSettings, { ids }: Members): void {
   const strangers = [...peers.keys()].filter((id) => !ids.includes(id));
   if (strangers.length === 0) return;
   const message = '--peers lists nodes that are not members; add them with loglog members add';

@@ -7,7 +7,7 @@ import type { Clock } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import { decodeHeader } from '../../proto/batch.js';
 import { assert, LogLogError } from '../../proto/errors.js';
-import type { NodeSettings } from '../settings/options.js';
+import type { LogSettings } from '../settings/log-settings.js';
 import { isProtected, machineCursors } from '../log/cursors.js';
 import { apartMsMax } from './cluster-clock.js';
 import { reservedBytes } from './disk-quota.js';
@@ -29,7 +29,7 @@ const neededMs = 100;
 const waitMsMax = 600_000;
 
 export interface RetentionParts {
-  readonly settings: Pick<NodeSettings, 'retainBytes' | 'retainAgeMs' | 'retainFreeBytes'>;
+  readonly settings: Pick<LogSettings, 'retainBytes' | 'retainAgeMs' | 'retainFreeBytes'>;
   readonly clock: Clock;
   /** By the clocks of the cluster, like the time of an entry. */
   readonly nowMs: () => number;

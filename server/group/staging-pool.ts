@@ -12,7 +12,7 @@ import type { Clock } from '../../common/clock.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import { headerBytes } from '../../proto/limits.js';
 import type { StagedBody, StagedCounters } from '../../proto/service.js';
-import type { NodeSettings } from '../settings/options.js';
+import type { LogSettings } from '../settings/log-settings.js';
 import { stagedOverheadBytes } from '../settings/options.js';
 
 export interface StagedUpload extends StagedBody {
@@ -31,7 +31,7 @@ export interface PoolOptions {
 }
 
 /** The options of a node limit bytes; a batch of few bytes costs memory as well. */
-export function poolOptions(settings: NodeSettings): PoolOptions {
+export function poolOptions(settings: LogSettings): PoolOptions {
   return {
     bytesMax: settings.stagingBytesMax,
     clientBytesMax: settings.stagingClientBytesMax,

@@ -17,7 +17,7 @@ import { loadIdentity, repairIdentity, saveIdentity } from './identity.js';
 import { asText } from '../disk/json-file.js';
 import { createSlots, readSlots } from '../disk/slot-file.js';
 import { segmentsIn } from '../log/segment.js';
-import type { NodeSettings } from '../settings/options.js';
+import type { LogSettings } from '../settings/log-settings.js';
 import { invalid } from '../settings/host-port.js';
 import { defaults } from '../settings/options.js';
 import { firstIncarnation } from '../raft/types.js';
@@ -108,7 +108,7 @@ export class Directory {
  */
 export async function openDirectory(
   disk: Disk,
-  settings: NodeSettings,
+  settings: LogSettings,
   environment: DirectoryEnvironment,
 ): Promise<Directory> {
   const { directory } = settings;
@@ -124,7 +124,7 @@ export async function openDirectory(
 }
 
 /** Whether the directory, if there is one, can be this node's. Writes nothing. Throws as `openDirectory` does. */
-export async function checkDirectory(disk: Disk, settings: NodeSettings): Promise<void> {
+export async function checkDirectory(disk: Disk, settings: LogSettings): Promise<void> {
   const { directory } = settings;
   const found = await loadIdentity(disk, directory);
   if (found !== undefined) checkIdentity(found, settings);
@@ -135,7 +135,7 @@ export async function checkDirectory(disk: Disk, settings: NodeSettings): Promis
 
 async function open(
   disk: Disk,
-  settings: NodeSettings,
+  settings: LogSettings,
   { random }: DirectoryEnvironment,
   found: Identity,
 ): Promise<Opened> {
@@ -157,7 +157,7 @@ async function open(
 /** A directory without an identity: of a new cluster, of a replaced node, or of one that has lost it. */
 async function create(
   disk: Disk,
-  settings: NodeSettings,
+  settings: LogSettings,
   environment: DirectoryEnvironment,
   corruption: LogLogError | undefined,
 ): Promise<Opened> {
@@ -171,7 +171,7 @@ async function create(
     );
   }
   if (loss === undefined) await checkEmpty(disk, directory, leftovers);
-  const mayFound = loss === undefined && settings.join.length === 0;
+  const mayFound = loss === undefined && settings.members.length > 0;
   const diskId = mayFound ? await keptDiskId(disk, directory, environment.random) : null;
   const definition = definitionOf(settings);
   const membership = await bootstrap({ ...environment, nodeId, definition, diskId, logger });
@@ -196,7 +196,7 @@ async function create(
  */
 async function replace(
   disk: Disk,
-  settings: NodeSettings,
+  settings: LogSettings,
   { random }: DirectoryEnvironment,
   { cluster }: Membership,
   reason: string,
@@ -211,11 +211,11 @@ async function replace(
   return { identity, hardState };
 }
 
-function isAlone({ members }: NodeSettings): boolean {
+function isAlone({ members }: LogSettings): boolean {
   return members.length === 1;
 }
 
-function definitionOf({ clusterName, members, segmentBytesMax }: NodeSettings): ClusterDefinition {
+function definitionOf({ clusterName, members, segmentBytesMax }: LogSettings): ClusterDefinition {
   return {
     clusterName,
     members,
@@ -251,7 +251,7 @@ export function drawNumber(random: RandomSource): number {
   return random.bytes(6).readUIntLE(0, 6);
 }
 
-function warnOfRejoin(settings: NodeSettings, incarnation: number, reason: string): void {
+function warnOfRejoin(settings: LogSettings, incarnation: number, reason: string): void {
   const { logger, directory } = settings;
   logger.warn(
     { directory, incarnation, reason },
@@ -289,7 +289,7 @@ export async function checkEmpty(
   throw new LogLogError('DIRECTORY_NOT_EMPTY', reason);
 }
 
-function checkIdentity(found: Identity, settings: NodeSettings): void {
+function checkIdentity(found: Identity, settings: LogSettings): void {
   const { id, directory, clusterName } = settings;
   if (found.nodeId !== id) {
     throw new LogLogError(
@@ -308,7 +308,7 @@ function checkIdentity(found: Identity, settings: NodeSettings): void {
   checkCluster(found, settings, `the cluster in ${directory}`);
 }
 
-function checkCluster(found: ClusterDefinition, settings: NodeSettings, what: string): void {
+function checkCluster(found: ClusterDefinition, settings: LogSettings, what: string): void {
   const { segmentBytesMax } = settings;
   if (segmentBytesMax !== undefined && segmentBytesMax !== found.segmentBytesMax) {
     throw invalid(

@@ -5,7 +5,7 @@
 import type { Clock, Timer } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { DiskFile } from '../disk/disk.js';
-import type { NodeSettings } from '../settings/options.js';
+import type { LogSettings } from '../settings/log-settings.js';
 import type { Log } from '../log/log.js';
 import { scanBatches } from '../log/scan.js';
 import { foreignness, misplacement, positionOf } from '../log/segment.js';
@@ -19,7 +19,7 @@ import { finalNextBase } from './segment-repair.js';
 /** Sets the pace: called after every read, with its length. */
 type Pause = (bytes: number) => Promise<void>;
 
-type Settings = Pick<NodeSettings, 'scrubBytesPerSecondMax' | 'scrubIntervalMs' | 'logger'>;
+type Settings = Pick<LogSettings, 'scrubBytesPerSecondMax' | 'scrubIntervalMs' | 'logger'>;
 
 export class Scrubber {
   readonly #log: Log;

@@ -8,6 +8,7 @@ import { quiet } from '../../common/logger.js';
 import type { NodeId } from '../raft/types.js';
 import type { HostPort } from './host-port.js';
 import { invalid, isEveryInterface, parseHostPort } from './host-port.js';
+import type { LogSettings } from './log-settings.js';
 import type { SecurityOptions } from './security-options.js';
 import { checkSecurity, securityOptionTypes } from './security-options.js';
 
@@ -124,45 +125,17 @@ function hasItems(value: unknown): boolean {
 }
 
 /** Options with every default filled in. */
-export interface NodeSettings extends Pick<SecurityOptions, 'tls' | 'access'> {
+export interface NodeSettings extends LogSettings, Pick<SecurityOptions, 'tls' | 'access'> {
   /** Strangers can use the node, as the user wants it. */
   readonly isExposed: boolean;
-  readonly id: NodeId;
-  readonly clusterName: string;
-  readonly directory: string;
   readonly listen: HostPort | undefined;
   readonly peerListen: HostPort | undefined;
   readonly http: HostPort | undefined;
-  readonly peers: ReadonlyMap<NodeId, string>;
-  /** Those that found the cluster, sorted; empty for a node that joins one. */
-  readonly members: readonly NodeId[];
   readonly join: readonly string[];
   /** Where the other nodes reach this one; empty if there are none. */
   readonly peerAddress: string;
   /** With port 0: the port that this node listens on. */
   readonly advertise: string | undefined;
-  readonly logger: Logger;
-  /** Undefined unless the user gave it: an existing directory has its own. */
-  readonly segmentBytesMax: number | undefined;
-  readonly electionTimeoutMs: number;
-  readonly stagingBytesMax: number;
-  readonly stagingClientBytesMax: number;
-  readonly stagedAgeMsMax: number;
-  readonly recentBytesMax: number;
-  readonly peerInflightBytesMax: number;
-  readonly referenceWaitMs: number;
-  readonly checkpointBytesMax: number;
-  readonly scrubBytesPerSecondMax: number;
-  readonly scrubIntervalMs: number;
-  /** Infinity: whatever its length. */
-  readonly retainBytes: number;
-  /** Infinity: for good. */
-  readonly retainAgeMs: number;
-  readonly retainFreeBytes: number;
-  /** A canonical URL, or `archiveOff`. */
-  readonly archive: string | undefined;
-  readonly archiveIntervalMs: number;
-  readonly archiveRetainAgeMs: number;
 }
 
 const mebibyte = 2 ** 20;

@@ -2,7 +2,7 @@
 import type { Clock } from '../../../common/clock.js';
 import type { Buckets } from '../../archive/bucket.js';
 import type { Identity } from '../../identity/identity.js';
-import type { NodeSettings } from '../../settings/options.js';
+import type { LogSettings } from '../../settings/log-settings.js';
 import type { NodeReport } from '../../peers/peer-messages.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Members } from '../members.js';
@@ -14,7 +14,7 @@ import type { History } from './history.js';
 
 export interface ArchiveContext {
   readonly settings: Pick<
-    NodeSettings,
+    LogSettings,
     'archive' | 'archiveIntervalMs' | 'archiveRetainAgeMs' | 'logger'
   >;
   readonly identity: Identity;

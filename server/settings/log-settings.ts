@@ -1,0 +1,37 @@
+/** The settings of one log on one node. They include nothing about listeners or security. */
+import type { Logger } from '../../common/logger.js';
+import type { NodeId } from '../raft/types.js';
+
+export interface LogSettings {
+  /** Absent for the default log. */
+  readonly name?: string;
+  readonly id: NodeId;
+  readonly clusterName: string;
+  readonly directory: string;
+  /** Peer addresses. They take precedence over those in the log. */
+  readonly peers: ReadonlyMap<NodeId, string>;
+  /** The nodes that bootstrap the log, sorted; empty for a node that joins it. */
+  readonly members: readonly NodeId[];
+  readonly logger: Logger;
+  /** Undefined unless the user gave it: an existing directory has its own. */
+  readonly segmentBytesMax: number | undefined;
+  readonly electionTimeoutMs: number;
+  readonly stagingBytesMax: number;
+  readonly stagingClientBytesMax: number;
+  readonly stagedAgeMsMax: number;
+  readonly recentBytesMax: number;
+  readonly peerInflightBytesMax: number;
+  readonly referenceWaitMs: number;
+  readonly checkpointBytesMax: number;
+  readonly scrubBytesPerSecondMax: number;
+  readonly scrubIntervalMs: number;
+  /** Infinity means no limit. */
+  readonly retainBytes: number;
+  /** Infinity means no limit. */
+  readonly retainAgeMs: number;
+  readonly retainFreeBytes: number;
+  /** A canonical URL, or `archiveOff`. */
+  readonly archive: string | undefined;
+  readonly archiveIntervalMs: number;
+  readonly archiveRetainAgeMs: number;
+}
