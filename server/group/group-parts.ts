@@ -5,7 +5,7 @@ import { noMetrics } from '../../common/metrics.js';
 import { Buckets } from '../archive/bucket.js';
 import { deleteDelayMsDefault } from '../archive/cleanup.js';
 import type { OpenStore } from '../archive/object-store.js';
-import { firstIncarnation } from '../raft/types.js';
+import { finalizesAutomatically } from '../identity/identity.js';
 import { Archiver } from './archiving/archiver.js';
 import { History } from './archiving/history.js';
 import { Assembler } from './assembler.js';
@@ -187,7 +187,7 @@ export class GroupParts {
     return new Archiver({
       settings: this.#settings,
       identity,
-      isNewCluster: identity.incarnation === firstIncarnation && store.tip.dataEnd === 0,
+      isNewCluster: finalizesAutomatically(identity),
       deleteDelayMs: environment.archiveDeleteDelayMs ?? deleteDelayMsDefault,
       clock: this.#clock,
       nowMs: () => this.clusterClock.nowMs(),

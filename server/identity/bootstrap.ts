@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
+import { peerVersions } from '../raft/types.js';
 import type { NodeId } from '../raft/types.js';
 import type { Founders, FoundingStep, OwnStanding, Standing } from './founding.js';
 import { foundingStep } from './founding.js';
@@ -11,7 +12,7 @@ import type { ClusterDefinition, Identity } from './identity.js';
 import { clusterKeyOf } from './identity.js';
 
 /** What a node tells others that ask which cluster this is. */
-export type ClusterAnswer = ClusterDefinition & Standing & { readonly nodeId: NodeId };
+export type ClusterAnswer = ClusterDefinition & Standing & Pick<Identity, 'nodeId' | 'bootstrapVersion'>;
 
 /** The other nodes of the cluster, for a node that is no member yet. */
 export interface Neighbours {
@@ -95,7 +96,7 @@ function membershipOf(
 ): Membership {
   if (step.type === 'found') {
     const { founders } = step;
-    const cluster = { ...definition, ...clusterKeyOf(definition, founders), founders };
+    const cluster = { ...definition, ...clusterKeyOf(definition, founders), founders, bootstrapVersion: peerVersions.max };
     return { cluster, as: 'founder' };
   }
   const member = answers.get(step.member) as ClusterAnswer & { readonly phase: 'member' };

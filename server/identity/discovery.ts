@@ -30,7 +30,7 @@ export function decodeAnswer(text: string): ClusterAnswer {
   const value = parsed(text);
   if (typeof value !== 'object' || value === null) throw malformed('not an object');
   const fields = value as Fields;
-  const { nodeId, clusterName, members, segmentBytesMax } = fields;
+  const { nodeId, clusterName, members, segmentBytesMax, bootstrapVersion } = fields;
   if (!isName(nodeId)) throw malformed('nodeId is not a name');
   if (!isName(clusterName)) throw malformed('clusterName is not a name');
   if (!Array.isArray(members) || !members.every(isName)) {
@@ -45,7 +45,7 @@ export function decodeAnswer(text: string): ClusterAnswer {
   if (!isCount(segmentBytesMax) || segmentBytesMax === 0) {
     throw malformed('segmentBytesMax is not a positive integer');
   }
-  return { nodeId, clusterName, members, segmentBytesMax, ...standingOf(fields) };
+  return { nodeId, clusterName, members, segmentBytesMax, ...standingOf(fields), ...(isCount(bootstrapVersion) && { bootstrapVersion }) };
 }
 
 function standingOf({ phase, diskId, clusterId, lineage, founders }: Fields): Standing {

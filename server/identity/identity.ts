@@ -8,6 +8,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { asCount, asFields, asList, asText } from '../disk/json-file.js';
 import { createSlots, readSlots, SlotFile } from '../disk/slot-file.js';
+import { peerVersions } from '../raft/types.js';
 import type { NodeId } from '../raft/types.js';
 import type { ClusterKey, Founders } from './founding.js';
 import { checkMigrated } from './migration-state.js';
@@ -22,6 +23,8 @@ export interface ClusterDefinition {
 
 export interface Identity extends ClusterDefinition, ClusterKey {
   readonly founders: Founders;
+  /** The newest peer protocol of the release that bootstrapped the cluster. Release 0.1.0 does not record it. */
+  readonly bootstrapVersion?: number;
   readonly nodeId: NodeId;
   /** 1 when the cluster is founded; a random number each time the node loses what it promised. */
   readonly incarnation: number;
@@ -53,9 +56,9 @@ export async function saveIdentity(
   identity: Identity,
 ): Promise<void> {
   const { clusterId, lineage, clusterName, nodeId, members, founders, ...rest } = identity;
-  const { segmentBytesMax, incarnation } = rest;
+  const { segmentBytesMax, incarnation, bootstrapVersion } = rest;
   const cluster = { clusterId, lineage, clusterName, nodeId, members, founders };
-  await createSlots(disk, directory, format, { ...cluster, segmentBytesMax, incarnation });
+  await createSlots(disk, directory, format, { ...cluster, segmentBytesMax, incarnation, bootstrapVersion });
 }
 
 /**
@@ -87,7 +90,15 @@ export async function loadIdentity(disk: Disk, directory: string): Promise<Ident
     ),
     segmentBytesMax: asCount(fields['segmentBytesMax'], `${path}: segmentBytesMax`),
     incarnation: asCount(fields['incarnation'], `${path}: incarnation`),
+    ...(fields['bootstrapVersion'] !== undefined && {
+      bootstrapVersion: asCount(fields['bootstrapVersion'], `${path}: bootstrapVersion`),
+    }),
   };
+}
+
+/** A cluster that never ran an earlier release has none to roll back to, so it finalizes when a feature needs that. */
+export function finalizesAutomatically({ bootstrapVersion }: Identity): boolean {
+  return bootstrapVersion === peerVersions.max;
 }
 
 /** Restores a corrupt copy from the other one. The caller knows that it is this node's directory. */
