@@ -15,7 +15,7 @@ export async function findLineages(
   const all = await ArchivedLog.list(source);
   if (all.length === 0) {
     const reason = `${url} contains no archive; use the URL that the nodes had as --archive`;
-    throw new LogLogError('DATA_CORRUPT', reason);
+    throw new LogLogError('INVALID_ARGUMENT', reason);
   }
   const wanted = all.filter(({ names }) => lineage === undefined || names.lineage === lineage);
   if (wanted.length === 0) throw await choiceError(`${url} has no lineage ${lineage}`, all);

@@ -201,7 +201,7 @@ t.test('several lineages require a choice', async (t) => {
   await t.rejects(restore(archive), /or 8 \(not restorable\)/);
   await t.rejects(restore(archive, { lineage: 8 }), /8\/backup is missing/);
   objects.clear();
-  await t.rejects(restore(archive), /contains no archive/);
+  await t.rejects(restore(archive), { code: 'INVALID_ARGUMENT', message: /contains no archive/ });
 });
 
 t.test('an archive is ahead of a shorter log, and of one with an older term', async (t) => {
