@@ -201,6 +201,7 @@ export class MemoryDisk implements Disk {
   rename(from: string, to: string): Promise<void> {
     return this.#operation('rename', () => {
       if (dirname(from) !== dirname(to)) throw failure('EXDEV', `${from} to ${to}`);
+      if (this.#tree.moveDirectory(from, to)) return;
       this.#change(dirname(from), {
         type: 'rename',
         from: basename(from),
@@ -215,6 +216,10 @@ export class MemoryDisk implements Disk {
       const file = this.#tree.file(path);
       this.#change(dirname(path), { type: 'remove', name: basename(path), file });
     });
+  }
+
+  removeTree(directory: string): Promise<void> {
+    return this.#operation('removeTree', () => void this.#tree.moveDirectory(directory, null));
   }
 
   async syncDirectory(path: string): Promise<void> {

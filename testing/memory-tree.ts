@@ -44,6 +44,18 @@ export class MemoryTree {
     }
   }
 
+  /** Renames a directory, or removes it if `to` is null. Durable at once. Returns whether it existed. */
+  moveDirectory(from: string, to: string | null): boolean {
+    const root = normalize(from);
+    if (!this.#directories.has(root)) return false;
+    for (const [path, directory] of [...this.#directories]) {
+      if (path !== root && !path.startsWith(`${root}/`)) continue;
+      this.#directories.delete(path);
+      if (to !== null) this.#directories.set(join(to, path.slice(root.length)), directory);
+    }
+    return true;
+  }
+
   /** Throws ENOENT. */
   directory(path: string): MemoryDirectory {
     const directory = this.#directories.get(normalize(path));

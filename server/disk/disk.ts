@@ -58,6 +58,8 @@ export interface Disk {
   makeDirectory(directory: string): Promise<void>;
   rename(from: string, to: string): Promise<void>;
   remove(path: string): Promise<void>;
+  /** Removes a directory with everything in it. */
+  removeTree(directory: string): Promise<void>;
   /** Makes creations, renames and removals in the directory durable. */
   syncDirectory(directory: string): Promise<void>;
   /** Length of a file, or undefined if there is none. */

@@ -1,7 +1,7 @@
 /** The real disk. Only composition roots name this file. */
 import { constants } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import { mkdir, open, readdir, rename, stat, statfs, unlink } from 'node:fs/promises';
+import { mkdir, open, readdir, rename, rm, stat, statfs, unlink } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AlignedMemory } from './aligned-memory.js';
@@ -41,7 +41,7 @@ const descriptorRetryMs = 50;
 
 const alignedMemory = new AlignedMemory();
 
-const names: Omit<Disk, 'open' | 'list' | 'syncDirectory'> = {
+const names: Omit<Disk, 'open' | 'list' | 'syncDirectory' | 'removeTree'> = {
   async makeDirectory(directory) {
     const path = resolve(directory);
     const first = await attempt(`create directory ${path}`, mkdir(path, { recursive: true }));
@@ -74,6 +74,11 @@ export function systemDiskWith(options: SystemDiskOptions): Disk {
     ...names,
     open: (path, mode, unit) => openFile(path, mode, unit ?? 'bytes', options),
     syncDirectory: (directory) => syncDirectory(directory, options),
+    removeTree: (directory) =>
+      attempt(
+        `remove ${directory}`,
+        withDescriptor(options, () => rm(directory, { recursive: true, force: true })),
+      ),
     async list(directory) {
       const listing = withDescriptor(options, () => readdir(directory));
       return ((await unlessMissing(`list ${directory}`, listing)) ?? []).toSorted();
