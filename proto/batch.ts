@@ -21,6 +21,7 @@ export const batchKinds = {
   trim: 6,
   cursor: 7,
   archive: 8,
+  logs: 9,
 } as const;
 export type BatchKind = keyof typeof batchKinds;
 const kindNames = new Map<number, BatchKind>(

@@ -12,7 +12,9 @@ import type { ClusterDefinition, Identity } from './identity.js';
 import { clusterKeyOf } from './identity.js';
 
 /** What a node tells others that ask which cluster this is. */
-export type ClusterAnswer = ClusterDefinition & Standing & Pick<Identity, 'nodeId' | 'bootstrapVersion'>;
+export type ClusterAnswer = ClusterDefinition &
+  Standing &
+  Pick<Identity, 'nodeId' | 'bootstrapVersion'>;
 
 /** The other nodes of the cluster, for a node that is no member yet. */
 export interface Neighbours {
@@ -96,7 +98,12 @@ function membershipOf(
 ): Membership {
   if (step.type === 'found') {
     const { founders } = step;
-    const cluster = { ...definition, ...clusterKeyOf(definition, founders), founders, bootstrapVersion: peerVersions.max };
+    const cluster = {
+      ...definition,
+      ...clusterKeyOf(definition, founders),
+      founders,
+      bootstrapVersion: peerVersions.max,
+    };
     return { cluster, as: 'founder' };
   }
   const member = answers.get(step.member) as ClusterAnswer & { readonly phase: 'member' };

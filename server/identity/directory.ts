@@ -14,6 +14,7 @@ import type { Membership, Neighbours } from './bootstrap.js';
 import { bootstrap } from './bootstrap.js';
 import type { ClusterDefinition, Identity } from './identity.js';
 import { loadIdentity, repairIdentity, saveIdentity } from './identity.js';
+import { labelFileName, replicasDirectoryName } from './replica-label.js';
 import { asText } from '../disk/json-file.js';
 import { createSlots, readSlots } from '../disk/slot-file.js';
 import { segmentsIn } from '../log/segment.js';
@@ -42,10 +43,19 @@ const diskIdFormat = { fileName: 'disk-id', magic: 'LLdi', version: 1 } as const
 
 const diskIdBytes = 16;
 
+const emptyDirectory = 'the data directory is empty';
 const missingIdentity = 'there is a log, but the identity is missing';
 
 /** What an interrupted creation may have left behind. */
-const leftovers = new Set([diskIdFormat.fileName, 'hard-state', 'truncation', 'log', 'lock']);
+const leftovers = new Set([
+  diskIdFormat.fileName,
+  'hard-state',
+  'truncation',
+  'log',
+  'lock',
+  labelFileName,
+  replicasDirectoryName,
+]);
 
 /** The hard state of an incarnation that has promised nothing yet. */
 const noPromises = { term: 0, vote: null, admitted: null } as const;
@@ -177,7 +187,7 @@ async function create(
   const membership = await bootstrap({ ...environment, nodeId, definition, diskId, logger });
   checkCluster(membership.cluster, settings, 'the running cluster');
   if (membership.as === 'replaced') {
-    const reason = loss ?? 'the data directory is empty';
+    const reason = loss ?? emptyDirectory;
     return replace(disk, settings, environment, membership, reason);
   }
   const hardState = await HardState.create(disk, directory, {
@@ -252,7 +262,9 @@ export function drawNumber(random: RandomSource): number {
 }
 
 function warnOfRejoin(settings: LogSettings, incarnation: number, reason: string): void {
-  const { logger, directory } = settings;
+  const { logger, directory, name } = settings;
+  // This is how every replica of a named log but the first one starts.
+  if (name !== undefined && reason === emptyDirectory) return;
   logger.warn(
     { directory, incarnation, reason },
     'joining as a new incarnation; it does not vote until the cluster has admitted it',

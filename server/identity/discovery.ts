@@ -45,7 +45,14 @@ export function decodeAnswer(text: string): ClusterAnswer {
   if (!isCount(segmentBytesMax) || segmentBytesMax === 0) {
     throw malformed('segmentBytesMax is not a positive integer');
   }
-  return { nodeId, clusterName, members, segmentBytesMax, ...standingOf(fields), ...(isCount(bootstrapVersion) && { bootstrapVersion }) };
+  return {
+    nodeId,
+    clusterName,
+    members,
+    segmentBytesMax,
+    ...standingOf(fields),
+    ...(isCount(bootstrapVersion) && { bootstrapVersion }),
+  };
 }
 
 function standingOf({ phase, diskId, clusterId, lineage, founders }: Fields): Standing {

@@ -58,7 +58,12 @@ export async function saveIdentity(
   const { clusterId, lineage, clusterName, nodeId, members, founders, ...rest } = identity;
   const { segmentBytesMax, incarnation, bootstrapVersion } = rest;
   const cluster = { clusterId, lineage, clusterName, nodeId, members, founders };
-  await createSlots(disk, directory, format, { ...cluster, segmentBytesMax, incarnation, bootstrapVersion });
+  await createSlots(disk, directory, format, {
+    ...cluster,
+    segmentBytesMax,
+    incarnation,
+    bootstrapVersion,
+  });
 }
 
 /**

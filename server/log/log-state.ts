@@ -12,6 +12,8 @@ import type { MembershipAt, TermStart } from '../raft/types.js';
 import { AppendKeys } from './append-keys.js';
 import type { ArchiveState } from './archive-state.js';
 import { archiveFromJson, archiveIn, archiveToJson } from './archive-state.js';
+import type { Catalogue } from './catalogue.js';
+import { catalogueFromJson, withRecords } from './catalogue.js';
 import type { Cursors } from './cursors.js';
 import { cursorsFromJson, withCursor } from './cursors.js';
 import { membershipAtFromJson, membershipAtToJson, membershipIn } from './membership-body.js';
@@ -34,6 +36,7 @@ interface Fields {
   /** The one with the greatest offset. */
   trim: Trim | null;
   archive: ArchiveState | null;
+  catalogue: Catalogue;
   cursors: Cursors;
   readonly producers: Producers;
   readonly keys: AppendKeys;
@@ -41,7 +44,7 @@ interface Fields {
 
 /** Whether the state depends on what is inside the batch. */
 export function needsBody({ kind }: BatchHeader): boolean {
-  return ['fence', 'membership', 'trim', 'cursor', 'archive'].includes(kind);
+  return ['fence', 'membership', 'trim', 'cursor', 'archive', 'logs'].includes(kind);
 }
 
 export class LogState {
@@ -64,6 +67,7 @@ export class LogState {
       memberships: [],
       trim: null,
       archive: null,
+      catalogue: [],
       cursors: new Map(),
       producers: new Producers(),
       keys: new AppendKeys(),
@@ -124,6 +128,11 @@ export class LogState {
     return this.#fields.archive;
   }
 
+  /** Empty, except in a default log. */
+  get catalogue(): Catalogue {
+    return this.#fields.catalogue;
+  }
+
   /** Where the log begins for readers. */
   get firstOffset(): number {
     return Math.max(this.trim?.offset ?? 0, this.archive?.start ?? 0);
@@ -170,6 +179,7 @@ export class LogState {
     if (header.kind === 'fence') fields.token = tokenIn(body);
     if (header.kind === 'trim') fields.trim = laterTrim(fields.trim, trimIn(body));
     if (header.kind === 'archive') fields.archive = archiveIn(body);
+    if (header.kind === 'logs') fields.catalogue = withRecords(fields.catalogue, body);
     if (header.kind === 'cursor') fields.cursors = withCursor(fields.cursors, body);
     if (header.term > fields.lastTerm) {
       fields.terms = [...fields.terms, { term: header.term, startOffset: header.offset }];
@@ -200,7 +210,8 @@ export class LogState {
   }
 
   #encoded(terms: readonly TermStart[]): unknown {
-    const { token, memberships, trim, archive, cursors, producers, keys, ...rest } = this.#fields;
+    const { token, memberships, trim, archive, catalogue, cursors, producers, keys, ...rest } =
+      this.#fields;
     return {
       ...rest,
       token: token === null ? null : token.toString('hex'),
@@ -210,8 +221,9 @@ export class LogState {
       cursors: [...cursors],
       producers: producers.toJson(),
       keys: keys.toJson(),
-      // Absent without an archive, so that the digest of a base is the same as in earlier releases.
+      // Absent while unused, so that the digest of a base is the same as in earlier releases.
       ...(archive !== null && { archive: archiveToJson(archive) }),
+      ...(catalogue.length > 0 && { catalogue }),
     };
   }
 
@@ -231,6 +243,7 @@ export class LogState {
       memberships: asList(fields['memberships'], "the log's memberships").map(membershipAtFromJson),
       trim: fields['trim'] === null ? null : trimFromJson(fields['trim']),
       archive: archiveFromJson(fields['archive'] ?? null),
+      catalogue: catalogueFromJson(fields['catalogue'] ?? []),
       cursors: cursorsFromJson(fields['cursors']),
       producers: Producers.fromJson(fields['producers']),
       keys: AppendKeys.fromJson(fields['keys']),

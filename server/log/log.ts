@@ -98,6 +98,11 @@ export class Log {
     return { record, recent, reader, writer };
   }
 
+  /** Changes `recentBytesMax`, until the log is replaced. */
+  resizeCache(bytesMax: number): void {
+    this.#parts.recent.resize(bytesMax, this.durableOffset);
+  }
+
   get #recent(): Recent {
     return this.#parts.recent;
   }

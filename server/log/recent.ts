@@ -29,7 +29,7 @@ export function emptyPage(offset: number): Page {
 const droppedMax = 1024;
 
 export class Recent {
-  readonly #bytesMax: number;
+  #bytesMax: number;
   readonly #bytes: RecentBytes;
   /** Of contiguous batches; the first `#dropped` of them are no longer kept. */
   #headers: (BatchHeader | undefined)[] = [];
@@ -64,6 +64,13 @@ export class Recent {
     const kept = Math.max(this.#dropped, this.#countUpTo(offset - 1));
     this.#headers.length = kept;
     this.#bytes.truncate(offset);
+  }
+
+  resize(bytesMax: number, durableOffset: number): void {
+    if (bytesMax === this.#bytesMax) return;
+    this.#bytesMax = bytesMax;
+    this.#bytes.resize(bytesMax);
+    this.trim(durableOffset);
   }
 
   /** Drops the oldest durable batches if there are too many bytes. */
@@ -157,7 +164,7 @@ const slabBytes = 256 * 1024;
  */
 export class RecentBytes {
   /** Slabs in use and spare ones together, unless more are in use. */
-  readonly #slabsMax: number;
+  #slabsMax = 0;
   /** Consecutive; the first one begins at offset `#firstSlab * slabBytes`. */
   readonly #slabs: Buffer[] = [];
   #firstSlab: number;
@@ -167,10 +174,15 @@ export class RecentBytes {
 
   /** Up to `bytesMax` bytes of memory are kept for reuse. */
   constructor(bytesMax: number, endOffset: number) {
-    // The first and the last slab are partly used.
-    this.#slabsMax = Math.ceil(bytesMax / slabBytes) + 2;
+    this.resize(bytesMax);
     this.#firstSlab = slabOf(endOffset);
     this.endOffset = endOffset;
+  }
+
+  resize(bytesMax: number): void {
+    // The first and the last slab are partly used.
+    this.#slabsMax = Math.ceil(bytesMax / slabBytes) + 2;
+    this.#spare.length = 0;
   }
 
   append(bytes: Buffer): void {

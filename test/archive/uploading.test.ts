@@ -1,6 +1,8 @@
 /** Uploads, and enabling, moving and switching off the archive. */
 import { basename, join } from 'node:path';
 import t from 'tap';
+import type { Identity } from '../../server/identity/identity.js';
+import { loadIdentity, saveIdentity } from '../../server/identity/identity.js';
 import { tailObjectsMax } from '../../server/archive/uploader.js';
 import { backUp, recover, restore } from '../../testing/disaster-recovery.js';
 import { directory } from '../../testing/simulated-cluster.js';
@@ -102,6 +104,9 @@ t.test('an existing, trimmed log is archived after the upgrade is finalized', as
   await site.append(15);
   const { firstOffset } = await site.status();
   t.ok(firstOffset > 0);
+  const { disk } = site.cluster.node('n1');
+  const { bootstrapVersion: _, ...upgraded } = (await loadIdentity(disk, directory)) as Identity;
+  await saveIdentity(disk, directory, upgraded);
   await site.restart(evicting);
   await site.append(15);
   t.match(await site.status(), { localOffset: firstOffset, problem: /loglog upgrade finalize/ });
@@ -110,6 +115,14 @@ t.test('an existing, trimmed log is archived after the upgrade is finalized', as
   t.match(await site.status(), { firstOffset, lagBytes: 0 });
   t.not((await site.status()).localOffset, firstOffset);
   t.strictSame(await site.read(), site.offsetsFrom(firstOffset));
+});
+
+t.test('a cluster of this release needs no finalization, even after a restart', async (t) => {
+  const site = await ArchivedCluster.start({});
+  await site.append(1);
+  await site.restart(evicting);
+  const { problem, lagBytes } = await site.status();
+  t.strictSame([problem, lagBytes], [undefined, 0]);
 });
 
 t.test('a leader without the option serves the archive and removes nothing', async (t) => {
