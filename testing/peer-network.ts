@@ -51,24 +51,47 @@ export class PeerNetwork {
   readonly #ways = new Map<NodeId, Map<NodeId, PeerWay>>();
   readonly #slow = new Map<NodeId, Delay>();
   readonly #flapping = new Set<() => void>();
+  /** The networks of named logs. They have their own connections, and share the faults of this one. */
+  readonly #logs = new Map<string, PeerNetwork>();
+  /** The network of the default log. */
+  readonly #root: PeerNetwork;
+  /** The nodes that each replica of a named log dials. In the default log, all nodes reach each other. */
+  readonly #dialled = new Map<NodeId, ReadonlyMap<NodeId, string>>();
 
-  constructor(clock: Clock, random: RandomSource) {
+  constructor(clock: Clock, random: RandomSource, root?: PeerNetwork) {
     this.#clock = clock;
     this.#random = random;
+    this.#root = root ?? this;
   }
 
-  /** For one process; `close` is what its end looks like to the others. */
-  transport(id: NodeId, clientAddress: string, clock: ProcessClock): PeerTransport {
+  ofLog(key: string): PeerNetwork {
+    const network = this.#logs.get(key) ?? new PeerNetwork(this.#clock, this.#random, this);
+    this.#logs.set(key, network);
+    return network;
+  }
+
+  /** For one process; `close` is what its end looks like to the others. Named logs pass the nodes to dial. */
+  transport(
+    id: NodeId,
+    clientAddress: string,
+    clock: ProcessClock,
+    dialled?: ReadonlyMap<NodeId, string>,
+  ): PeerTransport {
+    if (dialled !== undefined) this.#dialled.set(id, dialled);
     return {
       start: (handlers, state) => {
         this.#ports.set(id, { id, clientAddress, clock, handlers, state });
         this.#reviewAll(id);
       },
-      // All nodes of the network reach each other.
-      follow: () => undefined,
+      follow: (addresses) => {
+        if (dialled === undefined) return;
+        this.#dialled.set(id, addresses);
+        this.#reviewAll(id);
+      },
       restart: () => this.#restart(id),
       send: (to, message) => this.#send(id, to, message),
-      close: async () => this.leave(id),
+      // The port stays open when a replica of a named log stops.
+      close: async () => (dialled === undefined ? this.leave(id) : this.vanish(id)),
     };
   }
 
@@ -76,10 +99,12 @@ export class PeerNetwork {
   leave(id: NodeId): void {
     this.vanish(id);
     for (const port of this.#ports.values()) this.#refuse(port, id);
+    for (const network of this.#logs.values()) network.leave(id);
   }
 
   /** The whole machine is gone, and refuses nothing. */
   vanish(id: NodeId): void {
+    for (const network of this.#logs.values()) network.vanish(id);
     this.#ports.delete(id);
     this.#reviewAll(id);
   }
@@ -192,9 +217,15 @@ export class PeerNetwork {
 
   /** Makes, loses or keeps the two connections, as things are now. */
   #review(a: NodeId, b: NodeId): void {
+    for (const network of this.#logs.values()) network.#review(a, b);
     const [there, back] = [this.#way(a, b), this.#way(b, a)];
+    there.isCut = this.#root.#way(a, b).isCut;
+    back.isCut = this.#root.#way(b, a).isCut;
+    const isDialled =
+      this.#root === this || this.#dialled.get(a)?.has(b) || this.#dialled.get(b)?.has(a);
     const [one, other] = [this.#ports.get(a), this.#ports.get(b)];
-    const isGone = one === undefined || other === undefined || (there.isCut && back.isCut);
+    const isGone =
+      !isDialled || one === undefined || other === undefined || (there.isCut && back.isCut);
     const isWhole = !isGone && !there.isCut && !back.isCut && ![one, other].some(isPaused);
     for (const way of [there, back]) {
       if (isWhole) way.silentSinceMs = null;
@@ -209,7 +240,8 @@ export class PeerNetwork {
     way.state = 'connecting';
     const connection = (way.connection += 1);
     const { from, to } = way;
-    const spreadMs = this.spreadMsMax > 0 ? this.#random.fraction() * this.spreadMsMax : 0;
+    const { spreadMsMax } = this.#root;
+    const spreadMs = spreadMsMax > 0 ? this.#random.fraction() * spreadMsMax : 0;
     this.#clock.after(noticeMs + spreadMs, () => {
       const [port, peer] = [this.#ports.get(from), this.#ports.get(to)];
       if (way.connection !== connection || port === undefined || peer === undefined) return;
@@ -260,16 +292,17 @@ export class PeerNetwork {
   #send(from: NodeId, to: NodeId, message: PeerMessage): void {
     const way = this.#way(from, to);
     if (way.state !== 'up' || way.isCut || !this.passes(from, to, message)) return;
-    if (this.lossRate > 0 && this.#random.fraction() < this.lossRate) return;
+    const { lossRate, repeatRate } = this.#root;
+    if (lossRate > 0 && this.#random.fraction() < lossRate) return;
     this.#carry(way, message);
-    const repeats = this.repeatRate > 0 && this.#random.fraction() < this.repeatRate;
+    const repeats = repeatRate > 0 && this.#random.fraction() < repeatRate;
     if (repeats) this.#carry(way, message);
   }
 
   #carry(way: PeerWay, message: PeerMessage): void {
     const { connection, from, to, incarnation } = way;
-    let delayMs = this.#delayMs(way);
-    if (!this.reorders) {
+    let delayMs = this.#root.#delayMs(way);
+    if (!this.#root.reorders) {
       const nowMs = this.#clock.monotonicMs();
       way.lastArrivalMs = Math.max(way.lastArrivalMs, nowMs + delayMs);
       delayMs = way.lastArrivalMs - nowMs;

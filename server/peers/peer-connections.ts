@@ -3,8 +3,9 @@
  * any two nodes. Each carries messages one way, from the node that accepted it to the node that
  * dialled it, because a WebSocket server need not mask what it sends.
  */
-import type { IncomingMessage, Server as HttpServer } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { type RawData, WebSocket, WebSocketServer } from 'ws';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
@@ -23,6 +24,8 @@ import {
 import type { PeerHandlers, PeerMessage } from './peer-messages.js';
 
 export interface ConnectionOptions extends PeerIdentity {
+  /** The URL path of a named log. */
+  readonly path?: string;
   /** The other nodes at first, and where they listen as `host:port`. */
   readonly peers: ReadonlyMap<NodeId, string>;
   readonly clock: Clock;
@@ -78,7 +81,6 @@ export class PeerAcceptor {
   #lastRejection = '';
 
   constructor(
-    http: HttpServer,
     options: ConnectionOptions,
     handlers: Pick<PeerHandlers, 'onAddress' | 'onLink'>,
     findRival: FindRival,
@@ -86,10 +88,11 @@ export class PeerAcceptor {
     this.#options = options;
     this.#handlers = handlers;
     this.#findRival = findRival;
-    http.on('upgrade', (request, socket, head) => {
-      this.#server.handleUpgrade(request, socket, head, (websocket) => {
-        this.#accept(websocket, request);
-      });
+  }
+
+  upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    this.#server.handleUpgrade(request, socket, head, (websocket) => {
+      this.#accept(websocket, request);
     });
   }
 

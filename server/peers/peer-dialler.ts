@@ -109,9 +109,9 @@ export class PeerDialler {
   }
 
   #dial(): void {
-    const { clock, messageBytesMax, certificates, roundTrips } = this.#options;
+    const { clock, messageBytesMax, certificates, roundTrips, path = '' } = this.#options;
     const scheme = certificates === undefined ? 'ws' : 'wss';
-    const websocket = new WebSocket(`${scheme}://${this.address}`, {
+    const websocket = new WebSocket(`${scheme}://${this.address}${path}`, {
       perMessageDeflate: false,
       maxPayload: messageBytesMax,
       agent: certificates?.agent(),

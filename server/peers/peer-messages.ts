@@ -4,6 +4,7 @@
  * that a simulator can take the place of sockets (peer-transport.ts).
  */
 import type { Message, NodeId, PeerState } from '../raft/types.js';
+import type { HostReport } from './host-report.js';
 
 /** What a node asks for of another one's base (server/group/base-transfer.ts). */
 export interface BasePart {
@@ -104,6 +105,7 @@ export interface NodeReport {
   readonly archive?: string;
   /** Set if the sender's log records an archive. */
   readonly hasArchive?: boolean;
+  readonly host?: HostReport;
 }
 
 /** Sent to every connected peer once per second, and after each trim. */

@@ -1,24 +1,16 @@
-/** Carries messages between nodes over WebSockets, and tells its cluster to nodes that ask. */
-import {
-  createServer,
-  type IncomingMessage,
-  type Server as HttpServer,
-  type ServerResponse,
-} from 'node:http';
-import type { Socket } from 'node:net';
+/** Carries the messages of one log between nodes, over WebSockets. */
 import type { ListenAddress } from '../../common/listen.js';
-import { listen } from '../../common/listen.js';
 import type { Histogram, Metrics } from '../../common/metrics.js';
 import { noMetrics } from '../../common/metrics.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { ClusterAnswer } from '../identity/bootstrap.js';
-import { discoveryPath, encodeAnswer } from '../identity/discovery.js';
 import { foundingVersion } from '../raft/types.js';
 import type { NodeId, PeerState } from '../raft/types.js';
 import type { PeerHello } from './peer-codec.js';
 import type { ConnectionOptions } from './peer-connections.js';
-import { PeerAcceptor, remoteEnd } from './peer-connections.js';
+import { PeerAcceptor } from './peer-connections.js';
 import { PeerDialler } from './peer-dialler.js';
+import { logsPath, PeerListener } from './peer-listener.js';
 import type { PeerHandlers, PeerMessage, PeerTransport } from './peer-messages.js';
 import { isDialable } from './peer-messages.js';
 
@@ -32,26 +24,15 @@ export interface WebSocketPeersOptions extends Omit<
   readonly cluster: () => ClusterAnswer | undefined;
 }
 
-/**
- * Each other node holds one; the rest is for nodes that redial before the old one is gone. If there are
- * more, the oldest that is no peer's gives way: strangers cannot keep the nodes apart.
- */
-const peerConnectionsMax = 64;
-
 /** Nodes that are dialled only because they have dialled this one. */
 const guestsMax = 16;
-
-/** For the HTTP request that asks for a WebSocket. */
-const requestMsMax = 5_000;
 
 export class WebSocketPeers implements PeerTransport {
   /** `host:port`, as really bound. */
   readonly address: string;
-  readonly #http: HttpServer;
+  readonly #listener: PeerListener;
   readonly #options: WebSocketPeersOptions;
   readonly #roundTrips: Histogram;
-  /** By the other end, oldest first. */
-  readonly #sockets = new Map<string, Socket>();
   #acceptor: PeerAcceptor | undefined;
   readonly #diallers = new Map<NodeId, PeerDialler>();
   readonly #guests = new Set<NodeId>();
@@ -61,9 +42,9 @@ export class WebSocketPeers implements PeerTransport {
     throw new Error('the transport has not started');
   };
 
-  private constructor(address: string, http: HttpServer, options: WebSocketPeersOptions) {
-    this.address = address;
-    this.#http = http;
+  private constructor(listener: PeerListener, options: WebSocketPeersOptions) {
+    this.address = listener.address;
+    this.#listener = listener;
     this.#options = options;
     const { metrics = noMetrics } = options;
     this.#roundTrips = metrics.histogram({
@@ -75,7 +56,6 @@ export class WebSocketPeers implements PeerTransport {
       { name: 'network_peer_sent_bytes_total', help: 'Bytes sent to peers.' },
       () => this.bytesSent,
     );
-    http.on('connection', (socket: Socket) => this.#makeRoomFor(socket));
   }
 
   /**
@@ -91,16 +71,17 @@ export class WebSocketPeers implements PeerTransport {
         `address of ${id} in peers must be host:port, got '${address}'`,
       );
     }
-    const limits = {
-      headersTimeout: requestMsMax,
-      requestTimeout: requestMsMax,
-      connectionsCheckingInterval: requestMsMax,
-    };
-    const onRequest = (request: IncomingMessage, response: ServerResponse) =>
-      answer(request, response, options.cluster());
-    const http =
-      options.certificates?.createServer(limits, onRequest) ?? createServer(limits, onRequest);
-    return new WebSocketPeers(await listen(http, options.listen, options.logger), http, options);
+    return new WebSocketPeers(await PeerListener.listen(options), options);
+  }
+
+  /** The transport of a named log, on the same port. Close it before this one. */
+  forLog(
+    key: string,
+    own: Pick<WebSocketPeersOptions, 'cluster' | 'peers' | 'logger'> & {
+      readonly metrics: Metrics;
+    },
+  ): WebSocketPeers {
+    return new WebSocketPeers(this.#listener, { ...this.#options, ...own, path: logsPath + key });
   }
 
   start(handlers: PeerHandlers, state: () => PeerState): void {
@@ -121,12 +102,13 @@ export class WebSocketPeers implements PeerTransport {
         handlers.onAddress(...address),
       onLink,
     };
-    this.#acceptor = new PeerAcceptor(this.#http, options, acceptorHandlers, (hello, onFound) => {
+    this.#acceptor = new PeerAcceptor(options, acceptorHandlers, (hello, onFound) => {
       this.#dialBack(hello);
       const dialler = this.#diallers.get(hello.nodeId);
       if (dialler === undefined) onFound(null);
       else dialler.findRival(hello.process, onFound);
     });
+    this.#listener.attach(options.path ?? '', this.#acceptor);
     this.follow(options.peers, this.#clusterVersion);
   }
 
@@ -161,15 +143,6 @@ export class WebSocketPeers implements PeerTransport {
     this.#diallers.delete(id);
   }
 
-  #makeRoomFor(socket: Socket): void {
-    const end = remoteEnd(socket);
-    this.#sockets.set(end, socket);
-    socket.once('close', () => this.#sockets.delete(end));
-    if (this.#sockets.size <= peerConnectionsMax) return;
-    const stranger = [...this.#sockets].find(([each]) => this.#acceptor?.isPeer(each) !== true);
-    stranger?.[1].destroy();
-  }
-
   /** Of all messages to other nodes. */
   get bytesSent(): number {
     return this.#acceptor?.bytesSent ?? 0;
@@ -186,29 +159,11 @@ export class WebSocketPeers implements PeerTransport {
 
   /** Calls no handler any more; resolves when every socket is closed. */
   async close(): Promise<void> {
-    const closed = new Promise<void>((resolve) => this.#http.close(() => resolve()));
+    const { path = '' } = this.#options;
+    const closed = path === '' ? this.#listener.close() : undefined;
+    this.#listener.detach(path);
     this.#acceptor?.close();
-    this.#http.closeAllConnections();
     await Promise.all([...this.#diallers.values()].map((dialler) => dialler.close()));
     await closed;
-  }
-}
-
-/** Plain HTTP: cluster discovery, and requests for a WebSocket before this node has started. */
-function answer(
-  request: IncomingMessage,
-  response: ServerResponse,
-  cluster: ClusterAnswer | undefined,
-): void {
-  const isDiscovery = request.method === 'GET' && request.url === discoveryPath;
-  if (isDiscovery && cluster !== undefined) {
-    response.writeHead(200, { Connection: 'close', 'Content-Type': 'application/json' });
-    response.end(encodeAnswer(cluster));
-  } else if (isDiscovery || request.headers.upgrade !== undefined) {
-    response.writeHead(503, { Connection: 'close', 'Content-Type': 'text/plain' });
-    response.end('this node is still starting\n');
-  } else {
-    response.writeHead(426, { Connection: 'close', Upgrade: 'websocket' });
-    response.end('this is the peer port; it accepts only WebSocket connections from other nodes\n');
   }
 }

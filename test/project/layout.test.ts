@@ -25,7 +25,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^server\/observe\//, /^(proto|common|server\/observe)\//],
   [/^server\/settings\//, /^(proto|common|server\/settings)\//],
   [/^server\/identity\//, /^(proto|common|server\/(identity|settings|log|disk))\//],
-  [/^server\/peers\//, /^(proto|common|server\/(peers|identity))\//],
+  [/^server\/peers\//, /^(proto|common|server\/(peers|identity|log))\//],
   [/^server\/repair\//, /^(proto|common|server\/(repair|peers|identity|settings|log|disk))\//],
   [/^server\/archive\//, /^(proto|common|server\/(archive|log|disk))\//],
   [/^server\/group\//, /^(proto|common|server\/(?!api|observe|offline|node))/],

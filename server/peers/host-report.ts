@@ -1,0 +1,33 @@
+/** What a node tells all others about its named logs, over the links of the default log. */
+import type { LogIdentity } from '../log/catalogue.js';
+import type { NodeId } from '../raft/types.js';
+
+export interface HostReport {
+  /** The application services that run on the node. */
+  readonly services: readonly string[];
+  readonly replicas: readonly ReplicaReport[];
+}
+
+export interface ReplicaReport {
+  readonly key: string;
+  readonly name: string;
+  readonly running: boolean;
+  readonly firstOffset: number;
+  readonly commitOffset: number;
+  /** An operator has chosen the leader of this term; 0 if there is none. */
+  readonly pinnedTerm: number;
+  readonly problem?: string;
+  readonly leading?: LeaderReport;
+}
+
+export interface LeaderReport extends LogIdentity {
+  readonly term: number;
+  /** The current members, including learners. */
+  readonly nodes: readonly NodeId[];
+  /** The voters that could take over without delay. */
+  readonly successors: readonly NodeId[];
+  /** The revision of the catalogue record whose target is the committed membership; 0 if there is none. */
+  readonly confirmedRevision: number;
+  /** The record in the replica's label, as JSON. Sent only while the catalogue lacks the log. */
+  readonly record?: string;
+}
