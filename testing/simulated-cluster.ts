@@ -5,10 +5,15 @@
 import type { Client } from '../client/client.js';
 import { createClient } from '../client/client.js';
 import type { Clock } from '../common/clock.js';
+import { noMetrics } from '../common/metrics.js';
 import type { LogLogError } from '../proto/errors.js';
-import type { LogLogService, NodeStatus } from '../proto/service.js';
+import type { NodeStatus } from '../proto/service.js';
 import { openDirectory } from '../server/identity/directory.js';
-import { Group } from '../server/group/group.js';
+import { recoverReplicas } from '../server/identity/replica-label.js';
+import type { ProcessStatus } from '../server/group/node-service.js';
+import type { LogRouter } from '../server/node/log-router.js';
+import { createRouter } from '../server/node/log-router.js';
+import { LogHost } from '../server/node/logs/log-host.js';
 import type { NodeOptions, NodeSettings } from '../server/settings/options.js';
 import { resolveOptions } from '../server/settings/options.js';
 import { FoundingNetwork } from './founding-network.js';
@@ -62,10 +67,14 @@ export type DiskDelay = (operation: DiskOperation) => number;
 
 interface Process {
   readonly clock: ProcessClock;
-  group: Group | null;
+  serving: { readonly host: LogHost; readonly router: LogRouter } | null;
   isStopping: boolean;
   /** Why it has stopped by itself. */
   failure: LogLogError | null;
+}
+
+function processStatus(): ProcessStatus {
+  return { version: 'test', processId: 1, residentBytes: 0, cpuMicros: 0, peerBytesSent: 0 };
 }
 
 export class SimulatedNode {
@@ -107,8 +116,8 @@ export class SimulatedNode {
   }
 
   /** Of a node that serves; undefined while it starts, and once it is gone. */
-  get reachable(): LogLogService | undefined {
-    return this.#process?.group?.service;
+  get reachable(): LogRouter | undefined {
+    return this.#process?.serving?.router;
   }
 
   /** What clients reach, as soon as the node serves. */
@@ -129,7 +138,7 @@ export class SimulatedNode {
     return this.#process?.clock.takeHasRun() ?? false;
   }
 
-  get service(): LogLogService {
+  get service(): LogRouter {
     const { reachable } = this;
     if (reachable === undefined) throw new Error(`${this.id} does not run`);
     return reachable;
@@ -147,17 +156,20 @@ export class SimulatedNode {
     const skewMs = Math.floor(random.fraction() * clockSkewMsMax);
     const process: Process = {
       clock: new ProcessClock(clock, skewMs),
-      group: null,
+      serving: null,
       isStopping: false,
       failure: null,
     };
     this.#process = process;
     const settings = resolveOptions({ ...this.#cluster.optionsOf(this.id), ...options });
     try {
-      const group = await this.#open(settings, process);
-      process.group = group;
-      void group.failed.then((failure) => (process.failure = failure));
-      group.start(this.address);
+      // A disk operation draws a delay, which would change the recorded runs that have no named logs.
+      const hasLogs = this.disk.files().some(({ path }) => path.startsWith(`${directory}/logs/`));
+      const replicas = hasLogs ? await recoverReplicas(this.disk, directory) : [];
+      const host = await this.#open(settings, process);
+      process.serving = { host, router: createRouter(host) };
+      void host.failed.then((failure) => (process.failure = failure));
+      host.start(this.address, replicas);
     } catch (error) {
       this.#end();
       throw error;
@@ -199,11 +211,11 @@ export class SimulatedNode {
     if (process === null || process.isStopping) return;
     process.isStopping = true;
     this.#trace('stop');
-    await process.group?.stop();
+    await process.serving?.host.stop();
     if (this.#process === process) this.#end();
   }
 
-  async #open(settings: NodeSettings, process: Process): Promise<Group> {
+  async #open(settings: NodeSettings, process: Process): Promise<LogHost> {
     const { disk } = this;
     const { clock } = process;
     const { random, peers, founding } = this.#cluster;
@@ -213,20 +225,19 @@ export class SimulatedNode {
     const others = known.flatMap(({ id }) => (id === this.id ? [] : [id]));
     const neighbours = founding.neighboursOf(this.id, others, clock);
     const opened = await openDirectory(disk, settings, { random, clock, neighbours });
-    return Group.open(settings, opened, {
+    return LogHost.open(settings, opened, {
       disk,
       clock,
       random: seededRandom(seed),
       transport: peers.transport(this.id, this.address, clock),
       openStore: async (url) => processStore(this.#cluster.objectStore(url), clock),
       archiveDeleteDelayMs: this.#archiveDeleteDelayMs,
-      processStatus: () => ({
-        version: 'test',
-        processId: 1,
-        residentBytes: 0,
-        cpuMicros: 0,
-        peerBytesSent: 0,
-      }),
+      processStatus,
+      resourcesFor: ({ key, cluster, peers: dialled }) => {
+        const network = peers.ofLog(`${key} ${cluster.lineage}`);
+        const transport = network.transport(this.id, this.address, clock, dialled);
+        return { transport, metrics: noMetrics, processStatus, close: () => transport.close() };
+      },
     });
   }
 

@@ -9,6 +9,9 @@ import { TrimPacing } from './trim-pacing.js';
 
 export type CapacityParts = Omit<DiskQuotaParts & TrimPacingParts, 'reports' | 'room'>;
 
+/** Enough to keep two full replication messages in flight. */
+const shareBytesMin = 2 * 2 ** 20;
+
 export class Capacity {
   readonly quota: DiskQuota;
   readonly pacing: TrimPacing;
@@ -26,6 +29,11 @@ export class Capacity {
   /** The latest report of each connected peer. */
   get reports(): ReadonlyMap<NodeId, NodeReport> {
     return this.#reports;
+  }
+
+  /** This log's part of a memory budget of the node. */
+  shareOf(bytes: number): number {
+    return Math.max(Math.min(bytes, shareBytesMin), bytes / this.#parts.logCount());
   }
 
   /** What this node tells its peers. */

@@ -34,6 +34,8 @@ export interface DiskQuotaParts {
   /** The latest report of each connected peer. */
   readonly reports: ReadonlyMap<NodeId, NodeReport>;
   readonly membership: () => Membership;
+  /** The logs that share the disk. Each may fill an equal part of the free space until the next measurement. */
+  readonly logCount: () => number;
 }
 
 export class DiskQuota {
@@ -74,10 +76,11 @@ export class DiskQuota {
   }
 
   async measure(): Promise<void> {
-    const { store, room } = this.#parts;
+    const { store, room, logCount } = this.#parts;
     const { segmentBytesMax } = store.files.format;
     const { durableOffset } = store;
-    const usable = ((await room.freeBytes()) ?? Infinity) - reservedBytes(segmentBytesMax);
+    const usable =
+      ((await room.freeBytes()) ?? Infinity) / logCount() - reservedBytes(segmentBytesMax);
     const share = segmentBytesMax / (segmentBytesMax + segmentOverheadBytes);
     this.#ownLimit = Math.max(0, durableOffset + Math.floor(usable * share));
     this.review();

@@ -2,6 +2,7 @@
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Metrics } from '../../common/metrics.js';
 import { noMetrics } from '../../common/metrics.js';
+import type { Semaphore } from '../../common/semaphore.js';
 import { Buckets } from '../archive/bucket.js';
 import { deleteDelayMsDefault } from '../archive/cleanup.js';
 import type { OpenStore } from '../archive/object-store.js';
@@ -26,6 +27,7 @@ import { Orderer } from './orderer.js';
 import { Outbox } from './outbox.js';
 import type { PeerTransport } from '../peers/peer-messages.js';
 import { leastMatched } from '../raft/admission.js';
+import type { Raft } from '../raft/raft.js';
 import type { LogSummary } from '../raft/types.js';
 import { Readers } from './readers.js';
 import type { PeerDonors } from '../repair/donors.js';
@@ -52,6 +54,12 @@ export interface Environment {
   readonly archiveDeleteDelayMs?: number | undefined;
   readonly onEvent?: OnNodeEvent;
   readonly metrics?: Metrics;
+  /** The logs in this process, which share its memory budgets and disk. */
+  readonly logCount: () => number;
+  /** Limits the archive uploads of all logs in this process. */
+  readonly uploads: Semaphore;
+  /** Ends the wait for a repair while the log is being opened. */
+  readonly signal?: AbortSignal;
 }
 
 export interface Opened extends OpenedStore {
@@ -89,6 +97,7 @@ export class GroupParts {
   readonly archiver: Archiver;
   readonly #settings: LogSettings;
   readonly #clock: Clock;
+  readonly #logCount: () => number;
 
   constructor(
     settings: LogSettings,
@@ -97,7 +106,8 @@ export class GroupParts {
     { links, donors, members, store, repaired }: Opened,
     handlers: GroupHandlers,
   ) {
-    const { clock, random, processStatus, metrics = noMetrics } = environment;
+    const { clock, random, processStatus, logCount, metrics = noMetrics } = environment;
+    this.#logCount = logCount;
     this.#settings = settings;
     this.#clock = clock;
     this.clusterClock = new ClusterClock(clock, settings.logger, () => members.ids.length);
@@ -106,7 +116,8 @@ export class GroupParts {
     this.store = store;
     const { onFailed, onTrimmed, dial } = handlers;
     this.members = members;
-    this.pool = new StagingPool(poolOptions(settings), clock);
+    const shareOf = (bytes: number): number => this.capacity.shareOf(bytes);
+    this.pool = new StagingPool({ shareOf, ...poolOptions(settings) }, clock);
     this.outbox = new Outbox(store.log, members, links, clock, onFailed);
     const raft = createRaft(settings, directory, store, random);
     this.replica = new Replica({
@@ -135,7 +146,7 @@ export class GroupParts {
     const expectsArchive = (): boolean => this.archiver.isExpected;
     this.history = new History({ store, clock, buckets, expectsArchive });
     this.readers = new Readers(store, this.history, clock, onFailed);
-    this.scrubber = new Scrubber(store.log, store.repair, clock, settings);
+    this.scrubber = new Scrubber(store.log, store.repair, clock, { logCount, ...settings });
     const onFetched = (base: LogSummary) => this.replica.step({ type: 'baseFetched', base });
     const bases = new BaseTransfer({ store, clock, links, onFetched, peers: () => members.others });
     this.bases = bases;
@@ -147,9 +158,13 @@ export class GroupParts {
       { directory, processStatus, repairedAtStart: repaired },
       dial,
     );
-    const { orderer, pool, readers, history, archiver } = this;
+    this.#export(metrics, raft);
+  }
+
+  #export(metrics: Metrics, raft: Raft): void {
+    const { members, store, orderer, pool, readers, history, archiver } = this;
     exportGroup(metrics, {
-      clock,
+      clock: this.#clock,
       members,
       raft,
       store,
@@ -178,7 +193,7 @@ export class GroupParts {
       history,
       bases,
       onStaged: () => this.assembler.staged(),
-      memberRequests: new MemberRequests(replica, members, this.#clock, dial),
+      memberRequests: new MemberRequests(replica, members, store, this.#clock, dial),
     });
   }
 
@@ -188,6 +203,7 @@ export class GroupParts {
       settings: this.#settings,
       identity,
       isNewCluster: finalizesAutomatically(identity),
+      uploads: environment.uploads,
       deleteDelayMs: environment.archiveDeleteDelayMs ?? deleteDelayMsDefault,
       clock: this.#clock,
       nowMs: () => this.clusterClock.nowMs(),
@@ -217,6 +233,7 @@ export class GroupParts {
       retainBytes: this.#settings.retainBytes,
       clock: this.#clock,
       store: this.store,
+      logCount: this.#logCount,
       membership: () => this.replica.membership,
       // Eviction waits for the archive, and appends must not.
       isDeferred: () => this.retention.isDeferred || this.archiver.isEnabled,

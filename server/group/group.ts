@@ -13,6 +13,8 @@ import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { electionTicks } from './create-raft.js';
 import { exportFsyncs } from './group-metrics.js';
 import type { Directory } from '../identity/directory.js';
+import type { Identity } from '../identity/identity.js';
+import type { HostReport } from '../peers/host-report.js';
 import { PeerLinks } from '../peers/peer-links.js';
 import { findMember, foundedBy } from '../raft/membership.js';
 import { Members } from './members.js';
@@ -20,7 +22,7 @@ import { openStore, rejoin, warnOfStrangers } from './opening.js';
 import type { LogSettings } from '../settings/log-settings.js';
 import type { PeerMessage } from '../peers/peer-messages.js';
 import { termMax } from '../raft/types.js';
-import type { LogSummary, NodeId } from '../raft/types.js';
+import type { LogSummary, Member, NodeId } from '../raft/types.js';
 import { PeerDonors } from '../repair/donors.js';
 import type { RoleChange } from './replica.js';
 import type { OnNodeEvent } from './node-event.js';
@@ -35,6 +37,22 @@ const choresIntervalMs = 1000;
 /** How long a node that stops waits for another one to take over. */
 const handoverMsMax = 2000;
 
+/** The parts with which a node manages its logs. */
+export type GroupControl = Pick<
+  GroupParts,
+  'store' | 'replica' | 'orderer' | 'members' | 'capacity' | 'clusterClock'
+>;
+
+/** Connects the default log to the node's named logs. */
+export interface GroupHost {
+  report(): HostReport | undefined;
+  onCommit(): void;
+  /** A peer has reported on its named logs. */
+  onReport(): void;
+  /** Called every second. */
+  onTick(): void;
+}
+
 export class Group {
   readonly service: Service;
   /** Resolves with the reason if the group had to stop by itself. */
@@ -46,6 +64,7 @@ export class Group {
   readonly #onEvent: OnNodeEvent;
   /** Connected peers, including those that are not members. */
   readonly #linked = new Set<NodeId>();
+  #host: GroupHost | undefined;
   #isDegraded = false;
   #reportFailure: (error: LogLogError) => void = () => undefined;
   #chores: Timer | null = null;
@@ -57,19 +76,29 @@ export class Group {
     directory: Directory,
     environment: Environment,
   ): Promise<Group> {
-    const { disk, clock, transport, metrics = noMetrics } = environment;
+    const { disk, clock, transport, signal, metrics = noMetrics } = environment;
     const links = new PeerLinks(transport);
     const founding = foundedBy(directory.identity.members, settings.peers);
     const members = new Members(founding, settings.id);
     const peers = () => members.others;
     const dataDirectory = settings.directory;
     const donors = new PeerDonors({ peers, clock, links, disk, dataDirectory });
-    const opened = await openStore({ disk, clock, settings, directory, links, donors, members });
+    const opened = await openStore({
+      disk,
+      clock,
+      settings,
+      directory,
+      links,
+      donors,
+      members,
+      signal,
+    });
     const parts = { ...opened, links, donors, members };
     const group = new Group(settings, directory, environment, parts);
     members.follow(() => group.#parts.replica.membership);
     // Without a log, this node knows only the founders.
-    if (opened.store.endOffset > 0) warnOfStrangers(settings, members);
+    if (opened.store.endOffset > 0 && settings.name === undefined)
+      warnOfStrangers(settings, members);
     await opened.store.start({
       onWritten: exportFsyncs(metrics),
       onDurable: (offset, generation) => group.#durable(offset, generation),
@@ -109,8 +138,28 @@ export class Group {
     };
   }
 
+  get control(): GroupControl {
+    return this.#parts;
+  }
+
+  get identity(): Identity {
+    return this.#directory.identity;
+  }
+
+  /** Dials a node that is about to be added, or none. */
+  expect(node: Pick<Member, 'id' | 'address'> | null): void {
+    this.#parts.members.expect(node);
+    if (this.#state === 'running') this.#dial();
+  }
+
+  /** Sends this node's report without waiting for the next second. */
+  reportToPeers(): void {
+    for (const peer of this.#linked) this.#report(peer);
+  }
+
   /** Joins the cluster. `clientAddress` is where clients reach this node. */
-  start(clientAddress: string): void {
+  start(clientAddress: string, host?: GroupHost): void {
+    this.#host = host;
     const { id, logger } = this.#settings;
     const { term } = this.#directory.hardState;
     if (term >= termMax) logger.error({ term }, lastTermMessage);
@@ -190,6 +239,7 @@ export class Group {
           if (!this.#parts.members.ids.includes(from)) break;
           this.#parts.clusterClock.heard(from, message.wallMs);
           if (this.#linked.has(from)) this.#parts.capacity.update(from, message);
+          if (message.host !== undefined) this.#host?.onReport();
           break;
         case 'repairRequest':
           void this.#parts.donors.answer(from, message);
@@ -230,13 +280,14 @@ export class Group {
     this.#measure();
   }
 
-  /** Measures the free disk space, and reports to the peers. */
+  /** Measures this log's share of memory and disk space, and reports to the peers. */
   #measure(): void {
+    this.#parts.store.log.resizeCache(this.#parts.capacity.shareOf(this.#settings.recentBytesMax));
     this.#parts.capacity
       .measure()
       .then(() => {
         if (this.#state !== 'running') return;
-        for (const peer of this.#linked) this.#report(peer);
+        this.reportToPeers();
         this.#reportDegradation();
         if (!this.#isDegraded) this.#parts.store.keepReserve();
       })
@@ -249,10 +300,12 @@ export class Group {
       (this.#parts.store.tip.memberships.at(-1)?.end ?? 0) <= this.#parts.store.commitOffset;
     const notMember =
       leadingTerm !== null && isCommitted && findMember(membership, peer) === undefined;
+    const host = this.#host?.report();
     this.#parts.links.send(peer, {
       ...this.#parts.clusterClock.message,
       ...this.#parts.capacity.report,
       ...this.#parts.archiver.report,
+      ...(host !== undefined && { host }),
       ...(notMember && { notMember }),
     });
   }
@@ -263,6 +316,8 @@ export class Group {
     const wasMember = this.#parts.store.endOffset > 0 && this.#parts.members.ids.includes(id);
     if (!wasMember || this.#parts.replica.admitted || this.#parts.members.isRemoved) return;
     this.#parts.members.isRemoved = true;
+    // The node removes the replica of a named log automatically.
+    if (this.#settings.name !== undefined) return;
     logger.warn(
       { leader },
       "this node was removed from the cluster; stop it, or add it again with 'loglog members add'",
@@ -286,6 +341,7 @@ export class Group {
     this.#parts.trimmer.advance();
     this.#parts.archiver.advance();
     this.#parts.retention.advance();
+    this.#host?.onCommit();
   }
 
   #roleChanged({ role, term, leader }: RoleChange): void {
@@ -355,6 +411,7 @@ export class Group {
       this.#parts.archiver.tick();
       this.#parts.retention.look();
       this.#measure();
+      this.#host?.onTick();
       this.#doChores();
     });
   }

@@ -1,10 +1,12 @@
 /** Carries out what operators ask for the members of the cluster; only on the leader. */
 import type { Clock } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
+import { heldBy } from '../log/catalogue.js';
 import { isDialable } from '../peers/peer-messages.js';
-import type { MemberChange } from '../raft/types.js';
+import type { ChangeState, MemberChange } from '../raft/types.js';
 import type { Members } from './members.js';
 import type { Replica } from './replica.js';
+import type { Store } from './store.js';
 
 /** Between two looks at a change that is under way. */
 const pollMs = 50;
@@ -15,13 +17,15 @@ const readyMsMax = 5000;
 export class MemberRequests {
   readonly #replica: Replica;
   readonly #members: Members;
+  readonly #store: Store;
   readonly #clock: Clock;
   /** Dials the nodes that `members` names now. */
   readonly #dial: () => void;
 
-  constructor(replica: Replica, members: Members, clock: Clock, dial: () => void) {
+  constructor(replica: Replica, members: Members, store: Store, clock: Clock, dial: () => void) {
     this.#replica = replica;
     this.#members = members;
+    this.#store = store;
     this.#clock = clock;
     this.#dial = dial;
   }
@@ -43,7 +47,7 @@ export class MemberRequests {
     while (!signal.aborted) {
       const term = this.#replica.leadingTerm;
       if (term === null) throw this.#members.notLeader();
-      const state = await this.#replica.changeMembers(change);
+      const state = this.#checkDrained(change) ?? (await this.#replica.changeMembers(change));
       if (state.type === 'done') {
         // Without a message to the others, a leader may not know yet that there is a later one, which
         // has changed the members since.
@@ -58,5 +62,20 @@ export class MemberRequests {
       await new Promise<void>((resolve) => this.#clock.after(pollMs, resolve));
     }
     throw new LogLogError('CANCELLED', 'the wait for the change was cancelled');
+  }
+
+  /** Rejects a change that would remove a node with replicas of named logs. */
+  #checkDrained(change: MemberChange): ChangeState | undefined {
+    if (change.type === 'add' || change.type === 'finalize') return undefined;
+    const { voters } = this.#replica.membership;
+    const leaving =
+      change.type === 'voters' ? voters.filter((id) => !change.voters.includes(id)) : [change.id];
+    for (const id of leaving) {
+      const names = heldBy(this.#store.tip.catalogue, id).map(({ name }) => name);
+      if (names.length === 0 || !this.#members.ids.includes(id)) continue;
+      const reason = `${id} still holds replicas of ${names.join(', ')}; run 'loglog logs drain ${id}' first`;
+      return { type: 'rejected', reason };
+    }
+    return undefined;
   }
 }

@@ -48,7 +48,7 @@ export class Members {
     this.#current = current;
   }
 
-  expect(node: Pick<Member, 'id' | 'address'>): void {
+  expect(node: Pick<Member, 'id' | 'address'> | null): void {
     this.#expected = node;
   }
 

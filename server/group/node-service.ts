@@ -145,8 +145,7 @@ export class Service implements LogLogService {
       });
     } catch (error) {
       if (!(error instanceof LogLogError)) throw error;
-      queueMicrotask(() => handlers.onClose(error));
-      return { credit: () => undefined, finish: () => undefined, close: () => undefined };
+      return closedTail(handlers, error);
     }
   }
 
@@ -398,7 +397,12 @@ export class Service implements LogLogService {
   }
 }
 
-function closedStream(
+export function closedTail(handlers: TailHandlers, error: LogLogError): TailStream {
+  queueMicrotask(() => handlers.onClose(error));
+  return { credit: () => undefined, finish: () => undefined, close: () => undefined };
+}
+
+export function closedStream(
   handlers: Pick<UploadHandlers<never>, 'onClose'>,
   error: LogLogError,
 ): UploadStream<unknown> {

@@ -36,6 +36,7 @@ export interface OpeningParts {
   readonly donors: PeerDonors;
   /** Told what the log says of the members, as far as it can be read. */
   readonly members: Members;
+  readonly signal: AbortSignal | undefined;
 }
 
 export interface OpenedStore {
@@ -188,6 +189,7 @@ class Opening {
   }
 
   #pause(): Promise<void> {
+    this.#parts.signal?.throwIfAborted();
     this.#leaderIsHeard = false;
     return new Promise((resolve) => this.#parts.clock.after(retryMs, resolve));
   }

@@ -16,6 +16,8 @@ import type { ClusterClock } from './cluster-clock.js';
 import type { CommitWaits } from './commit-waits.js';
 import type { ArchiveState } from '../log/archive-state.js';
 import { archiveBody } from '../log/archive-state.js';
+import type { Catalogue, LogRecord } from '../log/catalogue.js';
+import { catalogueBody } from '../log/catalogue.js';
 import { cursorBody } from '../log/cursors.js';
 import type { Trim } from '../log/trim.js';
 import { trimBody } from '../log/trim.js';
@@ -97,7 +99,7 @@ export class Orderer {
     if (this.#replica.leadingTerm === null) return true;
     if (this.#capacity.pacing.mustPause()) return false;
     const pendingBytes = this.#store.endOffset - this.#store.readableOffset;
-    return pendingBytes < pendingBytesMax && this.#waits.count < waitingMax;
+    return pendingBytes < this.#capacity.shareOf(pendingBytesMax) && this.#waits.count < waitingMax;
   }
 
   /** Calls back once, when there is room again. */
@@ -156,6 +158,20 @@ export class Orderer {
     return this.#commitOwn('archive', archiveBody(state));
   }
 
+  /** Commits the records that `decide` returns. Its error, or an empty result, holds for a committed catalogue. */
+  async changeCatalogue(decide: (catalogue: Catalogue) => readonly LogRecord[]): Promise<void> {
+    if (this.problem !== undefined) throw this.problem;
+    const { catalogue, endOffset: revision } = this.#store.tip;
+    const changedMs = Math.floor(this.#clusterClock.nowMs());
+    let records: readonly LogRecord[] = [];
+    try {
+      records = decide(catalogue).map((record) => ({ ...record, revision, changedMs }));
+    } finally {
+      if (records.length === 0) await this.#confirm();
+    }
+    if (records.length > 0) await this.#commitOwn('logs', catalogueBody(records));
+  }
+
   /** Resolves when the cursor is saved; without an offset, when it is removed. */
   async saveCursor(name: string, offset?: number): Promise<void> {
     if (this.problem !== undefined) throw this.problem;
@@ -173,7 +189,7 @@ export class Orderer {
     await this.#commitOwn('cursor', cursorBody(name, offset));
   }
 
-  async #commitOwn(kind: 'trim' | 'cursor' | 'archive', body: Buffer): Promise<void> {
+  async #commitOwn(kind: 'trim' | 'cursor' | 'archive' | 'logs', body: Buffer): Promise<void> {
     if (this.problem !== undefined) throw this.problem;
     const end = batchEnd(this.#replica.proposeOwn(kind, body).header);
     await new Promise<void>((resolve, reject) => {

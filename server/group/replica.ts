@@ -11,6 +11,7 @@ import type { Logger } from '../../common/logger.js';
 import { membershipBody } from '../log/membership-body.js';
 import type { AppendHead } from './assembler.js';
 import type { ClusterClock } from './cluster-clock.js';
+import { electionTicks } from './create-raft.js';
 import type { Outbox } from './outbox.js';
 import { PendingReads } from './pending-reads.js';
 import type { Proposal } from './proposal.js';
@@ -123,6 +124,17 @@ export class Replica {
   /** False until this incarnation knows that its admission is committed. */
   get admitted(): boolean {
     return isAdmitted(this.#raft.state);
+  }
+
+  /** The voters that keep up with this leader, and could take over without delay. */
+  get successors(): readonly NodeId[] {
+    const { role, tick } = this.#raft.state;
+    if (role.type !== 'leader') return [];
+    return role.peers
+      .filter(({ hasReplied, replyTick }) => hasReplied && tick - replyTick < electionTicks / 2)
+      .filter(({ matchOffset }) => matchOffset >= role.committed.offset)
+      .map(({ id }) => id)
+      .filter((id) => this.membership.voters.includes(id));
   }
 
   start(tickMs: number): void {

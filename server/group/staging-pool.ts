@@ -28,6 +28,8 @@ export interface PoolOptions {
   readonly batchesMax: number;
   readonly clientBatchesMax: number;
   readonly ageMsMax: number;
+  /** This pool's part of `bytesMax`, if other logs share it. A larger body is admitted to an empty pool. */
+  readonly shareOf?: (bytes: number) => number;
 }
 
 /** The options of a node limit bytes; a batch of few bytes costs memory as well. */
@@ -308,12 +310,18 @@ export class StagingPool {
   #hasRoom(cost: number): boolean {
     return (
       this.#unnamed.size < this.#options.batchesMax &&
-      this.#unnamedBytes + cost <= this.#options.bytesMax
+      this.#unnamedBytes + cost <= Math.max(this.#bytesMax, cost)
     );
   }
 
+  get #bytesMax(): number {
+    const { bytesMax, shareOf } = this.#options;
+    return shareOf?.(bytesMax) ?? bytesMax;
+  }
+
   #makeRoom(cost: number): void {
-    const { bytesMax, batchesMax } = this.#options;
+    const { batchesMax } = this.#options;
+    const bytesMax = this.#bytesMax;
     for (const candidate of this.#held) {
       const bytes = this.#unnamedBytes + this.#heldBytes + cost;
       if (bytes <= bytesMax && this.#unnamed.size + this.#held.size < batchesMax) break;

@@ -89,6 +89,7 @@ export class Store {
   #reserving: Promise<void> | null = null;
   /** Settles when the write that uses the reserve has ended; null if there is none. */
   #reclaiming: Promise<void> | null = null;
+  #isInstalling = false;
   /** Since the node was started. */
   committedBatches = 0;
 
@@ -247,6 +248,7 @@ export class Store {
 
   /** Puts another node's base in place of the log, which lacks a part of it. */
   async install(base: FetchedBase, generation: number): Promise<void> {
+    this.#isInstalling = true;
     await this.#checkpoint.saving;
     const { state } = base;
     const replaceFiles = async () => {
@@ -258,12 +260,13 @@ export class Store {
     this.#uncommitted = [];
     this.#tip = this.#replay();
     this.#checkpoint = { offset: state.endOffset, batches: 0, saving: null };
+    this.#isInstalling = false;
   }
 
   /** Remembers the committed state on disk, so that a restart need not read what is before it. */
   async saveCheckpoint(): Promise<void> {
     await this.#checkpoint.saving;
-    if (this.#reclaiming !== null) return;
+    if (this.#reclaiming !== null || this.#isInstalling) return;
     const offset = this.commitOffset;
     // A restart begins to read here. A majority of others may have committed this place while this
     // node's write is still in flight: after a power failure its log would end before the checkpoint.

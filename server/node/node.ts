@@ -8,15 +8,19 @@ import { batchBytesMax } from '../../proto/limits.js';
 import { checksumLibrary } from '../../proto/checksum.js';
 import type { LogLogService } from '../../proto/service.js';
 import { systemClock, systemRandom } from '../../common/system.js';
+import { noMetrics } from '../../common/metrics.js';
 import { splitAddress } from '../../common/parse/address.js';
 import { checkAccess } from '../archive/check-access.js';
 import { checkDistinctPorts } from '../settings/distinct-ports.js';
 import { openStore, withStore } from '../archive/stores/open-store.js';
 import { guard } from '../access/guarded-service.js';
 import { isolated, isolatedLogger } from './application-callbacks.js';
-import type { Directory } from '../identity/directory.js';
 import { checkDirectory, openDirectory } from '../identity/directory.js';
-import { Group } from '../group/group.js';
+import { recoverReplicas } from '../identity/replica-label.js';
+import type { LogRouter } from './log-router.js';
+import { createRouter } from './log-router.js';
+import { LogHost } from './logs/log-host.js';
+import type { LogLink, LogResources } from './logs/running-replica.js';
 import type { OnNodeEvent } from '../group/node-event.js';
 import type { ProcessStatus } from '../group/node-service.js';
 import type { Disk } from '../disk/disk.js';
@@ -66,7 +70,7 @@ export class ServerNode {
   readonly peerAddress: string | undefined;
   /** Where it answers `/metrics`, `/livez` and `/readyz`; undefined without the option `http`. */
   readonly httpAddress: string | undefined;
-  readonly service: LogLogService;
+  readonly service: LogRouter;
   /** Resolves with the reason if the node had to stop by itself, for example because its disk failed. */
   readonly failed: Promise<LogLogError>;
   readonly #open: readonly Closable[];
@@ -82,7 +86,13 @@ export class ServerNode {
     const open: Closable[] = [];
     try {
       await checkArchiveSupport(settings);
-      return await startNode(settings, open, onEvent && isolated('an event listener', onEvent));
+      const node = await startNode(
+        settings,
+        open,
+        onEvent && isolated('an event listener', onEvent),
+      );
+      logServing(settings, node);
+      return node;
     } catch (error) {
       await closeAll(open);
       throw asLogLogError(error);
@@ -91,20 +101,20 @@ export class ServerNode {
 
   constructor(parts: {
     settings: NodeSettings;
-    directory: Directory;
-    group: Group;
+    host: LogHost;
+    service: LogRouter;
     address: string;
     peerAddress: string | undefined;
     httpAddress: string | undefined;
     open: readonly Closable[];
   }) {
     this.id = parts.settings.id;
-    this.clusterId = parts.directory.identity.clusterId;
+    this.clusterId = parts.host.defaultLog.identity.clusterId;
     this.address = parts.address;
     this.peerAddress = parts.peerAddress;
     this.httpAddress = parts.httpAddress;
-    this.service = parts.group.service;
-    this.failed = parts.group.failed;
+    this.service = parts.service;
+    this.failed = parts.host.failed;
     this.#open = parts.open;
     const { logger } = parts.settings;
     this.failed
@@ -187,7 +197,8 @@ async function startNode(
     },
   });
   open.push(directory.hardState);
-  const group = await Group.open(settings, directory, {
+  const replicas = await recoverReplicas(disk, settings.directory);
+  const host = await LogHost.open(settings, directory, {
     disk,
     clock: systemClock,
     random: systemRandom,
@@ -196,28 +207,42 @@ async function startNode(
     onEvent,
     metrics: observer.metrics,
     processStatus: () => processStatus(peers),
+    resourcesFor: (link) => logResources(link, peers),
   });
-  open.push({ close: () => group.stop() });
-  const server = await serveClients(settings, security, group.service);
+  open.push({ close: () => host.stop() });
+  const service = createRouter(host);
+  const server = await serveClients(settings, security, service);
   if (server !== undefined) {
-    // The group is closed first: it tells its clients why their streams end.
+    // The logs are closed first: they tell their clients why their streams end.
     open.splice(-1, 0, { close: () => server.close(closeGraceMs) });
     address = advertised(settings, server.address);
   }
   const clientAddress = address === '' ? `local:${settings.id}` : address;
-  group.start(clientAddress);
-  observer.opened(group.service);
-  const node = new ServerNode({
+  host.start(clientAddress, replicas);
+  observer.opened(service);
+  return new ServerNode({
     settings,
-    directory,
-    group,
+    host,
+    service,
     open,
     address: clientAddress,
     peerAddress: peers?.address,
     httpAddress: observer.address,
   });
-  logServing(settings, node);
-  return node;
+}
+
+function logResources(
+  { key, cluster, peers, logger }: LogLink,
+  shared: WebSocketPeers | undefined,
+): LogResources {
+  const metrics = noMetrics;
+  const transport = shared?.forLog(key, { cluster: () => cluster, peers, logger, metrics });
+  return {
+    transport: transport ?? noPeers,
+    metrics,
+    processStatus: () => processStatus(transport),
+    close: async () => transport?.close(),
+  };
 }
 
 /** A missing S3 SDK fails the start. An unreachable store does not, because appends do not depend on it. */

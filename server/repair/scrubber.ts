@@ -19,7 +19,10 @@ import { finalNextBase } from './segment-repair.js';
 /** Sets the pace: called after every read, with its length. */
 type Pause = (bytes: number) => Promise<void>;
 
-type Settings = Pick<LogSettings, 'scrubBytesPerSecondMax' | 'scrubIntervalMs' | 'logger'>;
+type Settings = Pick<LogSettings, 'scrubBytesPerSecondMax' | 'scrubIntervalMs' | 'logger'> & {
+  /** The logs that share the rate. */
+  readonly logCount: () => number;
+};
 
 export class Scrubber {
   readonly #log: Log;
@@ -73,7 +76,8 @@ export class Scrubber {
 
   /** Rejects when the node stops. */
   #pause(bytes: number): Promise<void> {
-    const delayMs = (bytes * 1000) / this.#settings.scrubBytesPerSecondMax;
+    const { logCount, scrubBytesPerSecondMax } = this.#settings;
+    const delayMs = (bytes * 1000 * logCount()) / scrubBytesPerSecondMax;
     return new Promise((resolve, reject) => {
       this.#endPause = () => reject(new LogLogError('SHUTTING_DOWN', 'the node is shutting down'));
       if (this.#isStopped) this.#endPause();

@@ -217,7 +217,7 @@ export const serverMutations: readonly Mutation[] = [
     ['Math.min(this.#nodesCount() >>> 1, times.length - 1)', '0'],
   ),
   breaks('nobody waits for the slow', 'unbounded-log', 'orders however much is not committed', [
-    'pendingBytes < pendingBytesMax && ',
+    'pendingBytes < this.#capacity.shareOf(pendingBytesMax) && ',
     '',
     'hasRoom',
   ]),

@@ -1,5 +1,6 @@
 /** What the leader's archive tasks need of their group. */
 import type { Clock } from '../../../common/clock.js';
+import type { Semaphore } from '../../../common/semaphore.js';
 import type { Buckets } from '../../archive/bucket.js';
 import type { Identity } from '../../identity/identity.js';
 import type { LogSettings } from '../../settings/log-settings.js';
@@ -18,9 +19,10 @@ export interface ArchiveContext {
     'archive' | 'archiveIntervalMs' | 'archiveRetainAgeMs' | 'logger'
   >;
   readonly identity: Identity;
-  /** Whether this node is a founder that started before the first entry was appended. */
+  /** Whether this release bootstrapped the cluster. */
   readonly isNewCluster: boolean;
   readonly deleteDelayMs: number;
+  readonly uploads: Semaphore;
   readonly clock: Clock;
   /** The time of the cluster, as in the timestamps of entries. */
   readonly nowMs: () => number;

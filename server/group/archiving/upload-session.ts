@@ -137,14 +137,14 @@ export class UploadSession {
       const { inventory } = uploader;
       await inventory.put(inventory.bucket.names.manifest, [encodeManifest(identity)]);
     } else if (uploader.hasCompleteSegment) {
-      await uploader.uploadSegment();
+      await this.#inTurn(() => uploader.uploadSegment());
       this.#dueMs.cleanup = 0;
     } else {
       // Both run in one step, so that neither a slow nor a failing one starves the other.
       const hasTail = isTailDue && uploader.endOffset < store.readableOffset;
       if (!hasTail && !this.#isDue('cleanup')) return false;
       if (hasTail) {
-        await uploader.uploadTail();
+        await this.#inTurn(() => uploader.uploadTail());
         this.#dueMs.tail = startMs + settings.archiveIntervalMs;
         this.#dueMs.cleanup = 0;
         if (!hasManifest) return true;
@@ -153,6 +153,14 @@ export class UploadSession {
       if (!hasMore) this.#dueMs.cleanup = startMs + cleanupIntervalMs;
     }
     return true;
+  }
+
+  #inTurn(upload: () => Promise<void>): Promise<void> {
+    const { uploads, signal } = this.#context;
+    return uploads.run(() => {
+      signal.throwIfAborted();
+      return upload();
+    });
   }
 
   async #list(location: ArchiveState): Promise<Uploader> {

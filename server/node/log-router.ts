@@ -1,0 +1,103 @@
+/** The service of a node. It passes each call to the log that `clusterId` names; an empty id means the default log. */
+import { LogLogError } from '../../proto/errors.js';
+import type { CatalogueService } from '../../proto/logs.js';
+import type { UnaryApi } from '../../proto/methods.js';
+import { forwardUnary } from '../../proto/methods.js';
+import type { LogLogService } from '../../proto/service.js';
+import { closedStream, closedTail } from '../group/node-service.js';
+import { isLive } from '../log/catalogue.js';
+import type { LogHost } from './logs/log-host.js';
+
+export interface LogRouter extends LogLogService, CatalogueService {
+  /** Undefined for the default log, and for an unknown id, which the default log rejects. */
+  nameOf(clusterId: string | undefined): string | undefined;
+  /** Announces the application services that run on this node. */
+  setServices(names: readonly string[]): void;
+}
+
+export function createRouter(host: LogHost): LogRouter {
+  const nameOf = (id: string | undefined): string | undefined =>
+    isNamed(host, id) ? host.findRecord(id)?.name : undefined;
+  const unary = forwardUnary((name, request, signal, makeRoom) => {
+    const service = route(host, request.clusterId);
+    if (service instanceof LogLogError) return Promise.reject(service);
+    return (service as UnaryApi)[name](request, signal, makeRoom);
+  });
+  return {
+    ...unary,
+    ...streamingCalls(host),
+    nameOf,
+    setServices: (names) => host.setServices(names),
+    async listLogs({ linearizable, clusterId = '' }, signal) {
+      await checkCluster(host, clusterId, signal);
+      return host.list(linearizable, signal);
+    },
+    async changeLogs({ change, clusterId = '' }, signal) {
+      await checkCluster(host, clusterId, signal);
+      return host.controller.change(change, signal);
+    },
+    async transfer(request, signal) {
+      const reply = await unary.transfer(request, signal);
+      const replica = host.findReplica(request.clusterId ?? '');
+      if (replica !== undefined) replica.pinnedTerm = reply.term;
+      return reply;
+    },
+    changeMembers(request, signal) {
+      const name = nameOf(request.clusterId);
+      if (name === undefined) return unary.changeMembers(request, signal);
+      const reason = `the catalogue manages the members of log ${name}; use 'loglog logs move'`;
+      return Promise.reject(new LogLogError('CHANGE_REJECTED', reason));
+    },
+  };
+}
+
+function streamingCalls(host: LogHost): Pick<LogLogService, 'write' | 'stage' | 'tail'> {
+  return {
+    write(hello, handlers) {
+      const service = route(host, hello.clusterId);
+      return service instanceof LogLogError
+        ? closedStream(handlers, service)
+        : service.write(hello, handlers);
+    },
+    stage(hello, handlers) {
+      const service = route(host, hello.clusterId);
+      return service instanceof LogLogError
+        ? closedStream(handlers, service)
+        : service.stage(hello, handlers);
+    },
+    tail(request, handlers) {
+      const service = route(host, request.clusterId);
+      return service instanceof LogLogError
+        ? closedTail(handlers, service)
+        : service.tail(request, handlers);
+    },
+  };
+}
+
+function isNamed(host: LogHost, id: string | undefined): id is string {
+  return id !== undefined && id !== '' && id !== host.defaultLog.identity.clusterId;
+}
+
+/** Rejects for the id of another cluster, and once the node has stopped. */
+function checkCluster(host: LogHost, clusterId: string, signal: AbortSignal): Promise<unknown> {
+  return host.defaultLog.service.end({ linearizable: false, clusterId }, signal);
+}
+
+function route(host: LogHost, id: string | undefined): LogLogService | LogLogError {
+  const { service, identity } = host.defaultLog;
+  if (!isNamed(host, id)) return service;
+  const replica = host.findReplica(id);
+  if (replica !== undefined) return replica.group.service;
+  const record = host.findRecord(id);
+  if (record === undefined) return service;
+  if (!isLive(record))
+    return new LogLogError('UNKNOWN_LOG', `log ${record.name} was ${record.state}`);
+  const reports = host.reports();
+  const absent = `${identity.nodeId} has no running replica of log ${record.name}`;
+  const node = reports.leaderOf(record.key)?.node;
+  if (node === undefined || node === identity.nodeId) {
+    return new LogLogError('UNAVAILABLE', `${absent}; its nodes are ${record.target.join(', ')}`);
+  }
+  const leader = { id: node, ...reports.addressOf(node) };
+  return new LogLogError('NOT_LEADER', `${absent}; ${node} is the leader`, { leader });
+}

@@ -1,0 +1,260 @@
+/** The transitions of the catalogue, as pure functions that return the records to write. */
+import { LogLogError } from '../../../proto/errors.js';
+import type { LogChange, LogHost, LogRetention } from '../../../proto/logs.js';
+import { checkLogName, logsMax } from '../../../proto/logs.js';
+import type { Catalogue, LiveRecord, LogIdentity, LogRecord } from '../../log/catalogue.js';
+import { findRecord, isLive, isSettled, recordFromJson } from '../../log/catalogue.js';
+import type { NodeId } from '../../raft/types.js';
+import type { ClusterReports } from './cluster-reports.js';
+import { checkReplicaCount, Placement, replicaCounts } from './placement.js';
+
+/** A creation that has made no progress for this long starts over when it is requested again. */
+const creationMsMax = 15_000;
+
+const replicaCountDefault = 3;
+
+const retentionMin = {
+  retainBytes: 64 * 1024,
+  retainAgeMs: 1000,
+  archiveRetainAgeMs: 1000,
+} as const;
+const retentionNames = Object.keys(retentionMin) as (keyof LogRetention)[];
+
+/** The orderer sets both. */
+const unstamped = { revision: 0, changedMs: 0 } as const;
+
+export interface ChangeContext {
+  readonly catalogue: Catalogue;
+  readonly reports: ClusterReports;
+  /** The members of the default log, except those that are leaving. */
+  readonly nodes: readonly LogHost[];
+  readonly epoch: number;
+  readonly nowMs: number;
+  readonly hasArchive: boolean;
+  readonly drawKey: () => string;
+}
+
+type ChangeOf<Type> = Extract<LogChange, { type: Type }>;
+
+/** Returns no record if the catalogue already reflects the change. */
+export function decideChange(change: LogChange, context: ChangeContext): LogRecord[] {
+  switch (change.type) {
+    case 'create':
+      return create(change, context);
+    case 'move':
+      return move(change, context);
+    case 'retain': {
+      const record = liveRecord(change.key, context);
+      const retention = checkedRetention(change.retention, context);
+      return isSameRetention(retention, record.retention) ? [] : [{ ...record, retention }];
+    }
+    case 'delete':
+      return remove(change, context);
+    case 'adopt':
+      return adopt(change, context);
+  }
+}
+
+/** Records what the leaders of the named logs have achieved. */
+export function decideProgress({ catalogue, reports, epoch }: ChangeContext): LogRecord[] {
+  return catalogue.filter(isLive).flatMap((record): LogRecord[] => {
+    const leading = reports.leaderOf(record.key)?.leading;
+    if (leading === undefined || isSettled(record, epoch)) return [];
+    if (record.identity === null) return [{ ...record, identity: identityOf(leading) }];
+    if (leading.confirmedRevision !== record.revision) return [];
+    return [{ ...record, state: 'ready', epoch, holders: record.target }];
+  });
+}
+
+export function isSameRetention(one: LogRetention, other: LogRetention): boolean {
+  return retentionNames.every((name) => one[name] === other[name]);
+}
+
+export function findByName(catalogue: Catalogue, name: string): LiveRecord | undefined {
+  return catalogue.filter(isLive).find((record) => record.name === name);
+}
+
+function create(change: ChangeOf<'create'>, context: ChangeContext): LogRecord[] {
+  const { name, nodes, owner } = change;
+  const { catalogue, reports, epoch, nowMs } = context;
+  checkLogName(name);
+  if (owner !== undefined) checkLogName(owner);
+  const retention = checkedRetention(change.retention ?? {}, context);
+  const given = change.replicaCount ?? nodes?.length;
+  const replicaCount = given ?? replicaCountDefault;
+  checkReplicaCount(replicaCount);
+  if (nodes !== undefined && nodes.length !== replicaCount) {
+    const reason = `${replicaCount} replicas need as many nodes, got ${nodes.length}`;
+    throw new LogLogError('INVALID_ARGUMENT', reason);
+  }
+  const existing = findByName(catalogue, name);
+  if (existing === undefined) {
+    checkNotRestored(name, context);
+  } else {
+    // In a restored catalogue, the log may have become ready and received entries since.
+    const isEmpty = existing.state === 'creating' && existing.epoch === epoch;
+    if (!isEmpty || Math.abs(nowMs - existing.changedMs) < creationMsMax) {
+      checkSameOptions(change, existing);
+      return [];
+    }
+  }
+  const others = catalogue.filter((record) => record !== existing);
+  checkLogCount(others);
+  const placement = new Placement(others, context.nodes, owner);
+  const count = given ?? fitting(replicaCount, context.nodes.length);
+  const target = nodes === undefined ? placement.choose(count) : placement.check(nodes);
+  const { leaders } = reports;
+  const leads = (id: NodeId): number => leaders.filter(({ node }) => node === id).length;
+  const record: LogRecord = {
+    key: context.drawKey(),
+    name,
+    state: 'creating',
+    epoch,
+    identity: null,
+    replicaCount,
+    target,
+    // The first holder bootstraps the log and becomes its leader.
+    holders: target.toSorted((a, b) => leads(a) - leads(b)),
+    retention,
+    ...(owner !== undefined && { owner }),
+    ...unstamped,
+  };
+  return existing === undefined ? [record] : [{ ...existing, state: 'deleted' }, record];
+}
+
+/** An application that creates its logs at startup must not get an empty one after a restore. */
+function checkNotRestored(name: string, { catalogue, reports }: ChangeContext): void {
+  const found = reports.list(catalogue).unregistered.find((replica) => replica.name === name);
+  if (found === undefined) return;
+  throw rejected(
+    `${found.node} has an unregistered replica of log ${name}; register it with ` +
+      `'loglog logs adopt ${name}', or stop the node and remove logs/${found.key}`,
+  );
+}
+
+function checkSameOptions(change: ChangeOf<'create'>, existing: LogRecord): void {
+  const { name, owner, replicaCount = existing.replicaCount, nodes = existing.target } = change;
+  if (owner !== existing.owner) throw rejected(`log ${name} exists and has another owner`);
+  if (
+    replicaCount !== existing.replicaCount ||
+    nodes.toSorted().join() !== existing.target.join()
+  ) {
+    throw rejected(`log ${name} exists on ${existing.target.join(', ')}; use 'loglog logs move'`);
+  }
+  if (!isSameRetention({ ...existing.retention, ...change.retention }, existing.retention)) {
+    throw rejected(`log ${name} exists with another retention; use 'loglog logs retain'`);
+  }
+}
+
+function move({ key, nodes }: ChangeOf<'move'>, context: ChangeContext): LogRecord[] {
+  const record = liveRecord(key, context);
+  if (record.state === 'creating') throw rejected(`log ${record.name} is still being created`);
+  const placement = new Placement(context.catalogue, context.nodes, record.owner);
+  const target = placement.check(nodes, record.holders);
+  if (target.join() === record.target.join()) return [];
+  // The target of an unfinished move may vote already, so it remains a holder.
+  const holders = union(record.holders, target);
+  const replicaCount =
+    target.length < record.target.length
+      ? target.length
+      : Math.max(target.length, record.replicaCount);
+  return [{ ...record, state: 'moving', replicaCount, target, holders }];
+}
+
+function remove({ key, owner }: ChangeOf<'delete'>, context: ChangeContext): LogRecord[] {
+  if (findRecord(context.catalogue, key)?.state === 'deleted') return [];
+  const record = liveRecord(key, context);
+  if (record.owner !== undefined && owner !== record.owner) {
+    throw rejected(`log ${record.name} is used by ${record.owner} and cannot be deleted`);
+  }
+  return [{ ...record, state: 'deleted' }];
+}
+
+function adopt({ key, replaces }: ChangeOf<'adopt'>, context: ChangeContext): LogRecord[] {
+  const { catalogue, reports, epoch } = context;
+  if (findRecord(catalogue, key) !== undefined) {
+    liveRecord(key, context);
+    return [];
+  }
+  const leader = reports.leaderOf(key);
+  if (leader === undefined) {
+    const reason =
+      'the replica has no reachable leader; start a majority of its nodes, or recover it';
+    throw new LogLogError('UNAVAILABLE', reason);
+  }
+  const { name, leading } = leader;
+  checkLogName(name);
+  const previous = findByName(catalogue, name);
+  if (previous !== undefined && previous.key !== replaces) {
+    throw rejected(`log ${name} exists; confirm that the replica on ${leader.node} replaces it`);
+  }
+  const others = catalogue.filter((record) => record !== previous);
+  checkLogCount(others);
+  const twin = others.filter(isLive).find((one) => one.identity?.clusterId === leading.clusterId);
+  if (twin !== undefined) {
+    throw rejected(`the replica is a copy of log ${twin.name}; restore it under that name`);
+  }
+  const source =
+    leading.record === undefined ? previous : recordFromJson(JSON.parse(leading.record));
+  const { replicaCount = replicaCountDefault, retention = {}, owner } = source ?? {};
+  const available = union(leading.nodes, new Placement(others, context.nodes, owner).candidates);
+  const target = available.slice(0, fitting(replicaCount, available.length)).toSorted();
+  const record: LogRecord = {
+    key,
+    name,
+    state: 'moving',
+    epoch,
+    identity: identityOf(leading),
+    replicaCount,
+    target,
+    holders: union(leading.nodes, target),
+    retention,
+    ...(owner !== undefined && { owner }),
+    ...unstamped,
+  };
+  return previous === undefined ? [record] : [{ ...previous, state: 'replaced' }, record];
+}
+
+function liveRecord(key: string, { catalogue }: ChangeContext): LiveRecord {
+  const record = findRecord(catalogue, key);
+  if (record === undefined) throw new LogLogError('UNKNOWN_LOG', 'no log has this key');
+  if (isLive(record)) return record;
+  throw new LogLogError('UNKNOWN_LOG', `log ${record.name} was ${record.state}`);
+}
+
+function checkLogCount(others: Catalogue): void {
+  if (others.filter(isLive).length < logsMax) return;
+  const reason = `the cluster has reached the limit of ${logsMax} named logs; delete one first`;
+  throw new LogLogError('CHANGE_REJECTED', reason, { limit: logsMax });
+}
+
+function checkedRetention(given: LogRetention, { hasArchive }: ChangeContext): LogRetention {
+  if (given.archiveRetainAgeMs !== undefined && !hasArchive) {
+    throw rejected('archiveRetainAgeMs requires archive (--archive) on every node');
+  }
+  const limits = retentionNames.flatMap((name) => {
+    const value = given[name];
+    if (value === undefined) return [];
+    if (Number.isSafeInteger(value) && value >= retentionMin[name]) return [[name, value] as const];
+    const reason = `${name} must be an integer of at least ${retentionMin[name]}, got ${value}`;
+    throw new LogLogError('INVALID_ARGUMENT', reason);
+  });
+  return Object.fromEntries(limits);
+}
+
+/** The largest valid replica count within both bounds. */
+function fitting(wanted: number, nodes: number): number {
+  return replicaCounts.findLast((count) => count <= Math.min(wanted, nodes)) ?? 1;
+}
+
+function identityOf({ clusterId, lineage, members, segmentBytesMax }: LogIdentity): LogIdentity {
+  return { clusterId, lineage, members, segmentBytesMax };
+}
+
+function union(one: readonly NodeId[], other: readonly NodeId[]): NodeId[] {
+  return [...new Set([...one, ...other])];
+}
+
+function rejected(reason: string): LogLogError {
+  return new LogLogError('CHANGE_REJECTED', reason);
+}

@@ -1,0 +1,32 @@
+/** Reads the catalogue from this node's replica of the default log. */
+import type { Group } from '../../group/group.js';
+import type { Catalogue } from '../../log/catalogue.js';
+
+export class CatalogueReader {
+  readonly #group: Group;
+
+  constructor(defaultLog: Group) {
+    this.#group = defaultLog;
+  }
+
+  /** Committed, but possibly far behind: a node that joins replays every earlier catalogue. */
+  get local(): Catalogue {
+    return this.#group.control.store.committed.catalogue;
+  }
+
+  /** See `LogRecord.epoch`. */
+  get epoch(): number {
+    return this.#group.identity.lineage;
+  }
+
+  /** Includes every change that was committed before the call. Rejects without a quorum. */
+  async current(signal: AbortSignal = new AbortController().signal): Promise<Catalogue> {
+    await this.#group.service.end({ linearizable: true }, signal);
+    return this.local;
+  }
+
+  /** Like `current`, for background work that retries. */
+  tryCurrent(): Promise<Catalogue | undefined> {
+    return this.current().catch(() => undefined);
+  }
+}

@@ -1,0 +1,101 @@
+/** The state of all named logs, as the reachable nodes last reported it. It is advisory and may be stale. */
+import type { ListLogsReply, LogHost, LogInfo, ReplicaInfo } from '../../../proto/logs.js';
+import type { Group } from '../../group/group.js';
+import type { Catalogue, LiveRecord } from '../../log/catalogue.js';
+import { findRecord, isLive } from '../../log/catalogue.js';
+import type { HostReport, LeaderReport, ReplicaReport } from '../../peers/host-report.js';
+import type { NodeId } from '../../raft/types.js';
+
+export interface ReportedReplica extends ReplicaReport {
+  readonly node: NodeId;
+}
+
+export type ReportedLeader = ReportedReplica & { readonly leading: LeaderReport };
+
+export class ClusterReports {
+  /** The members of the default log. */
+  readonly nodes: readonly LogHost[];
+  readonly #replicas = new Map<string, ReportedReplica[]>();
+
+  constructor({ control, identity }: Group, own: HostReport) {
+    const { reports } = control.capacity;
+    this.nodes = control.members.addresses.map(({ id, address }) => {
+      const isOwn = id === identity.nodeId;
+      const { services = [], replicas = [] } = (isOwn ? own : reports.get(id)?.host) ?? {};
+      for (const replica of replicas) {
+        this.#replicas.set(replica.key, [
+          ...this.replicasOf(replica.key),
+          { node: id, ...replica },
+        ]);
+      }
+      const reachable = isOwn || reports.has(id);
+      return { id, reachable, services, ...(address !== undefined && { address }) };
+    });
+  }
+
+  replicasOf(key: string): readonly ReportedReplica[] {
+    return this.#replicas.get(key) ?? [];
+  }
+
+  leaderOf(key: string): ReportedLeader | undefined {
+    return this.replicasOf(key)
+      .filter((replica): replica is ReportedLeader => replica.leading !== undefined)
+      .toSorted((a, b) => b.leading.term - a.leading.term)[0];
+  }
+
+  /** One per log that has a leader, sorted by key. */
+  get leaders(): readonly ReportedLeader[] {
+    return [...this.#replicas.keys()].toSorted().flatMap((key) => this.leaderOf(key) ?? []);
+  }
+
+  addressOf(node: NodeId): { readonly address?: string } {
+    const address = this.nodes.find(({ id }) => id === node)?.address;
+    return address === undefined ? {} : { address };
+  }
+
+  list(catalogue: Catalogue): ListLogsReply {
+    return {
+      logs: catalogue
+        .filter(isLive)
+        .map((record) => this.describe(record))
+        .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
+      nodes: this.nodes,
+      unregistered: [...this.#replicas.values()]
+        .flat()
+        .filter(({ key }) => findRecord(catalogue, key) === undefined)
+        .map(({ name, key, node }) => ({ name, key, node })),
+    };
+  }
+
+  describe(record: LiveRecord): LogInfo {
+    const { name, key, state, identity, replicaCount, target, holders, retention, owner } = record;
+    const leader = this.leaderOf(key);
+    const members = new Set([...holders, ...(leader?.leading.nodes ?? [])]);
+    return {
+      name,
+      key,
+      state,
+      replicaCount,
+      nodes: target,
+      replicas: [...members].toSorted().map((node) => this.#describeReplica(key, node)),
+      retention,
+      // A creation can still be abandoned, so clients must not write yet.
+      ...(state !== 'creating' && identity !== null && { id: identity.clusterId }),
+      ...(leader !== undefined && { leader: leader.node }),
+      ...(owner !== undefined && { owner }),
+    };
+  }
+
+  #describeReplica(key: string, node: NodeId): ReplicaInfo {
+    const report = this.replicasOf(key).find((replica) => replica.node === node);
+    const { running = false, firstOffset = 0, commitOffset = 0, problem } = report ?? {};
+    return {
+      node,
+      running,
+      firstOffset,
+      commitOffset,
+      ...this.addressOf(node),
+      ...(problem !== undefined && { problem }),
+    };
+  }
+}

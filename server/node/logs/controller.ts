@@ -1,0 +1,89 @@
+/** Writes the catalogue while this node leads the default log. It keeps no state, so any leader can continue. */
+import { LogLogError } from '../../../proto/errors.js';
+import type { ChangeLogsReply, LogChange } from '../../../proto/logs.js';
+import type { Group } from '../../group/group.js';
+import { finalizesAutomatically } from '../../identity/identity.js';
+import type { Catalogue } from '../../log/catalogue.js';
+import { findRecord, isLive, isSettled, logsVersion } from '../../log/catalogue.js';
+import type { ChangeContext } from './catalogue-changes.js';
+import { decideChange, decideProgress, findByName } from './catalogue-changes.js';
+import type { ClusterReports } from './cluster-reports.js';
+
+export interface ControllerParts extends Pick<ChangeContext, 'hasArchive' | 'drawKey'> {
+  readonly defaultLog: Group;
+  readonly reports: () => ClusterReports;
+}
+
+export class Controller {
+  readonly #parts: ControllerParts;
+
+  constructor(parts: ControllerParts) {
+    this.#parts = parts;
+  }
+
+  async change(change: LogChange, signal: AbortSignal): Promise<ChangeLogsReply> {
+    const { defaultLog, reports } = this.#parts;
+    const { orderer, replica, store } = defaultLog.control;
+    if (orderer.problem !== undefined) throw orderer.problem;
+    if (change.type === 'adopt') this.#checkNotDefaultLog(change.key);
+    if (replica.membership.version < logsVersion) await this.#finalize(change, signal);
+    await orderer.changeCatalogue((tip) => decideChange(change, this.#context(tip)));
+    if (change.type === 'delete') return {};
+    const { catalogue } = store.committed;
+    const record =
+      change.type === 'create'
+        ? findByName(catalogue, change.name)
+        : findRecord(catalogue, change.key);
+    if (record !== undefined && isLive(record)) return { log: reports().describe(record) };
+    throw new LogLogError('UNKNOWN_LOG', 'the log was deleted concurrently');
+  }
+
+  /** Call when a report may have changed. */
+  review(): void {
+    const { control, identity } = this.#parts.defaultLog;
+    const { catalogue } = control.store.tip;
+    if (control.replica.leadingTerm === null) return;
+    if (catalogue.filter(isLive).every((record) => isSettled(record, identity.lineage))) return;
+    const records = decideProgress(this.#context(catalogue));
+    // Reports are repeated every second, also to the next leader.
+    if (records.length > 0) control.orderer.changeCatalogue(() => records).catch(() => undefined);
+  }
+
+  /** Requests select a log by its id, which a restore preserves. */
+  #checkNotDefaultLog(key: string): void {
+    const { defaultLog, reports } = this.#parts;
+    if (reports().leaderOf(key)?.leading.clusterId !== defaultLog.identity.clusterId) return;
+    const reason = "a copy of this cluster's default log cannot become one of its named logs";
+    throw new LogLogError('CHANGE_REJECTED', reason);
+  }
+
+  async #finalize(change: LogChange, signal: AbortSignal): Promise<void> {
+    const { identity, service } = this.#parts.defaultLog;
+    if (!finalizesAutomatically(identity)) {
+      const reason = `named logs require peer protocol ${logsVersion}; run 'loglog upgrade finalize'`;
+      throw new LogLogError('CHANGE_REJECTED', reason);
+    }
+    // An invalid request must change nothing.
+    decideChange(change, this.#context([]));
+    await service.changeMembers({ change: { type: 'finalize' } }, signal);
+  }
+
+  #context(catalogue: Catalogue): ChangeContext {
+    const { defaultLog, hasArchive, drawKey } = this.#parts;
+    const { store, replica, clusterClock } = defaultLog.control;
+    const reports = this.#parts.reports();
+    const { members, voters, previousVoters } = store.tip.memberships.at(-1) ?? replica.membership;
+    const staying = members
+      .map(({ id }) => id)
+      .filter((id) => voters.includes(id) || !previousVoters.includes(id));
+    return {
+      catalogue,
+      reports,
+      nodes: reports.nodes.filter(({ id }) => staying.includes(id)),
+      epoch: defaultLog.identity.lineage,
+      nowMs: clusterClock.nowMs(),
+      hasArchive,
+      drawKey,
+    };
+  }
+}

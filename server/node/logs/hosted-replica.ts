@@ -1,0 +1,223 @@
+/** The life cycle of one directory below `logs/`: it is created, opened, stopped and removed as the catalogue says. */
+import type { LogLogError } from '../../../proto/errors.js';
+import { asLogLogError } from '../../../proto/errors.js';
+import { hasIdentity } from '../../identity/identity.js';
+import type { ReplicaDirectory, ReplicaLabel } from '../../identity/replica-label.js';
+import { removeReplica, saveLabel } from '../../identity/replica-label.js';
+import type { LogRecord } from '../../log/catalogue.js';
+import { findRecord, isLive, isSettled } from '../../log/catalogue.js';
+import type { ReplicaReport } from '../../peers/host-report.js';
+import { isSameRetention } from './catalogue-changes.js';
+import type { ReplicaContext } from './running-replica.js';
+import { RunningReplica } from './running-replica.js';
+
+/** The time that an operator has to copy the files of a log that was deleted by mistake. */
+export const deletionDelayMs = 3_600_000;
+
+export interface HostContext extends ReplicaContext {
+  /** The cluster's time. */
+  readonly nowMs: () => number;
+  readonly onDiskFailed: (error: LogLogError) => void;
+}
+
+export class HostedReplica {
+  readonly key: string;
+  running: RunningReplica | undefined;
+  isRemoved = false;
+  readonly #directory: string;
+  readonly #context: HostContext;
+  /** As it is on disk. */
+  #label: ReplicaLabel | undefined;
+  /** From the latest linearizable read; undefined before the first one, and if the catalogue lacks the log. */
+  #record: LogRecord | undefined;
+  #failure: LogLogError | undefined;
+  #opening: AbortController | undefined;
+  /** Steps run one at a time. */
+  #work: Promise<void> | undefined;
+  #isStopped = false;
+
+  constructor({ key, directory, label }: ReplicaDirectory, context: HostContext) {
+    this.key = key;
+    this.#directory = directory;
+    this.#label = label;
+    this.#context = context;
+  }
+
+  get record(): LogRecord | undefined {
+    return this.#record ?? this.#label?.record;
+  }
+
+  /** The open replica, if it is the one that the catalogue has registered. */
+  get serving(): RunningReplica | undefined {
+    const { record, running } = this;
+    if (record === undefined || !isLive(record)) return undefined;
+    return record.identity?.lineage === running?.group.identity.lineage ? running : undefined;
+  }
+
+  get report(): ReplicaReport | undefined {
+    const { key, running, record } = this;
+    const name = record?.name ?? this.#label?.name;
+    if (name === undefined || (record !== undefined && !isLive(record))) return undefined;
+    const store = running?.group.control.store;
+    const problem = this.#failure?.message ?? running?.mover.problem;
+    const leading = running?.leading;
+    const unlisted = this.#record === undefined && record && { record: JSON.stringify(record) };
+    return {
+      key,
+      name,
+      running: running !== undefined,
+      firstOffset: store?.log.firstOffset ?? 0,
+      commitOffset: store?.commitOffset ?? 0,
+      pinnedTerm: running?.pinnedTerm ?? 0,
+      ...(problem !== undefined && { problem }),
+      ...(leading !== undefined && { leading: { ...leading, ...unlisted } }),
+    };
+  }
+
+  /** Starts whatever is due. Called after each change, and every second. */
+  review(record: LogRecord | undefined): void {
+    if (this.#isStopped || this.isRemoved) return;
+    this.#record = record;
+    if (record !== undefined && this.#mustStop(record)) this.#opening?.abort();
+    this.running?.mover.run().catch((error: unknown) => this.#fail(error));
+    this.#work ??= this.#step(record)
+      .catch((error: unknown) => this.#fail(error))
+      .finally(() => {
+        this.#work = undefined;
+        if (this.#record !== record) this.review(this.#record);
+      });
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#opening?.abort();
+    await this.#close();
+  }
+
+  /** Resolves when nothing uses the directory. A pending catalogue read ends only when the default log stops. */
+  async stopped(): Promise<void> {
+    await this.#work;
+    await this.#close();
+  }
+
+  #mustStop(record: LogRecord): boolean {
+    return !isLive(record) || this.#hasMovedAway(record);
+  }
+
+  #hasMovedAway(record: LogRecord): boolean {
+    const { catalogue, settings } = this.#context;
+    return isSettled(record, catalogue.epoch) && !record.holders.includes(settings.id);
+  }
+
+  async #step(record: LogRecord | undefined): Promise<void> {
+    // Not even a restored catalogue brings back a lineage that was given up.
+    if (this.#label?.record?.state === 'replaced') return;
+    if (record !== undefined && this.#mustStop(record)) return this.#retire(record);
+    // A full disk is the only failure that is retried before the next start.
+    if (this.#failure !== undefined && this.#failure.code !== 'RESOURCE_EXHAUSTED')
+      return this.#close();
+    const { running } = this;
+    if (record && running && !isSameRetention(record.retention, running.retention))
+      await this.#close();
+    try {
+      if (record !== undefined) await this.#saveLabel(record);
+    } finally {
+      // An existing replica must serve reads and trims on a full disk.
+      if (this.running === undefined && this.#label !== undefined)
+        await this.#open(this.#label, record);
+    }
+    this.#failure = this.#failure?.code === 'RESOURCE_EXHAUSTED' ? undefined : this.#failure;
+  }
+
+  async #saveLabel(record: LogRecord): Promise<void> {
+    const { revision, changedMs } = this.#label?.record ?? {};
+    if (revision === record.revision && changedMs === record.changedMs) return;
+    const { disk } = this.#context;
+    const label = { name: record.name, record };
+    await disk.makeDirectory(this.#directory);
+    await saveLabel(disk, this.#directory, label);
+    this.#label = label;
+    // If the start of the log is damaged later, the checkpoint still names the members that can repair it.
+    await this.running?.group.control.store.saveCheckpoint();
+  }
+
+  async #open(saved: ReplicaLabel, current: LogRecord | undefined): Promise<void> {
+    const { disk, catalogue, settings, onChange } = this.#context;
+    const label = current === undefined ? saved : { name: current.name, record: current };
+    if (label.record !== undefined && !isLive(label.record)) return;
+    const bootstraps =
+      current !== undefined && isBootstrapper(current, settings.id, catalogue.epoch);
+    const isUnborn = label.record?.identity === null && !(await hasIdentity(disk, this.#directory));
+    if (this.#isStopped || (isUnborn && !bootstraps)) return;
+    this.#opening = new AbortController();
+    const { signal } = this.#opening;
+    const request = { key: this.key, directory: this.#directory, label, bootstraps, signal };
+    try {
+      this.running = await RunningReplica.open(request, this.#context);
+    } catch (error) {
+      if (signal.aborted && error === signal.reason) return;
+      throw error;
+    }
+    void this.running.group.failed.then((error) => this.#fail(error));
+    onChange();
+  }
+
+  async #retire(record: LogRecord): Promise<void> {
+    const { catalogue, nowMs, settings } = this.#context;
+    const isEmpty = this.running?.group.control.store.endOffset === 0;
+    await this.#close();
+    if (isLive(record)) {
+      // The log may have been moved back since the record was read, and counted on this replica until it stopped.
+      const current = findRecord((await catalogue.tryCurrent()) ?? [], this.key);
+      if (current !== undefined && this.#hasMovedAway(current)) await this.#remove(record);
+    } else if (
+      isEmpty ||
+      (record.state === 'deleted' && nowMs() - record.changedMs >= deletionDelayMs)
+    ) {
+      await this.#remove(record);
+    } else {
+      await this.#saveLabel(record);
+      if (record.state === 'deleted') return;
+      settings.logger.warn(
+        { log: record.name, directory: this.#directory },
+        'a restored copy has replaced this replica; remove its directory when it is no longer needed',
+      );
+    }
+  }
+
+  async #remove({ name }: LogRecord): Promise<void> {
+    const { disk, settings, onChange } = this.#context;
+    await removeReplica(disk, settings.directory, this.key);
+    this.isRemoved = true;
+    settings.logger.info({ log: name, directory: this.#directory }, 'removed a replica');
+    onChange();
+  }
+
+  async #close(): Promise<void> {
+    const { running } = this;
+    if (running === undefined) return;
+    this.running = undefined;
+    this.#context.onChange();
+    await running.stop();
+  }
+
+  #fail(cause: unknown): void {
+    const error = asLogLogError(cause);
+    if (error.code === this.#failure?.code) return;
+    this.#failure = error;
+    const { settings, onDiskFailed, onChange } = this.#context;
+    const fields = {
+      log: this.record?.name ?? this.#label?.name,
+      code: error.code,
+      reason: error.message,
+    };
+    settings.logger.error(fields, 'a replica has failed');
+    if (error.code === 'DISK_FAILED') onDiskFailed(error);
+    onChange();
+  }
+}
+
+/** A restored catalogue may predate the log's entries, so it never starts a log again. */
+export function isBootstrapper(record: LogRecord, node: string, epoch: number): boolean {
+  return record.identity === null && record.holders[0] === node && record.epoch === epoch;
+}

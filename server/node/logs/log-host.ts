@@ -1,0 +1,251 @@
+/** All logs of one node: the default log, and the replicas that the catalogue places here. */
+import { Semaphore } from '../../../common/semaphore.js';
+import { LogLogError } from '../../../proto/errors.js';
+import type { ListLogsReply } from '../../../proto/logs.js';
+import { logsMax } from '../../../proto/logs.js';
+import type { Environment } from '../../group/group-parts.js';
+import { Group } from '../../group/group.js';
+import type { Directory } from '../../identity/directory.js';
+import type { ReplicaDirectory } from '../../identity/replica-label.js';
+import { drawLogKey, replicaDirectory } from '../../identity/replica-label.js';
+import type { Catalogue, LogRecord } from '../../log/catalogue.js';
+import { findRecord, heldBy, isLive } from '../../log/catalogue.js';
+import type { HostReport } from '../../peers/host-report.js';
+import type { NodeId } from '../../raft/types.js';
+import type { LogSettings } from '../../settings/log-settings.js';
+import { archiveOff } from '../../settings/options.js';
+import { CatalogueReader } from './catalogue-reader.js';
+import { ClusterReports } from './cluster-reports.js';
+import { Controller } from './controller.js';
+import type { HostContext } from './hosted-replica.js';
+import { HostedReplica, isBootstrapper } from './hosted-replica.js';
+import { nextTransfer } from './leader-balance.js';
+import type { Budgets, HostEnvironment, RunningReplica } from './running-replica.js';
+
+/** Changes within this time share one report. */
+const reportDelayMs = 5;
+
+/** Each upload holds up to one segment in memory. */
+const uploadsMax = 2;
+
+export class LogHost {
+  readonly defaultLog: Group;
+  readonly controller: Controller;
+  /** Resolves with the reason if the default log or the disk fails. */
+  readonly failed: Promise<LogLogError>;
+  readonly #context: HostContext;
+  readonly #replicas = new Map<string, HostedReplica>();
+  readonly #addresses = new Map<NodeId, string>();
+  /** Of the replicas that are open. */
+  #replicaCount = 0;
+  #clientAddress = '';
+  #services: readonly string[] = [];
+  /** From the latest linearizable read. Only this catalogue creates and removes replicas. */
+  #current: Catalogue | undefined;
+  #isReading = false;
+  #isReportDue = false;
+  #isStopping = false;
+
+  /** Opens the default log. Throws as `Group.open`. */
+  static async open(
+    settings: LogSettings,
+    directory: Directory,
+    environment: HostEnvironment & Omit<Environment, keyof Budgets>,
+  ): Promise<LogHost> {
+    const budgets: Budgets = {
+      logCount: () => host.#replicaCount + 1,
+      uploads: new Semaphore(
+        uploadsMax,
+        logsMax,
+        () => new LogLogError('UNAVAILABLE', 'too many uploads are waiting'),
+      ),
+    };
+    const defaultLog = await Group.open(settings, directory, { ...environment, ...budgets });
+    const host: LogHost = new LogHost(settings, defaultLog, { ...environment, ...budgets });
+    return host;
+  }
+
+  private constructor(
+    settings: LogSettings,
+    defaultLog: Group,
+    environment: HostEnvironment & Budgets,
+  ) {
+    let fail: (error: LogLogError) => void;
+    this.failed = new Promise((resolve) => (fail = resolve));
+    void defaultLog.failed.then((error) => fail(error));
+    this.defaultLog = defaultLog;
+    this.controller = new Controller({
+      defaultLog,
+      reports: () => this.reports(),
+      hasArchive: settings.archive !== undefined && settings.archive !== archiveOff,
+      drawKey: () => drawLogKey(environment.random),
+    });
+    this.#context = {
+      ...environment,
+      settings: { ...settings, segmentBytesMax: defaultLog.identity.segmentBytesMax },
+      catalogue: new CatalogueReader(defaultLog),
+      addresses: this.#addresses,
+      clientAddress: () => this.#clientAddress,
+      nowMs: () => defaultLog.control.clusterClock.nowMs(),
+      onChange: () => this.#changed(),
+      onDiskFailed: (error) => fail(error),
+    };
+  }
+
+  /** Joins the cluster. The replicas on disk open in the background, and need no quorum of the default log. */
+  start(clientAddress: string, found: readonly ReplicaDirectory[]): void {
+    this.#clientAddress = clientAddress;
+    for (const replica of found) this.#add(replica);
+    this.defaultLog.start(clientAddress, {
+      report: () => (this.#replicas.size + this.#services.length > 0 ? this.#ownReport : undefined),
+      onCommit: () => this.#followCatalogue(),
+      onReport: () => this.controller.review(),
+      onTick: () => {
+        this.#review();
+        this.#balanceLeaders();
+      },
+    });
+    this.#review();
+  }
+
+  /** Hands all leaderships over, and syncs every log even if one fails. */
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    const replicas = [...this.#replicas.values()];
+    // Peers must not transfer leaderships back to this node.
+    if (replicas.length > 0) this.defaultLog.reportToPeers();
+    const results = [
+      ...(await Promise.allSettled([this.defaultLog, ...replicas].map((log) => log.stop()))),
+      ...(await Promise.allSettled(replicas.map((replica) => replica.stopped()))),
+    ];
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+
+  setServices(names: readonly string[]): void {
+    this.#services = names;
+    this.#changed();
+  }
+
+  /** The local replica that serves the log with this id. */
+  findReplica(id: string): RunningReplica | undefined {
+    return this.#findHosted(id)?.serving;
+  }
+
+  /** The latest that this node knows of the log with this id. */
+  findRecord(id: string): LogRecord | undefined {
+    return (
+      this.#findHosted(id)?.record ??
+      this.#known.findLast(({ identity }) => identity?.clusterId === id)
+    );
+  }
+
+  async list(linearizable: boolean, signal: AbortSignal): Promise<ListLogsReply> {
+    const catalogue = linearizable ? await this.#context.catalogue.current(signal) : this.#known;
+    return this.reports().list(catalogue);
+  }
+
+  reports(): ClusterReports {
+    return new ClusterReports(this.defaultLog, this.#ownReport);
+  }
+
+  get #ownReport(): HostReport {
+    const replicas = this.#isStopping ? [] : [...this.#replicas.values()];
+    return { services: this.#services, replicas: replicas.flatMap(({ report }) => report ?? []) };
+  }
+
+  /** Until the default log has a quorum, its checkpoint may be older than the labels of the local replicas. */
+  get #known(): Catalogue {
+    const { local } = this.#context.catalogue;
+    if (this.#current !== undefined) return local;
+    const labelled = [...this.#replicas.values()].flatMap(({ record }) => record ?? []);
+    // A later record may bring back the id of a deleted log, so its tombstone is not final yet.
+    const all = [...local, ...labelled].toSorted(
+      (a, b) => a.revision - b.revision || Number(isLive(a)) - Number(isLive(b)),
+    );
+    return [...new Map(all.map((record) => [record.name, record])).values()].filter(isLive);
+  }
+
+  #findHosted(id: string): HostedReplica | undefined {
+    for (const replica of this.#replicas.values()) {
+      if (replica.serving?.group.identity.clusterId === id) return replica;
+    }
+    return undefined;
+  }
+
+  #add(replica: ReplicaDirectory): void {
+    this.#replicas.set(replica.key, new HostedReplica(replica, this.#context));
+  }
+
+  #followCatalogue(): void {
+    const { local } = this.#context.catalogue;
+    if (local === this.#current || this.#isReading || local.length + this.#replicas.size === 0)
+      return;
+    this.#isReading = true;
+    void this.#context.catalogue.tryCurrent().then((current) => {
+      this.#isReading = false;
+      if (current === undefined || this.#isStopping) return;
+      this.#current = current;
+      this.#review();
+      // After a restart without a quorum, only a checkpoint lets this node resolve the names of remote logs.
+      return this.defaultLog.control.store.saveCheckpoint();
+    });
+  }
+
+  #review(): void {
+    if (this.#isStopping) return;
+    const { settings, catalogue } = this.#context;
+    const current = this.#current ?? [];
+    for (const { id, address } of this.defaultLog.control.replica.membership.members) {
+      const known = settings.peers.get(id) ?? address;
+      if (known !== '') this.#addresses.set(id, known);
+    }
+    for (const { key, isRemoved } of this.#replicas.values())
+      if (isRemoved) this.#replicas.delete(key);
+    for (const record of heldBy(current, settings.id)) {
+      const canStart =
+        record.identity !== null || isBootstrapper(record, settings.id, catalogue.epoch);
+      if (canStart && !this.#replicas.has(record.key))
+        this.#add(replicaDirectory(settings.directory, record.key));
+    }
+    const replicas = [...this.#replicas.values()];
+    for (const replica of replicas) replica.review(findRecord(current, replica.key));
+    this.#replicaCount = replicas.filter(({ running }) => running !== undefined).length;
+    this.#followCatalogue();
+    this.controller.review();
+  }
+
+  #changed(): void {
+    if (this.#isReportDue || this.#isStopping) return;
+    this.#isReportDue = true;
+    this.#context.clock.after(reportDelayMs, () => {
+      this.#isReportDue = false;
+      this.#review();
+      this.defaultLog.reportToPeers();
+    });
+  }
+
+  #balanceLeaders(): void {
+    if (this.#replicaCount === 0) return;
+    const reports = this.reports();
+    const transfer = nextTransfer(
+      reports.leaders.map(({ key, node: leader, leading }) => {
+        const replicas = reports.replicasOf(key);
+        const isPinned = replicas.some(({ pinnedTerm }) => pinnedTerm === leading.term);
+        const isReady = findRecord(this.#current ?? [], key)?.state === 'ready';
+        const isRunning = (id: NodeId): boolean =>
+          replicas.some(({ node, running }) => node === id && running);
+        return {
+          key,
+          leader,
+          successors: isReady && !isPinned ? leading.successors.filter(isRunning) : [],
+        };
+      }),
+    );
+    if (
+      transfer === undefined ||
+      reports.leaderOf(transfer.key)?.node !== this.#context.settings.id
+    )
+      return;
+    void this.#replicas.get(transfer.key)?.running?.handOver(transfer.to);
+  }
+}

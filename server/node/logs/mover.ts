@@ -1,0 +1,95 @@
+/**
+ * While a replica leads its named log, it changes the membership until it equals the target in the catalogue.
+ * Creation, moves and the growth of a restored log all use these steps.
+ *
+ * Nodes delete their replicas on the strength of a confirmation, so no leader may act on an older target afterwards.
+ * Each step therefore reads the catalogue after its term has begun, and changes nothing in any other term.
+ */
+import type { Clock } from '../../../common/clock.js';
+import type { Group } from '../../group/group.js';
+import type { LogRecord } from '../../log/catalogue.js';
+import { findRecord, isLive, isSettled, logsVersion } from '../../log/catalogue.js';
+import type { MemberChange, NodeId } from '../../raft/types.js';
+import type { CatalogueReader } from './catalogue-reader.js';
+
+const pendingPollMs = 10;
+const blockedPollMs = 100;
+
+export interface MoverParts {
+  readonly clock: Clock;
+  readonly catalogue: CatalogueReader;
+  /** The peer addresses of all nodes. */
+  readonly addresses: ReadonlyMap<NodeId, string>;
+  readonly onChange: () => void;
+}
+
+export class Mover {
+  confirmedRevision = 0;
+  /** Why the next step is not possible yet. */
+  problem: string | undefined;
+  readonly #key: string;
+  readonly #group: Group;
+  readonly #parts: MoverParts;
+  #isRunning = false;
+
+  constructor(key: string, group: Group, parts: MoverParts) {
+    this.#key = key;
+    this.#group = group;
+    this.#parts = parts;
+  }
+
+  /** Returns when nothing is left to do, or when either log has lost its leader. Call it periodically. */
+  async run(): Promise<void> {
+    const { catalogue, clock } = this.#parts;
+    if (this.#isRunning || !this.#isDue(findRecord(catalogue.local, this.#key))) return;
+    this.#isRunning = true;
+    try {
+      while (await this.#step()) {
+        const delayMs = this.problem === undefined ? pendingPollMs : blockedPollMs;
+        await new Promise<void>((resolve) => clock.after(delayMs, resolve));
+      }
+    } finally {
+      this.#isRunning = false;
+      this.problem = undefined;
+      this.#group.expect(null);
+    }
+  }
+
+  #isDue(record: LogRecord | undefined): record is LogRecord {
+    if (record === undefined || !isLive(record)) return false;
+    if (record.identity?.lineage !== this.#group.identity.lineage) return false;
+    return (
+      record.revision !== this.confirmedRevision && !isSettled(record, this.#parts.catalogue.epoch)
+    );
+  }
+
+  /** Returns whether another step is needed. */
+  async #step(): Promise<boolean> {
+    const { replica } = this.#group.control;
+    const term = replica.leadingTerm;
+    if (term === null) return false;
+    const record = findRecord((await this.#parts.catalogue.tryCurrent()) ?? [], this.#key);
+    if (!this.#isDue(record) || replica.leadingTerm !== term) return false;
+    const change = this.#nextChange(record.target);
+    if (change.type === 'add') this.#group.expect(change);
+    const state = await replica.changeMembers(change);
+    this.problem = 'reason' in state ? state.reason : undefined;
+    if (change.type !== 'voters' || state.type !== 'done') return true;
+    const readOffset = await replica.readIndex().catch(() => undefined);
+    if (readOffset === undefined || replica.leadingTerm !== term) return false;
+    this.confirmedRevision = record.revision;
+    this.#parts.onChange();
+    return true;
+  }
+
+  #nextChange(target: readonly NodeId[]): MemberChange {
+    const { members, voters, previousVoters, version } = this.#group.control.replica.membership;
+    if (version < logsVersion) return { type: 'finalize' };
+    const ids = members.map(({ id }) => id);
+    const abandoned = ids.find((id) => ![...target, ...voters, ...previousVoters].includes(id));
+    if (abandoned !== undefined) return { type: 'remove', id: abandoned };
+    const id = target.find((each) => !ids.includes(each));
+    if (id !== undefined) return { type: 'add', id, address: this.#parts.addresses.get(id) ?? '' };
+    return { type: 'voters', voters: target };
+  }
+}

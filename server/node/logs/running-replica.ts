@@ -1,0 +1,222 @@
+/** An open replica of a named log: its group, transport and metrics, and the duties of its leader. */
+import type { Logger } from '../../../common/logger.js';
+import type { Metrics } from '../../../common/metrics.js';
+import { LogLogError } from '../../../proto/errors.js';
+import type { LogRetention } from '../../../proto/logs.js';
+import type { Environment } from '../../group/group-parts.js';
+import { Group } from '../../group/group.js';
+import type { ClusterAnswer, Neighbours } from '../../identity/bootstrap.js';
+import { openDirectory } from '../../identity/directory.js';
+import type { ReplicaDirectory, ReplicaLabel } from '../../identity/replica-label.js';
+import type { LeaderReport } from '../../peers/host-report.js';
+import type { PeerTransport } from '../../peers/peer-messages.js';
+import type { NodeId } from '../../raft/types.js';
+import type { LogSettings } from '../../settings/log-settings.js';
+import { archiveOff, defaults } from '../../settings/options.js';
+import type { MoverParts } from './mover.js';
+import { Mover } from './mover.js';
+
+/** Appends pause during a transfer, so one that failed is not repeated at once. */
+const transferBackoffMs = 30_000;
+
+/** Longer than the report interval, so that a new leader learns whether an operator has chosen it. */
+const leadingMsMin = 2000;
+
+/** What the transport of a named log is created with. */
+export interface LogLink {
+  readonly key: string;
+  readonly name: string;
+  readonly cluster: ClusterAnswer & { readonly phase: 'member' };
+  /** The nodes to dial until the log is open. */
+  readonly peers: ReadonlyMap<NodeId, string>;
+  readonly logger: Logger;
+}
+
+/** The resources of the process that one log uses. */
+export interface LogResources extends Pick<Environment, 'processStatus'> {
+  readonly transport: PeerTransport;
+  readonly metrics: Metrics;
+  close(): Promise<void>;
+}
+
+export interface HostEnvironment extends Pick<
+  Environment,
+  'disk' | 'clock' | 'random' | 'openStore' | 'archiveDeleteDelayMs'
+> {
+  readonly resourcesFor: (link: LogLink) => LogResources;
+}
+
+/** What the logs of a node share. */
+export type Budgets = Pick<Environment, 'logCount' | 'uploads'>;
+
+export interface ReplicaContext extends HostEnvironment, Budgets, MoverParts {
+  /** Those of the default log. */
+  readonly settings: LogSettings;
+  readonly clientAddress: () => string;
+}
+
+export interface OpenRequest extends Required<ReplicaDirectory> {
+  /** Whether an empty directory starts a new log instead of joining one. */
+  readonly bootstraps: boolean;
+  readonly signal: AbortSignal;
+}
+
+export class RunningReplica {
+  readonly group: Group;
+  readonly mover: Mover;
+  readonly retention: LogRetention;
+  /** See `ReplicaReport.pinnedTerm`. */
+  pinnedTerm = 0;
+  readonly #context: ReplicaContext;
+  readonly #release: () => Promise<void>;
+  #transferDueMs = 0;
+
+  /** Throws as `openDirectory` and `Group.open`, and leaves nothing open then. */
+  static async open(request: OpenRequest, context: ReplicaContext): Promise<RunningReplica> {
+    const { key, label, signal } = request;
+    const settings = settingsOf(request, context);
+    const neighbours = neighboursOf(label, settings);
+    const directory = await openDirectory(context.disk, settings, { ...context, neighbours });
+    const isPeer = (id: NodeId): boolean =>
+      id !== settings.id && label.record?.holders.includes(id) === true;
+    const resources = context.resourcesFor({
+      key,
+      name: label.name,
+      cluster: { ...directory.identity, phase: 'member' },
+      peers: new Map([...context.addresses].filter(([id]) => isPeer(id))),
+      logger: settings.logger,
+    });
+    const release = async (): Promise<void> => {
+      await resources.close();
+      await directory.hardState.close();
+    };
+    try {
+      const onEvent = (): void => replica.#roleChanged();
+      const group = await Group.open(settings, directory, {
+        ...context,
+        ...resources,
+        signal,
+        onEvent,
+      });
+      const replica = new RunningReplica(request, context, group, release);
+      group.start(context.clientAddress());
+      return replica;
+    } catch (error) {
+      await release();
+      throw error;
+    }
+  }
+
+  private constructor(
+    { key, label }: OpenRequest,
+    context: ReplicaContext,
+    group: Group,
+    release: () => Promise<void>,
+  ) {
+    this.group = group;
+    this.mover = new Mover(key, group, context);
+    this.retention = label.record?.retention ?? {};
+    this.#context = context;
+    this.#release = release;
+  }
+
+  /** Undefined unless this replica leads. */
+  get leading(): LeaderReport | undefined {
+    const { replica, members } = this.group.control;
+    const { role, term } = replica.role;
+    if (role !== 'leader') return undefined;
+    const { clusterId, lineage, members: founders, segmentBytesMax } = this.group.identity;
+    return {
+      clusterId,
+      lineage,
+      members: founders,
+      segmentBytesMax,
+      term,
+      nodes: members.ids,
+      successors: this.#context.clock.monotonicMs() < this.#transferDueMs ? [] : replica.successors,
+      confirmedRevision: this.mover.confirmedRevision,
+    };
+  }
+
+  async handOver(to: NodeId): Promise<void> {
+    const { replica } = this.group.control;
+    if (replica.leadingTerm === null || (await replica.transfer(to))) return;
+    this.#postponeTransfers(transferBackoffMs);
+  }
+
+  async stop(): Promise<void> {
+    try {
+      await this.group.stop();
+    } finally {
+      await this.#release();
+    }
+  }
+
+  #roleChanged(): void {
+    this.#postponeTransfers(leadingMsMin);
+    this.#context.onChange();
+  }
+
+  #postponeTransfers(delayMs: number): void {
+    this.#transferDueMs = Math.max(
+      this.#transferDueMs,
+      this.#context.clock.monotonicMs() + delayMs,
+    );
+  }
+}
+
+function settingsOf(
+  { directory, label, bootstraps }: OpenRequest,
+  { settings, addresses }: ReplicaContext,
+): LogSettings {
+  const { name, record } = label;
+  const { archive, logger } = settings;
+  const { retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs } = defaults;
+  return {
+    ...settings,
+    name,
+    directory,
+    peers: addresses,
+    members: bootstraps ? [settings.id] : [],
+    segmentBytesMax: bootstraps ? settings.segmentBytesMax : undefined,
+    logger: {
+      debug: (fields, message) => logger.debug({ log: name, ...fields }, message),
+      info: (fields, message) => logger.info({ log: name, ...fields }, message),
+      warn: (fields, message) => logger.warn({ log: name, ...fields }, message),
+      error: (fields, message) => logger.error({ log: name, ...fields }, message),
+    },
+    archive: archive === undefined || archive === archiveOff ? archive : `${archive}/logs/${name}`,
+    retainBytes,
+    retainAgeMs,
+    retainFreeBytes,
+    archiveRetainAgeMs,
+    ...record?.retention,
+  };
+}
+
+/** The catalogue takes the place of discovery. It names no disks, so a node always joins as a new incarnation. */
+function neighboursOf(
+  { record }: ReplicaLabel,
+  { id, members, clusterName, directory }: LogSettings,
+): Neighbours {
+  return {
+    announce: () => undefined,
+    async ask() {
+      if (members.length > 0) return new Map();
+      if (!record?.identity) {
+        throw new LogLogError(
+          'DATA_CORRUPT',
+          `${directory} has no identity; restore the log again`,
+        );
+      }
+      const answer: ClusterAnswer = {
+        ...record.identity,
+        phase: 'member',
+        nodeId: id,
+        clusterName,
+        founders: {},
+      };
+      return new Map([[id, answer]]);
+    },
+  };
+}
