@@ -1,6 +1,7 @@
 /** The package's entry: the client, the node to embed, and what they have in common. */
 import { EventEmitter } from 'node:events';
 import type { Client } from './client/client.js';
+import { internal } from './client/internal.js';
 import { PortChannel } from './client/port-channel.js';
 import { remoteService } from './client/remote-service.js';
 import { createTracedClient } from './client/traced-client.js';
@@ -10,6 +11,7 @@ import { systemClock, systemRandom } from './common/system.js';
 import { loadTracing } from './common/tracing.js';
 import { LogLogError } from './proto/errors.js';
 import type { NodeApi } from './proto/methods.js';
+import type { RelayHost } from './proto/relay.js';
 import type { LeaderChange, NodeStatus } from './proto/service.js';
 import { withProtocolVersion } from './proto/service.js';
 import type {
@@ -77,15 +79,24 @@ export interface NodeEvents {
 export class Node extends EventEmitter<NodeEvents> {
   /** The option `logger`. Machines and streams on this node use it by default. */
   readonly logger: NodeOptions['logger'];
+  readonly [internal]: RelayHost;
   readonly #server: RunningNode;
   readonly #service: NodeApi;
   /** To them, a client of this node shows its certificate. */
   readonly #others: Transport;
+  /** Holds the connections of the clients that `log` returns. */
+  #sharedClient: Client | undefined;
 
-  private constructor(server: RunningNode, service: NodeApi, { tls, logger }: NodeOptions) {
+  private constructor(
+    server: RunningNode,
+    service: NodeApi,
+    relays: RelayHost,
+    { tls, logger }: NodeOptions,
+  ) {
     super();
     this.logger = logger && isolatedLogger(logger);
     this.#others = grpcTransportAs(tls === undefined ? {} : { tls });
+    this[internal] = relays;
     this.#server = server;
     this.#service = service;
   }
@@ -118,13 +129,13 @@ export class Node extends EventEmitter<NodeEvents> {
     };
     if (options?.thread === false) {
       const server = await ServerNode.start(options, onEvent);
-      node = new Node(server, server.service, options);
+      node = new Node(server, server.service, server.service.relays, options);
     } else {
       const thread = await NodeThread.start(options, onEvent);
       const channel = new PortChannel(thread.port);
       const gone = new LogLogError('SHUTTING_DOWN', 'the node has stopped');
       void thread.ended.then(() => channel.abandon(gone));
-      node = new Node(thread, remoteService(channel), options);
+      node = new Node(thread, remoteService(channel), thread.relays, options);
     }
     return node;
   }
@@ -182,7 +193,28 @@ export class Node extends EventEmitter<NodeEvents> {
       clock: systemClock,
       random: systemRandom,
       clusterId: this.clusterId,
+      localNode: this.id,
     });
+  }
+
+  /**
+   * The client of a named log, as from `client.log`. It reads from this node while the node has a replica,
+   * and is closed when the node stops.
+   *
+   * ```js
+   * import { Node } from '@loglog/loglog';
+   *
+   * const node = await Node.start({ id: 'n1', clusterName: 'example', directory: './data' });
+   * const client = node.client();
+   * await client.logs.create('orders');
+   * await client.close();
+   * await node.log('orders').append('order 17');
+   * await node.stop();
+   * ```
+   */
+  log(name: string): Client {
+    this.#sharedClient ??= this.client();
+    return this.#sharedClient.log(name);
   }
 
   /**
@@ -213,7 +245,8 @@ export class Node extends EventEmitter<NodeEvents> {
    * ```
    */
   stop(): Promise<void> {
-    return this.#server.stop();
+    const stop = (): Promise<void> => this.#server.stop();
+    return this.#sharedClient?.close().finally(stop) ?? stop();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

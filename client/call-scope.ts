@@ -26,8 +26,15 @@ export interface Limits {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** Runs a call of the client within its limits. */
+export type Within = <T>(
+  what: string,
+  limits: Limits,
+  run: (signal: AbortSignal) => Promise<T>,
+) => Promise<T>;
+
 /** The longest delay that Node's timers take; a longer one would fire at once. */
-const timeoutMsMax = 2 ** 31 - 1;
+export const timeoutMsMax = 2 ** 31 - 1;
 
 /**
  * The lifetime of one call. Its signal is aborted with a LogLogError, which waiting code can throw

@@ -4,12 +4,12 @@
  */
 import type { ErrorCode, Outcome } from '../proto/errors.js';
 import { asLogLogError, assert, LogLogError } from '../proto/errors.js';
+import type { NodeApi } from '../proto/methods.js';
 import type {
   AppendReply,
   AppendRequest,
   EndReply,
   InLineage,
-  LogLogService,
   NodeStatus,
 } from '../proto/service.js';
 import { withProtocolVersion } from '../proto/service.js';
@@ -30,7 +30,7 @@ interface Question<Answer> {
   readonly attemptTimeoutMs: number;
   /** Codes that are an answer, though a retry might help. */
   readonly finalCodes?: readonly ErrorCode[];
-  ask(service: LogLogService, signal: AbortSignal): Promise<Answer>;
+  ask(service: NodeApi, signal: AbortSignal): Promise<Answer>;
 }
 
 export async function ask<Answer>(
@@ -113,7 +113,19 @@ export class Turns {
     const preferred = this.#hinted ?? (isFirst ? leader.id : undefined);
     this.#hinted = undefined;
     if (preferred !== undefined && this.#route.type === 'leader') return preferred;
-    return this.#nextAnswering(this.#turn);
+    return (isFirst ? this.preferred : undefined) ?? this.#nextAnswering(this.#turn);
+  }
+
+  /** The node that is asked first, if the route leaves the choice and it is better than the others. */
+  get preferred(): string | undefined {
+    const id = this.#cluster.preferredNode;
+    if (id === undefined || this.#route.type !== 'any' || this.#faulty.has(id)) return undefined;
+    return this.#cluster.isHealthy(id) ? id : undefined;
+  }
+
+  /** The next turn is a first one again. */
+  restart(): void {
+    this.#turn = undefined;
   }
 
   /** A node that has not answered is asked only if none has: it would cost a timeout. */
@@ -129,7 +141,10 @@ export class Turns {
 
   /** Throws the error if neither time nor another node can help. */
   noteFailure(nodeId: string, error: LogLogError): void {
-    if (error.retry === 'no') throw error;
+    const { broken } = this.#cluster;
+    if (broken?.code === 'UNKNOWN_LOG') throw broken;
+    this.#cluster.noteError(error);
+    if (error.retry === 'no' && !this.#cluster.isMisrouted(error)) throw error;
     if (nodeFaults.has(error.code)) this.#faulty.add(nodeId);
     const candidates = this.#route.type === 'node' ? 1 : this.#cluster.members.length;
     if (this.#faulty.size >= candidates) throw error;
@@ -283,6 +298,16 @@ export interface ClusterStatus {
 
 /** Asks every node, or only the one named, and waits for each at most `timeoutMs`. */
 export async function clusterStatus(
+  cluster: ClusterView,
+  options: { readonly node?: string; readonly timeoutMs: number },
+  signal: AbortSignal,
+): Promise<ClusterStatus> {
+  const status = await membersStatus(cluster, options, signal);
+  if (status.leader !== null || !(await cluster.hasMoved(status.nodes, signal))) return status;
+  return membersStatus(cluster, options, signal);
+}
+
+async function membersStatus(
   cluster: ClusterView,
   options: { readonly node?: string; readonly timeoutMs: number },
   signal: AbortSignal,

@@ -3,6 +3,7 @@ import { checkOptions, optionTypes } from '../common/option-types.js';
 import type { Entry } from '../proto/entries.js';
 import { LogLogError } from '../proto/errors.js';
 import { batchBytesMax } from '../proto/limits.js';
+import type { LogInfo } from '../proto/logs.js';
 import type {
   CursorPosition,
   EndReply,
@@ -18,6 +19,14 @@ import type { ClusterStatus } from './calls.js';
 import { clusterStatus, LogBounds, routeTo } from './calls.js';
 import type { Environment } from './cluster-view.js';
 import { ClusterView } from './cluster-view.js';
+import type { LogCreation } from './catalogue.js';
+import { createLog, deleteLog } from './catalogue.js';
+import { internal } from './internal.js';
+import { Logs } from './logs.js';
+import { OpenLogs } from './open-logs.js';
+import type { RelayCall } from './relay.js';
+import { relay } from './relay.js';
+import { sharedTransport } from './shared-transport.js';
 import type { Appended } from './outgoing-batch.js';
 import type { PageOptions } from './pages.js';
 import { pageOptionTypes, readPage } from './pages.js';
@@ -57,8 +66,25 @@ export interface ClientOptions extends Environment {
   readonly clusterId?: string;
 }
 
-export function createClient({ seeds, clusterId, ...environment }: ClientOptions): Client {
-  return new Client(new ClusterView(environment, seeds, clusterId));
+export function createClient(options: ClientOptions): Client {
+  return new Client(defaultLogView(options));
+}
+
+export function defaultLogView({ seeds, clusterId, ...environment }: ClientOptions): ClusterView {
+  const transport = sharedTransport(environment.transport);
+  return new ClusterView({ ...environment, transport }, seeds, clusterId);
+}
+
+/** What sharded streams need beyond the public API. */
+export interface ClientInternals {
+  /** The id of the node that runs in this process. */
+  readonly localNode: string | undefined;
+  /** Unlike `log`, returns a client that no other caller shares. */
+  openLog(name: string): Client;
+  createLog(creation: LogCreation, limits?: Limits): Promise<LogInfo>;
+  deleteLog(name: string, owner: string, limits?: Limits): Promise<void>;
+  /** Requires the permission on the log of this client. */
+  relay(call: RelayCall, limits?: Limits): Promise<Buffer>;
 }
 
 /**
@@ -78,6 +104,10 @@ export function createClient({ seeds, clusterId, ...environment }: ClientOptions
  * The examples of the methods continue with a connected `client`.
  */
 export class Client {
+  /** Creates, lists, moves and deletes the named logs of the cluster. */
+  readonly logs: Logs;
+  readonly [internal]: ClientInternals;
+  readonly #named: OpenLogs<Client>;
   readonly #cluster: ClusterView;
   readonly #closing: Scope;
   readonly #bounds: LogBounds;
@@ -85,7 +115,12 @@ export class Client {
   readonly #appender: Appender;
   #isClosed = false;
 
-  constructor(cluster: ClusterView) {
+  /** `parent` is the client of the default log, if this one is for a named log. */
+  constructor(
+    cluster: ClusterView,
+    parent?: Client,
+    createChild = (view: ClusterView, root: Client): Client => new Client(view, root),
+  ) {
     this.#cluster = cluster;
     this.#closing = new Scope(cluster.environment.clock, 'the client', {});
     this.#appender = new Appender(
@@ -93,6 +128,41 @@ export class Client {
       intakeLimits({ bytesInFlightMax: appendsBytesInFlightMax }),
     );
     this.#bounds = new LogBounds(cluster, this.#closing.signal);
+    const named = parent ? parent.#named : new OpenLogs(cluster, (view) => createChild(view, this));
+    const { root } = named;
+    this.#named = named;
+    this.logs = new Logs(
+      root,
+      (...call) => this.#within(...call),
+      (name, id) => named.noteBinding(name, id),
+    );
+    this[internal] = {
+      localNode: cluster.environment.localNode,
+      openLog: (name) => named.open(name),
+      createLog: (creation, limits = {}) =>
+        this.#within('creating the log', limits, (signal) => createLog(root, creation, signal)),
+      deleteLog: (name, owner, limits = {}) =>
+        this.#within('deleting the log', limits, (signal) => deleteLog(root, name, owner, signal)),
+      relay: (call, limits = {}) =>
+        this.#within('relaying a call', limits, (signal) => relay(root, cluster, call, signal)),
+    };
+  }
+
+  /**
+   * The client of a named log. It shares this client's connections and is closed with the client of the
+   * default log. Its calls reject with UNKNOWN_LOG if the log does not exist or was deleted; it never
+   * switches to a later log of the same name. Repeated calls return the same client while that is usable.
+   *
+   * ```js
+   * await client.logs.create('orders');
+   * const orders = client.log('orders');
+   * await orders.append('order 17');
+   * for await (const entry of orders.read()) console.log(entry.data.toString());
+   * ```
+   */
+  log(name: string): Client {
+    this.#checkOpen();
+    return this.#named.shared(name);
   }
 
   /** Time and randomness for what is built on the client. */
@@ -358,15 +428,15 @@ export class Client {
     const closed = closedError();
     const { clock } = this.#cluster.environment;
     const timer = clock.after(timeoutMs, () => this.#appender.end(closed));
-    const writers = [...this.#writers].map((writer) => writer.close({ timeoutMs }));
-    const [closings] = await Promise.all([
-      Promise.allSettled(writers),
-      this.#appender.close(closed),
-    ]);
+    this.#named.retire(this);
+    const children = this.#cluster === this.#named.root ? this.#named.clients : [];
+    const parts = [...this.#writers, ...children].map((part) => part.close({ timeoutMs }));
+    const [closings] = await Promise.all([Promise.allSettled(parts), this.#appender.close(closed)]);
     timer.cancel();
     this.#appender.end(closed);
     this.#closing.abort(closed);
     this.#cluster.close(closed);
+    this.#named.forget(this);
     for (const closing of closings) if (closing.status === 'rejected') throw closing.reason;
   }
 

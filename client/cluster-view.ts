@@ -6,10 +6,10 @@ import type { Clock, RandomSource } from '../common/clock.js';
 import type { Logger } from '../common/logger.js';
 import { quiet } from '../common/logger.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
+import type { NodeApi } from '../proto/methods.js';
 import type {
   ChangeMembersReply,
   LeaderChange,
-  LogLogService,
   NodeAddress,
   NodeStatus,
 } from '../proto/service.js';
@@ -25,6 +25,8 @@ export interface Environment {
   readonly stagedBodyBytesMin?: number;
   /** Told of nodes that answer or do not, and of new leaders. */
   readonly logger?: Logger;
+  /** The id of the node that runs in this process. */
+  readonly localNode?: string;
 }
 
 export interface Member {
@@ -53,7 +55,7 @@ export const pollBackoffMsMax = 250;
 export class ClusterView {
   readonly environment: Environment;
   readonly #logger: Logger;
-  readonly #seeds: readonly string[];
+  #seeds: readonly string[];
   readonly #closing: Scope;
   readonly #connections = new Map<string, Connection>();
   /** Addresses that owe a status reply. */
@@ -65,7 +67,10 @@ export class ClusterView {
   readonly #failures = new Map<string, LogLogError>();
   readonly #places = new Map<string, Place>();
   /** By node: the last that it said about itself. */
-  readonly #reports = new Map<string, Pick<NodeStatus, 'role' | 'stalled' | 'admitted'>>();
+  readonly #reports = new Map<
+    string,
+    Pick<NodeStatus, 'role' | 'stalled' | 'admitted' | 'leader'>
+  >();
   readonly #listeners = new Set<() => void>();
   #clusterId: string | undefined;
   #lineage: number | undefined;
@@ -85,6 +90,39 @@ export class ClusterView {
 
   get clusterId(): string | undefined {
     return this.#clusterId;
+  }
+
+  /** Aborted when the view is closed. */
+  get closing(): AbortSignal {
+    return this.#closing.signal;
+  }
+
+  /** The node to read from whenever it `isHealthy`. */
+  get preferredNode(): string | undefined {
+    return undefined;
+  }
+
+  /** Whether the node is a member that is not known to be unreachable, unadmitted or without a leader. */
+  isHealthy(id: string): boolean {
+    const place = this.#places.get(id);
+    if (place === undefined || this.#failures.has(place.address)) return false;
+    const report = this.#reports.get(id);
+    const isCurrent =
+      report === undefined || (report.admitted && report.leader.leader !== undefined);
+    return isCurrent && this.#nodes.some((node) => node.id === id);
+  }
+
+  /** Whether an error that is otherwise final only means that another node must be asked. */
+  isMisrouted(_error: LogLogError): boolean {
+    return false;
+  }
+
+  /** Whether the log has left some of these nodes. If so, the view has learned its current members. */
+  async hasMoved(
+    _asked: readonly { readonly id: string }[],
+    _signal: AbortSignal,
+  ): Promise<boolean> {
+    return false;
   }
 
   /** Empty until a node has answered. */
@@ -110,7 +148,7 @@ export class ClusterView {
     return this.#leader;
   }
 
-  /** Set when the seeds turn out to be several clusters, or to speak another protocol version. */
+  /** Set when the seeds turn out to be several clusters, or to speak another protocol version, or the log is deleted. */
   get broken(): LogLogError | undefined {
     return this.#broken;
   }
@@ -124,7 +162,7 @@ export class ClusterView {
     const settled = () => this.#isInformed || this.#broken !== undefined;
     while (!settled()) {
       this.refresh();
-      await this.#until(settled, backoff.next(), signal);
+      await this.until(settled, backoff.next(), signal);
     }
     if (this.#broken !== undefined) throw this.#broken;
   }
@@ -137,14 +175,14 @@ export class ClusterView {
   }
 
   /** Undefined while nobody has said where the node is. */
-  findService(id: string): LogLogService | undefined {
+  findService(id: string): NodeApi | undefined {
     const place = this.#places.get(id);
     if (place === undefined || this.#closing.signal.aborted) return undefined;
     return this.#open(place.address);
   }
 
   /** Throws UNAVAILABLE instead. */
-  service(id: string): LogLogService {
+  service(id: string): NodeApi {
     const service = this.findService(id);
     if (service !== undefined) return service;
     const message = `address of node ${id} is unknown; check that the node is running`;
@@ -157,18 +195,18 @@ export class ClusterView {
   }
 
   /** Throws UNKNOWN_NODE. */
-  checkMember(id: string): void {
+  checkMember(id: string, subject = 'cluster'): void {
     const ids = this.#nodes.map((node) => node.id);
     if (ids.includes(id)) return;
     // It may have joined since. A client that asks for nothing else would never hear of that.
     this.refresh();
-    const message = `cluster has no node ${id}; its nodes are ${ids.join(', ')}`;
+    const message = `${subject} has no node ${id}; its nodes are ${ids.join(', ')}`;
     throw new LogLogError('UNKNOWN_NODE', message);
   }
 
   noteLeader(change: LeaderChange): void {
     const { leader, term } = change;
-    if (leader?.address !== undefined) this.#learnPlace(leader.id, leader.address);
+    if (leader !== undefined) this.#learnPlace(leader.id, leader.address);
     const known = this.#leader;
     if (term < known.term || (term === known.term && known.id !== undefined)) return;
     this.#leader = leader === undefined ? { term } : { id: leader.id, term };
@@ -183,7 +221,7 @@ export class ClusterView {
       this.#nodes = nodes;
       this.#nodesOffset = commitOffset;
     }
-    for (const { id, address } of nodes) if (address !== undefined) this.#learnPlace(id, address);
+    for (const { id, address } of nodes) this.#learnPlace(id, address);
   }
 
   /** The node did not answer at its address, so another address may replace it. */
@@ -191,6 +229,9 @@ export class ClusterView {
     const place = this.#places.get(id);
     if (place !== undefined) this.#lose(id, place, 'the connection was closed');
   }
+
+  /** A node has rejected a call with this error. */
+  noteError(_error: LogLogError): void {}
 
   /** Calls back after every change of leader, addresses or `broken`, until the result is called. */
   onChange(listener: () => void): () => void {
@@ -207,7 +248,7 @@ export class ClusterView {
   }
 
   /** NO_LEADER with the reasons that the nodes give; undefined if one of them says it leads. */
-  noLeader(): LogLogError | undefined {
+  noLeader(subject = 'cluster'): LogLogError | undefined {
     const reasons: string[] = [];
     for (const { id, address = '' } of this.members) {
       const failure = this.#failures.get(address)?.message;
@@ -216,7 +257,7 @@ export class ClusterView {
       const reason = failure ?? stalled;
       if (reason !== undefined) reasons.push(`${id}: ${reason}`);
     }
-    return new LogLogError('NO_LEADER', ['cluster has no leader', ...reasons].join('; '));
+    return new LogLogError('NO_LEADER', [`${subject} has no leader`, ...reasons].join('; '));
   }
 
   close(error: LogLogError): void {
@@ -224,6 +265,50 @@ export class ClusterView {
     for (const connection of this.#connections.values()) connection.close();
     this.#connections.clear();
     this.#listeners.clear();
+  }
+
+  /** Where to reach a node for which another node has given this address. */
+  protected addressOf(_id: string, advertised: string | undefined): string | undefined {
+    return advertised;
+  }
+
+  protected onStatus(_status: NodeStatus): void {}
+
+  protected onPollFailure(address: string, error: LogLogError): void {
+    const isDenied = error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED';
+    const isFatal =
+      error.code === 'WRONG_CLUSTER' ||
+      error.code === 'PROTOCOL_VERSION' ||
+      // Later a token may have expired, and the next one is accepted.
+      (isDenied && this.#nodes.length === 0);
+    if (isFatal && this.#seeds.includes(address)) this.break(error);
+  }
+
+  /** Fails the waiting calls and all later ones. */
+  protected break(error: LogLogError): void {
+    if (this.#broken !== undefined) return;
+    this.#broken = error;
+    this.#changed();
+  }
+
+  /** Fails the waiting calls only. */
+  protected interrupt(error: LogLogError): void {
+    if (this.#broken !== undefined) return;
+    this.break(error);
+    this.#broken = undefined;
+  }
+
+  /** Polls these addresses from now on, and forgets the nodes that have left. */
+  protected reseed(clusterId: string | undefined, seeds: readonly string[]): void {
+    if (this.closing.aborted) return;
+    const added = seeds.filter((address) => !this.#seeds.includes(address));
+    this.#clusterId = clusterId;
+    this.#seeds = seeds;
+    for (const [id, { proven }] of this.#places) {
+      if (!proven && !this.#nodes.some((node) => node.id === id)) this.#places.delete(id);
+    }
+    for (const address of added) void this.#poll(address);
+    this.#changed();
   }
 
   async #poll(address: string): Promise<void> {
@@ -276,6 +361,7 @@ export class ClusterView {
     this.#isInformed ||= status.admitted && status.leader.leader !== undefined;
     this.#dropConnections();
     this.noteLeader(status.leader);
+    this.onStatus(status);
     this.#changed();
   }
 
@@ -298,15 +384,7 @@ export class ClusterView {
     for (const [id, place] of this.#places) {
       if (place.address === address) this.#lose(id, place, error.message);
     }
-    const isDenied = error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED';
-    const isFatal =
-      error.code === 'WRONG_CLUSTER' ||
-      error.code === 'PROTOCOL_VERSION' ||
-      // Later a token may have expired, and the next one is accepted.
-      (isDenied && this.#nodes.length === 0);
-    if (!isFatal || !this.#seeds.includes(address) || this.#broken !== undefined) return;
-    this.#broken = error;
-    this.#changed();
+    this.onPollFailure(address, error);
   }
 
   #lose(node: string, place: Place, reason: string): void {
@@ -316,7 +394,9 @@ export class ClusterView {
   }
 
   /** An address where the node itself has answered is worth more than what others say. */
-  #learnPlace(id: string, address: string): void {
+  #learnPlace(id: string, advertised: string | undefined): void {
+    const address = this.addressOf(id, advertised);
+    if (address === undefined) return;
     const place = this.#places.get(id);
     if (place?.proven === true || place?.address === address) return;
     this.#places.set(id, { address, proven: false });
@@ -324,7 +404,7 @@ export class ClusterView {
     if (place === undefined) this.refresh();
   }
 
-  #open(address: string): LogLogService {
+  #open(address: string): NodeApi {
     let connection = this.#connections.get(address);
     if (connection === undefined) {
       connection = this.environment.transport.open(address);
@@ -348,10 +428,15 @@ export class ClusterView {
   }
 
   /** Resolves when `condition` holds, which is checked after every change, or after the delay. */
-  async #until(condition: () => boolean, delayMs: number, signal: AbortSignal): Promise<void> {
+  protected async until(
+    condition: () => boolean,
+    delayMs: number,
+    signal: AbortSignal,
+  ): Promise<void> {
     const woken = deferred<void>();
     const unsubscribe = this.onChange(() => {
-      if (condition()) woken.resolve();
+      if (this.#broken !== undefined) woken.reject(this.#broken);
+      else if (condition()) woken.resolve();
     });
     const timer = this.environment.clock.after(delayMs, () => woken.resolve());
     try {

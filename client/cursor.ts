@@ -2,20 +2,13 @@
 import { checkOptions } from '../common/option-types.js';
 import type { CursorPosition } from '../proto/service.js';
 import { checkOffset } from './arguments.js';
-import type { CallOptions } from './call-scope.js';
+import type { CallOptions, Within } from './call-scope.js';
 import { callOptionTypes } from './call-scope.js';
 import { ask } from './calls.js';
 import type { ClusterView } from './cluster-view.js';
 
 /** Of one attempt. */
 const attemptTimeoutMs = 5000;
-
-/** Runs a call of the client within its limits. */
-type Within = <T>(
-  what: string,
-  options: CallOptions,
-  run: (signal: AbortSignal) => Promise<T>,
-) => Promise<T>;
 
 export class Cursor {
   readonly name: string;

@@ -4,6 +4,7 @@ export type { Entry } from '../proto/entries.js';
 export type { ErrorCode, ExitKind, LeaderHint, Outcome } from '../proto/errors.js';
 export { errorCodes, LogLogError } from '../proto/errors.js';
 export { entryBytesMax } from '../proto/limits.js';
+export type { ListLogsReply, LogInfo, LogRetention } from '../proto/logs.js';
 export type {
   CursorPosition,
   LeaderChange,
@@ -16,6 +17,7 @@ export type { Client } from './client.js';
 export type { ConnectOptions } from './connect.js';
 export { connect } from './connect.js';
 export type { Cursor } from './cursor.js';
+export type { AdoptLogOptions, CreateLogOptions, Logs, MoveLogOptions } from './logs.js';
 export type { Appended } from './outgoing-batch.js';
 export type { PageOptions } from './pages.js';
 export type { ReadOptions } from './reader.js';

@@ -255,6 +255,9 @@ class TailPages {
 /** After this long without a page, check whether the log is idle or the node has fallen behind. */
 const silenceMsMax = 5000;
 
+/** How often a reader of another node checks whether the local node can serve it. */
+const localCheckIntervalMs = 5000;
+
 /** Verified batches, perhaps none. */
 export interface FeedPage {
   readonly batches: readonly Batch[];
@@ -292,6 +295,7 @@ export class BatchFeed {
   /** Of the last batch returned, if it is to be verified. */
   #chain: Chain | undefined;
   #nodeId = '';
+  #checkedLocalMs = 0;
   #pages: TailPages | undefined;
 
   constructor(cluster: ClusterView, bounds: LogBounds, options: FeedOptions, signal: AbortSignal) {
@@ -342,6 +346,7 @@ export class BatchFeed {
 
   /** Undefined if there is nothing new, and the node is not to blame. */
   async #receive(): Promise<FeedPage | undefined> {
+    this.#returnToLocal();
     this.#pages ??= this.#open();
     const page = await this.#pages.next(silenceMsMax, this.#signal);
     if (page !== 'silent') {
@@ -366,7 +371,20 @@ export class BatchFeed {
     throw new LogLogError('UNAVAILABLE', message);
   }
 
+  /** The local node may have received a replica, or recovered, since the stream was opened. */
+  #returnToLocal(): void {
+    const { preferredNode, environment } = this.#cluster;
+    if (preferredNode === undefined || preferredNode === this.#nodeId) return;
+    const nowMs = environment.clock.monotonicMs();
+    if (this.#pages === undefined || nowMs - this.#checkedLocalMs < localCheckIntervalMs) return;
+    this.#checkedLocalMs = nowMs;
+    if (this.#turns.preferred === undefined) return this.#cluster.refresh();
+    this.close();
+    this.#turns.restart();
+  }
+
   #open(): TailPages {
+    this.#checkedLocalMs = this.#cluster.environment.clock.monotonicMs();
     this.#nodeId = this.#turns.next();
     const service = this.#cluster.service(this.#nodeId);
     const request = { offset: this.#offset, limit: this.#options.bytesMax };

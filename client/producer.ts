@@ -115,6 +115,7 @@ export class Producer {
     });
     this.#stopFollowing = cluster.onChange(() => {
       if (cluster.broken !== undefined) this.end(cluster.broken);
+      else if (this.#stage.length > 0) this.#linkMembers();
     });
     if (cluster.broken !== undefined) this.end(cluster.broken);
   }
@@ -216,6 +217,7 @@ export class Producer {
     } else if (error.retry === 'no' && error.code !== 'WRONG_CLUSTER') {
       // Another cluster may have taken over an old address of the leader; all others would come again.
       this.end(error);
+      this.#cluster.noteError(error);
     } else if (this.#isLeaderNeeded) {
       // Whoever is next elected is known here at once, and not when the nodes are asked the next time.
       for (const link of this.#stageLinks()) link.connect();
@@ -317,16 +319,23 @@ export class Producer {
   }
 
   #stageLinks(): readonly StageLink[] {
-    if (this.#stage.length > 0) return this.#stage;
+    if (this.#stage.length === 0) this.#linkMembers();
+    return this.#stage;
+  }
+
+  #linkMembers(): void {
     const onMissing = (sequences: readonly number[], link: StageLink) => {
       for (const flight of this.#flights) {
         if (sequences.includes(flight.sequence)) this.#offer(flight, link);
       }
     };
+    const before = this.#stage;
     this.#stage = this.#cluster.members.map(
-      ({ id }) => new StageLink(this.#cluster, this.#identity, id, onMissing),
+      ({ id }) =>
+        before.find(({ nodeId }) => nodeId === id) ??
+        new StageLink(this.#cluster, this.#identity, id, onMissing),
     );
-    return this.#stage;
+    for (const link of before) if (!this.#stage.includes(link)) link.close();
   }
 
   #offer({ sealed, sequence }: Flight, link: StageLink): void {

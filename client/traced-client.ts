@@ -4,8 +4,8 @@ import { tracing } from '../common/tracing.js';
 import type { Page } from '../proto/service.js';
 import type { Bytes } from './arguments.js';
 import type { ClientOptions } from './client.js';
-import { Client, createClient } from './client.js';
-import { ClusterView } from './cluster-view.js';
+import { Client, createClient, defaultLogView } from './client.js';
+import type { ClusterView } from './cluster-view.js';
 import type { Appended } from './outgoing-batch.js';
 import type { PageOptions } from './pages.js';
 import type { AppendOptions } from './writer.js';
@@ -14,15 +14,14 @@ import type { AppendOptions } from './writer.js';
 export function createTracedClient(options: ClientOptions): Client {
   const known = tracing();
   if (known === undefined) return createClient(options);
-  const { seeds, clusterId, ...environment } = options;
-  return new TracedClient(new ClusterView(environment, seeds, clusterId), known);
+  return new TracedClient(defaultLogView(options), known);
 }
 
 class TracedClient extends Client {
   readonly #tracing: Tracing;
 
-  constructor(cluster: ClusterView, tracing: Tracing) {
-    super(cluster);
+  constructor(cluster: ClusterView, tracing: Tracing, parent?: Client) {
+    super(cluster, parent, (view, root) => new TracedClient(view, tracing, root));
     this.#tracing = tracing;
   }
 

@@ -60,6 +60,11 @@ export function errorFromGrpc(error: unknown, outcome: Outcome): LogLogError {
   return detailOf(error.metadata) ?? transportError(error, outcome);
 }
 
+/** Whether the call failed because grpc-js had no connection to send it on. */
+export function wasNeverSent({ cause }: LogLogError): boolean {
+  return isServiceError(cause) && cause.details.startsWith('No connection established');
+}
+
 interface ServiceErrorLike {
   readonly code: number;
   readonly details: string;

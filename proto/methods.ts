@@ -5,14 +5,17 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import * as codec from './client-codec.js';
 import type { Outcome } from './errors.js';
+import { changeLogsReply, changeLogsRequest, listLogsReply } from './logs-codec.js';
+import type { CatalogueService } from './logs.js';
 import { changeMembersReply, changeMembersRequest } from './members-codec.js';
 import { asOneBuffer } from './message-parts.js';
+import type { RelayService } from './relay.js';
 import { message, messageWithOptional } from './schema.js';
 import type { LogLogService, MakeRoom } from './service.js';
 import type { Codec } from './wire.js';
 
 /** Every call that a node serves. */
-export type NodeApi = LogLogService;
+export interface NodeApi extends LogLogService, CatalogueService, RelayService {}
 
 export type UnaryName = Exclude<keyof NodeApi, 'write' | 'stage' | 'tail'>;
 export type RequestOf<Name extends UnaryName> = Parameters<NodeApi[Name]>[0];
@@ -101,6 +104,24 @@ export const unaryMethods: {
     outcome: 'none',
     request: messageWithOptional('ReadBaseRequest', ['clusterId']),
     reply: message('ReadBaseResponse'),
+  }),
+  listLogs: unary('ListLogs', {
+    right: undefined,
+    outcome: 'none',
+    request: messageWithOptional('ListLogsRequest', ['clusterId']),
+    reply: listLogsReply,
+  }),
+  changeLogs: unary('ChangeLogs', {
+    right: 'admin',
+    outcome: 'unknown',
+    request: changeLogsRequest,
+    reply: changeLogsReply,
+  }),
+  relay: unary('Relay', {
+    right: 'read', // or `append`, if the request says so
+    outcome: 'unknown',
+    request: messageWithOptional('RelayRequest', ['clusterId']),
+    reply: message('RelayResponse'),
   }),
 };
 

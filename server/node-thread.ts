@@ -10,6 +10,7 @@ import { isolated, isolatedLogger } from './node/application-callbacks.js';
 import type { OnNodeEvent } from './group/node-event.js';
 import type { NodeOptions } from './settings/options.js';
 import { resolveOptions } from './settings/options.js';
+import { PortRelays } from './node/relay-port.js';
 import type { FromThread, NodeFacts, ThreadData } from './node/thread-messages.js';
 import { decodeError, stopRequest } from './node/thread-messages.js';
 
@@ -32,6 +33,7 @@ export class NodeThread {
   readonly httpAddress: string | undefined;
   /** For calls. */
   readonly port: Port<ToNode, FromNode>;
+  readonly relays: PortRelays;
   /** Resolves with the reason if the node had to stop by itself, for example because its disk failed. */
   readonly failed: Promise<LogLogError>;
   /** Resolves when the thread is gone. */
@@ -44,11 +46,12 @@ export class NodeThread {
     resolveOptions(given);
     const { logger = quiet, ...options } = given;
     const { port1, port2 } = new MessageChannel();
-    const workerData: ThreadData<unknown> = { options, port: port2 };
+    const relayed = new MessageChannel();
+    const workerData: ThreadData<unknown> = { options, port: port2, relayPort: relayed.port2 };
     const worker = new Worker(findProgram(), {
       name: `loglog ${options.id}`,
       workerData,
-      transferList: [port2],
+      transferList: [port2, relayed.port2],
       // A loader or a debugger of the application is not meant for the node.
       execArgv: [],
     });
@@ -57,16 +60,23 @@ export class NodeThread {
       isolatedLogger(logger),
       isolated('an event listener', onEvent),
     );
-    return new NodeThread(await events.serving, port1, events);
+    return new NodeThread(await events.serving, port1, new PortRelays(relayed.port1), events);
   }
 
-  private constructor(facts: NodeFacts, port: Port<ToNode, FromNode>, events: ThreadEvents) {
+  private constructor(
+    facts: NodeFacts,
+    port: Port<ToNode, FromNode>,
+    relays: PortRelays,
+    events: ThreadEvents,
+  ) {
     this.id = facts.id;
     this.clusterId = facts.clusterId;
     this.address = facts.address;
     this.peerAddress = facts.peerAddress;
     this.httpAddress = facts.httpAddress;
     this.port = port;
+    this.relays = relays;
+    void events.ended.then(() => relays.abandon());
     this.failed = events.failed;
     this.ended = events.ended;
     this.#events = events;

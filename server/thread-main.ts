@@ -5,10 +5,11 @@ import type { Logger } from '../common/logger.js';
 import { asLogLogError } from '../proto/errors.js';
 import { servePort } from './api/port-server.js';
 import { ServerNode } from './node/node.js';
+import { forwardRelays } from './node/relay-port.js';
 import type { FromThread, ThreadData } from './node/thread-messages.js';
 import { encodeError } from './node/thread-messages.js';
 
-const { options, port } = workerData as ThreadData<MessagePort>;
+const { options, port, relayPort } = workerData as ThreadData<MessagePort>;
 
 const logger: Logger = {
   debug: (fields, message) => log('debug', fields, message),
@@ -38,6 +39,7 @@ async function run(): Promise<void> {
     tell({ type: 'event', event }),
   );
   servePort(port, node.service, logger);
+  forwardRelays(relayPort, node.service.relays);
   const { id, clusterId, address, peerAddress, httpAddress } = node;
   tell({ type: 'serving', facts: { id, clusterId, address, peerAddress, httpAddress } });
   const stopped = new Promise<void>((resolve) => parentPort?.once('message', () => resolve()));

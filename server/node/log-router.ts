@@ -1,16 +1,17 @@
 /** The service of a node. It passes each call to the log that `clusterId` names; an empty id means the default log. */
 import { LogLogError } from '../../proto/errors.js';
-import type { CatalogueService } from '../../proto/logs.js';
-import type { UnaryApi } from '../../proto/methods.js';
+import type { LogNames } from '../../proto/logs.js';
+import type { NodeApi, UnaryApi } from '../../proto/methods.js';
 import { forwardUnary } from '../../proto/methods.js';
+import type { RelayHost } from '../../proto/relay.js';
 import type { LogLogService } from '../../proto/service.js';
 import { closedStream, closedTail } from '../group/node-service.js';
 import { isLive } from '../log/catalogue.js';
 import type { LogHost } from './logs/log-host.js';
+import { Relays } from './relays.js';
 
-export interface LogRouter extends LogLogService, CatalogueService {
-  /** Undefined for the default log, and for an unknown id, which the default log rejects. */
-  nameOf(clusterId: string | undefined): string | undefined;
+export interface LogRouter extends NodeApi, LogNames {
+  readonly relays: RelayHost;
   /** Announces the application services that run on this node. */
   setServices(names: readonly string[]): void;
 }
@@ -21,12 +22,18 @@ export function createRouter(host: LogHost): LogRouter {
   const unary = forwardUnary((name, request, signal, makeRoom) => {
     const service = route(host, request.clusterId);
     if (service instanceof LogLogError) return Promise.reject(service);
-    return (service as UnaryApi)[name](request, signal, makeRoom);
+    // The calls that a single log lacks are replaced below.
+    return (service as NodeApi as UnaryApi)[name](request, signal, makeRoom);
   });
+  const relays = new Relays((names) => host.setServices(names));
   return {
     ...unary,
     ...streamingCalls(host),
     nameOf,
+    isDefault: (id) => !isNamed(host, id),
+    relays,
+    relay: async (request, signal, makeRoom) =>
+      relays.call(relayedLog(host, request.clusterId), request, signal, makeRoom),
     setServices: (names) => host.setServices(names),
     async listLogs({ linearizable, clusterId = '' }, signal) {
       await checkCluster(host, clusterId, signal);
@@ -72,6 +79,16 @@ function streamingCalls(host: LogHost): Pick<LogLogService, 'write' | 'stage' | 
         : service.tail(request, handlers);
     },
   };
+}
+
+/** The name of the log, which need not have a replica here; undefined for the default log. */
+function relayedLog(host: LogHost, id: string | undefined): string | undefined {
+  if (!isNamed(host, id)) return undefined;
+  const record = host.findRecord(id);
+  if (record === undefined)
+    throw new LogLogError('WRONG_CLUSTER', 'this node knows no cluster or log with this id');
+  if (isLive(record)) return record.name;
+  throw new LogLogError('UNKNOWN_LOG', `log ${record.name} was ${record.state}`);
 }
 
 function isNamed(host: LogHost, id: string | undefined): id is string {

@@ -6,7 +6,6 @@ import { asLogLogError } from '../../proto/errors.js';
 import { packageVersion } from '../../proto/generated.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import { checksumLibrary } from '../../proto/checksum.js';
-import type { LogLogService } from '../../proto/service.js';
 import { systemClock, systemRandom } from '../../common/system.js';
 import { noMetrics } from '../../common/metrics.js';
 import { splitAddress } from '../../common/parse/address.js';
@@ -266,7 +265,7 @@ async function lockData({ directory, logger }: NodeSettings): Promise<Closable> 
 async function serveClients(
   { listen, access: file, logger }: NodeSettings,
   { access, certificates }: Security,
-  service: LogLogService,
+  service: LogRouter,
 ): Promise<GrpcServer | undefined> {
   if (listen === undefined) return undefined;
   const admit = guard(service, access);

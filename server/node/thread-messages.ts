@@ -6,10 +6,11 @@ import { asBuffer } from '../../proto/port.js';
 import type { NodeEvent } from '../group/node-event.js';
 import type { NodeOptions } from '../settings/options.js';
 
-/** For the worker: `port` is a MessagePort for calls. */
+/** For the worker: MessagePorts for calls to the node, and for those that it relays to the application. */
 export interface ThreadData<Port> {
   readonly options: Omit<NodeOptions, 'logger' | 'thread'>;
   readonly port: Port;
+  readonly relayPort: Port;
 }
 
 /** Who the node is, once it serves. */

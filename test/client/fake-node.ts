@@ -273,6 +273,9 @@ export class FakeNode implements LogLogService {
   readonly saveCursor = unsupported;
   readonly readCursors = unsupported;
   readonly readBase = unsupported;
+  readonly listLogs = unsupported;
+  readonly changeLogs = unsupported;
+  readonly relay = unsupported;
 
   get #identity(): { version: number; clusterId: string; nodeId: string } {
     return { version: 1, clusterId: this.#cluster.clusterId, nodeId: this.id };

@@ -70,6 +70,9 @@ const calls: readonly Call[] = [
   sample(saveCursor, { name: 'fuzz', offset: 0 }),
   sample(readCursors, {}),
   sample(readBase, { position: 0 }),
+  sample(loglogMethods.listLogs, { linearizable: true }),
+  sample(loglogMethods.changeLogs, { change: { type: 'create', name: 'fuzz', nodes: ['n1'] } }),
+  sample(loglogMethods.relay, { service: 'streams', appends: true, payload: batch.body }),
 ];
 
 /** Without an access file, a valid administrative request would change the cluster under test. */

@@ -6,6 +6,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { Client } from '../../client/client.js';
+import { Logs } from '../../client/logs.js';
 import { Writer } from '../../client/writer.js';
 import * as loglog from '../../index.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
@@ -16,6 +17,7 @@ const files = [
   'index.ts',
   'client/connect.ts',
   'client/client.ts',
+  'client/logs.ts',
   'client/writer.ts',
   'machine/machine.ts',
   'machine/sqlite-store.ts',
@@ -54,7 +56,7 @@ function functionsIn(owner: object): string[] {
 
 t.test('every public function, class and method has an example', async (t) => {
   const named = new Set(examples.map(({ name }) => name));
-  const classes = [Client, Writer, loglog.Node, loglog.Machine, loglog.Streams];
+  const classes = [Client, Logs, Writer, loglog.Node, loglog.Machine, loglog.Streams];
   const wanted = [
     ...functionsIn(loglog),
     ...classes.flatMap((each) => [each.name, ...functionsIn(each.prototype)]),

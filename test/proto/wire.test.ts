@@ -57,6 +57,44 @@ const error = fc
   )
   .map(([code, message, extras]) => new LogLogError(code, message, extras));
 
+const retention = record(
+  {},
+  { retainBytes: integer, retainAgeMs: integer, archiveRetainAgeMs: integer },
+);
+const few = <Item>(item: fc.Arbitrary<Item>) => fc.array(item, { maxLength: 2 });
+const logInfo = record(
+  {
+    name,
+    key: name,
+    state: fc.constantFrom('creating', 'ready', 'moving'),
+    replicaCount: uint32,
+    nodes: few(name),
+    replicas: few(
+      record(
+        { node: name, running: fc.boolean(), firstOffset: integer, commitOffset: integer },
+        { address: name, problem: name },
+      ),
+    ),
+    retention,
+  },
+  { id: name, leader: name, owner: name },
+);
+const logList = record({
+  logs: few(logInfo),
+  nodes: few(record({ id: name, reachable: fc.boolean(), services: few(name) }, { address: name })),
+  unregistered: few(record({ name, key: name, node: name })),
+});
+const logChange = fc.oneof(
+  record(
+    { type: fc.constant('create'), name },
+    { replicaCount: uint32, nodes: fc.tuple(name), retention, owner: name },
+  ),
+  record({ type: fc.constant('move'), key: name, nodes: few(name) }),
+  record({ type: fc.constant('retain'), key: name, retention }),
+  record({ type: fc.constant('delete'), key: name }, { owner: name }),
+  record({ type: fc.constant('adopt'), key: name }, { replaces: name }),
+);
+
 const versions = record({ min: uint32, max: uint32 });
 const identity = { versions, session: integer };
 const writeHello = record({ ...identity, epoch: integer }, { producer: name, ...clusterId });
@@ -205,6 +243,12 @@ const all: Record<string, Carried> = {
   statusRequest: carried(loglogMethods.status.request, record({}, clusterId)),
   statusReply: carried(codec.statusReply, nodeStatus),
   transferRequest: carried(loglogMethods.transfer.request, record({}, { to: name, ...clusterId })),
+  listLogsReply: carried(loglogMethods.listLogs.reply, logList),
+  changeLogsRequest: carried(
+    loglogMethods.changeLogs.request,
+    record({ change: logChange }, clusterId),
+  ),
+  changeLogsReply: carried(loglogMethods.changeLogs.reply, record({}, { log: logInfo })),
   transferReply: carried(loglogMethods.transfer.reply, record({ leader: text, term: integer })),
   errorDetail: carried(errorDetail, error),
 };

@@ -1,0 +1,212 @@
+/** `client.logs`: the administration of named logs. */
+import type { OptionTypes } from '../common/option-types.js';
+import { checkOptions, optionTypes, shown } from '../common/option-types.js';
+import { LogLogError } from '../proto/errors.js';
+import type { ListLogsReply, LogInfo, LogRetention } from '../proto/logs.js';
+import type { CallOptions, Within } from './call-scope.js';
+import { callOptionTypes, timeoutMsMax } from './call-scope.js';
+import type { Route } from './calls.js';
+import { routeTo } from './calls.js';
+import { changeLog, createLog, deleteLog, findLog, listLogs, moveCompleted } from './catalogue.js';
+import type { ClusterView } from './cluster-view.js';
+
+export interface CreateLogOptions extends CallOptions {
+  /** 1, 3 or 5. By default 3, or 1 in a cluster of fewer nodes. */
+  readonly replicaCount?: number;
+  /** By default, the reachable nodes with the fewest replicas. */
+  readonly nodes?: readonly string[];
+  /** By default, the log keeps every entry. */
+  readonly retention?: LogRetention;
+}
+
+export interface MoveLogOptions extends CallOptions {
+  /** Called repeatedly while the log is being copied. */
+  readonly onProgress?: (log: LogInfo) => void;
+}
+
+export interface AdoptLogOptions extends MoveLogOptions {
+  /** Abandons the log that has the same name, including any entries that the adopted replica lacks. */
+  readonly replace?: boolean;
+}
+
+const positiveInteger = {
+  what: 'a positive integer',
+  accepts: (value: unknown): boolean => Number.isSafeInteger(value) && Number(value) > 0,
+};
+const nodeList = {
+  what: 'a non-empty array of node ids',
+  accepts: (value: unknown): boolean =>
+    Array.isArray(value) && value.length > 0 && value.every((id) => typeof id === 'string'),
+};
+const retentionTypes: OptionTypes<LogRetention> = {
+  retainBytes: positiveInteger,
+  retainAgeMs: positiveInteger,
+  archiveRetainAgeMs: positiveInteger,
+};
+const createTypes: OptionTypes<CreateLogOptions> = {
+  replicaCount: positiveInteger,
+  nodes: nodeList,
+  retention: optionTypes.object,
+  ...callOptionTypes,
+};
+const moveTypes: OptionTypes<MoveLogOptions> = {
+  onProgress: optionTypes.callback,
+  ...callOptionTypes,
+};
+
+/**
+ * Creates, lists, moves and deletes named logs. Changes need the `admin` permission and a quorum of the
+ * default log.
+ *
+ * ```js
+ * await client.logs.create('orders');
+ * await client.log('orders').append('order 17');
+ * ```
+ */
+export class Logs {
+  readonly #root: ClusterView;
+  readonly #within: Within;
+  readonly #onBound: (name: string, id: string | undefined) => void;
+
+  /** `onBound` receives the id that a name has after a change; undefined after a deletion. */
+  constructor(
+    root: ClusterView,
+    within: Within,
+    onBound: (name: string, id: string | undefined) => void,
+  ) {
+    this.#root = root;
+    this.#within = within;
+    this.#onBound = onBound;
+  }
+
+  /**
+   * Creates a log and resolves when it accepts appends. Returns an existing log of that name, or rejects
+   * with CHANGE_REJECTED if it conflicts with the options.
+   *
+   * ```js
+   * const { nodes } = await client.logs.create('clicks', { retention: { retainBytes: 10e9 } });
+   * console.log(`the replicas are on ${nodes.join(', ')}`);
+   * ```
+   */
+  async create(name: string, options: CreateLogOptions = {}): Promise<LogInfo> {
+    checkOptions('create', options, createTypes);
+    checkOptions('retention', options.retention ?? {}, retentionTypes);
+    const { timeoutMs, signal, ...settings } = options;
+    const log = await this.#within('creating the log', { timeoutMs, signal }, (aborted) =>
+      createLog(this.#root, { name, ...settings }, aborted),
+    );
+    this.#onBound(name, log.id);
+    return log;
+  }
+
+  /**
+   * The logs that this client may use, and the nodes. With `linearizable: false`, the list needs no quorum
+   * and may be outdated.
+   *
+   * ```js
+   * const { logs } = await client.logs.list();
+   * for (const { name, leader } of logs) console.log(`${name} is led by ${leader}`);
+   * ```
+   */
+  async list(options: CallOptions & { linearizable?: boolean } = {}): Promise<ListLogsReply> {
+    checkOptions('list', options, { linearizable: optionTypes.flag, ...callOptionTypes });
+    const { localNode } = this.#root.environment;
+    const route: Route = options.linearizable === false ? routeTo(localNode) : { type: 'leader' };
+    return this.#within('listing the logs', options, (signal) =>
+      listLogs(this.#root, route, signal),
+    );
+  }
+
+  /**
+   * Replaces all retention settings of a log. `{}` keeps every entry.
+   *
+   * ```js
+   * await client.logs.create('clicks');
+   * await client.logs.retain('clicks', { retainAgeMs: 7 * 24 * 3600 * 1000 });
+   * ```
+   */
+  async retain(name: string, retention: LogRetention, options: CallOptions = {}): Promise<LogInfo> {
+    checkOptions('retention', retention, retentionTypes);
+    checkOptions('retain', options, callOptionTypes);
+    return this.#within('changing the retention', options, async (signal) => {
+      const { key } = await findLog(this.#root, name, signal);
+      return changeLog(this.#root, { type: 'retain', key, retention }, signal);
+    });
+  }
+
+  /**
+   * Moves a log to 1, 3 or 5 nodes while it stays in use, and resolves when that is complete. There is no
+   * timeout by default. The move continues if the call ends early.
+   *
+   * ```js
+   * await client.logs.create('drafts', { nodes: ['n1'] });
+   * await client.logs.move('drafts', ['n2']);
+   * ```
+   */
+  async move(
+    name: string,
+    nodes: readonly string[],
+    options: MoveLogOptions = {},
+  ): Promise<LogInfo> {
+    checkOptions('move', { nodes }, { nodes: nodeList }, ['nodes']);
+    checkOptions('move', options, moveTypes);
+    return this.#untilMoved('moving the log', options, async (signal) => {
+      const { key } = await findLog(this.#root, name, signal);
+      return changeLog(this.#root, { type: 'move', key, nodes }, signal);
+    });
+  }
+
+  /**
+   * Registers a restored or recovered replica, and resolves when it has been copied to the log's other
+   * nodes. There is no timeout by default.
+   *
+   * ```js
+   * const [replica] = (await client.logs.list()).unregistered;
+   * if (replica !== undefined) await client.logs.adopt(replica.key);
+   * ```
+   */
+  async adopt(key: string, options: AdoptLogOptions = {}): Promise<LogInfo> {
+    checkOptions('adopt', options, { replace: optionTypes.flag, ...moveTypes });
+    const log = await this.#untilMoved('adopting the log', options, async (signal) => {
+      const { logs, unregistered } = await listLogs(this.#root, { type: 'leader' }, signal);
+      const replica = [...logs, ...unregistered].find((each) => each.key === key);
+      if (replica === undefined) {
+        const message = `no running node has a replica with the key ${shown(key)}; see 'loglog logs list'`;
+        throw new LogLogError('UNKNOWN_LOG', message);
+      }
+      const other = logs.find((each) => each.name === replica.name && each.key !== key);
+      const replaced = options.replace === true && other !== undefined && { replaces: other.key };
+      return changeLog(this.#root, { type: 'adopt', key, ...replaced }, signal);
+    });
+    this.#onBound(log.name, log.id);
+    return log;
+  }
+
+  /**
+   * Deletes a log and its entries permanently. Its writers and readers fail with UNKNOWN_LOG.
+   *
+   * ```js
+   * await client.logs.create('scratch');
+   * await client.logs.delete('scratch');
+   * ```
+   */
+  async delete(name: string, options: CallOptions = {}): Promise<void> {
+    checkOptions('delete', options, callOptionTypes);
+    await this.#within('deleting the log', options, (signal) =>
+      deleteLog(this.#root, name, undefined, signal),
+    );
+    this.#onBound(name, undefined);
+  }
+
+  /** Starting has the default timeout of a call. Only the copying may take any time. */
+  #untilMoved(
+    what: string,
+    options: MoveLogOptions,
+    start: (signal: AbortSignal) => Promise<LogInfo>,
+  ): Promise<LogInfo> {
+    const { timeoutMs = timeoutMsMax, signal, onProgress } = options;
+    return this.#within(what, { timeoutMs, signal }, async (aborted) =>
+      moveCompleted(this.#root, await this.#within(what, options, start), onProgress, aborted),
+    );
+  }
+}

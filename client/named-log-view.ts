@@ -1,0 +1,166 @@
+/**
+ * What a client knows of a named log. The catalogue gives the log's id, once, and the addresses of its
+ * replicas, whenever one of them fails. Everything else comes from the replicas, as for the default log.
+ */
+import { asLogLogError, LogLogError } from '../proto/errors.js';
+import type { LogInfo } from '../proto/logs.js';
+import type { NodeStatus } from '../proto/service.js';
+import { closedError, Scope, sleep, untilAborted } from './call-scope.js';
+import { deletedLog, listLogs, unknownLog } from './catalogue.js';
+import { ClusterView } from './cluster-view.js';
+
+/** Of one request for the catalogue. Without a quorum of the default log, a lookup takes this long. */
+const lookupTimeoutMs = 2000;
+
+/** Between two searches for the replicas. */
+const relocateIntervalMs = 250;
+
+export class NamedLogView extends ClusterView {
+  readonly #root: ClusterView;
+  readonly #name: string;
+  #isLocating = false;
+  #lookupProblem = 'no reply';
+
+  /** `root` is the view of the default log. */
+  constructor(root: ClusterView, name: string) {
+    super(root.environment, []);
+    this.#root = root;
+    this.#name = name;
+  }
+
+  override refresh(): void {
+    if (this.members.length === 0) void this.#locate();
+    super.refresh();
+  }
+
+  override get preferredNode(): string | undefined {
+    return this.environment.localNode;
+  }
+
+  /** A node that has lost its disk, or lags in the default log, does not know the id. */
+  override isMisrouted({ code }: LogLogError): boolean {
+    return code === 'WRONG_CLUSTER';
+  }
+
+  override async hasMoved(
+    asked: readonly { readonly id: string }[],
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const logs = await untilAborted(this.#list('any'), signal);
+    if (this.broken !== undefined) throw this.broken;
+    const log = logs?.find(({ id }) => id === this.clusterId);
+    const areReplicas = (nodes: typeof asked): boolean =>
+      nodes.every(({ id }) => log?.replicas.some(({ node }) => node === id));
+    if (log === undefined || areReplicas(asked)) return false;
+    this.#follow(log);
+    const isCurrent = (): boolean => areReplicas(this.members);
+    if (!isCurrent()) await this.until(isCurrent, lookupTimeoutMs, signal);
+    return true;
+  }
+
+  override describeFailures(): string {
+    if (this.clusterId !== undefined) return super.describeFailures();
+    return `cannot find log ${this.#name}: ${this.#lookupProblem}`;
+  }
+
+  override noLeader(): LogLogError | undefined {
+    if (this.members.length > 0) return super.noLeader(`log ${this.#name}`);
+    return new LogLogError('UNAVAILABLE', this.describeFailures());
+  }
+
+  override checkMember(id: string): void {
+    super.checkMember(id, `log ${this.#name}`);
+  }
+
+  override noteError({ code }: LogLogError): void {
+    if (code === 'UNKNOWN_LOG') this.#end(deletedLog(this.#name));
+  }
+
+  /** Ends the view if the name no longer belongs to its log. */
+  noteBinding(id: string | undefined): void {
+    if (this.clusterId !== undefined && this.clusterId !== id) this.#end(deletedLog(this.#name));
+  }
+
+  /** Prefers an address that works for the default log, such as a forwarded port or the local node. */
+  protected override addressOf(id: string, advertised: string | undefined): string | undefined {
+    const member = this.#root.members.find((each) => each.id === id);
+    return member?.answers === true ? member.address : (advertised ?? member?.address);
+  }
+
+  protected override onStatus({ leader, removed }: NodeStatus): void {
+    if (leader.leader === undefined || removed === true) void this.#locate();
+  }
+
+  protected override onPollFailure(_address: string, error: LogLogError): void {
+    this.noteError(error);
+    if (error.retry !== 'no' || this.isMisrouted(error)) void this.#locate();
+    else if (this.members.length === 0) this.interrupt(error);
+  }
+
+  #end(error: LogLogError): void {
+    this.break(error);
+    this.close(error);
+  }
+
+  async #locate(): Promise<void> {
+    if (this.#isLocating || this.closing.aborted) return;
+    this.#isLocating = true;
+    try {
+      if (this.clusterId === undefined) this.#follow(await this.#resolve());
+      else await this.#relocate();
+    } catch (error) {
+      // The log may be created, or the permission granted, before the next call.
+      if (this.clusterId === undefined) this.interrupt(asLogLogError(error));
+    } finally {
+      this.#isLocating = false;
+    }
+  }
+
+  /** An outdated list may lack the name or give it to a deleted log, so it is only the second choice. */
+  async #resolve(): Promise<LogInfo | undefined> {
+    const current = await this.#list('leader');
+    const log = (current ?? (await this.#list('any')))?.find(({ name }) => name === this.#name);
+    if (current !== undefined && log === undefined) throw unknownLog(this.#name);
+    if (log !== undefined && log.id === undefined)
+      this.#lookupProblem = 'it is still being created';
+    return log;
+  }
+
+  async #relocate(): Promise<void> {
+    // The nodes may have new addresses, and some node knows if the log was deleted.
+    this.#root.refresh();
+    const log = (await this.#list('any'))?.find(({ id }) => id === this.clusterId);
+    if (log !== undefined) this.#follow(log);
+    else
+      this.reseed(
+        this.clusterId,
+        this.#root.members.flatMap(({ address }) => address ?? []),
+      );
+    await sleep(this.environment.clock, relocateIntervalMs, this.closing);
+  }
+
+  #follow(log: LogInfo | undefined): void {
+    if (log?.id === undefined) return;
+    this.reseed(
+      log.id,
+      log.replicas.flatMap(({ node, address }) => this.addressOf(node, address) ?? []),
+    );
+  }
+
+  /** Undefined after a timeout. */
+  async #list(type: 'leader' | 'any'): Promise<readonly LogInfo[] | undefined> {
+    if (this.#root.closing.aborted) throw closedError();
+    const limits = { timeoutMs: lookupTimeoutMs };
+    const scope = new Scope(this.environment.clock, 'listing the logs', limits, this.closing);
+    try {
+      return (await listLogs(this.#root, { type }, scope.signal)).logs;
+    } catch (error) {
+      const failure = asLogLogError(error);
+      if (failure.retry === 'no') throw failure;
+      this.#lookupProblem = failure.message;
+      return undefined;
+    } finally {
+      scope.end();
+    }
+  }
+}

@@ -1,0 +1,22 @@
+import type { Connection, Transport } from './transport.js';
+
+/** Keeps one connection per address, until its last user has closed it. */
+export function sharedTransport(transport: Transport): Transport {
+  const open = new Map<string, { readonly connection: Connection; users: number }>();
+  return {
+    open(address) {
+      const shared = open.get(address) ?? { connection: transport.open(address), users: 0 };
+      open.set(address, shared);
+      shared.users += 1;
+      return {
+        service: shared.connection.service,
+        close() {
+          shared.users -= 1;
+          if (shared.users > 0) return;
+          open.delete(address);
+          shared.connection.close();
+        },
+      };
+    },
+  };
+}

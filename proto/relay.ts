@@ -1,0 +1,58 @@
+/**
+ * Opaque calls from a client to a service in the application of one node. Stream gateways use them to reach
+ * the shards on other nodes. They are not part of the public API.
+ */
+import { LogLogError } from './errors.js';
+import type { Outcome } from './errors.js';
+import { batchBytesMax } from './limits.js';
+import type { MakeRoom } from './service.js';
+
+/** Of a request or a reply: the largest batch, and space for what describes it. */
+export const relayBytesMax = batchBytesMax + 2 ** 19;
+
+export type RelayRight = 'read' | 'append';
+
+export interface RelayRequest {
+  readonly service: string;
+  /** Requires the `append` permission on the log instead of `read`. */
+  readonly appends: boolean;
+  readonly payload: Buffer;
+  readonly clusterId?: string;
+}
+
+export interface RelayReply {
+  readonly payload: Buffer;
+}
+
+export interface RelayService {
+  relay(request: RelayRequest, signal: AbortSignal, makeRoom?: MakeRoom): Promise<RelayReply>;
+}
+
+export interface RelayedCall {
+  /** Undefined for the default log. The node need not have a replica of it. */
+  readonly log: string | undefined;
+  /** The permission that was checked. The handler must reject whatever needs another. */
+  readonly right: RelayRight;
+  readonly payload: Buffer;
+}
+
+/** A LogLogError that it throws reaches the caller unchanged. */
+export type RelayHandler = (call: RelayedCall, signal: AbortSignal) => Promise<Buffer>;
+
+export interface RelayHost {
+  /** Announces the service to the cluster and replaces its handler. The result unregisters this handler. */
+  register(service: string, handler: RelayHandler): () => void;
+}
+
+export function checkRelayed({ length }: Buffer, outcome: Outcome): void {
+  if (length <= relayBytesMax) return;
+  const message = `a relayed message may have at most ${relayBytesMax} bytes, got ${length}`;
+  throw new LogLogError('BATCH_TOO_LARGE', message, { outcome, limit: relayBytesMax });
+}
+
+/** A handler that fails unexpectedly may have taken effect. */
+export function handlerFailure(error: unknown): LogLogError {
+  if (error instanceof LogLogError) return error;
+  const message = `the handler of a relayed call failed: ${String(error)}`;
+  return new LogLogError('INTERNAL', message, { outcome: 'unknown', cause: error });
+}

@@ -1,0 +1,79 @@
+/** The services that the application has registered on this node, and the calls relayed to them. */
+import { LogLogError } from '../../proto/errors.js';
+import type { RelayHandler, RelayHost, RelayReply, RelayRequest } from '../../proto/relay.js';
+import { checkRelayed, handlerFailure } from '../../proto/relay.js';
+import type { MakeRoom } from '../../proto/service.js';
+
+/** Concurrent calls on a node. */
+export const relayCallsMax = 4096;
+
+/** Replies that wait because clients do not read earlier ones. */
+export const waitingReplyBytesMax = 64 * 2 ** 20;
+
+/** Smaller replies do not wait for memory. */
+const smallReplyBytesMax = 16 * 1024;
+
+export class Relays implements RelayHost {
+  readonly #announce: (services: readonly string[]) => void;
+  readonly #handlers = new Map<string, RelayHandler>();
+  #calls = 0;
+  #waitingBytes = 0;
+
+  constructor(announce: (services: readonly string[]) => void) {
+    this.#announce = announce;
+  }
+
+  register(service: string, handler: RelayHandler): () => void {
+    this.#handlers.set(service, handler);
+    this.#announce([...this.#handlers.keys()]);
+    return () => {
+      if (this.#handlers.get(service) !== handler) return;
+      this.#handlers.delete(service);
+      this.#announce([...this.#handlers.keys()]);
+    };
+  }
+
+  /** `log` is the name of the log that the request selects; undefined for the default log. */
+  async call(
+    log: string | undefined,
+    { service, appends, payload }: RelayRequest,
+    signal: AbortSignal,
+    makeRoom?: MakeRoom,
+  ): Promise<RelayReply> {
+    checkRelayed(payload, 'none');
+    const handler = this.#handlers.get(service);
+    if (handler === undefined) {
+      const name = JSON.stringify(service.slice(0, 80));
+      throw new LogLogError('UNAVAILABLE', `this node does not run the service ${name}`);
+    }
+    if (this.#calls >= relayCallsMax) {
+      const message = `this node is handling ${relayCallsMax} relayed calls, which is its limit; retry later`;
+      throw new LogLogError('RESOURCE_EXHAUSTED', message, { limit: relayCallsMax });
+    }
+    this.#calls += 1;
+    try {
+      const reply = await handler({ log, right: appends ? 'append' : 'read', payload }, signal);
+      checkRelayed(reply, 'unknown');
+      // A large append would wait for the memory that its own request holds.
+      if (!appends && reply.length > smallReplyBytesMax) await this.#wait(reply.length, makeRoom);
+      return { payload: reply };
+    } catch (error) {
+      if (!signal.aborted) throw handlerFailure(error);
+      throw new LogLogError('CANCELLED', 'the call was cancelled', { outcome: 'unknown' });
+    } finally {
+      this.#calls -= 1;
+    }
+  }
+
+  async #wait(bytes: number, makeRoom: MakeRoom | undefined): Promise<void> {
+    const granted = makeRoom?.();
+    if (granted === undefined) return;
+    if (this.#waitingBytes + bytes > waitingReplyBytesMax) {
+      granted.catch(() => undefined);
+      const message = 'the memory for relayed replies is exhausted; retry later';
+      throw new LogLogError('RESOURCE_EXHAUSTED', message, { limit: waitingReplyBytesMax });
+    }
+    this.#waitingBytes += bytes;
+    await granted.finally(() => (this.#waitingBytes -= bytes));
+  }
+}
