@@ -116,9 +116,20 @@ export interface CatalogueService {
   changeLogs(request: ChangeLogsRequest, signal: AbortSignal): Promise<ChangeLogsReply>;
 }
 
+/** Which log the `clusterId` of a request selects at a node. */
+export interface LogNames {
+  isDefault(clusterId: string | undefined): boolean;
+  /** Undefined for the default log, and for an unknown id, which the default log rejects. */
+  nameOf(clusterId: string | undefined): string | undefined;
+}
+
+export function isLogName(name: unknown): boolean {
+  return typeof name === 'string' && /^[a-z0-9][a-z0-9._-]{0,62}$/.test(name);
+}
+
 /** Throws INVALID_ARGUMENT. */
 export function checkLogName(name: unknown): asserts name is string {
-  if (typeof name === 'string' && /^[a-z0-9][a-z0-9._-]{0,62}$/.test(name)) return;
+  if (isLogName(name)) return;
   const shown = typeof name === 'string' ? JSON.stringify(name.slice(0, 80)) : typeof name;
   throw new LogLogError(
     'INVALID_ARGUMENT',

@@ -8,7 +8,7 @@ import type { YamlFile } from '../../common/parse/yaml-file.js';
 import { parseYamlFile } from '../../common/parse/yaml-file.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { AccessRules, ClientLimits, ClientRules, JwtRules } from './client-rules.js';
-import { isRight, rights } from './client-rules.js';
+import { defaultLog, everyLog, isLogPrefix, isRight, rights } from './client-rules.js';
 
 interface FileShape {
   readonly clients?: object;
@@ -19,6 +19,7 @@ interface ClientShape {
   readonly rights: readonly unknown[];
   readonly tokens?: readonly unknown[];
   readonly streams?: readonly unknown[];
+  readonly logs?: readonly unknown[];
   readonly limits?: object;
 }
 
@@ -32,6 +33,7 @@ const clientTypes: OptionTypes<ClientShape> = {
   rights: list,
   tokens: list,
   streams: list,
+  logs: list,
   limits: optionTypes.object,
 };
 const jwtTypes: OptionTypes<JwtRules> = {
@@ -132,7 +134,12 @@ function clientRules(name: string, shape: ClientShape): ClientRules {
       `${place}.rights has the unknown permission ${shown(unknown)}; use ${rights.join(', ')}`,
     );
   }
-  const { limits = {}, streams } = shape;
+  const { limits = {}, streams, logs } = shape;
+  if (streams !== undefined && logs !== undefined) {
+    throw invalid(
+      `${place} has both streams and logs; a client with streams uses HTTP only, so define two clients`,
+    );
+  }
   checkOptions(
     `${place}.limits`,
     limits as Record<LimitName, number>,
@@ -144,6 +151,7 @@ function clientRules(name: string, shape: ClientShape): ClientRules {
     name,
     rights: new Set(shape.rights.filter(isRight)),
     ...(streams !== undefined && { streams: streams.map(String) }),
+    ...(logs !== undefined && { logs: logs.map((prefix) => logPrefix(place, prefix)) }),
     limits: Object.fromEntries(
       Object.entries(limits).map(([limit, value]) => [
         limitNames[limit as LimitName],
@@ -151,6 +159,14 @@ function clientRules(name: string, shape: ClientShape): ClientRules {
       ]),
     ),
   };
+}
+
+function logPrefix(place: string, prefix: unknown): string {
+  if (isLogPrefix(prefix)) return prefix;
+  throw invalid(
+    `${place}.logs has ${shown(prefix)}, which no log name starts with; use a prefix without ` +
+      `wildcards, ${defaultLog} for the default log, or '${everyLog}' for all logs`,
+  );
 }
 
 function invalid(message: string): LogLogError {

@@ -13,7 +13,7 @@ import type { Logger } from '../../common/logger.js';
 import type { Metrics } from '../../common/metrics.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ClientRules } from './client-rules.js';
-import { rights } from './client-rules.js';
+import { everyLog, rights } from './client-rules.js';
 import { ClientUsage } from './client-usage.js';
 import type { LiveRules } from './live-rules.js';
 import type { Standing } from './visitor.js';
@@ -32,7 +32,12 @@ export interface AccessOptions {
 
 const refreshIntervalMs = 1000;
 
-const everything = (name: string): ClientRules => ({ name, rights: new Set(rights), limits: {} });
+const everything = (name: string): ClientRules => ({
+  name,
+  rights: new Set(rights),
+  logs: [everyLog],
+  limits: {},
+});
 
 export class Access {
   readonly #options: AccessOptions;

@@ -1,4 +1,6 @@
 /** What a client may do at a node. */
+import { isLogName } from '../../proto/logs.js';
+
 /** Every client may ask for the status of a node; `observe` adds its metrics. */
 export const rights = ['read', 'append', 'admin', 'observe'] as const;
 export type Right = (typeof rights)[number];
@@ -18,6 +20,8 @@ export interface ClientRules {
   readonly rights: ReadonlySet<Right>;
   /** Begins of the names of streams. A client that has them uses these streams over HTTP, and nothing else. */
   readonly streams?: readonly string[];
+  /** Prefixes of log names, `defaultLog` or `everyLog`. The rights apply to these logs only. */
+  readonly logs?: readonly string[];
   readonly limits: ClientLimits;
 }
 
@@ -39,4 +43,25 @@ export interface AccessRules {
 
 export function isRight(value: unknown): value is Right {
   return rights.some((right) => right === value);
+}
+
+/** Stands for the default log. No named log starts with an underscore. */
+export const defaultLog = '_default';
+
+export const everyLog = '*';
+
+/** An empty prefix is invalid, so that a missing value in a template does not grant every log. */
+export function isLogPrefix(value: unknown): value is string {
+  return value === defaultLog || value === everyLog || isLogName(value);
+}
+
+/** Without `logs`, only the rights of operators extend beyond the default log. */
+export function coversLog({ logs }: ClientRules, right: Right, log: string): boolean {
+  if (logs === undefined) return log === defaultLog || right === 'admin' || right === 'observe';
+  return logs.some((prefix) => prefix === everyLog || log.startsWith(prefix));
+}
+
+/** Whether the client may know the log's name and status. It needs that of the default log to connect. */
+export function seesLog(rules: ClientRules, log: string): boolean {
+  return log === defaultLog || [...rules.rights].some((right) => coversLog(rules, right, log));
 }

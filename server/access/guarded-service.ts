@@ -1,8 +1,10 @@
 /** A node's service for one client: each call needs its right, and stays within the client's limits. */
 import type { Caller } from '../../common/caller.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
+import type { LogNames } from '../../proto/logs.js';
 import type { NodeApi, ReplyOf, RequestOf, UnaryApi, UnaryName } from '../../proto/methods.js';
 import { forwardUnary, loglogMethods } from '../../proto/methods.js';
+import type { RelayReply, RelayRequest } from '../../proto/relay.js';
 import type {
   AppendReply,
   AppendRequest,
@@ -16,11 +18,17 @@ import type {
   UploadStream,
 } from '../../proto/service.js';
 import type { Access } from './access.js';
+import { defaultLog } from './client-rules.js';
+import { guardCatalogue } from './guarded-catalogue.js';
 import type { Allowed, Visitor } from './visitor.js';
+
+interface Addressed {
+  readonly clusterId?: string;
+}
 
 /** For each caller, the service with the rights and limits of that client. */
 export function guard(
-  service: NodeApi,
+  service: NodeApi & LogNames,
   access: Access,
 ): (caller: Caller) => NodeApi | Promise<NodeApi> {
   const guarded = new WeakMap<Visitor, NodeApi>();
@@ -36,32 +44,30 @@ export function guard(
 }
 
 class GuardedService {
-  /** The calls that are listed here need more than the permission in the method table. */
-  readonly api: NodeApi = {
-    ...forwardUnary((name, request, signal) => this.#unary(name, request, signal)),
-    append: (request, signal) => this.#append(request, signal),
-    read: (request, signal, makeRoom) => this.#read(request, signal, makeRoom),
-    tail: (request, handlers) => this.#tail(request, handlers),
-    write: (hello, handlers) =>
-      this.#upload('write', handlers, (own) => this.#service.write(hello, own)),
-    stage: (hello, handlers) =>
-      this.#upload('stage', handlers, (own) => this.#service.stage(hello, own)),
-  };
-  readonly #service: NodeApi;
+  readonly api: NodeApi;
+  readonly #service: NodeApi & LogNames;
   readonly #visitor: Visitor;
 
-  constructor(service: NodeApi, visitor: Visitor) {
+  constructor(service: NodeApi & LogNames, visitor: Visitor) {
     this.#service = service;
     this.#visitor = visitor;
+    this.api = {
+      ...forwardUnary((name, request, signal) => this.#unary(name, request, signal)),
+      // These calls need more than the permission in the method table.
+      ...guardCatalogue(service, visitor),
+      relay: (request, signal, makeRoom) => this.#relay(request, signal, makeRoom),
+      append: (request, signal) => this.#append(request, signal),
+      read: (request, signal, makeRoom) => this.#read(request, signal, makeRoom),
+      tail: (request, handlers) => this.#tail(request, handlers),
+      write: (hello, handlers) =>
+        this.#upload('write', hello, handlers, (own) => this.#service.write(hello, own)),
+      stage: (hello, handlers) =>
+        this.#upload('stage', hello, handlers, (own) => this.#service.stage(hello, own)),
+    };
   }
 
   async #append(request: AppendRequest, signal: AbortSignal): Promise<AppendReply> {
-    const { rules, usage } = this.#demand('append', request);
-    const { waitMs } = usage;
-    if (waitMs > 0) {
-      const message = `client ${rules.name} has exceeded its rate limit in the access file; retry in ${Math.ceil(waitMs)} ms`;
-      throw new LogLogError('RESOURCE_EXHAUSTED', message);
-    }
+    const { rules, usage } = withinRate(this.#demand('append', request));
     const bytes = request.entries.reduce((sum, { length }) => sum + length, 0);
     usage.appended(bytes, rules.limits);
     return this.#service.append(request, signal);
@@ -83,6 +89,7 @@ class GuardedService {
     const { rules, usage, onClose } = this.#visitor.demandStream(
       'tail',
       loglogMethods.tail.right,
+      this.#logOf('tail', request),
       (error) => {
         handlers.onClose(error);
         stream.close();
@@ -119,18 +126,56 @@ class GuardedService {
     return service[name](request, signal);
   }
 
-  #demand(name: UnaryName, request: object): Allowed {
-    return this.#visitor.demand(name, loglogMethods[name].right, request);
+  async #relay(
+    request: RelayRequest,
+    signal: AbortSignal,
+    makeRoom?: MakeRoom,
+  ): Promise<RelayReply> {
+    const { appends, payload } = request;
+    const log = this.#logOf('relay', request);
+    const { rules, usage } = withinRate(
+      this.#visitor.demand('relay', appends ? 'append' : 'read', log),
+    );
+    if (appends) usage.appended(payload.length, rules.limits);
+    const reply = await this.#service.relay(request, signal, makeRoom);
+    // The permission may have been revoked during a long poll.
+    if (!appends) this.#visitor.demand('relay', 'read', log);
+    usage.transferred(reply.payload.length, rules.limits);
+    return reply;
+  }
+
+  #demand(name: UnaryName, request: Addressed): Allowed {
+    return this.#visitor.demand(
+      name,
+      loglogMethods[name].right,
+      this.#logOf(name, request),
+      request,
+    );
+  }
+
+  /** The name that the client's rules must cover. */
+  #logOf(call: string, { clusterId }: Addressed): string {
+    if (this.#service.isDefault(clusterId)) return defaultLog;
+    const name = this.#service.nameOf(clusterId);
+    if (name !== undefined) return name;
+    // A denial would be final for the client, but this node may only lag behind the catalogue.
+    if (this.#visitor.demand(call).rules.logs === undefined) return defaultLog;
+    throw new LogLogError(
+      'WRONG_CLUSTER',
+      'this node knows no cluster or log with this id; check the addresses',
+    );
   }
 
   #upload<Message extends { readonly body: Buffer }, Reply>(
     call: 'write' | 'stage',
+    hello: Addressed,
     handlers: UploadHandlers<Reply>,
     open: (handlers: UploadHandlers<Reply>) => UploadStream<Message>,
   ): UploadStream<Message> {
     const { rules, usage, onClose } = this.#visitor.demandStream(
       call,
       loglogMethods[call].right,
+      this.#logOf(call, hello),
       (error) => {
         // Batches without an answer may be in the log, or get there.
         handlers.onClose(withOutcome(error, 'unknown'));
@@ -170,4 +215,12 @@ class GuardedService {
       close: () => stream.close(),
     };
   }
+}
+
+/** Throws RESOURCE_EXHAUSTED. */
+function withinRate(allowed: Allowed): Allowed {
+  const { waitMs } = allowed.usage;
+  if (waitMs === 0) return allowed;
+  const message = `client ${allowed.rules.name} has exceeded its rate limit in the access file; retry in ${Math.ceil(waitMs)} ms`;
+  throw new LogLogError('RESOURCE_EXHAUSTED', message);
 }

@@ -4,6 +4,7 @@ import type { Logger } from '../../common/logger.js';
 import { canonicalName } from '../../common/stream-names.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { ClientRules, Right } from './client-rules.js';
+import { coversLog, defaultLog, seesLog } from './client-rules.js';
 import type { ClientUsage } from './client-usage.js';
 
 /** What the client may do by now; undefined if it is none any more. */
@@ -40,9 +41,9 @@ export class Visitor {
 
   /**
    * Throws UNAUTHENTICATED, PERMISSION_DENIED or RESOURCE_EXHAUSTED, and logs it. No right: every client may. The log
-   * has the whole request if it needs the right to administrate.
+   * has the whole request if it needs the right to administrate. `log` is absent for a call that concerns no log.
    */
-  demand(call: string, right?: Right, request?: object): Allowed {
+  demand(call: string, right?: Right, log?: string, request?: object): Allowed {
     const allowed = this.#demand(call, (rules) => {
       const { name, streams } = rules;
       if (streams !== undefined) {
@@ -50,10 +51,14 @@ export class Visitor {
         throw new LogLogError('PERMISSION_DENIED', message);
       }
       checkRight(rules, call, right);
+      if (log !== undefined) checkLog(rules, right, log);
     });
     const { address, logger } = this.#parts;
     if (right === 'admin') {
-      logger.info({ client: allowed.rules.name, address, call, request }, 'administrative call');
+      logger.info(
+        { client: allowed.rules.name, address, call, log, request },
+        'administrative call',
+      );
     }
     return allowed;
   }
@@ -86,6 +91,8 @@ export class Visitor {
         throw new LogLogError('PERMISSION_DENIED', `client ${name} cannot use stream ${path}`);
       }
       checkRight(rules, call, right);
+      // Streams belong to the default log, wherever their shards are.
+      checkLog(rules, right, defaultLog);
     });
   }
 
@@ -93,13 +100,14 @@ export class Visitor {
   demandStream(
     call: string,
     right: Right | undefined,
+    log: string,
     end: (error: LogLogError) => void,
   ): Allowed & { readonly onClose: () => void } {
-    const allowed = this.demand(call, right);
+    const allowed = this.demand(call, right, log);
     const leave = allowed.usage.openStream(allowed.rules);
     const check = () => {
       try {
-        this.demand(call, right);
+        this.demand(call, right, log);
       } catch (error) {
         const problem = asLogLogError(error);
         end(problem.code === 'UNAUTHENTICATED' ? newTokenWanted() : problem);
@@ -131,5 +139,12 @@ function newTokenWanted(): LogLogError {
 function checkRight({ name, rights }: ClientRules, call: string, right?: Right): void {
   if (right === undefined || rights.has(right)) return;
   const message = `client ${name} is not permitted to ${call}; grant it '${right}' in the access file`;
+  throw new LogLogError('PERMISSION_DENIED', message);
+}
+
+function checkLog(rules: ClientRules, right: Right | undefined, log: string): void {
+  if (right === undefined ? seesLog(rules, log) : coversLog(rules, right, log)) return;
+  const subject = log === defaultLog ? 'the default log' : `log ${log}`;
+  const message = `client ${rules.name} is not permitted to use ${subject}; add ${log} to its 'logs' in the access file`;
   throw new LogLogError('PERMISSION_DENIED', message);
 }

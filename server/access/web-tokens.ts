@@ -11,11 +11,11 @@ import { LiveFiles } from '../../common/live-files.js';
 import type { Logger } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ClientRules, JwtRules } from './client-rules.js';
-import { isRight } from './client-rules.js';
+import { isLogPrefix, isRight } from './client-rules.js';
 
 /** What a token says. */
 export interface Claims {
-  /** Its rights are from `scope`, as in `read append`. */
+  /** Its rights are from `scope`, as in `read append loglog:logs:orders`. */
   readonly rules: ClientRules;
   /** Milliseconds since 1970. */
   readonly expiresMs: number;
@@ -32,6 +32,9 @@ const invalidToken = /^ERR_(JOSE_(?!GENERIC)|JWS|JWT|JWKS_NO_MATCHING)/;
 
 /** How far the issuer's clock may be ahead for `nbf`. Every call checks `exp` again, without tolerance. */
 const clockToleranceSeconds = 60;
+
+/** Qualified, because tokens often have scopes such as `logs:read` for other services. */
+const logScope = 'loglog:logs:';
 
 export class WebTokens {
   readonly #rules: JwtRules;
@@ -80,9 +83,7 @@ export class WebTokens {
         requiredClaims: ['sub', 'exp'],
       });
       const { sub = '', exp = 0, scope } = payload;
-      const words = typeof scope === 'string' ? scope.split(' ') : [];
-      const rules = { name: sub, rights: new Set(words.filter(isRight)), limits: {} };
-      const claims = { rules, expiresMs: exp * 1000 };
+      const claims = { rules: rulesOf(sub, scope), expiresMs: exp * 1000 };
       this.#remember(token, claims);
       return claims;
     } catch (error) {
@@ -100,6 +101,20 @@ export class WebTokens {
     const [oldest] = this.#verified.keys();
     if (this.#verified.size > rememberedMax && oldest !== undefined) this.#verified.delete(oldest);
   }
+}
+
+/** An invalid prefix matches no log, but still confines the token to the others. */
+function rulesOf(name: string, scope: unknown): ClientRules {
+  const words = typeof scope === 'string' ? scope.split(' ') : [];
+  const logs = words
+    .filter((word) => word.startsWith(logScope))
+    .map((word) => word.slice(logScope.length));
+  return {
+    name,
+    rights: new Set(words.filter(isRight)),
+    ...(logs.length > 0 && { logs: logs.filter(isLogPrefix) }),
+    limits: {},
+  };
 }
 
 /** Without `kid`, several keys match a token while the issuer rotates them. */

@@ -11,7 +11,9 @@ import type { Logger } from '../../common/logger.js';
 import { quiet } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';
 import { asLogLogError } from '../../proto/errors.js';
-import type { LogLogService, TailStream, UploadStream } from '../../proto/service.js';
+import type { LogNames } from '../../proto/logs.js';
+import type { NodeApi } from '../../proto/methods.js';
+import type { TailStream, UploadStream } from '../../proto/service.js';
 import { Access } from '../../server/access/access.js';
 import { guard } from '../../server/access/guarded-service.js';
 import { GrpcServer } from '../../server/api/grpc-server.js';
@@ -26,7 +28,7 @@ export const hashOf = (token: string) =>
   `sha256:${createHash('sha256').update(token).digest('hex')}`;
 
 /** Its streams close as soon as they are open. */
-function answeringService(): LogLogService {
+function answeringService(): NodeApi & LogNames {
   return Object.assign(new RecordingService(), {
     write: (_hello: unknown, handlers: Closing) => closing(handlers),
     stage: (_hello: unknown, handlers: Closing) => closing(handlers),
@@ -80,7 +82,7 @@ export interface GuardedServer {
   readonly issuer: TestIssuer;
   readonly accessFile: string;
   /** A connection of somebody, with what it shows. */
-  connect(identity: ClientIdentity): LogLogService;
+  connect(identity: ClientIdentity): NodeApi;
 }
 
 export async function startGuarded(
@@ -89,7 +91,7 @@ export async function startGuarded(
   {
     service = answeringService(),
     logger = quiet,
-  }: { service?: LogLogService; logger?: Logger } = {},
+  }: { service?: NodeApi & LogNames; logger?: Logger } = {},
 ): Promise<GuardedServer> {
   const authority = await TestAuthority.create(t);
   const issuer = await TestIssuer.create(authority.directory);
@@ -129,9 +131,7 @@ export async function startGuarded(
 }
 
 /** What becomes of one call of each kind: `ok`, or the code of the error. */
-export const calls: Readonly<
-  Record<keyof LogLogService, (service: LogLogService) => Promise<string>>
-> = {
+export const calls: Readonly<Record<keyof NodeApi, (service: NodeApi) => Promise<string>>> = {
   append: unary((service, signal) => service.append({ entries: [Buffer.from('x')] }, signal)),
   read: unary((service, signal) => service.read({ offset: 0, limit: 1, waitMs: 0 }, signal)),
   end: unary((service, signal) => service.end({ linearizable: true }, signal)),
@@ -144,6 +144,13 @@ export const calls: Readonly<
   saveCursor: unary((service, signal) => service.saveCursor({ name: 'c' }, signal)),
   readCursors: unary((service, signal) => service.readCursors({}, signal)),
   readBase: unary((service, signal) => service.readBase({ position: 0 }, signal)),
+  listLogs: unary((service, signal) => service.listLogs({ linearizable: false }, signal)),
+  changeLogs: unary((service, signal) =>
+    service.changeLogs({ change: { type: 'create', name: 'audit' } }, signal),
+  ),
+  relay: unary((service, signal) =>
+    service.relay({ service: 's', appends: false, payload: Buffer.alloc(1) }, signal),
+  ),
   write: stream((service, handlers) =>
     service.write({ versions: { min: 1, max: 1 }, session: 1, epoch: 0 }, handlers),
   ),
@@ -153,8 +160,8 @@ export const calls: Readonly<
   tail: stream((service, handlers) => service.tail({ offset: 0, limit: 1 }, handlers)),
 };
 
-function unary(call: (service: LogLogService, signal: AbortSignal) => Promise<unknown>) {
-  return (service: LogLogService) =>
+function unary(call: (service: NodeApi, signal: AbortSignal) => Promise<unknown>) {
+  return (service: NodeApi) =>
     call(service, AbortSignal.timeout(10_000)).then(
       () => 'ok',
       (error: unknown) => asLogLogError(error).code,
@@ -168,8 +175,8 @@ interface AnyHandlers {
   onClose(error?: unknown): void;
 }
 
-function stream(open: (service: LogLogService, handlers: AnyHandlers) => { finish(): void }) {
-  return (service: LogLogService) =>
+function stream(open: (service: NodeApi, handlers: AnyHandlers) => { finish(): void }) {
+  return (service: NodeApi) =>
     new Promise<string>((resolve) => {
       const ignored = { onReply() {}, onPage() {}, onDrain() {} };
       const opened = open(service, {

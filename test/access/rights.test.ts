@@ -9,7 +9,7 @@ import { urisIn } from '../../common/certificates.js';
 import { quiet } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';
 import type { LogLogError } from '../../proto/errors.js';
-import type { LogLogService } from '../../proto/service.js';
+import type { NodeApi } from '../../proto/methods.js';
 import type { Right } from '../../server/access/client-rules.js';
 import { rights } from '../../server/access/client-rules.js';
 import { Access } from '../../server/access/access.js';
@@ -21,7 +21,7 @@ import { temporaryDirectory } from '../harness/temporary.js';
 import { audience, calls, hashOf, issuer, startGuarded, TestIssuer } from './access-fixture.js';
 
 /** What each call needs; null is enough for every client. */
-const needed: Readonly<Record<keyof LogLogService, Right | null>> = {
+const needed: Readonly<Record<keyof NodeApi, Right | null>> = {
   append: 'append',
   write: 'append',
   stage: 'append',
@@ -35,8 +35,11 @@ const needed: Readonly<Record<keyof LogLogService, Right | null>> = {
   transfer: 'admin',
   trim: 'admin',
   changeMembers: 'admin',
+  listLogs: null,
+  changeLogs: 'admin',
+  relay: 'read',
 };
-const callNames = Object.keys(calls) as (keyof LogLogService)[];
+const callNames = Object.keys(calls) as (keyof NodeApi)[];
 
 /** Client `reader` has the right to read, and so on; `none` has none. */
 const clients: Readonly<Record<string, readonly Right[]>> = {
@@ -47,12 +50,12 @@ const clients: Readonly<Record<string, readonly Right[]>> = {
 
 const jwtRules = (keys: string) => ({ keys, issuer, audience });
 
-async function outcomes(service: LogLogService): Promise<Record<string, string>> {
+async function outcomes(service: NodeApi): Promise<Record<string, string>> {
   const found = callNames.map(async (name) => [name, await calls[name](service)] as const);
   return Object.fromEntries(await Promise.all(found));
 }
 
-const everyCall = (outcome: (name: keyof LogLogService) => string) =>
+const everyCall = (outcome: (name: keyof NodeApi) => string) =>
   Object.fromEntries(callNames.map((name) => [name, outcome(name)]));
 
 t.test('a client can do what its rights say, however it proves who it is', async (t) => {

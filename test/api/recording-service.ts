@@ -1,8 +1,9 @@
 /** A service that records what reaches it and answers what it is told to. */
 import { LogLogError } from '../../proto/errors.js';
+import type { ListLogsReply, LogInfo, LogNames } from '../../proto/logs.js';
+import type { NodeApi } from '../../proto/methods.js';
 import type {
   BasePiece,
-  LogLogService,
   NodeStatus,
   Page,
   StagedBody,
@@ -127,7 +128,24 @@ export class RecordedTail {
   }
 }
 
-export class RecordingService implements LogLogService {
+const namedLog = (name: string): LogInfo => ({
+  name,
+  key: `key of ${name}`,
+  id: `id of ${name}`,
+  state: 'ready',
+  replicaCount: 1,
+  nodes: ['node-a'],
+  replicas: [{ node: 'node-a', running: true, firstOffset: 0, commitOffset: 2 ** 40 }],
+  retention: {},
+});
+
+const catalogue: ListLogsReply = {
+  logs: [namedLog('audit'), namedLog('shop-orders')],
+  nodes: [{ id: 'node-a', reachable: true, services: [] }],
+  unregistered: [{ name: 'restored', key: 'key of restored', node: 'node-a' }],
+};
+
+export class RecordingService implements NodeApi, LogNames {
   readonly requests: unknown[] = [];
   readonly signals: AbortSignal[] = [];
   readonly writes: RecordedUpload<WriteHello, WriteBatch, WriteReply>[] = [];
@@ -177,6 +195,26 @@ export class RecordingService implements LogLogService {
 
   readBase(request: unknown, signal: AbortSignal) {
     return this.#answer(request, signal, basePiece);
+  }
+
+  listLogs(request: unknown, signal: AbortSignal) {
+    return this.#answer(request, signal, catalogue);
+  }
+
+  changeLogs(request: unknown, signal: AbortSignal) {
+    return this.#answer(request, signal, {});
+  }
+
+  relay(request: unknown, signal: AbortSignal) {
+    return this.#answer(request, signal, { payload: Buffer.from('reply') });
+  }
+
+  isDefault(clusterId = status.clusterId): boolean {
+    return clusterId === status.clusterId;
+  }
+
+  nameOf(clusterId: string | undefined): string | undefined {
+    return catalogue.logs.find(({ id }) => id === clusterId)?.name;
   }
 
   write(hello: WriteHello, handlers: UploadHandlers<WriteReply>) {

@@ -16,6 +16,14 @@ export const accessMutations: readonly Mutation[] = [
     'if (!streams.some((prefix) => canonicalName(path).startsWith(canonicalName(prefix)))) {',
     'if (false) {',
   ]),
+  breaks('rights are asked for', 'any-log', 'lets a client use the logs of others', [
+    'if (log !== undefined) checkLog(rules, right, log);',
+    '',
+  ]),
+  breaks('rights are asked for', 'list-every-log', 'lists the logs of others', [
+    'logs: logs.filter(isVisible),',
+    'logs,',
+  ]),
   breaks('rights can be lost', 'streams-for-ever', 'never ends streams without a right', [
     'for (const check of this.#streams) check();',
     '',

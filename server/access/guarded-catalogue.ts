@@ -1,0 +1,36 @@
+/** The catalogue for one client: it sees and changes only the logs that its rules cover. */
+import { LogLogError } from '../../proto/errors.js';
+import type { CatalogueService, ChangeLogsRequest } from '../../proto/logs.js';
+import { checkLogName } from '../../proto/logs.js';
+import { loglogMethods } from '../../proto/methods.js';
+import { seesLog } from './client-rules.js';
+import type { Visitor } from './visitor.js';
+
+export function guardCatalogue(service: CatalogueService, visitor: Visitor): CatalogueService {
+  const listLogs: CatalogueService['listLogs'] = async (request, signal) => {
+    const { rules } = visitor.demand('listLogs', loglogMethods.listLogs.right);
+    const { logs, nodes, unregistered } = await service.listLogs(request, signal);
+    const isVisible = ({ name }: { readonly name: string }): boolean => seesLog(rules, name);
+    return { logs: logs.filter(isVisible), nodes, unregistered: unregistered.filter(isVisible) };
+  };
+  /** A key never changes its name, and an adopted replica replaces only the log of its own name. */
+  const nameIn = async ({ change }: ChangeLogsRequest, signal: AbortSignal): Promise<string> => {
+    if (change.type === 'create') {
+      checkLogName(change.name);
+      return change.name;
+    }
+    const { logs, unregistered } = await listLogs({ linearizable: true }, signal);
+    const log = [...logs, ...unregistered].find(({ key }) => key === change.key);
+    if (log === undefined) throw new LogLogError('UNKNOWN_LOG', 'no log has this key');
+    return log.name;
+  };
+  return {
+    listLogs,
+    async changeLogs(request, signal) {
+      const { rules } = visitor.demand('changeLogs');
+      const log = rules.logs === undefined ? undefined : await nameIn(request, signal);
+      visitor.demand('changeLogs', loglogMethods.changeLogs.right, log, request);
+      return service.changeLogs(request, signal);
+    },
+  };
+}
