@@ -12,6 +12,7 @@ import {
   clusterOption,
   examples,
   jsonOption,
+  logOption,
   parseBytes,
   parseOffset,
   timeoutOption,
@@ -65,6 +66,7 @@ export function appendCommand(): Command {
     )
     .addOption(jsonOption())
     .addOption(clusterOption())
+    .addOption(logOption())
     .addOption(timeoutOption('each entry', '30s'))
     .addHelpText(
       'after',

@@ -13,6 +13,7 @@ import {
   clusterOption,
   examples,
   jsonOption,
+  logOption,
   parseBytes,
   parseCount,
   parseNodes,
@@ -38,6 +39,7 @@ const buffersBytesMax = 2 ** 30;
 interface BenchOptions extends JsonOption {
   /** Undefined measures a temporary cluster. */
   readonly cluster?: readonly string[];
+  readonly log?: string;
   readonly nodes?: number;
   readonly timeout?: number;
   readonly size?: number;
@@ -232,6 +234,7 @@ function withCommonOptions(command: Command): Command {
       ),
     )
     .addOption(clusterOption().default(undefined))
+    .addOption(logOption())
     .addOption(jsonOption())
     .addOption(timeoutOption('connecting and leader election', '10s'));
 }
@@ -245,6 +248,9 @@ async function run(
   const { cluster, nodes, json } = options;
   if (nodes !== undefined && command.getOptionValueSource('cluster') === 'cli') {
     throw invalid('--nodes starts a cluster, --cluster uses a running one; choose one of them');
+  }
+  if (options.log !== undefined && (nodes !== undefined || cluster === undefined)) {
+    throw invalid('--log requires a running cluster; set --cluster');
   }
   // --nodes outranks LOGLOG_CLUSTER.
   const report =

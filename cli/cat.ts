@@ -6,6 +6,7 @@ import {
   clusterOption,
   examples,
   lineageOption,
+  logOption,
   nodeOption,
   parseOffset,
   parsePosition,
@@ -51,6 +52,7 @@ export function catCommand(): Command {
     .addOption(lineageOption())
     .addOption(nodeOption())
     .addOption(clusterOption())
+    .addOption(logOption())
     .addOption(timeoutOption('the whole command'))
     .addHelpText(
       'after',

@@ -7,6 +7,7 @@ import { parseTimeOrAge } from '../common/parse/time.js';
 import type { Client } from '../index.js';
 import { connect } from '../client/connect.js';
 import { LogLogError } from '../proto/errors.js';
+import { checkLogName } from '../proto/logs.js';
 import type { IdentityOptions } from './identity-options.js';
 import { identityOf } from './identity-options.js';
 import { RefusalWatch } from './refusal.js';
@@ -25,6 +26,7 @@ const secondsMax = 86_400;
 
 export interface ClusterOptions extends IdentityOptions {
   readonly cluster: readonly string[];
+  readonly log?: string | undefined;
   readonly timeout?: number;
 }
 
@@ -41,6 +43,11 @@ export const clusterOption = () =>
     .env('LOGLOG_CLUSTER')
     .default(defaultCluster, "the 'loglog dev' cluster")
     .argParser(parseAddresses);
+
+export const logOption = (): Option =>
+  new Option('--log <name>', 'use this named log instead of the default log').argParser(
+    parseLogName,
+  );
 
 export const lineageOption = (): Option =>
   new Option(
@@ -117,7 +124,10 @@ export async function withClient<T>(
 ): Promise<T> {
   const client = await connectTo(options);
   try {
-    return await work(client);
+    if (options.log === undefined) return await work(client);
+    const named = client.log(options.log);
+    await named.ready({ timeoutMs: options.timeout ?? callTimeoutMs });
+    return await work(named);
   } finally {
     await client.close({ timeoutMs: closeTimeoutMs });
   }
@@ -213,6 +223,11 @@ export function parsePeers(text: string): Record<string, string> {
   }
   if (peers.size === 0) throw invalid(malformed);
   return Object.fromEntries(peers);
+}
+
+export function parseLogName(text: string): string {
+  checkLogName(text);
+  return text;
 }
 
 export function parsePort(text: string): number {

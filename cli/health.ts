@@ -9,6 +9,7 @@ import {
   clusterOption,
   examples,
   jsonOption,
+  logOption,
   timeoutOption,
   withClient,
 } from './command-options.js';
@@ -33,6 +34,7 @@ export function healthCommand(): Command {
     .description('Check whether each node is ready for clients. Exits with status 3 if one is not.')
     .addOption(jsonOption())
     .addOption(clusterOption())
+    .addOption(logOption())
     .addOption(new Option('--node <id>', 'check this node only'))
     .addOption(timeoutOption('each node', '3s'))
     .addHelpText(

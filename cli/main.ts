@@ -19,6 +19,7 @@ const commands = new Map<string, () => Promise<Command>>([
   ['end', async () => (await import('./status.js')).endCommand()],
   ['status', async () => (await import('./status.js')).statusCommand()],
   ['health', async () => (await import('./health.js')).healthCommand()],
+  ['logs', async () => (await import('./logs/logs.js')).logsCommand()],
   ['members', async () => (await import('./members.js')).membersCommand()],
   ['transfer', async () => (await import('./status.js')).transferCommand()],
   ['trim', async () => (await import('./status.js')).trimCommand()],

@@ -9,6 +9,7 @@ import {
   clusterOption,
   examples,
   jsonOption,
+  logOption,
   parsePosition,
   timeoutOption,
   withClient,
@@ -28,7 +29,7 @@ type QuestionOptions = ClusterOptions & JsonOption;
 type MemberStatus = ClusterStatus['nodes'][number];
 
 export function statusCommand(): Command {
-  return question('status', 'show the leader and the state of every node')
+  return logQuestion('status', 'show the leader and the state of every node')
     .description(
       'Show the leader and the state of every node. Exits with status 3 if there is no leader ' +
         'or a node is unreachable.',
@@ -47,7 +48,7 @@ export function statusCommand(): Command {
 }
 
 export function endCommand(): Command {
-  return question('end', 'print the end offset of the log')
+  return logQuestion('end', 'print the end offset of the log')
     .description(
       "Print the end offset of the last entry. Pass it to 'loglog append --expect' for a " +
         'conditional append.',
@@ -67,7 +68,7 @@ export function endCommand(): Command {
 }
 
 export function transferCommand(): Command {
-  return question('transfer', 'transfer leadership to another node')
+  return logQuestion('transfer', 'transfer leadership to another node')
     .description(
       'Transfer leadership to another node, for example before maintenance on the leader.',
     )
@@ -84,7 +85,7 @@ export function transferCommand(): Command {
 }
 
 export function trimCommand(): Command {
-  return question('trim', 'remove old entries')
+  return logQuestion('trim', 'remove old entries')
     .description(
       'Permanently delete the entries before an offset on all nodes. Only whole segments are ' +
         'deleted, so up to one segment of older entries may remain.',
@@ -103,7 +104,7 @@ export function trimCommand(): Command {
 }
 
 export function cursorsCommand(): Command {
-  return question('cursors', 'list consumer cursors and their lag')
+  return logQuestion('cursors', 'list consumer cursors and their lag')
     .description('List the named cursors with their offsets and their lag in bytes.')
     .addOption(timeoutOption('the request', '10s'))
     .addHelpText('after', examples('loglog cursors', 'loglog cursors --json | jq .cursors'))
@@ -151,6 +152,10 @@ export function upgradeCommand(): Command {
 
 function question(name: string, summary: string): Command {
   return new Command(name).summary(summary).addOption(jsonOption()).addOption(clusterOption());
+}
+
+function logQuestion(name: string, summary: string): Command {
+  return question(name, summary).addOption(logOption());
 }
 
 function ask(

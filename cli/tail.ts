@@ -7,6 +7,7 @@ import {
   clusterOption,
   examples,
   jsonOption,
+  logOption,
   lineageOption,
   nodeOption,
   parseLimit,
@@ -60,6 +61,7 @@ export function tailCommand(): Command {
     .addOption(lineageOption())
     .addOption(nodeOption())
     .addOption(clusterOption())
+    .addOption(logOption())
     .addOption(timeoutOption('the whole command'))
     .addHelpText(
       'after',

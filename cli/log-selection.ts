@@ -1,0 +1,59 @@
+/** For commands that work on the default log, on one named log or on all logs. */
+import { Option } from 'commander';
+import type { Client, ListLogsReply } from '../index.js';
+import { LogLogError } from '../proto/errors.js';
+import { describeError, warn } from './output.js';
+
+/** Longer than an election. */
+const quorumTimeoutMs = 5000;
+
+export interface LogSelection {
+  readonly log?: string;
+  readonly all?: true;
+}
+
+export const allOption = (what = 'the default log and every named log'): Option =>
+  new Option('--all', what).conflicts('log');
+
+export async function listEvenWithoutQuorum(
+  { logs }: Client,
+  timeoutMs = quorumTimeoutMs,
+): Promise<ListLogsReply> {
+  try {
+    return await logs.list({ timeoutMs });
+  } catch (error) {
+    if (!(error instanceof LogLogError) || error.code !== 'DEADLINE') throw error;
+    warn('the default log has no quorum, so the list of logs may be outdated');
+    return logs.list({ linearizable: false, timeoutMs });
+  }
+}
+
+/** `left` is what has happened to them, as in "not backed up". */
+export function warnOfOmitted(names: readonly string[], left: string): void {
+  if (names.length > 0) warn(`named logs ${left}: ${names.join(', ')}; use --all or --log`);
+}
+
+/** Lets a command continue with the other logs after one has failed, and fail at its end. */
+export class LogFailures {
+  readonly #failures = new Map<string, unknown>();
+
+  /** `log` is undefined for the default log. */
+  async attempt(log: string | undefined, work: () => Promise<unknown>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      const subject = log === undefined ? 'the default log' : `log ${log}`;
+      warn(`skipping ${subject}: ${describeError(error).message}`);
+      this.#failures.set(subject, error);
+    }
+  }
+
+  /** Throws with the code of the first failure, if there was one. */
+  check(verb: string): void {
+    const [cause] = this.#failures.values();
+    if (cause === undefined) return;
+    if (!(cause instanceof LogLogError)) throw cause;
+    const message = `could not ${verb} ${[...this.#failures.keys()].join(', ')}; see the warnings above`;
+    throw new LogLogError(cause.code, message, { cause });
+  }
+}

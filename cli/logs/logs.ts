@@ -1,0 +1,230 @@
+/** `loglog logs`: manages named logs. */
+import { Command, Option } from 'commander';
+import { createInterface } from 'node:readline';
+import { replicaProblems, unknownLog } from '../../client/catalogue.js';
+import { formatDuration, lacksUnit } from '../../common/parse/duration.js';
+import type { Client, ListLogsReply, LogInfo, LogRetention } from '../../index.js';
+import { LogLogError } from '../../proto/errors.js';
+import {
+  examples,
+  parseAge,
+  parseBytes,
+  parseLogName,
+  timeoutOption,
+  withClient,
+} from '../command-options.js';
+import { listEvenWithoutQuorum } from '../log-selection.js';
+import { formatTable } from '../output.js';
+import { adoptSubcommand, drainSubcommand, moveSubcommand, rebalanceSubcommand } from './moves.js';
+import type { LogsOptions } from './subcommand.js';
+import { limitOf, parseNodeIds, printPlacement, printResult, subcommand } from './subcommand.js';
+
+type Limit = number | 'off';
+
+interface RetainOptions extends LogsOptions {
+  readonly retainBytes?: Limit;
+  readonly retainAge?: Limit;
+  readonly archiveRetainAge?: Limit;
+}
+
+interface CreateOptions extends RetainOptions {
+  readonly replicas?: string;
+  readonly nodes?: readonly string[];
+}
+
+export function logsCommand(): Command {
+  return new Command('logs')
+    .summary('create, list, move and delete named logs')
+    .description(
+      'Manage named logs. Each has its own leader, nodes, retention and permissions. Other ' +
+        'commands select one with --log.',
+    )
+    .addCommand(createSubcommand())
+    .addCommand(listSubcommand())
+    .addCommand(retainSubcommand())
+    .addCommand(deleteSubcommand())
+    .addCommand(moveSubcommand())
+    .addCommand(rebalanceSubcommand())
+    .addCommand(drainSubcommand())
+    .addCommand(adoptSubcommand())
+    .addHelpText(
+      'after',
+      examples('loglog logs create orders', 'loglog append hello --log orders'),
+    );
+}
+
+function createSubcommand(): Command {
+  return withRetention(subcommand('create', 'create a log'))
+    .description('Create a log, unless it exists, and wait until it accepts appends.')
+    .argument('<name>', 'lower-case letters, digits, dots, dashes and underscores', parseLogName)
+    .addOption(
+      new Option('--replicas <count>', 'number of replicas; by default 3').choices(['1', '3', '5']),
+    )
+    .option(
+      '--nodes <ids>',
+      'nodes for the replicas (default: those with the fewest)',
+      parseNodeIds,
+    )
+    .addHelpText('after', examples('loglog logs create clicks --retain-age 7d'))
+    .action((name: string, options: CreateOptions) =>
+      withClient(options, async ({ logs }) => {
+        const { replicas, nodes } = options;
+        const log = await logs.create(name, {
+          ...(replicas !== undefined && { replicaCount: Number(replicas) }),
+          ...(nodes !== undefined && { nodes }),
+          retention: changedRetention({}, options),
+          ...limitOf(options),
+        });
+        await printPlacement(options, log);
+      }),
+    );
+}
+
+function listSubcommand(): Command {
+  return subcommand('list', 'list the logs and their replicas', timeoutOption('the request', '5s'))
+    .description('List the named logs, and the number of replicas and leaders on each node.')
+    .addHelpText('after', examples('loglog logs list', 'loglog logs list --json | jq .logs'))
+    .action((options: LogsOptions) =>
+      withClient(options, async (client) => {
+        const list = await listEvenWithoutQuorum(client, options.timeout);
+        await printResult(options, list, ...listLines(list));
+      }),
+    );
+}
+
+function retainSubcommand(): Command {
+  return withRetention(subcommand('retain', 'show or change the retention of a log'))
+    .description(
+      "Show or change the retention of a log. Omitted limits are kept; 'off' removes one.",
+    )
+    .argument('<name>', 'log name', parseLogName)
+    .addHelpText(
+      'after',
+      examples('loglog logs retain clicks --retain-bytes 10GB --retain-age off'),
+    )
+    .action((name: string, options: RetainOptions) =>
+      withClient(options, async (client) => {
+        let log = await findLog(client, name, options);
+        if ((options.retainBytes ?? options.retainAge ?? options.archiveRetainAge) !== undefined) {
+          log = await client.logs.retain(
+            name,
+            changedRetention(log.retention, options),
+            limitOf(options),
+          );
+        }
+        await printResult(
+          options,
+          log,
+          `retention of log ${name}: ${retentionText(log.retention)}`,
+        );
+      }),
+    );
+}
+
+function deleteSubcommand(): Command {
+  return subcommand('delete', 'delete a log permanently')
+    .description('Delete a log and its entries permanently. Its backups and its archive are kept.')
+    .argument('<name>', 'log name', parseLogName)
+    .option('--yes', 'do not ask for confirmation')
+    .addHelpText('after', examples('loglog logs delete clicks'))
+    .action((name: string, options: LogsOptions & { readonly yes?: true }) =>
+      withClient(options, async (client) => {
+        if (!options.yes) await confirmDeletion(await findLog(client, name, options));
+        await client.logs.delete(name, limitOf(options));
+        await printResult(options, { deleted: name }, `deleted log ${name}`);
+      }),
+    );
+}
+
+async function confirmDeletion({ name }: LogInfo): Promise<void> {
+  if (!process.stdin.isTTY) {
+    throw new LogLogError(
+      'CONFIG_INVALID',
+      `deleting log ${name} cannot be undone; add --yes to confirm`,
+    );
+  }
+  process.stderr.write(`This deletes log ${name} permanently. Type its name to confirm: `);
+  for await (const line of createInterface({ input: process.stdin })) {
+    if (line.trim() === name) return;
+    break;
+  }
+  throw new LogLogError('CANCELLED', `the name did not match; log ${name} was not deleted`);
+}
+
+async function findLog({ logs }: Client, name: string, options: LogsOptions): Promise<LogInfo> {
+  const log = (await logs.list(limitOf(options))).logs.find((each) => each.name === name);
+  if (log === undefined) throw unknownLog(name);
+  return log;
+}
+
+function withRetention(command: Command): Command {
+  const limit = (flags: string, what: string, parse: (text: string) => number): Option =>
+    new Option(flags, what)
+      .argParser((text): Limit => (text.trim().toLowerCase() === 'off' ? 'off' : parse(text)))
+      .helpGroup('Retention (by default, entries are kept forever):');
+  return command
+    .addOption(limit('--retain-bytes <size>', 'maximum log size, such as 100GB', parseBytes))
+    .addOption(limit('--retain-age <duration>', 'maximum entry age, such as 30d', parseAgeWithUnit))
+    .addOption(
+      limit(
+        '--archive-retain-age <duration>',
+        'maximum entry age in the archive',
+        parseAgeWithUnit,
+      ),
+    );
+}
+
+/** The limit takes effect at once, so 90 must not be read as seconds when days were meant. */
+function parseAgeWithUnit(text: string): number {
+  if (!lacksUnit(text)) return parseAge(text);
+  throw new LogLogError('CONFIG_INVALID', `invalid age '${text}': add a unit, as in 12h or 30d`);
+}
+
+function changedRetention(current: LogRetention, flags: RetainOptions): LogRetention {
+  const limits = {
+    retainBytes: flags.retainBytes ?? current.retainBytes,
+    retainAgeMs: flags.retainAge ?? current.retainAgeMs,
+    archiveRetainAgeMs: flags.archiveRetainAge ?? current.archiveRetainAgeMs,
+  };
+  return Object.fromEntries(
+    Object.entries(limits).filter(([, limit]) => typeof limit === 'number'),
+  );
+}
+
+function retentionText({ retainBytes, retainAgeMs, archiveRetainAgeMs }: LogRetention): string {
+  const limits = [
+    retainBytes && `${retainBytes} bytes`,
+    retainAgeMs && formatDuration(retainAgeMs),
+    archiveRetainAgeMs && `archive ${formatDuration(archiveRetainAgeMs)}`,
+  ];
+  return limits.filter(Boolean).join(', ') || 'forever';
+}
+
+function listLines({ logs, nodes, unregistered }: ListLogsReply): string[] {
+  const notes = [
+    ...logs.flatMap((log) =>
+      replicaProblems(log).map((problem) => `log ${log.name} on ${problem}`),
+    ),
+    ...unregistered.map(
+      ({ name, key, node }) =>
+        `log ${name} on ${node}: replica ${key} is unregistered; see 'loglog logs adopt --help'`,
+    ),
+  ];
+  if (logs.length === 0)
+    return ["no named logs; create one with 'loglog logs create NAME'", ...notes];
+  const logRows = logs.map(({ name, state, leader = '-', replicas, retention, ...log }) => {
+    const bytes = Math.max(0, ...replicas.map((each) => each.commitOffset - each.firstOffset));
+    return [name, state, log.nodes.join(), leader, String(bytes), retentionText(retention)];
+  });
+  const nodeRows = nodes.map(({ id, reachable }) => [
+    id,
+    String(logs.filter(({ replicas }) => replicas.some(({ node }) => node === id)).length),
+    reachable ? String(logs.filter(({ leader }) => leader === id).length) : 'unreachable',
+  ]);
+  return [
+    ...formatTable([['name', 'state', 'nodes', 'leader', 'bytes', 'retention'], ...logRows]),
+    '',
+    ...formatTable([['node', 'replicas', 'leaders'], ...nodeRows]),
+    ...notes,
+  ];
+}

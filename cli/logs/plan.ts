@@ -1,0 +1,157 @@
+/** Plans the moves of `loglog logs rebalance` and `drain`. Load is the number of replicas on a node. */
+import { LogLogError } from '../../proto/errors.js';
+import type { ListLogsReply, LogHost, LogInfo } from '../../proto/logs.js';
+import { replicasPerNodeMax } from '../../proto/logs.js';
+
+/** `from` equals `to` for a move that is in progress already. */
+export interface Move {
+  readonly name: string;
+  readonly from: readonly string[];
+  readonly to: readonly string[];
+}
+
+export interface Plan {
+  /** To be run in order, one at a time. */
+  readonly moves: readonly Move[];
+  /** What prevents the moves from reaching the goal. */
+  readonly problems: readonly string[];
+}
+
+type Cluster = Pick<ListLogsReply, 'logs' | 'nodes'>;
+
+/** Grows logs that lack replicas, then evens out the load. Logs on unreachable nodes stay where they are. */
+export function planRebalance(cluster: Cluster): Plan {
+  const layout = new Layout(cluster, []);
+  const movable = cluster.logs.filter(
+    ({ state, nodes }) => state !== 'creating' && nodes.every((id) => layout.isReachable(id)),
+  );
+  for (const log of movable) if (log.state === 'moving') layout.move(log, log.nodes);
+  while (movable.some((log) => grow(layout, log)) || evenOut(layout, movable));
+  const problems = nodeIds(cluster)
+    .filter((id) => !layout.isReachable(id))
+    .map((id) => `${id} is unreachable; start it, or drain and remove it`);
+  return { moves: layout.moves, problems };
+}
+
+/** Never reduces the number of replicas. Throws UNKNOWN_NODE. */
+export function planDrain(cluster: Cluster, drained: readonly string[]): Plan {
+  const known = nodeIds(cluster);
+  const unknown = drained.find((id) => !known.includes(id));
+  if (unknown !== undefined) {
+    throw new LogLogError(
+      'UNKNOWN_NODE',
+      `cluster has no node ${unknown}; its nodes are ${known.join(', ')}`,
+    );
+  }
+  const layout = new Layout(cluster, drained);
+  const problems: string[] = [];
+  const affected = cluster.logs.filter(({ replicas }) =>
+    replicas.some(({ node }) => drained.includes(node)),
+  );
+  // The logs with the fewest alternatives choose first.
+  affected.sort((a, b) => layout.candidates(a).length - layout.candidates(b).length);
+  for (const log of affected) {
+    const staying = log.nodes.filter((id) => !drained.includes(id));
+    const to = [...staying, ...layout.candidates(log)].slice(0, log.nodes.length);
+    const problem = drainProblem(layout, log, to);
+    if (problem === undefined) layout.move(log, to);
+    else problems.push(`log ${log.name} ${problem}`);
+  }
+  return { moves: layout.moves, problems };
+}
+
+function drainProblem(layout: Layout, log: LogInfo, to: readonly string[]): string | undefined {
+  const { state, nodes, leader, owner } = log;
+  if (state === 'creating') return 'is still being created';
+  const reachable = nodes.filter((id) => layout.isReachable(id));
+  if (leader === undefined && 2 * reachable.length <= nodes.length) {
+    return 'has no quorum; start its nodes, or recover it';
+  }
+  if (to.length === nodes.length) return undefined;
+  const service = owner === undefined ? '' : ` that runs ${owner}`;
+  return `needs another reachable node${service} with fewer than ${replicasPerNodeMax} replicas`;
+}
+
+/** Adds two replicas, because their number is odd. Returns whether it has. */
+function grow(layout: Layout, log: LogInfo): boolean {
+  const nodes = layout.nodesOf(log);
+  if (nodes.length >= log.replicaCount) return false;
+  const added = layout.candidates(log).slice(0, 2);
+  if (added.length === 2) layout.move(log, [...nodes, ...added]);
+  return added.length === 2;
+}
+
+/** Moves one replica across the largest difference in load. Returns whether there was one to move. */
+function evenOut(layout: Layout, logs: readonly LogInfo[]): boolean {
+  const options = logs.flatMap((log) => {
+    const [target] = layout.candidates(log);
+    if (target === undefined) return [];
+    return layout.nodesOf(log).map((source) => ({
+      log,
+      to: layout.nodesOf(log).map((id) => (id === source ? target : id)),
+      gain: layout.loadOf(source) - layout.loadOf(target),
+      // Moving the leader's replica pauses appends for a leadership transfer.
+      cost: Number(source === log.leader),
+    }));
+  });
+  const [best] = options.toSorted((a, b) => b.gain - a.gain || a.cost - b.cost);
+  if (best === undefined || best.gain < 2) return false;
+  layout.move(best.log, best.to);
+  return true;
+}
+
+/** After a recovery of the default log, a named log may list nodes that are no longer members. */
+function nodeIds({ nodes, logs }: Cluster): string[] {
+  const holders = logs.flatMap(({ replicas }) => replicas.map(({ node }) => node));
+  return [...new Set([...nodes.map(({ id }) => id), ...holders])];
+}
+
+/** Where the replicas are after the moves planned so far. */
+class Layout {
+  readonly moves: Move[] = [];
+  readonly #reachable: readonly LogHost[];
+  readonly #excluded: readonly string[];
+  readonly #moved = new Map<LogInfo, readonly string[]>();
+  readonly #loads = new Map<string, number>();
+
+  constructor({ logs, nodes }: Cluster, excluded: readonly string[]) {
+    this.#reachable = nodes.filter(({ reachable }) => reachable);
+    this.#excluded = excluded;
+    for (const log of logs) this.#count(log, 1);
+  }
+
+  isReachable(id: string): boolean {
+    return this.#reachable.some((node) => node.id === id);
+  }
+
+  nodesOf(log: LogInfo): readonly string[] {
+    return this.#moved.get(log) ?? log.nodes;
+  }
+
+  loadOf(id: string): number {
+    return this.#loads.get(id) ?? 0;
+  }
+
+  /** The nodes that can take another replica of the log, least loaded first. */
+  candidates(log: LogInfo): string[] {
+    const taken = [...this.nodesOf(log), ...this.#excluded];
+    return this.#reachable
+      .filter(({ services }) => log.owner === undefined || services.includes(log.owner))
+      .map(({ id }) => id)
+      .filter((id) => !taken.includes(id) && this.loadOf(id) < replicasPerNodeMax)
+      .toSorted((a, b) => this.loadOf(a) - this.loadOf(b));
+  }
+
+  move(log: LogInfo, nodes: readonly string[]): void {
+    const to = nodes.toSorted();
+    this.moves.push({ name: log.name, from: this.nodesOf(log), to });
+    this.#count(log, -1);
+    this.#moved.set(log, to);
+    this.#count(log, 1);
+  }
+
+  #count(log: LogInfo, change: number): void {
+    const holders = this.#moved.get(log) ?? log.replicas.map(({ node }) => node);
+    for (const id of holders) this.#loads.set(id, this.loadOf(id) + change);
+  }
+}
