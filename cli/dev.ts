@@ -1,6 +1,7 @@
 /** `loglog dev`: a cluster on this machine to try things on. */
 import { Command, Option } from 'commander';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Client, ClusterStatus } from '../index.js';
 import { connect } from '../client/connect.js';
@@ -14,8 +15,8 @@ import {
   logLevelOption,
   missingUnitWarning,
   orDeadline,
+  parseCount,
   parseDuration,
-  parseNodes,
   parsePort,
   retentionOptions,
 } from './command-options.js';
@@ -30,7 +31,7 @@ import {
   untilStatus,
 } from './local-cluster.js';
 import { exitCodes, Output, warn } from './output.js';
-import { openStreamsDoor } from '../server/index.js';
+import { membersMax, openStreamsDoor } from '../server/index.js';
 import { parsePath } from './paths.js';
 import type { ServedStreams, StreamsFlags } from './serve-streams.js';
 import { hotBytesOption, longPollOption, serveStreams, streamsPort } from './serve-streams.js';
@@ -58,7 +59,11 @@ export function devCommand(): Command {
   const command = new Command('dev')
     .summary('run a local development cluster')
     .description('Run a local development cluster until Ctrl-C. Data persists across runs.')
-    .addOption(new Option('--nodes <count>', '1, 3, 5 or 7').argParser(parseNodes).default(3))
+    .addOption(
+      new Option('--nodes <count>', `1 to ${membersMax}; all vote if there are 1, 3, 5 or 7`)
+        .argParser((text) => parseCount('--nodes', text, membersMax))
+        .default(3),
+    )
     .option(
       '--data <directory>',
       'parent directory of the data directories',
@@ -114,7 +119,13 @@ async function runDev(given: DevCommandOptions): Promise<void> {
   }
   const flags = [...retentionFlags(given), ...archiveArguments(given)];
   const firstFlags = http === undefined ? [] : ['--http', `${localHost}:${http}`];
-  const nodes = { directory: data, basePort: port, count, name: 'dev' };
+  const nodes = {
+    directory: data,
+    basePort: port,
+    count,
+    founders: foundersOf(count, data),
+    name: 'dev',
+  };
   const options = { ...nodes, logLevel, flags, firstFlags };
   const output = new Output();
   const { streams, streamsHotBytes: hotBytes, longPoll } = given;
@@ -133,6 +144,14 @@ async function runDev(given: DevCommandOptions): Promise<void> {
   };
   await runUntilInterrupted(new LocalCluster(options), { output, timeoutMs: timeout, onServing });
   await served?.streams.close();
+}
+
+/** Nodes that are added to an existing cluster join it as learners, whatever their number. */
+function foundersOf(count: number, data: string): number {
+  const hasData = (node: number): boolean => existsSync(join(data, `n${node}`, 'identity'));
+  if (count < 3) return 1;
+  const isGrowing = hasData(1) && !hasData(count);
+  return (count === 5 || count === 7) && !isGrowing ? count : 3;
 }
 
 /** As `serve` takes them. */
@@ -249,7 +268,7 @@ function suggestions({ nodes, addresses }: LocalCluster): string[] {
     `  ${command('tail', '--follow')}`,
     `  ${command('append', 'hello')}`,
     `  ${command('status')}`,
-    ...(nodes.length > 1
+    ...(nodes.length > 2
       ? ['Stop any one process with kill -9: the cluster stays available.']
       : []),
     'Ctrl-C stops the cluster.',

@@ -7,6 +7,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Client, ClusterStatus } from '../index.js';
+import { connect } from '../client/connect.js';
 import { assert, LogLogError } from '../proto/errors.js';
 import type { LogLevel } from './command-options.js';
 import { orDeadline } from './command-options.js';
@@ -55,6 +56,8 @@ export interface LocalClusterOptions {
   readonly directory: string;
   readonly basePort: number;
   readonly count: number;
+  /** How many nodes bootstrap the cluster; by default all. The others join it as learners. */
+  readonly founders?: number;
   /** The name of the cluster. */
   readonly name: string;
   readonly logLevel: LogLevel;
@@ -83,6 +86,20 @@ export class LocalCluster {
   async start(program = mainFile): Promise<void> {
     const started = this.nodes.map((node) => this.#launch(node, program));
     await Promise.all(started.map((node) => node.serving()));
+    const { founders = this.nodes.length } = this.#options;
+    if (founders < this.nodes.length) await this.#addLearners(founders);
+  }
+
+  /** Adding a member again changes nothing. */
+  async #addLearners(founders: number): Promise<void> {
+    const client = await connect(this.addresses, { timeoutMs: startTimeoutMs });
+    try {
+      for (const { id, peerAddress: address } of this.nodes.slice(founders)) {
+        await client.changeMembers({ type: 'add', id, address });
+      }
+    } finally {
+      await client.close();
+    }
   }
 
   /** Starts a node whose process has ended. */
@@ -102,9 +119,9 @@ export class LocalCluster {
 
   /** Of `loglog`, to start a node. */
   argumentsOf(node: NodePlan): string[] {
-    const { name, flags = [], firstFlags = [] } = this.#options;
+    const { name, founders, flags = [], firstFlags = [] } = this.#options;
     const own = node.id === this.nodes[0]?.id ? firstFlags : [];
-    return [...serveArguments(name, node, this.nodes), ...flags, ...own];
+    return [...serveArguments(name, node, this.nodes, founders), ...flags, ...own];
   }
 
   #launch(plan: NodePlan, program: string): NodeProcess {
@@ -121,8 +138,17 @@ export function serveArguments(
   clusterName: string,
   node: NodePlan,
   nodes: readonly NodePlan[],
+  founderCount = nodes.length,
 ): string[] {
-  const peers = nodes.map(({ id, peerAddress }) => `${id}=${peerAddress}`).join(',');
+  const founders = nodes.slice(0, founderCount);
+  const membership = nodes.slice(founderCount).some(({ id }) => id === node.id)
+    ? [
+        '--join',
+        founders.map(({ peerAddress }) => peerAddress).join(),
+        '--peer-listen',
+        node.peerAddress,
+      ]
+    : ['--peers', founders.map(({ id, peerAddress }) => `${id}=${peerAddress}`).join()];
   return [
     'serve',
     '--id',
@@ -133,7 +159,7 @@ export function serveArguments(
     node.directory,
     '--listen',
     node.address,
-    ...(nodes.length === 1 ? [] : ['--peers', peers]),
+    ...(nodes.length === 1 ? [] : membership),
   ];
 }
 

@@ -27,3 +27,4 @@ export type { Restored, RestorePoint } from './offline/archive-restore.js';
 export { restoreArchive } from './offline/archive-restore.js';
 export { verifyArchive } from './offline/archive-verify.js';
 export { archiveEndIfAhead } from './offline/archived-lineages.js';
+export { membersMax } from './raft/types.js';
