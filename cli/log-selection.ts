@@ -28,9 +28,14 @@ export async function listEvenWithoutQuorum(
   }
 }
 
-/** `left` is what has happened to them, as in "not backed up". */
-export function warnOfOmitted(names: readonly string[], left: string): void {
-  if (names.length > 0) warn(`named logs ${left}: ${names.join(', ')}; use --all or --log`);
+/** `what` has happened to them, as in "were not backed up". */
+export function warnOfOmitted(names: readonly string[], what: string): void {
+  if (names.length > 0) warn(`named logs ${what}: ${names.join(', ')}; use --all or --log`);
+}
+
+/** `selection` is a log name or `--all`. */
+export function adoptionAdvice(selection: string): string {
+  return `start the node, then run 'loglog logs adopt ${selection} --replace'`;
 }
 
 /** Lets a command continue with the other logs after one has failed, and fail at its end. */

@@ -216,6 +216,10 @@ export async function withProgress<T>(
     return await work((doneBytes, totalBytes) => {
       progress ??= startProgress(label, totalBytes);
       progress.update(doneBytes);
+      if (doneBytes < totalBytes) return;
+      // The work may print, or show another bar, before it ends.
+      progress.stop();
+      progress = invisible;
     });
   } finally {
     progress?.stop();

@@ -3,15 +3,28 @@ import { Command } from 'commander';
 import { access } from 'node:fs/promises';
 import { systemClock, systemRandom } from '../common/system.js';
 import type { Recovered } from '../server/index.js';
-import { archiveEndIfAhead, recoverNode, systemDisk, withStore } from '../server/index.js';
+import {
+  archiveEndIfAhead,
+  recoverNode,
+  recoverReplica,
+  selectLog,
+  storedReplicas,
+  systemDisk,
+  whileLocked,
+  withStore,
+} from '../server/index.js';
 import type { JsonOption } from './command-options.js';
-import { examples, jsonOption, withinDeadline } from './command-options.js';
+import { examples, jsonOption, logOption, withinDeadline } from './command-options.js';
+import type { LogSelection } from './log-selection.js';
+import { adoptionAdvice, allOption, LogFailures } from './log-selection.js';
 import { describeError, printLines, warn } from './output.js';
 import { parsePath } from './paths.js';
 
 const archiveTimeoutMs = 30_000;
 
-interface RecoverCommandOptions extends JsonOption {
+const environment = { disk: systemDisk, clock: systemClock, random: systemRandom };
+
+interface RecoverCommandOptions extends JsonOption, LogSelection {
   readonly data: string;
   readonly id: string;
   readonly acceptLossOf: string;
@@ -24,31 +37,55 @@ export function recoverCommand(): Command {
       'After a permanent loss of quorum, make a stopped node the only member of its cluster. ' +
         'Entries stored only on other nodes are lost, even if they were acknowledged, and those ' +
         "nodes can rejoin only with empty data directories. Use 'loglog survey' to choose the " +
-        'node.',
+        'node. Recover only the logs that have lost their quorum.',
     )
     .requiredOption('--data <directory>', 'data directory of the surviving node', parsePath)
     .requiredOption('--id <id>', 'id of the surviving node')
     .requiredOption('--accept-loss-of <cluster>', 'cluster name, to confirm that data may be lost')
+    .addOption(logOption())
+    .addOption(allOption('the default log and every named log that this node has'))
     .addOption(jsonOption())
     .addHelpText(
       'after',
       examples('loglog recover --data /var/lib/loglog --id n1 --accept-loss-of orders'),
     )
-    .action(async ({ data, id, acceptLossOf, json }: RecoverCommandOptions) => {
-      await access(data);
-      const environment = { disk: systemDisk, clock: systemClock, random: systemRandom };
-      const recovered = await recoverNode(environment, data, id, acceptLossOf);
-      await printLines(
-        ...(json
-          ? [JSON.stringify(recovered)]
-          : [...lossLines(recovered), `${id} is the only member of ${acceptLossOf} now`]),
+    .action(recover);
+}
+
+async function recover(options: RecoverCommandOptions): Promise<void> {
+  const { data, id, acceptLossOf: clusterName, log, all, json } = options;
+  await access(data);
+  const report = async (recovered: Recovered, name?: string): Promise<void> => {
+    const subject = name === undefined ? clusterName : `log ${name}`;
+    const lines = [...lossLines(recovered), `${id} is the only member of ${subject} now`];
+    await printLines(...(json ? [JSON.stringify({ log: name, ...recovered })] : lines));
+    await compareWithArchive(recovered, name);
+  };
+  if (log === undefined) await report(await recoverNode(environment, data, id, clusterName));
+  if (log === undefined && !all) return;
+  await whileLocked(systemDisk, data, async () => {
+    const replicas = await storedReplicas(systemDisk, data);
+    const recoverOne = async (wanted: string): Promise<string> => {
+      const replica = selectLog(replicas, wanted, data);
+      await report(
+        await recoverReplica(environment, data, replica, { id, clusterName }),
+        replica.name,
       );
-      await compareWithArchive(recovered);
-    });
+      return replica.name;
+    };
+    const failures = new LogFailures();
+    if (all) for (const { name } of replicas) await failures.attempt(name, () => recoverOne(name));
+    const selection = log === undefined ? '--all' : await recoverOne(log);
+    if (!json && replicas.length > 0) await printLines(adoptionAdvice(selection));
+    failures.check('recover');
+  });
 }
 
 /** Only warns: the node is usable either way, and recovery leaves the old lineage's objects intact. */
-async function compareWithArchive({ archive, ...log }: Recovered): Promise<void> {
+async function compareWithArchive(
+  { archive, ...log }: Recovered,
+  name: string | undefined,
+): Promise<void> {
   if (archive === undefined) return;
   const { url, lineage } = archive;
   try {
@@ -58,9 +95,13 @@ async function compareWithArchive({ archive, ...log }: Recovered): Promise<void>
       ),
     );
     if (end === undefined) return;
+    const remedy =
+      name === undefined
+        ? `run 'loglog restore ${url} --lineage ${lineage}' with a new --data`
+        : `move its copy of the log out of logs/, then run 'loglog restore' with --log ${name} --lineage ${lineage}`;
     warn(
       `the archive ends at ${end} and has entries that this node lacks` +
-        `; to keep them, do not start this node, and run 'loglog restore ${url} --lineage ${lineage}' with a new --data`,
+        `; to keep them, do not start this node, and ${remedy}`,
     );
   } catch (error) {
     warn(

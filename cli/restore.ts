@@ -5,14 +5,35 @@ import { isUrl } from '../common/parse/archive-url.js';
 import { parseTimeOrAge } from '../common/parse/time.js';
 import { systemClock, systemRandom } from '../common/system.js';
 import { LogLogError } from '../proto/errors.js';
-import type { Restored, RestorePoint } from '../server/index.js';
-import { restoreArchive, restoreBackup, systemDisk, withStore } from '../server/index.js';
+import type {
+  Catalogue,
+  Restored,
+  RestoreOptions,
+  RestorePoint,
+  StoredLog,
+} from '../server/index.js';
+import {
+  checkReplicaOwners,
+  checkReplicaTarget,
+  loadManifest,
+  restoreArchive,
+  restoreBackup,
+  restoreReplica,
+  selectLog,
+  storedReplicas,
+  systemDisk,
+  whileLocked,
+  withStore,
+} from '../server/index.js';
 import type { JsonOption } from './command-options.js';
-import { examples, jsonOption, parseOffset } from './command-options.js';
-import { printLines, withProgress } from './output.js';
+import { examples, jsonOption, logOption, parseOffset } from './command-options.js';
+import type { LogSelection } from './log-selection.js';
+import { adoptionAdvice, allOption, LogFailures, warnOfOmitted } from './log-selection.js';
+import { printLines, warn, withProgress } from './output.js';
 import { parsePath } from './paths.js';
+import { logsIn, namesIn } from './stored-logs.js';
 
-interface RestoreCommandOptions extends JsonOption {
+interface RestoreCommandOptions extends JsonOption, LogSelection {
   readonly data: string;
   readonly id: string;
   readonly clusterName: string;
@@ -21,6 +42,8 @@ interface RestoreCommandOptions extends JsonOption {
   readonly until?: RestorePoint;
 }
 
+type RestoreResult = Restored | Pick<Restored, 'endOffset'>;
+
 const environment = { disk: systemDisk, clock: systemClock, random: systemRandom };
 
 export function restoreCommand(): Command {
@@ -28,10 +51,15 @@ export function restoreCommand(): Command {
     .summary('restore a backup or an archive as a new cluster')
     .description(
       'Create a single-node cluster from a backup or an archive. Offsets are preserved, and the ' +
-        'source is not modified. After an interruption, run the command again.',
+        'source is not modified. After an interruption, run the command again. With --log, add ' +
+        'one named log to the data directory of a stopped node instead.',
     )
     .argument('<source>', "directory written by 'loglog backup', or archive URL")
-    .requiredOption('--data <directory>', 'new data directory; must be empty', parsePath)
+    .requiredOption(
+      '--data <directory>',
+      'new data directory; must be empty, except with --log',
+      parsePath,
+    )
     .requiredOption('--id <id>', 'node id')
     .requiredOption('--cluster-name <name>', 'name of the new cluster')
     .option(
@@ -45,6 +73,8 @@ export function restoreCommand(): Command {
       parseOffset,
     )
     .option('--lineage <number>', 'lineage to restore, if the archive has several', parseOffset)
+    .addOption(logOption())
+    .addOption(allOption())
     .addOption(jsonOption())
     .addHelpText(
       'after',
@@ -54,15 +84,106 @@ export function restoreCommand(): Command {
       ),
     )
     .action(async (source: string, options: RestoreCommandOptions) => {
-      const { id, clusterName, json } = options;
-      const restored = isUrl(source) ? await fromArchive(source, options) : undefined;
-      const endOffset = restored?.endOffset ?? (await fromBackup(source, options));
-      if (json) return printLines(JSON.stringify({ endOffset, ...restored }));
-      return printLines(
-        `${id} is the only member of ${clusterName}; restored up to offset ${endOffset}`,
-        ...(restored === undefined ? [] : archiveLines(source, restored)),
-      );
+      checkFlags(source, options);
+      await checkReplicaOwners(systemDisk, options.data, options);
+      if (options.log === undefined) await restoreCluster(source, options);
+      else await restoreOneLog(source, options.log, options);
     });
+}
+
+function checkFlags(source: string, options: RestoreCommandOptions): void {
+  for (const flag of ['until', 'from', 'lineage'] as const) {
+    if (options[flag] === undefined || isUrl(source)) continue;
+    throw new LogLogError('CONFIG_INVALID', `--${flag} requires an archive URL (s3:// or file://)`);
+  }
+  if (options.all && (options.from ?? options.until?.offset) !== undefined) {
+    const reason =
+      'an offset belongs to one log; with --all, omit --from and give --until as a time';
+    throw new LogLogError('CONFIG_INVALID', reason);
+  }
+}
+
+async function restoreCluster(source: string, options: RestoreCommandOptions): Promise<void> {
+  const { data, id, clusterName, json, all } = options;
+  const failures = new LogFailures();
+  const restored = await restoreLog(source, data, {
+    ...options,
+    async beforeCompletion(catalogue) {
+      if (all) await restoreNamedLogs(source, catalogue, options, failures);
+      else warnOfOmitted(namesIn(catalogue), 'were not restored');
+    },
+  });
+  const isPending =
+    all && (await storedReplicas(systemDisk, data)).some((log) => !log.isRegistered);
+  const lines = [
+    `${id} is the only member of ${clusterName}; restored up to offset ${restored.endOffset}`,
+    ...archiveLines(source, restored),
+    ...(isPending ? [adoptionAdvice('--all')] : []),
+  ];
+  await printLines(...(json ? [JSON.stringify(restored)] : lines));
+  failures.check('restore');
+}
+
+/** The source also keeps deleted logs and abandoned lineages. The restored catalogue tells them apart. */
+async function restoreNamedLogs(
+  source: string,
+  catalogue: Catalogue,
+  { lineage: _, ...options }: RestoreCommandOptions,
+  failures: LogFailures,
+): Promise<void> {
+  const stored = await logsIn(source);
+  const present = await storedReplicas(systemDisk, options.data);
+  const recordOf = (name: string): Catalogue[number] | undefined =>
+    catalogue.findLast((record) => record.name === name);
+  const later = stored
+    .map(({ name }) => name)
+    .filter((name) => options.until === undefined && recordOf(name)?.state !== 'deleted');
+  for (const name of new Set([...namesIn(catalogue), ...later])) {
+    await failures.attempt(name, async () => {
+      const kept = present.find((replica) => replica.name === name);
+      if (kept !== undefined) return warn(`keeping the copy of log ${name} in ${kept.location}`);
+      const log = selectLog(stored, name, source);
+      const identity = recordOf(name)?.identity;
+      if (identity && !isUrl(source)) await checkBackupOf(identity.clusterId, log);
+      await restoreNamedLog(log, { ...options, ...(identity && { lineage: identity.lineage }) });
+    });
+  }
+}
+
+async function checkBackupOf(id: string, { name, location }: StoredLog): Promise<void> {
+  const { clusterId = id } = (await loadManifest(systemDisk, location)) ?? {};
+  if (clusterId === id) return;
+  const reason = `${location} has another log of that name; to restore it anyway, use --log ${name}`;
+  throw new LogLogError('WRONG_CLUSTER', reason);
+}
+
+async function restoreOneLog(
+  source: string,
+  name: string,
+  options: RestoreCommandOptions,
+): Promise<void> {
+  const { data, json } = options;
+  const log = selectLog(await logsIn(source), name, source);
+  await systemDisk.makeDirectory(data);
+  await whileLocked(systemDisk, data, async () => {
+    await checkReplicaTarget(systemDisk, data, name, options);
+    await restoreNamedLog(log, options);
+  });
+  if (!json) await printLines(adoptionAdvice(name));
+}
+
+async function restoreNamedLog(
+  { name, location }: StoredLog,
+  options: RestoreCommandOptions,
+): Promise<void> {
+  const restored = await restoreReplica(environment, options.data, name, (directory) =>
+    restoreLog(location, directory, options),
+  );
+  const lines = [
+    `restored log ${name} up to offset ${restored.endOffset}`,
+    ...archiveLines(location, restored),
+  ];
+  await printLines(...(options.json ? [JSON.stringify({ log: name, ...restored })] : lines));
 }
 
 /** A number is always an offset, never a Unix time or an age in seconds. */
@@ -77,24 +198,25 @@ export function parseRestorePoint(input: string): RestorePoint {
   );
 }
 
-async function fromBackup(backup: string, options: RestoreCommandOptions): Promise<number> {
-  for (const flag of ['until', 'from', 'lineage'] as const) {
-    if (options[flag] === undefined) continue;
-    throw new LogLogError('CONFIG_INVALID', `--${flag} requires an archive URL (s3:// or file://)`);
+async function restoreLog(
+  source: string,
+  directory: string,
+  options: RestoreOptions,
+): Promise<RestoreResult> {
+  if (isUrl(source)) {
+    return withStore(source, (store) =>
+      withProgress('restoring', (onProgress) =>
+        restoreArchive(environment, store, directory, { ...options, onProgress }),
+      ),
+    );
   }
-  await access(backup);
-  return restoreBackup(environment, backup, options.data, options);
+  await access(source);
+  return { endOffset: await restoreBackup(environment, source, directory, options) };
 }
 
-function fromArchive(url: string, options: RestoreCommandOptions): Promise<Restored> {
-  return withStore(url, (store) =>
-    withProgress('restoring', (onProgress) =>
-      restoreArchive(environment, store, options.data, { ...options, onProgress }),
-    ),
-  );
-}
-
-function archiveLines(url: string, { firstOffset, localOffset, lastTimeMs }: Restored): string[] {
+function archiveLines(url: string, restored: RestoreResult): string[] {
+  if (!('localOffset' in restored)) return [];
+  const { firstOffset, localOffset, lastTimeMs } = restored;
   const lines = [
     `the log begins at offset ${firstOffset}, and was last written at ${new Date(lastTimeMs).toISOString()}`,
   ];

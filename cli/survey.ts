@@ -3,12 +3,21 @@ import { Command } from 'commander';
 import { access } from 'node:fs/promises';
 import type { VerifyReport } from '../index.js';
 import { LogLogError } from '../proto/errors.js';
+import { selectLog, systemDisk, whileLocked } from '../server/index.js';
 import type { JsonOption } from './command-options.js';
-import { examples, jsonOption, timeoutOption, withinDeadline } from './command-options.js';
+import {
+  examples,
+  jsonOption,
+  logOption,
+  timeoutOption,
+  withinDeadline,
+} from './command-options.js';
 import { formatTable, printLines } from './output.js';
+import { logsIn } from './stored-logs.js';
 import { problemLines, verifyWithProgress } from './verify.js';
 
 interface SurveyCommandOptions extends JsonOption {
+  readonly log?: string;
   readonly timeout?: number;
 }
 
@@ -25,6 +34,7 @@ export function surveyCommand(): Command {
         'modified.',
     )
     .argument('<directories...>', 'data directories to compare')
+    .addOption(logOption())
     .addOption(jsonOption())
     .addOption(timeoutOption('the whole command'))
     .addHelpText('after', examples('loglog survey /var/lib/loglog /mnt/n2/loglog'))
@@ -33,7 +43,7 @@ export function surveyCommand(): Command {
       const surveyed = await withinDeadline(options.timeout, async (signal) => {
         const found: Surveyed[] = [];
         for (const directory of directories) {
-          found.push({ directory, ...(await verifyWithProgress(directory, signal)) });
+          found.push({ directory, ...(await verifyLog(directory, options.log, signal)) });
         }
         return found;
       });
@@ -44,6 +54,16 @@ export function surveyCommand(): Command {
           : surveyLines(surveyed, furthest)),
       );
     });
+}
+
+async function verifyLog(
+  data: string,
+  log: string | undefined,
+  signal: AbortSignal,
+): Promise<VerifyReport> {
+  if (log === undefined) return verifyWithProgress(data, signal);
+  const { location } = selectLog(await logsIn(data), log, data);
+  return whileLocked(systemDisk, data, () => verifyWithProgress(location, signal));
 }
 
 /**

@@ -7,18 +7,30 @@ import { systemClock } from '../common/system.js';
 import type { VerifyReport } from '../index.js';
 import { verifyDirectory } from '../index.js';
 import { LogLogError } from '../proto/errors.js';
-import { checkMigrated, systemDisk, verifyArchive, withStore } from '../server/index.js';
+import type { StoredLog } from '../server/index.js';
+import {
+  checkMigrated,
+  selectLog,
+  systemDisk,
+  verifyArchive,
+  whileLocked,
+  withStore,
+} from '../server/index.js';
 import type { JsonOption } from './command-options.js';
 import {
   examples,
   jsonOption,
+  logOption,
   parseOffset,
   timeoutOption,
   withinDeadline,
 } from './command-options.js';
+import type { LogSelection } from './log-selection.js';
+import { allOption, LogFailures, warnOfOmitted } from './log-selection.js';
 import { printLines, withProgress } from './output.js';
+import { logsIn } from './stored-logs.js';
 
-interface VerifyCommandOptions extends JsonOption {
+interface VerifyCommandOptions extends JsonOption, LogSelection {
   readonly lineage?: number;
   readonly timeout?: number;
 }
@@ -32,27 +44,56 @@ export function verifyCommand(): Command {
     )
     .argument('<source>', 'data directory, backup, or archive URL')
     .option('--lineage <number>', 'verify only this lineage of an archive', parseOffset)
+    .addOption(logOption())
+    .addOption(allOption().conflicts('lineage'))
     .addOption(jsonOption())
     .addOption(timeoutOption('the whole command'))
     .addHelpText(
       'after',
       examples('loglog verify loglog-data/n1', 'loglog verify s3://bucket/orders'),
     )
-    .action(async (source: string, { lineage, timeout, json }: VerifyCommandOptions) => {
-      const reports = await withinDeadline(timeout, (signal) =>
-        verifySource(source, lineage, signal),
-      );
-      await printLines(
-        ...reports.flatMap((report) =>
-          json ? JSON.stringify(report) : reportLines(source, report),
-        ),
-      );
-      const count = reports.flatMap(({ problems }) => problems).length;
-      if (count > 0) {
-        const problems = count === 1 ? '1 problem' : `${count} problems`;
-        throw new LogLogError('DATA_CORRUPT', `${problems} found in ${source}`);
-      }
-    });
+    .action((source: string, options: VerifyCommandOptions) =>
+      withinDeadline(options.timeout, (signal) => verifySelected(source, options, signal)),
+    );
+}
+
+async function verifySelected(
+  source: string,
+  options: VerifyCommandOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const { log, all, lineage, json } = options;
+  const verify = async (location: string, name?: string): Promise<void> => {
+    const reports = await verifySource(location, lineage, signal);
+    const title = name === undefined ? location : `${location} (log ${name})`;
+    await printLines(
+      ...reports.flatMap((report) =>
+        json ? JSON.stringify({ log: name, ...report }) : reportLines(title, report),
+      ),
+    );
+    const count = reports.flatMap(({ problems }) => problems).length;
+    if (count > 0) {
+      const problems = count === 1 ? '1 problem' : `${count} problems`;
+      throw new LogLogError('DATA_CORRUPT', `${problems} found in ${location}`);
+    }
+  };
+  const verifyNamed = ({ name, location }: StoredLog): Promise<void> =>
+    isUrl(source)
+      ? verify(location, name)
+      : whileLocked(systemDisk, source, () => verify(location, name));
+  if (log === undefined && !all) await verify(source);
+  const logs = await logsIn(source, signal);
+  if (log !== undefined) return verifyNamed(selectLog(logs, log, source));
+  if (!all) {
+    return warnOfOmitted(
+      logs.map(({ name }) => name),
+      'were not verified',
+    );
+  }
+  const failures = new LogFailures();
+  await failures.attempt(undefined, () => verify(source));
+  for (const each of logs) await failures.attempt(each.name, () => verifyNamed(each));
+  failures.check('verify');
 }
 
 async function verifySource(

@@ -16,6 +16,7 @@ import { BadObject } from './archived-log.js';
 import { LogCopy } from './backup.js';
 import type { LineageEnvironment } from './lineage.js';
 import { beginRestoredLineage } from './lineage.js';
+import type { RestoreTarget } from './restore-directory.js';
 import { inRestoreDirectory } from './restore-directory.js';
 import type { OnProgress } from './verify-directory.js';
 
@@ -25,9 +26,7 @@ export interface RestorePoint {
   readonly timeMs?: number;
 }
 
-export interface RestoreOptions {
-  readonly id: string;
-  readonly clusterName: string;
+export interface RestoreOptions extends RestoreTarget {
   /** Required if the archive contains several lineages. */
   readonly lineage?: number;
   /** Gives up the log before the first base at or after this offset. */
@@ -76,6 +75,7 @@ export async function restoreArchive(
     const start = await coldStart(log, state, localOffset, options);
     const { lineage } = log.names;
     const archive = { url: store.url, lineage, start, evict: null };
+    await options.beforeCompletion?.(state.catalogue);
     await beginRestoredLineage(
       environment,
       directory,

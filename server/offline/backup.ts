@@ -12,6 +12,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import type { Disk } from '../disk/disk.js';
 import { checkEmpty } from '../identity/directory.js';
+import { replicasDirectoryName } from '../identity/replica-label.js';
 import { checkName } from '../settings/options.js';
 import type { BackupManifest } from '../log/backup-manifest.js';
 import { loadManifest, saveManifest } from '../log/backup-manifest.js';
@@ -24,6 +25,7 @@ import type { LineageEnvironment } from './lineage.js';
 import { beginRestoredLineage } from './lineage.js';
 import type { OfflineEnvironment } from './offline-log.js';
 import { OfflineLog } from './offline-log.js';
+import type { RestoreTarget } from './restore-directory.js';
 import { inRestoreDirectory } from './restore-directory.js';
 
 /** The log that is copied. */
@@ -61,12 +63,12 @@ export class LogCopy {
     try {
       const known = await loadManifest(disk, directory);
       if (known === undefined) {
-        await checkEmpty(disk, directory, new Set(['lock']));
+        await checkEmpty(disk, directory, new Set(['lock', replicasDirectoryName]));
         await saveManifest(disk, directory, source);
       } else if (known.clusterId !== source.clusterId) {
         throw new LogLogError(
           'WRONG_CLUSTER',
-          `${directory} has a backup of another cluster, ${known.clusterName}; use an empty directory`,
+          `${directory} has a backup of another cluster, ${known.clusterName}, or of a deleted log; use an empty directory`,
         );
       }
       return await LogCopy.#open(environment, directory, source, release);
@@ -158,7 +160,7 @@ export async function restoreBackup(
   environment: LineageEnvironment,
   backup: string,
   directory: string,
-  { id, clusterName }: { readonly id: string; readonly clusterName: string },
+  { id, clusterName, beforeCompletion }: RestoreTarget,
 ): Promise<number> {
   const { disk } = environment;
   checkName('id (--id)', id);
@@ -182,6 +184,7 @@ export async function restoreBackup(
     }
     const { clusterId, segmentBytesMax } = source;
     const cluster = { clusterId, segmentBytesMax, clusterName, nodeId: id };
+    await beforeCompletion?.(copy.state.catalogue);
     await beginRestoredLineage(environment, directory, cluster);
     return endOffset;
   });

@@ -66,25 +66,46 @@ export async function recoverNode(
   const { disk } = environment;
   const lock = await disk.lock(directory);
   try {
-    const identity = await loadIdentity(disk, directory);
-    if (identity === undefined) {
-      const reason = `data directory ${directory} has no identity; check --data`;
-      throw new LogLogError('DATA_CORRUPT', reason);
-    }
-    if (identity.nodeId !== id) {
-      const reason = `data directory ${directory} belongs to node ${identity.nodeId}, not to ${id}`;
-      throw new LogLogError('WRONG_NODE', `${reason}; check --id and --data`);
-    }
-    if (identity.clusterName !== lostCluster) {
-      throw new LogLogError(
-        'WRONG_CLUSTER',
-        `data directory ${directory} belongs to cluster ${identity.clusterName}, not to ` +
-          `${lostCluster}; nothing was changed`,
-      );
-    }
+    const identity = await ownIdentity(disk, directory, id, lostCluster);
     return await beginLineage(environment, directory, identity);
   } finally {
     await lock.release();
+  }
+}
+
+/** Throws DATA_CORRUPT, and as `checkOwner`. */
+export async function ownIdentity(
+  disk: Disk,
+  directory: string,
+  id: NodeId,
+  clusterName: string,
+): Promise<Identity> {
+  const identity = await loadIdentity(disk, directory);
+  if (identity === undefined) {
+    const reason = `data directory ${directory} has no identity; check --data`;
+    throw new LogLogError('DATA_CORRUPT', reason);
+  }
+  checkOwner(directory, identity, id, clusterName);
+  return identity;
+}
+
+/** Throws WRONG_NODE or WRONG_CLUSTER. */
+export function checkOwner(
+  directory: string,
+  identity: Identity,
+  id: NodeId,
+  clusterName: string,
+): void {
+  if (identity.nodeId !== id) {
+    const reason = `data directory ${directory} belongs to node ${identity.nodeId}, not to ${id}`;
+    throw new LogLogError('WRONG_NODE', `${reason}; check --id and --data`);
+  }
+  if (identity.clusterName !== clusterName) {
+    throw new LogLogError(
+      'WRONG_CLUSTER',
+      `data directory ${directory} belongs to cluster ${identity.clusterName}, not to ` +
+        `${clusterName}; nothing was changed`,
+    );
   }
 }
 

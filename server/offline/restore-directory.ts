@@ -7,11 +7,23 @@ import type { Disk } from '../disk/disk.js';
 import { createSlots } from '../disk/slot-file.js';
 import { checkEmpty } from '../identity/directory.js';
 import { hasIdentityOf, restoringIdentity } from '../identity/migration-state.js';
+import { replicasDirectoryName } from '../identity/replica-label.js';
+import type { Catalogue } from '../log/catalogue.js';
 import { segmentsIn } from '../log/segment.js';
+
+export interface RestoreTarget {
+  readonly id: string;
+  readonly clusterName: string;
+  /** Restores named logs. It runs under the lock, before a node can start on the directory. */
+  readonly beforeCompletion?: (catalogue: Catalogue) => Promise<void>;
+}
 
 const restoredFile = /^(base-(\d{16}-[ab]|install)|checkpoint-\d{16}|hard-state|truncation)$/;
 
-/** Runs `restore` in a locked directory that is empty or holds an unfinished restore, which is discarded. */
+/**
+ * Runs `restore` in a locked directory that is empty or holds an unfinished restore, which is discarded.
+ * Replicas of named logs are kept.
+ */
 export async function inRestoreDirectory<T>(
   disk: Disk,
   directory: string,
@@ -23,7 +35,7 @@ export async function inRestoreDirectory<T>(
     if (await hasIdentityOf(disk, directory, restoringIdentity)) {
       await discard(disk, directory);
     } else {
-      await checkEmpty(disk, directory, new Set(['lock']));
+      await checkEmpty(disk, directory, new Set(['lock', replicasDirectoryName]));
       await createSlots(disk, directory, restoringIdentity, {});
     }
     return await restore();
@@ -34,7 +46,11 @@ export async function inRestoreDirectory<T>(
 
 async function discard(disk: Disk, directory: string): Promise<void> {
   const files = (await disk.list(directory)).filter((name) => restoredFile.test(name));
-  await checkEmpty(disk, directory, new Set([...files, 'identity', 'lock', 'log']));
+  await checkEmpty(
+    disk,
+    directory,
+    new Set([...files, 'identity', 'lock', 'log', replicasDirectoryName]),
+  );
   const segments = segmentsIn(directory);
   await disk.makeDirectory(segments);
   for (const name of await disk.list(segments)) await disk.remove(join(segments, name));
