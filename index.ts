@@ -244,9 +244,12 @@ export class Node extends EventEmitter<NodeEvents> {
    * await node.stop();
    * ```
    */
-  stop(): Promise<void> {
-    const stop = (): Promise<void> => this.#server.stop();
-    return this.#sharedClient?.close().finally(stop) ?? stop();
+  async stop(): Promise<void> {
+    try {
+      if (this.#sharedClient !== undefined) await this.#sharedClient.close();
+    } finally {
+      await this.#server.stop();
+    }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -56,7 +56,7 @@ export class LogFailures {
   /** Throws with the code of the first failure, if there was one. */
   check(verb: string): void {
     const [cause] = this.#failures.values();
-    if (cause === undefined) return;
+    if (this.#failures.size === 0) return;
     if (!(cause instanceof LogLogError)) throw cause;
     const message = `could not ${verb} ${[...this.#failures.keys()].join(', ')}; see the warnings above`;
     throw new LogLogError(cause.code, message, { cause });

@@ -19,6 +19,7 @@ export const accessMutations: readonly Mutation[] = [
   breaks('rights are asked for', 'any-log', 'lets a client use the logs of others', [
     'if (log !== undefined) checkLog(rules, right, log);',
     '',
+    'demand',
   ]),
   breaks('rights are asked for', 'list-every-log', 'lists the logs of others', [
     'logs: logs.filter(isVisible),',
