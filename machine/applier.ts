@@ -21,6 +21,7 @@ import type { MachineOptions } from './machine-options.js';
 import type { Snapshots } from './snapshots.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
+import type { Watches } from './watches.js';
 
 /** Commands are applied for so long before other work of the process gets its turn. */
 const turnMsMax = 2;
@@ -46,6 +47,7 @@ export interface ApplierParts<Result, State> {
   readonly barrier: Barrier;
   readonly snapshots: Snapshots<State>;
   readonly comparison: Comparison;
+  readonly watches: Watches;
   /** Aborted when the machine is closed. */
   readonly signal: AbortSignal;
   readonly appendSkip: (offset: number) => Promise<void>;
@@ -138,7 +140,8 @@ export class Applier<Result, State> {
   }
 
   async #rebuild(lineage: number | undefined): Promise<void> {
-    const { barrier, snapshots, signal } = this.#parts;
+    const { barrier, snapshots, watches, signal } = this.#parts;
+    watches.setRebuilding(true);
     barrier.reset(0, lineage);
     this.#stopBackgroundWork();
     const { version, skipped } = await snapshots
@@ -149,6 +152,7 @@ export class Applier<Result, State> {
     this.#metadata = { lineage, version };
     this.#skipped = skipped;
     this.#mustRebuild = false;
+    watches.setRebuilding(false);
   }
 
   /** After a trim past the machine's cursor, a store of the old lineage may be the only copy of the state. */
@@ -288,11 +292,13 @@ export class Applier<Result, State> {
   }
 
   #commit(entry: Entry, metadata: StateMetadata): Promise<void> | undefined {
-    const { options, client, comparison } = this.#parts;
+    const { options, client, comparison, watches } = this.#parts;
     comparison.changed();
     this.#flushTimer ??= client.environment.clock.after(flushDelayMs, () => void this.#flush());
     try {
-      return this.#advance(entry.end, metadata);
+      const written = this.#advance(entry.end, metadata);
+      watches.committed();
+      return written;
     } catch (error) {
       if (error instanceof CommitRejected)
         throw new FailedCommand(options.name, entry, error.cause);

@@ -92,6 +92,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   #failure: LogLogError | null = null;
   /** Values before the change that is being made; null while there is none. */
   #undo: Map<string, StoredValue | undefined> | null = null;
+  #lastUndo: ReadonlyMap<string, unknown> = new Map();
   /** At most a snapshot and a digest. */
   readonly #copies = new Set<Copying>();
 
@@ -186,6 +187,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
       const result = change();
       // `apply` may have caught the error of a read, and taken a path that other replicas do not take.
       if (this.#failure !== null) throw this.#failure;
+      this.#lastUndo = undo;
       return result;
     } catch (error) {
       for (const [key, before] of undo) this.#put(key, before);
@@ -193,6 +195,11 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     } finally {
       this.#undo = null;
     }
+  }
+
+  /** The keys that the last successful transaction set or deleted. */
+  changedKeys(): Iterable<string> {
+    return this.#lastUndo.keys();
   }
 
   advance(offset: number, metadata = this.metadata): Promise<void> | undefined {

@@ -22,6 +22,8 @@ import { machineOptionTypes, openStore } from './machine-options.js';
 import { PendingCommands } from './pending-commands.js';
 import { Snapshots } from './snapshots.js';
 import type { StateStore } from './state-store.js';
+import type { StateChange, WatchOptions } from './watches.js';
+import { Watches, watchOptionTypes } from './watches.js';
 
 /** A node in this process, or a client of a cluster elsewhere. */
 export type MachineLog =
@@ -81,6 +83,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   readonly #barrier: Barrier;
   readonly #snapshots: Snapshots<State>;
   readonly #applier: Applier<Result, State>;
+  readonly #watches: Watches;
   readonly #logger: Logger | undefined;
   readonly #scope: Scope;
   readonly #following: Promise<void>;
@@ -148,6 +151,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#scope = new Scope(clock, `machine ${options.name}`, {});
     this.#logger = options.logger ?? ('client' in log ? log.logger : client.environment.logger);
     this.#barrier = new Barrier(() => client.end());
+    this.#watches = new Watches(store);
     this.#snapshots = new Snapshots({
       client,
       codec,
@@ -179,6 +183,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       session: this.#session,
       barrier: this.#barrier,
       snapshots: this.#snapshots,
+      watches: this.#watches,
       signal: this.#scope.signal,
       appendSkip: (offset) => this.#append('skip', String(offset)),
       onResult: (number, result) => this.#pending.resolve(number, result),
@@ -186,7 +191,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       onStopped: (reason) => this.#stop(reason),
       onResumed: () => this.#resume(),
     });
-    this.#following = this.#applier.run();
+    this.#following = this.#applier.run().then(() => this.#watches.close());
   }
 
   get name(): string {
@@ -237,6 +242,26 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     checkOptions('barrier', options, callOptionTypes);
     this.#checkRunning();
     await this.#within('the barrier', options, () => this.#barrier.pass());
+  }
+
+  /**
+   * Yields once at the start, and then after this replica has applied changes, whichever node submitted them. Changes
+   * during the loop body are merged into the next notification, so read the current values from `store`. The loop ends
+   * when the machine is closed, and throws if it stops.
+   *
+   * ```js
+   * const target = (counter.store.get('value') ?? 0) + 1;
+   * const submitted = counter.submit('1');
+   * for await (const { keys } of counter.watch({ prefix: 'value' })) {
+   *   console.log('changed:', keys ?? 'anything');
+   *   if (counter.store.get('value') >= target) break;
+   * }
+   * await submitted;
+   * ```
+   */
+  watch(options: WatchOptions = {}): AsyncGenerator<StateChange, void> {
+    checkOptions('watch', options, watchOptionTypes);
+    return this.#watches.watch(options, () => this.#stopped?.reason);
   }
 
   /**
@@ -358,6 +383,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#stopped = { reason, over: this.#stopped?.over ?? deferred() };
     this.#barrier.fail(reason);
     this.#pending.abort(reason);
+    this.#watches.wake();
     this.#logger?.error(
       { machine: this.name, code: reason.code, reason: reason.message },
       'state machine stopped',

@@ -3,7 +3,6 @@
 // A worker takes a job for a while. If it finishes, the job is gone. If it fails or dies, another worker gets the job,
 // and after three attempts the job is set aside for a person to look at.
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Machine, Node } from '@loglog/loglog';
 
 const attemptsMax = 3;
@@ -26,6 +25,7 @@ function apply({ command, time, offset, store }) {
     store.delete(key);
     again(/** @type {Job} */ (job));
   }
+  if (type === 'expire') return null;
   if (type === 'add') {
     const job = { id: padded(offset), text, attempts: 0 };
     store.set(`ready/${job.id}`, job);
@@ -63,13 +63,46 @@ const queue = await Machine.open(node, { name: 'jobs', apply });
 /** @param {object} command */
 const submit = (command) => queue.submit(JSON.stringify(command));
 
+/** @param {string} prefix */
+const firstKey = (prefix) => [...queue.store.entries({ prefix, limit: 1 })][0]?.[0];
+
+/** Only a command can expire a lease, so this submits one when the earliest lease is due. */
+async function expireLeases() {
+  /** @type {NodeJS.Timeout | undefined} */
+  let timer;
+  let isOpen = true;
+  const schedule = () => {
+    clearTimeout(timer);
+    const deadline = isOpen ? firstKey('leased/')?.split('/')[1] : undefined;
+    if (deadline === undefined) return;
+    // By the leader's clock, the lease may not be due yet.
+    const expire = () => void submit({ type: 'expire' }).then(schedule, schedule);
+    timer = setTimeout(expire, Math.max(10, Number(deadline) - Date.now()));
+  };
+  for await (const _ of queue.watch({ prefix: 'leased/' })) schedule();
+  isOpen = false;
+  clearTimeout(timer);
+}
+
 /**
+ * Sleeps until a job is ready, whichever node has added it. A real worker would not stop when the queue is empty.
  * @param {string} name
  * @param {(text: string) => void} work
  */
 async function worker(name, work) {
-  const job = await submit({ type: 'take', leaseMs: 500 });
-  if (job === null) return false;
+  for await (const _ of queue.watch({ prefix: 'ready/' })) {
+    if (firstKey('ready/') !== undefined) await runJob(name, work);
+    else if (firstKey('leased/') === undefined) return;
+  }
+}
+
+/**
+ * @param {string} name
+ * @param {(text: string) => void} work
+ */
+async function runJob(name, work) {
+  const job = await submit({ type: 'take', leaseMs: 30_000 });
+  if (job === null) return;
   try {
     work(job.text);
     const isMine = (await submit({ type: 'done', lease: job.lease })) !== null;
@@ -78,7 +111,6 @@ async function worker(name, work) {
     console.log(`${name}: ${job.text} has failed: ${/** @type {Error} */ (error).message}`);
     await submit({ type: 'fail', lease: job.lease });
   }
-  return true;
 }
 
 for (const text of ['send the invoice', 'divide by zero']) await submit({ type: 'add', text });
@@ -86,16 +118,15 @@ for (const text of ['send the invoice', 'divide by zero']) await submit({ type: 
 // Anna takes the first job, and dies before she has done it.
 const lost = await submit({ type: 'take', leaseMs: 500 });
 console.log(`anna: takes '${lost.text}', and is never seen again`);
-await sleep(600);
 
-while (
-  await worker('bert', (text) => {
-    if (text === 'divide by zero') throw new Error('no result');
-  })
-);
+const expiring = expireLeases();
+await worker('bert', (text) => {
+  if (text === 'divide by zero') throw new Error('no result');
+});
 for (const [, job] of queue.store.entries({ prefix: 'dead/' })) {
   console.log(`set aside: ${/** @type {Job} */ (job).text}`);
 }
 
 await queue.close();
+await expiring;
 await node.stop();

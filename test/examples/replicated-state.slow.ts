@@ -17,12 +17,13 @@ t.test('job-queue: a job of a dead worker is done by another', async (t) => {
   const { status, stdout, stderr } = await resultOf(await runExample(t, 'job-queue/queue.js'));
   t.equal(stderr, '');
   t.equal(status, 0);
-  t.same(stdout.toString().trim().split('\n'), [
+  // The lease can expire at any point during the other job.
+  t.same(stdout.toString().trim().split('\n').sort(), [
     "anna: takes 'send the invoice', and is never seen again",
+    'bert: divide by zero has failed: no result',
+    'bert: divide by zero has failed: no result',
+    'bert: divide by zero has failed: no result',
     'bert: send the invoice is done',
-    'bert: divide by zero has failed: no result',
-    'bert: divide by zero has failed: no result',
-    'bert: divide by zero has failed: no result',
     'set aside: divide by zero',
   ]);
 });

@@ -1,0 +1,118 @@
+/** Tells the application that the state has changed. Changes that a loop has not taken yet are merged, not queued. */
+import type { OptionTypes } from '../common/option-types.js';
+import { optionTypes } from '../common/option-types.js';
+import { LogLogError } from '../proto/errors.js';
+import { KeyValueStore } from './key-value-store.js';
+import type { StateStore } from './state-store.js';
+
+/** Keys in one notification. */
+export const changedKeysMax = 10_000;
+
+export interface WatchOptions {
+  /** Reports only changes of keys that start with it. Requires the key-value store. */
+  readonly prefix?: string | undefined;
+  /** Aborting it ends the loop. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export const watchOptionTypes: OptionTypes<WatchOptions> = {
+  prefix: optionTypes.text,
+  signal: optionTypes.signal,
+};
+
+export interface StateChange {
+  /**
+   * The keys that were set or deleted since the last notification. Undefined if anything may have changed: in the first
+   * notification, after the store was rebuilt, beyond 10,000 keys, and for other stores.
+   */
+  readonly keys: readonly string[] | undefined;
+}
+
+interface Watch {
+  readonly prefix: string;
+  keys: Set<string> | undefined;
+  wake?: (() => void) | undefined;
+}
+
+export class Watches {
+  readonly #store: StateStore<unknown>;
+  readonly #watches = new Set<Watch>();
+  #isRebuilding = false;
+  #isClosed = false;
+
+  constructor(store: StateStore<unknown>) {
+    this.#store = store;
+  }
+
+  /** `failure` is checked after every `wake`. */
+  async *watch(
+    { prefix = '', signal }: WatchOptions,
+    failure: () => LogLogError | undefined,
+  ): AsyncGenerator<StateChange, void> {
+    if (prefix !== '' && !(this.#store instanceof KeyValueStore)) {
+      throw new LogLogError(
+        'INVALID_ARGUMENT',
+        'option prefix of watch requires the key-value store; omit it',
+      );
+    }
+    const watch: Watch = { prefix, keys: undefined };
+    const onAbort = (): void => wake(watch);
+    this.#watches.add(watch);
+    signal?.addEventListener('abort', onAbort);
+    try {
+      while (!signal?.aborted) {
+        const reason = failure();
+        if (reason !== undefined) throw reason;
+        if (this.#isClosed) return;
+        const { keys } = watch;
+        if (keys?.size === 0 || this.#isRebuilding) {
+          await new Promise<void>((resolve) => (watch.wake = resolve));
+          continue;
+        }
+        watch.keys = new Set();
+        yield { keys: keys && [...keys] };
+      }
+    } finally {
+      signal?.removeEventListener('abort', onAbort);
+      this.#watches.delete(watch);
+    }
+  }
+
+  /** A command or migration has been applied. */
+  committed(): void {
+    if (this.#watches.size === 0) return;
+    if (!(this.#store instanceof KeyValueStore)) return this.#invalidate();
+    for (const key of this.#store.changedKeys()) {
+      for (const watch of this.#watches) {
+        if (watch.keys === undefined || !key.startsWith(watch.prefix)) continue;
+        if (watch.keys.add(key).size > changedKeysMax) watch.keys = undefined;
+        wake(watch);
+      }
+    }
+  }
+
+  /** Notifications are held back while the store is incomplete. */
+  setRebuilding(isRebuilding: boolean): void {
+    this.#isRebuilding = isRebuilding;
+    this.#invalidate();
+  }
+
+  wake(): void {
+    this.#watches.forEach(wake);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.wake();
+  }
+
+  #invalidate(): void {
+    for (const watch of this.#watches) watch.keys = undefined;
+    this.wake();
+  }
+}
+
+function wake(watch: Watch): void {
+  watch.wake?.();
+  watch.wake = undefined;
+}
