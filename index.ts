@@ -44,7 +44,22 @@ export { sqliteStore } from './machine/sqlite-store.js';
 export type { SqliteDatabase } from './machine/sqlite-store.js';
 export type { StateMetadata, StateStore } from './machine/state-store.js';
 export type { NodeOptions, VerifyReport } from './server/index.js';
-export type { Permission, StreamAccess } from './streams/http/gateway.js';
+export type { StateChange, WatchOptions } from './machine/watches.js';
+export type {
+  StreamAppendOptions,
+  StreamChunk,
+  StreamConsumer,
+  StreamCreateOptions,
+  StreamForkOptions,
+  StreamInfo,
+  StreamListOptions,
+  StreamPipeOptions,
+  StreamReadOptions,
+  StreamState,
+} from './streams/api/call-arguments.js';
+export type { Permission, StreamAccess } from './streams/http/http-context.js';
+export type { ListedStream } from './streams/service/lookup-operations.js';
+export type { Reducer } from './streams/service/reducer.js';
 export type { HandlerOptions, StreamsOptions } from './streams/streams.js';
 export { Streams } from './streams/streams.js';
 

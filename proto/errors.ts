@@ -124,6 +124,14 @@ export const errorCodes = {
   KEY_REUSED: facts('ALREADY_EXISTS', 'no', 'conflict'),
   /** `apply` threw for the command at offset `end`. Fix it and restart, or skip the command. */
   MACHINE_STOPPED: facts('FAILED_PRECONDITION', 'no', 'failed'),
+  /** The stream does not exist, was deleted or has expired. Create it. */
+  STREAM_NOT_FOUND: facts('NOT_FOUND', 'no', 'failed'),
+  /** The stream is closed. Append to another stream, or to a fork. */
+  STREAM_CLOSED: facts('FAILED_PRECONDITION', 'no', 'conflict'),
+  /** The call conflicts with the stream's settings, producer sequence or limits. See the message. */
+  STREAM_CONFLICT: facts('FAILED_PRECONDITION', 'no', 'conflict'),
+  /** The stream's reducer threw, is missing, or cannot use the saved state. See the message and `cause`. */
+  REDUCER_FAILED: facts('FAILED_PRECONDITION', 'no', 'failed'),
 
   // Transient cluster conditions.
 

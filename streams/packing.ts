@@ -11,8 +11,11 @@ import type { PackCommand, PackItem } from './stream-command.js';
 import type { StreamRecord } from './stream-record.js';
 import { streamAt, streamKey } from './stream-record.js';
 
-/** The version of the machine's state from which packs are written. */
-export const tieredVersion = 2;
+export const tieringKey = 'tiering';
+
+export function isTiered(store: KeyValues): boolean {
+  return store.has(tieringKey);
+}
 
 /** Before this position, the stream's data is packed, belongs to its source, or is being removed. */
 export function hotStart({ packed, source, forks, start }: StreamRecord): number {

@@ -6,16 +6,23 @@
 import type { KeyValues } from '../machine/key-value-store.js';
 import type { Command } from '../machine/machine-options.js';
 import { LogLogError } from '../proto/errors.js';
+import { applyBinding, applyCheckpoint, inheritCheckpoint } from './checkpoints.js';
 import { appendBytes } from './chunks.js';
 import { positionFor } from './command-positions.js';
+import { applyConsumer } from './consumers.js';
 import { ColdData } from './extents.js';
 import { messagesIn } from './json-messages.js';
-import { applyPack, tieredVersion } from './packing.js';
+import { applyPack, isTiered, tieringKey } from './packing.js';
 import type { Reply } from './rejected.js';
 import { Rejected } from './rejected.js';
 import { expireStream, removeBeginning, removeStream, scheduleExpiry, sweep } from './removal.js';
-import type { AppendCommand, CreateCommand, StreamCommand } from './stream-command.js';
-import { decodeCommand } from './stream-command.js';
+import type {
+  AppendCommand,
+  CreateCommand,
+  ExtendedCommand,
+  StreamCommand,
+} from './stream-command.js';
+import { decodeCommand, extendedVersion } from './stream-command.js';
 import { isRepeated, lastSequence, recordRequest } from './stream-producers.js';
 import type { ProducerRequest, StreamRecord } from './stream-record.js';
 import { isJson, mediaType, offsetToken, streamAt, streamKey } from './stream-record.js';
@@ -52,6 +59,11 @@ const unresolved: Reply = {
   needsPosition: true,
 };
 
+const notUpgraded: Reply = {
+  status: 503,
+  message: 'the streams were restored to an earlier format; retry',
+};
+
 export function applyCommand({
   command: entry,
   time,
@@ -60,12 +72,42 @@ export function applyCommand({
   version = 1,
 }: Command & { readonly version?: number }): Applied {
   const { command, bytes } = decodeCommand(entry);
-  if (command.op === 'pack') {
-    // Before the upgrade, no cursor protects the pack from trimming.
-    const freed = version < tieredVersion ? 0 : applyPack(store, command, bytes, offset);
-    return { reply: { status: 204 }, changed: [], addedBytes: -freed, packer: command.packer };
+  switch (command.op) {
+    case 'pack': {
+      // Before tiering is enabled, no cursor protects the pack from trimming.
+      const freed = isTiered(store) ? applyPack(store, command, bytes, offset) : 0;
+      return { reply: { status: 204 }, changed: [], addedBytes: -freed, packer: command.packer };
+    }
+    case 'consumer':
+    case 'checkpoint':
+    case 'bind':
+    case 'tier': {
+      const reply = version < extendedVersion ? notUpgraded : applyExtended(store, command);
+      return { reply, changed: [], addedBytes: 0 };
+    }
+    default:
+      return applyToStream({ store, timeMs: time.getTime(), id: offset + 1, bytes }, command);
   }
-  const timeMs = time.getTime();
+}
+
+function applyExtended(store: KeyValues, command: ExtendedCommand): Reply {
+  try {
+    if ('id' in command && existingStream(store, command.path).id !== command.id) {
+      throw new Rejected(410, 'the offset belongs to a deleted stream; read again from -1');
+    }
+    if (command.op === 'consumer') applyConsumer(store, command);
+    else if (command.op === 'checkpoint') applyCheckpoint(store, command.id, command.checkpoint);
+    else if (command.op === 'bind') applyBinding(store, command);
+    else store.set(tieringKey, true);
+    return { status: 204 };
+  } catch (error) {
+    if (error instanceof Rejected) return error.reply;
+    throw error;
+  }
+}
+
+function applyToStream(step: Step, command: StreamCommand): Applied {
+  const { store, timeMs, bytes } = step;
   const changed = sweep(store, timeMs);
   changed.push(command.path);
   const stored = streamAt(store, command.path);
@@ -76,7 +118,7 @@ export function applyCommand({
     expireStream(store, command.source, timeMs);
   }
   try {
-    const reply = carryOut({ store, timeMs, id: offset + 1, bytes }, command, found);
+    const reply = carryOut(step, command, found);
     return { reply, changed, addedBytes: bytes.length };
   } catch (error) {
     if (error instanceof Rejected) return { reply: error.reply, changed, addedBytes: 0 };
@@ -119,7 +161,9 @@ export function existingStream(store: KeyValues, path: string): StreamRecord {
 function existing(stream: StreamRecord | undefined): StreamRecord {
   if (stream === undefined) throw new Rejected(404, 'stream not found; create it with PUT');
   if (!stream.isGone) return stream;
-  throw new Rejected(410, 'the stream was deleted; its forks are still readable');
+  throw new Rejected(410, 'the stream was deleted; its forks are still readable', {
+    code: 'STREAM_NOT_FOUND',
+  });
 }
 
 function write(store: KeyValues, path: string, stream: StreamRecord): StreamRecord {
@@ -143,6 +187,7 @@ function create(step: Step, command: CreateCommand): Reply {
   if (bytes.length > 0) appendBytes(store, id, cut, bytes);
   if (source !== undefined) {
     write(store, source.path, { ...source.stream, forks: source.stream.forks + 1 });
+    inheritCheckpoint(store, source.stream.id, id, cut);
   }
   const stream = write(store, path, {
     id,
@@ -286,7 +331,10 @@ function appendToClosed(
     producer.sequence === closedBy.sequence;
   if (isRepetition) return repeated(store, stream, producer);
   if (closes && bytes.length === 0 && producer === undefined) return { status: 204, stream };
-  throw new Rejected(409, 'the stream is closed and accepts no more appends', { stream });
+  throw new Rejected(409, 'the stream is closed and accepts no more appends', {
+    stream,
+    code: 'STREAM_CLOSED',
+  });
 }
 
 function repeated(store: KeyValues, stream: StreamRecord, { id, epoch }: ProducerRequest): Reply {

@@ -70,7 +70,54 @@ export interface PackCommand {
   readonly items: readonly PackItem[];
 }
 
-type AnyCommand = StreamCommand | PackCommand;
+export interface ConsumerCommand {
+  readonly op: 'consumer';
+  readonly path: string;
+  readonly id: number;
+  readonly name: string;
+  /** Undefined removes the consumer. */
+  readonly position: number | undefined;
+}
+
+/** The result of a reducer for the messages before `position`. */
+export interface Checkpoint {
+  readonly position: number;
+  /** With the version, identifies the reducer. */
+  readonly prefix: string;
+  readonly version: number;
+  /** JSON text. */
+  readonly state: string;
+}
+
+export interface CheckpointCommand {
+  readonly op: 'checkpoint';
+  readonly path: string;
+  readonly id: number;
+  readonly checkpoint: Checkpoint;
+}
+
+/** Records whether a prefix has a reducer. */
+export interface BindCommand {
+  readonly op: 'bind';
+  readonly prefix: string;
+  readonly isBound: boolean;
+}
+
+/** Enables tiering. */
+export interface TierCommand {
+  readonly op: 'tier';
+}
+
+/** Commands that LogLog 0.1.0 does not know. */
+export type ExtendedCommand = ConsumerCommand | CheckpointCommand | BindCommand | TierCommand;
+
+/**
+ * The machine version from which extended commands take effect. It stops replicas of 0.1.0, including those that start
+ * from a snapshot and would never see the commands.
+ */
+export const extendedVersion = 2;
+
+type AnyCommand = StreamCommand | PackCommand | ExtendedCommand;
 
 /** Raised when older nodes must not apply what newer ones write. */
 const version = 1;

@@ -6,9 +6,13 @@
  * | `stream/PATH`              | a `StreamRecord`                                          |
  * | `data/ID/@POSITION`        | bytes from this position on (chunks.ts, extents.ts)       |
  * | `data/ID/=PRODUCER`        | what a producer has appended last (stream-producers.ts)   |
+ * | `data/ID/#CONSUMER`        | the position of a named consumer (consumers.ts)           |
+ * | `data/ID/!`                | the reducer's state at the last trim (checkpoints.ts)     |
  * | `due/MILLISECONDS/ID`      | path of a stream that may expire at this time             |
  * | `old/ID`                   | position before which the data can go; null: all          |
  * | `pack/OFFSET`              | number of extents that refer to the pack at this offset   |
+ * | `reducers`                 | the prefixes that have a reducer                          |
+ * | `tiering`                  | true once tiering is enabled                              |
  */
 import type { KeyValues } from '../machine/key-value-store.js';
 

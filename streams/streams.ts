@@ -1,19 +1,48 @@
-/** Named streams of bytes over HTTP: the Durable Streams protocol on a log. */
+/** Named streams on a log: for application code, and over HTTP with the Durable Streams protocol. */
 import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
 import type { MachineLog } from '../machine/machine.js';
-import type { Gateway, Permission, StreamAccess } from './http/gateway.js';
-import type { RequestHandler } from './http/http.js';
-import { requestHandler } from './http/http.js';
+import type {
+  StreamAppended,
+  StreamAppendOptions,
+  StreamChunk,
+  StreamConsumer,
+  StreamContent,
+  StreamCreated,
+  StreamCreateOptions,
+  StreamForkOptions,
+  StreamInfo,
+  StreamListOptions,
+  StreamPipeOptions,
+  StreamPosition,
+  StreamReadOptions,
+  StreamState,
+} from './api/call-arguments.js';
+import { invalid } from './api/call-arguments.js';
+import { callError } from './api/call-errors.js';
+import * as calls from './api/direct-calls.js';
+import { list, read } from './api/direct-reads.js';
+import type { StreamSource } from './api/stream-pipe.js';
+import { pipe } from './api/stream-pipe.js';
+import type { HttpContext, Permission, StreamAccess } from './http/http-context.js';
+import type { Mount, RequestHandler } from './http/http.js';
+import { handleFetch, requestHandler } from './http/http.js';
 import { checkOrigins } from './http/origins.js';
-import { openGateway } from './http/open-gateway.js';
+import { RequestBodies } from './http/request-bodies.js';
+import type { Gateway } from './service/gateway.js';
+import type { ListedStream } from './service/lookup-operations.js';
+import { openGateway } from './service/open-gateway.js';
+import { performOn } from './service/operations.js';
+import type { ReducersByPrefix } from './service/reducer.js';
+import { checkedReducers } from './service/reducer.js';
+import { StreamService } from './service/stream-service.js';
 import { enableTiering } from './tiering/enable.js';
 
 export interface StreamsOptions {
   /** Where this node keeps the streams. Without it, they are in memory, and a restart reads the log again. */
   readonly directory?: string;
-  /** Authorizes every request, whether or not the stream exists. Without it, everything is allowed. */
+  /** Authorizes every HTTP request, whether or not the stream exists. Without it, everything is allowed. */
   readonly authorize?: (access: StreamAccess) => Permission | Promise<Permission>;
   /** How long a long poll waits for something new; 20 s by default. */
   readonly longPollMs?: number;
@@ -24,6 +53,8 @@ export interface StreamsOptions {
   readonly catchUpBytesMax?: number;
   /** With tiering, stream data beyond this size leaves the store; 128 MiB by default. */
   readonly hotBytes?: number;
+  /** Reducers for JSON streams, by path prefix; the longest prefix applies. See `state`. */
+  readonly reducers?: ReducersByPrefix;
   /** As for `Machine.open`. */
   readonly acceptLineage?: number;
   /** Logger for failed requests and for the state machine behind the streams. */
@@ -37,6 +68,7 @@ const streamsOptionTypes: OptionTypes<StreamsOptions> = {
   acceptLineage: optionTypes.number,
   catchUpBytesMax: optionTypes.limit,
   hotBytes: optionTypes.limit,
+  reducers: optionTypes.object,
   logger: optionTypes.object,
 };
 
@@ -82,9 +114,13 @@ const handlerOptionTypes: OptionTypes<HandlerOptions> = {
  * await streams.close();
  * await node.stop();
  * ```
+ *
+ * Examples of methods without imports continue with these `streams` and a JSON stream `orders`.
  */
 export class Streams {
   readonly #gateway: Gateway;
+  readonly #service: StreamService;
+  readonly #http: HttpContext;
 
   /**
    * Opens the streams of a cluster. `log` is a node in this process, or a client. Resolves when this node has every
@@ -106,13 +142,30 @@ export class Streams {
     checkOptions('Streams.open', options, streamsOptionTypes);
     const { directory, authorize = () => true, longPollMs = longPollMsDefault, logger } = options;
     const { catchUpBytesMax = catchUpBytesMaxDefault, hotBytes = hotBytesDefault } = options;
-    const settings = { longPollMs, catchUpBytesMax, hotBytes, authorize, logger };
+    const reducers = checkedReducers(options.reducers ?? {});
+    const settings = { hotBytes, logger };
     const gateway = await openGateway(log, settings, {
       acceptLineage: options.acceptLineage,
       ...(directory !== undefined && { directory }),
       ...(logger !== undefined && { logger }),
     });
-    return new Streams(gateway);
+    const service = new StreamService(performOn(gateway), gateway.parts, reducers);
+    const bodies = new RequestBodies();
+    const streams = new Streams(gateway, {
+      service,
+      bodies,
+      longPollMs,
+      catchUpBytesMax,
+      authorize,
+      logger,
+    });
+    try {
+      await service.reductions.bind();
+      return streams;
+    } catch (error) {
+      await streams.close();
+      throw callError(error);
+    }
   }
 
   /**
@@ -138,7 +191,9 @@ export class Streams {
     }
   }
 
-  private constructor(gateway: Gateway) {
+  private constructor(gateway: Gateway, http: HttpContext) {
+    this.#service = http.service;
+    this.#http = http;
     this.#gateway = gateway;
   }
 
@@ -159,17 +214,199 @@ export class Streams {
    * ```
    */
   handler(options: HandlerOptions = {}): RequestHandler {
-    checkOptions('handler', options, handlerOptionTypes);
-    const { base = '/v1/stream', origins } = options;
-    return requestHandler(
-      this.#gateway,
-      base.replace(/\/+$/, ''),
-      origins && checkOrigins(origins),
-    );
+    return requestHandler(this.#http, mountOf('handler', options));
   }
 
   /**
-   * Writes the streams to their directory, and ends live readers. The node goes on.
+   * Answers a standard `Request`, for Hono, Next.js and similar frameworks. It behaves like `handler`.
+   *
+   * ```js
+   * // With Hono: app.all('/v1/stream/*', (c) => streams.fetch(c.req.raw));
+   * const response = await streams.fetch(new Request('http://localhost/v1/stream/orders'));
+   * console.log(await response.json());
+   * ```
+   */
+  async fetch(request: Request, options: HandlerOptions = {}): Promise<Response> {
+    if (typeof request?.headers?.get !== 'function')
+      throw invalid(
+        'fetch requires a Request; for node:http use handler(), and with Hono pass c.req.raw',
+      );
+    return handleFetch(this.#http, mountOf('fetch', options), request);
+  }
+
+  /**
+   * Creates a stream. Rejects with STREAM_CONFLICT if it exists with other settings, or is closed.
+   *
+   * ```js
+   * await streams.create('chats/42', { contentType: 'text/plain', ttlSeconds: 3600 });
+   * ```
+   */
+  create(path: string, options: StreamCreateOptions = {}): Promise<StreamCreated> {
+    return calls.create(this.#service, path, options);
+  }
+
+  /**
+   * Creates a stream that shares the data of `source` up to an offset, without copying it.
+   *
+   * ```js
+   * const { nextOffset } = await streams.append('orders', { item: 'tea' });
+   * await streams.fork('orders', 'orders/draft', { at: nextOffset });
+   * ```
+   */
+  fork(source: string, path: string, options: StreamForkOptions = {}): Promise<StreamCreated> {
+    return calls.fork(this.#service, source, path, options);
+  }
+
+  /**
+   * Appends atomically, and resolves when the data is durable. Concurrent calls are not ordered; `pipe` is.
+   *
+   * ```js
+   * const { nextOffset } = await streams.append('orders', { item: 'tea' });
+   * await streams.append('orders', { item: 'milk' }, { expect: nextOffset });
+   * await streams.append('orders', { item: 'jam' }, { producer: { id: 'shop', epoch: 0, sequence: 0 } });
+   * ```
+   */
+  append(
+    path: string,
+    data: StreamContent,
+    options: StreamAppendOptions = {},
+  ): Promise<StreamAppended> {
+    return calls.append(this.#service, path, data, options);
+  }
+
+  /**
+   * Appends the items of `source` in order, and closes the stream unless `close` is false. If the source throws, its
+   * earlier items are stored and the stream stays open. With `expect`, any other append makes the pipe fail.
+   *
+   * ```js
+   * async function* tokens() {
+   *   yield* ['Hello', ', ', 'world'];
+   * }
+   * await streams.create('replies/1', { contentType: 'text/plain' });
+   * await streams.pipe('replies/1', tokens());
+   * ```
+   */
+  pipe(
+    path: string,
+    source: StreamSource,
+    options: StreamPipeOptions = {},
+  ): Promise<StreamPosition> {
+    return pipe(this.#service, path, source, options);
+  }
+
+  /**
+   * Reads everything that was acknowledged before the loop starts. With `follow`, continues until the stream is closed.
+   *
+   * ```js
+   * await streams.append('orders', { item: 'tea' });
+   * for await (const { messages, nextOffset } of streams.read('orders')) console.log(messages, nextOffset);
+   * ```
+   */
+  read<Message = unknown>(
+    path: string,
+    options: StreamReadOptions = {},
+  ): AsyncGenerator<StreamChunk<Message>, void> {
+    return read(this.#service, path, options);
+  }
+
+  /**
+   * A named, durable position in a stream.
+   *
+   * ```js
+   * const billing = streams.consumer('orders', 'billing');
+   * for await (const chunk of streams.read('orders', { from: await billing.position() })) {
+   *   console.log(chunk.messages);
+   *   await billing.save(chunk.nextOffset);
+   * }
+   * ```
+   */
+  consumer(path: string, name: string): StreamConsumer {
+    return calls.consumer(this.#service, path, name);
+  }
+
+  /**
+   * The result of the stream's reducer, and the offset from which to follow it.
+   *
+   * ```js
+   * import { connect, Streams } from '@loglog/loglog';
+   *
+   * const client = await connect('localhost:7600');
+   * const total = { version: 1, initial: 0, reduce: (sum, { price }) => sum + price };
+   * const streams = await Streams.open(client, { reducers: { 'carts/': total } });
+   * await streams.create('carts/7', { contentType: 'application/json' });
+   * await streams.append('carts/7', [{ price: 3 }, { price: 4 }]);
+   * const { state, nextOffset } = await streams.state('carts/7');
+   * await streams.trim('carts/7', nextOffset); // the state remains
+   * console.log(state);
+   * await streams.close();
+   * await client.close();
+   * ```
+   */
+  state<State = unknown>(path: string): Promise<StreamState<State>> {
+    return calls.state(this.#service, path);
+  }
+
+  /**
+   * Describes a stream, or resolves with undefined if it does not exist. This does not renew its TTL.
+   *
+   * ```js
+   * const { bytes, consumers } = await streams.inspect('orders');
+   * console.log(bytes, consumers);
+   * ```
+   */
+  inspect(path: string): Promise<StreamInfo | undefined> {
+    return calls.inspect(this.#service, path);
+  }
+
+  /**
+   * Lists streams in the order of their paths. The listing is not a snapshot.
+   *
+   * ```js
+   * for await (const { path, closed } of streams.list({ prefix: 'chats/' })) console.log(path, closed);
+   * ```
+   */
+  list(options: StreamListOptions = {}): AsyncGenerator<ListedStream, void> {
+    return list(this.#service, options);
+  }
+
+  /**
+   * Discards the data before an offset. If the stream has a reducer, its state is saved first.
+   *
+   * ```js
+   * const { nextOffset } = await streams.append('orders', { item: 'tea' });
+   * await streams.trim('orders', nextOffset);
+   * ```
+   */
+  trim(path: string, before: string): Promise<void> {
+    return calls.trim(this.#service, path, before);
+  }
+
+  /**
+   * Closes a stream permanently: appends are rejected, and live readers end at its tail.
+   *
+   * ```js
+   * await streams.create('jobs/7');
+   * await streams.closeStream('jobs/7');
+   * ```
+   */
+  closeStream(path: string): Promise<StreamPosition> {
+    return calls.close(this.#service, path);
+  }
+
+  /**
+   * Deletes a stream with its consumers and state. Its forks remain. Resolves with false if it did not exist.
+   *
+   * ```js
+   * await streams.delete('jobs/7');
+   * ```
+   */
+  delete(path: string): Promise<boolean> {
+    return calls.remove(this.#service, path);
+  }
+
+  /**
+   * Writes the streams to their directory, and ends live readers. The node keeps running. To close one stream, use
+   * `closeStream`.
    *
    * ```js
    * import { connect, Streams } from '@loglog/loglog';
@@ -181,10 +418,17 @@ export class Streams {
    * ```
    */
   async close(): Promise<void> {
+    this.#service.followers.close();
     await this.#gateway.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
+}
+
+function mountOf(call: string, options: HandlerOptions): Mount {
+  checkOptions(call, options, handlerOptionTypes);
+  const { base = '/v1/stream', origins } = options;
+  return { base: base.replace(/\/+$/, ''), origins: origins && checkOrigins(origins) };
 }

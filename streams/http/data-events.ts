@@ -1,45 +1,27 @@
 /** Encodes stream data as the `data:` fields of Server-Sent Events. */
-import type { StreamData } from '../chunks.js';
 import { asArray } from '../json-messages.js';
-import { readBytes } from '../stream-page.js';
+import { isText } from '../service/live-page.js';
+import type { StreamPage } from '../service/read-operations.js';
 import type { StreamRecord } from '../stream-record.js';
-import { isJson, offsetToken } from '../stream-record.js';
-import { isText, readLivePage } from './live-page.js';
-
-/** An event is longer only if a single append is. A slow reader keeps one in memory. */
-const eventBytesMax = 64 * 2 ** 10;
+import { isJson } from '../stream-record.js';
 
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const space = 0x20;
 const nextField = Buffer.from('\ndata:');
 
-export interface DataEvent {
-  /** Empty if there is no data to send. */
-  readonly fields: string;
-  readonly next: number;
-  readonly isUpToDate: boolean;
-}
+/** Readers at the same position share a page, which is encoded once. */
+const encoded = new WeakMap<StreamPage, string>();
 
-/** Caches the last event, because readers at the same position are served one after another. */
-export class DataEvents {
-  #last: (DataEvent & { readonly key: string }) | undefined;
-
-  read(store: StreamData, stream: StreamRecord, from: number): DataEvent {
-    if (from === stream.tail) return { fields: '', next: from, isUpToDate: true };
-    const key = `${offsetToken(stream, from)} ${stream.start} ${stream.tail} ${stream.isClosed}`;
-    if (this.#last?.key === key) return this.#last;
-    const { bytes, next, isUpToDate } = readLivePage(store, stream, from, eventBytesMax);
-    // The previous event has already delivered the CR of this CRLF as a line break.
-    const isInsideLineBreak =
-      isText(stream) &&
-      bytes[0] === lineFeed &&
-      from > stream.start &&
-      readBytes(store, stream, from - 1, from)[0] === carriageReturn;
-    const fields = fieldsOf(stream, bytes.subarray(isInsideLineBreak ? 1 : 0));
-    this.#last = { key, fields, next, isUpToDate };
-    return this.#last;
+/** Empty if there is no data to send. */
+export function dataFields(page: StreamPage): string {
+  let fields = encoded.get(page);
+  if (fields === undefined) {
+    // The previous event has already delivered the CR of a CRLF as a line break.
+    fields = fieldsOf(page.stream, page.bytes.subarray(page.isInsideLineBreak ? 1 : 0));
+    encoded.set(page, fields);
   }
+  return fields;
 }
 
 function fieldsOf(stream: StreamRecord, bytes: Buffer): string {

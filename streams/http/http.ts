@@ -3,17 +3,15 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import { isPlainName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
-import { jsonDepthMax, withoutByteOrderMark } from '../json-messages.js';
-import { checkJson } from '../json-syntax.js';
 import type { Reply } from '../rejected.js';
 import { Rejected } from '../rejected.js';
-import type { CreateCommand } from '../stream-command.js';
-import { isJson } from '../stream-record.js';
-import type { Gateway, StreamAccess } from './gateway.js';
+import { FetchResponder } from './fetch-adapter.js';
+import type { HttpContext, StreamAccess } from './http-context.js';
+import { accessOf, demand } from './http-context.js';
 import type { AllowedOrigins } from './origins.js';
 import { allowedMethods, applyCors, preflight, requestOrigin } from './origins.js';
-import { appendCommand, contentOf, createCommand, pathBelow } from './request-headers.js';
-import type { Answer } from './responses.js';
+import { appendCommand, createCommand, pathBelow } from './request-headers.js';
+import type { Answer, Responder } from './responses.js';
 import { answerOf, send } from './responses.js';
 import { reconnectLater } from './sse.js';
 import { list } from './stream-list.js';
@@ -34,40 +32,60 @@ const actions = {
   DELETE: 'delete',
 } as const;
 
-interface StreamRequest {
-  readonly gateway: Gateway;
+/** Where and for whom a handler serves the streams. */
+export interface Mount {
   readonly base: string;
-  readonly request: IncomingMessage;
-  readonly response: ServerResponse;
+  readonly origins: AllowedOrigins | undefined;
 }
 
-export function requestHandler(
-  gateway: Gateway,
-  base: string,
-  origins: AllowedOrigins | undefined,
-): RequestHandler {
-  const respond = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
-    let answer: Answer | undefined;
-    try {
-      applyCors(request, response, origins);
-      answer = await answerTo({ gateway, base, request, response });
-    } catch (error) {
-      // The client has disconnected.
-      if (request.errored) return;
-      const reply = replyToError(gateway, error);
-      const isTemporary = reply.status === 429 || reply.status === 503;
-      answer =
-        isTemporary && isSseReconnect(request) ? reconnectLater : answerOf(gateway.store, reply);
-    }
-    if (answer !== undefined && !response.headersSent) return send(response, answer);
-  };
+interface StreamRequest extends Mount {
+  readonly context: HttpContext;
+  readonly request: IncomingMessage;
+  readonly response: Responder;
+}
+
+export function requestHandler(context: HttpContext, mount: Mount): RequestHandler {
   // The compatibility API of node:http2 has everything that the handler uses.
-  return (request, response) => {
-    // Destroying the response with an error tells the client that the body is incomplete.
-    respond(request as IncomingMessage, response as ServerResponse).catch((error: Error) =>
-      response.destroy(error),
-    );
-  };
+  return (request, response) =>
+    handle(context, mount, request as IncomingMessage, response as ServerResponse);
+}
+
+export function handleFetch(
+  context: HttpContext,
+  mount: Mount,
+  request: Request,
+): Promise<Response> {
+  const responder = new FetchResponder(request);
+  if (!responder.destroyed) handle(context, mount, responder.req, responder);
+  return responder.response;
+}
+
+function handle(
+  context: HttpContext,
+  { base, origins }: Mount,
+  request: IncomingMessage,
+  response: Responder,
+): void {
+  // Destroying the response with an error tells the client that the body is incomplete.
+  respond({ context, base, origins, request, response }).catch((error: Error) =>
+    response.destroy(error),
+  );
+}
+
+async function respond(given: StreamRequest): Promise<void> {
+  const { context, origins, request, response } = given;
+  let answer: Answer | undefined;
+  try {
+    applyCors(request, response, origins);
+    answer = await answerTo(given);
+  } catch (error) {
+    // The client has disconnected.
+    if (request.errored) return;
+    const reply = replyToError(context, error);
+    const isTemporary = reply.status === 429 || reply.status === 503;
+    answer = isTemporary && isSseReconnect(request) ? reconnectLater : answerOf(reply);
+  }
+  if (answer !== undefined && !response.headersSent) return send(response, answer);
 }
 
 /** A path without a query, escapes or dot segments, which URL parsing would leave unchanged. */
@@ -96,24 +114,25 @@ function isSseReconnect(request: IncomingMessage): boolean {
 }
 
 async function answerTo(given: StreamRequest): Promise<Answer | undefined> {
-  const { gateway, base, request } = given;
-  const { method = '', headers } = request;
+  const { context, base, request } = given;
+  const { service } = context;
+  const { method = '' } = request;
   if (method === 'OPTIONS') return preflight(request);
   const target = targetOf(request);
   const name = pathBelow(base, plainPath.test(target) ? target : urlOf(request).pathname);
   if (name === undefined) throw new Rejected(404, `not found; streams are served under ${base}/`);
   if (name === '') {
     if (method === 'GET' || method === 'HEAD')
-      return list(gateway, request, urlOf(request).searchParams);
+      return list(context, request, urlOf(request).searchParams);
     return { status: 405, headers: { allow: 'GET, HEAD, OPTIONS' } };
   }
   if (!isMethod(method)) return { status: 405, headers: { allow: allowedMethods } };
-  const path = isPlainName(name) ? name : await gateway.resolve(name);
-  const access: StreamAccess = { action: actions[method], path, headers, request };
+  const path = isPlainName(name) ? name : await service.resolve(name);
+  const access = accessOf(request, actions[method], path);
   if (method === 'PUT') return create(given, access);
-  const permission = await gateway.authorize(access);
-  if (path.startsWith('__ds')) await checkNotReserved(gateway, path);
-  if (method === 'POST') return answerOf(gateway.store, await append(given, path));
+  const permission = await demand(context, access);
+  if (path.startsWith('__ds')) await service.checkNotReserved(path);
+  if (method === 'POST') return answerOf(await append(given, path));
   const reading: ReadRequest = { ...given, query: urlOf(request).searchParams, access, permission };
   switch (method) {
     case 'GET':
@@ -121,21 +140,22 @@ async function answerTo(given: StreamRequest): Promise<Answer | undefined> {
     case 'HEAD':
       return head(reading);
     case 'DELETE':
-      return answerOf(gateway.store, await gateway.submit({ op: 'delete', path }));
+      return answerOf(await service.perform('remove', { path }));
   }
 }
 
 async function create(given: StreamRequest, access: StreamAccess): Promise<Answer> {
-  const { gateway, base, request } = given;
+  const { context, base, request } = given;
+  const { service } = context;
   const url = urlOf(request);
   const requested = createCommand(request, base, access.path);
-  const source = requested.source && (await gateway.resolve(requested.source));
+  const source = requested.source && (await service.resolve(requested.source));
   const command = { ...requested, source };
-  await gateway.authorize({ ...access, source });
-  await checkNotReserved(gateway, access.path);
-  return gateway.bodies.with(request, async (body) => {
-    const reply = await gateway.submit(command, await initialContent(gateway, command, body));
-    const answer = answerOf(gateway.store, reply);
+  await demand(context, { ...access, source });
+  await service.checkNotReserved(access.path);
+  return context.bodies.with(request, async (body) => {
+    const reply = await service.perform('create', { path: access.path, command, bytes: body });
+    const answer = answerOf(reply);
     if (reply.stream === undefined || reply.status >= 300) return answer;
     const location = reply.status === 201 && { location: url.origin + url.pathname };
     const type = { 'content-type': reply.stream.contentType };
@@ -143,50 +163,28 @@ async function create(given: StreamRequest, access: StreamAccess): Promise<Answe
   });
 }
 
-/** A fork without Content-Type inherits it. The state machine then splits the JSON, but enforces no limits. */
-async function initialContent(
-  gateway: Gateway,
-  { contentType, source }: CreateCommand,
-  body: Buffer,
-): Promise<Buffer> {
-  const inherits = contentType === undefined && source !== undefined;
-  if (!inherits || body.length === 0) return contentOf(body, contentType);
-  if (!isJson((await gateway.find(source))?.contentType ?? '')) return body;
-  const text = withoutByteOrderMark(body);
-  checkJson(text, jsonDepthMax);
-  return text;
-}
-
-/** Section 6 of the protocol reserves `__ds`. Streams that an earlier release created there remain usable. */
-async function checkNotReserved(gateway: Gateway, path: string): Promise<void> {
-  if (!/^__ds(\/|$)/.test(path) || (await gateway.find(path)) !== undefined) return;
-  throw new Rejected(
-    501,
-    'the prefix __ds is reserved for subscriptions, which this server does not implement; use another path for streams',
+function append({ context, request }: StreamRequest, path: string): Promise<Reply> {
+  return context.bodies.with(request, (body) =>
+    context.service.append(appendCommand(request, path, body.length === 0), body),
   );
-}
-
-function append({ gateway, request }: StreamRequest, path: string): Promise<Reply> {
-  return gateway.bodies.with(request, (body) => {
-    const command = appendCommand(request, path, body.length === 0);
-    const bytes = contentOf(body, command.contentType);
-    if (body.length > 0 && bytes.length === 0) {
-      throw new Rejected(400, 'an append requires at least one message, got an empty array');
-    }
-    return gateway.append(command, bytes);
-  });
 }
 
 function isMethod(method: string): method is keyof typeof actions {
   return Object.hasOwn(actions, method);
 }
 
-function replyToError({ parts }: Gateway, error: unknown): Reply {
+function replyToError({ logger }: HttpContext, error: unknown): Reply {
   if (error instanceof Rejected) return error.reply;
+  if (error instanceof LogLogError && error.code === 'REDUCER_FAILED') {
+    if (error.cause !== undefined)
+      logger?.error({ reason: error.message, err: error.cause }, 'stream request failed');
+    // Not 5xx, which clients retry.
+    return { status: 409, message: `${error.code}: ${error.message}` };
+  }
   if (error instanceof LogLogError) {
-    parts.logger?.warn({ code: error.code, reason: error.message }, 'stream request failed');
+    logger?.warn({ code: error.code, reason: error.message }, 'stream request failed');
     return { status: 503, message: `${error.code}: ${error.message}` };
   }
-  parts.logger?.error({ err: error }, 'stream request failed');
+  logger?.error({ err: error }, 'stream request failed');
   return { status: 500, message: 'internal server error; see the server log' };
 }

@@ -1,9 +1,9 @@
 /** The origin of a request, and cross-origin access (CORS). */
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
 import { LogLogError } from '../../proto/errors.js';
 import { Rejected } from '../rejected.js';
-import type { Answer } from './responses.js';
+import type { Answer, Responder } from './responses.js';
 import { withVary } from './responses.js';
 
 /** Origins such as `https://app.example.com`, or `*` for all. */
@@ -25,6 +25,7 @@ const exposedHeaders = [
   'Producer-Received-Seq',
   'ETag',
   'Location',
+  'Link',
   'Retry-After',
 ].join(', ');
 
@@ -60,7 +61,7 @@ export function requestOrigin({ headers, socket }: IncomingMessage): string {
 /** Sets the CORS headers. Throws 403 for an origin that is not allowed, because a simple POST has no preflight. */
 export function applyCors(
   request: IncomingMessage,
-  response: ServerResponse,
+  response: Responder,
   origins: AllowedOrigins | undefined,
 ): void {
   // Browsers send Origin with every POST, and its response is not cached for others.
@@ -102,7 +103,7 @@ export function preflight({ headers }: IncomingMessage): Answer {
 }
 
 /** True if CORS middleware has restricted the origins. When it refuses one, it sets only `Vary`. */
-function hasOriginPolicy(response: ServerResponse): boolean {
+function hasOriginPolicy(response: Responder): boolean {
   const allowed = response.getHeader('access-control-allow-origin');
   if (allowed !== undefined) return allowed !== '*';
   return /(^|,)\s*origin\s*(,|$)/i.test(String(response.getHeader('vary')));

@@ -1,9 +1,8 @@
 /** Reads the bodies of requests, without more memory than there is for them. */
 import type { IncomingMessage } from 'node:http';
 import { Rejected } from '../rejected.js';
-
-/** An append must fit into one entry of the log. */
-export const requestBytesMax = 15 * 2 ** 20;
+import { appendBytesMax } from '../stream-limits.js';
+import { FetchRequest } from './fetch-adapter.js';
 
 /** Above this, the sockets of new requests are not read until there is room. */
 const bytesAtOnce = 64 * 2 ** 20;
@@ -22,7 +21,7 @@ export class RequestBodies {
     request: IncomingMessage,
     use: (body: Buffer) => Promise<Result>,
   ): Promise<Result> {
-    if (Number(request.headers['content-length'] ?? 0) > requestBytesMax) throw tooLarge();
+    if (Number(request.headers['content-length'] ?? 0) > appendBytesMax) throw tooLarge();
     checkEncoding(request);
     if (this.#bytes > bytesAtOnce) await this.#room();
     const kept = keptBody(request);
@@ -35,7 +34,7 @@ export class RequestBodies {
       length += chunk.length;
       this.#bytes += chunk.length;
       chunks.push(chunk);
-      if (length > requestBytesMax) problem = tooLarge();
+      if (length > appendBytesMax) problem = tooLarge();
       else if (this.#bytes > bytesMax)
         problem = new Rejected(
           503,
@@ -97,7 +96,9 @@ function checkEncoding({ headers }: IncomingMessage): void {
  * numbers, duplicate keys and incomplete characters. The status is 4xx because clients retry 5xx without reporting it.
  */
 function keptBody(request: IncomingMessage): Buffer | undefined {
-  if (!request.readableDidRead && request.readableEncoding === null) return undefined;
+  const isUsed =
+    request instanceof FetchRequest ? request.original.bodyUsed : request.readableDidRead;
+  if (!isUsed && request.readableEncoding === null) return undefined;
   const { rawBody, body } = request as { rawBody?: unknown; body?: unknown };
   const kept = [rawBody, body].find((each) => Buffer.isBuffer(each));
   if (kept !== undefined) return kept;
@@ -110,6 +111,6 @@ function keptBody(request: IncomingMessage): Buffer | undefined {
 function tooLarge(): Rejected {
   return new Rejected(
     413,
-    `the request body exceeds the limit of ${requestBytesMax} bytes; split the append`,
+    `the request body exceeds the limit of ${appendBytesMax} bytes; split the append`,
   );
 }

@@ -1,18 +1,10 @@
 /** Turns the headers of a request into a command, and rejects what does not depend on any stream. */
 import type { IncomingMessage } from 'node:http';
 import { parseIsoTime, parseRfc3339 } from '../../common/parse/time.js';
-import { jsonDepthMax, messagesIn, withoutByteOrderMark } from '../json-messages.js';
 import { Rejected } from '../rejected.js';
 import type { AppendCommand, CreateCommand } from '../stream-command.js';
 import type { ProducerRequest } from '../stream-record.js';
-import { isJson } from '../stream-record.js';
-
-/** Of a path, a type and a `Stream-Seq`. */
-const textBytesMax = 1024;
-const producerBytesMax = 256;
-
-/** About 317 years. */
-const ttlDigitsMax = 10;
+import { nameBytesMax, textBytesMax, ttlSecondsMax } from '../stream-limits.js';
 
 /** The path of a URL below the base: `chat/1` of `/v1/stream/chat/1`. Undefined if it is elsewhere. */
 export function pathBelow(base: string, pathname: string): string | undefined {
@@ -86,13 +78,6 @@ export function appendCommand(
   };
 }
 
-/** JSON as messages, other bytes as they are. */
-export function contentOf(body: Buffer, contentType: string | undefined): Buffer {
-  return body.length > 0 && isJson(contentType ?? '')
-    ? messagesIn(withoutByteOrderMark(body), jsonDepthMax)
-    : body;
-}
-
 /** Undefined if there is none. */
 export function header(request: IncomingMessage, name: string): string | undefined {
   const value = request.headers[name];
@@ -116,7 +101,7 @@ function lifetime(request: IncomingMessage): Pick<CreateCommand, 'ttlSeconds' | 
     throw new Rejected(400, 'use Stream-TTL or Stream-Expires-At, not both');
   }
   if (ttl !== undefined) {
-    if (isWhole(ttl) && ttl.length <= ttlDigitsMax) return { ttlSeconds: Number(ttl) };
+    if (isWhole(ttl) && Number(ttl) <= ttlSecondsMax) return { ttlSeconds: Number(ttl) };
     throw new Rejected(
       400,
       `Stream-TTL must be an integer number of seconds, such as 3600, got '${ttl}'`,
@@ -154,8 +139,8 @@ function producerOf(request: IncomingMessage): ProducerRequest | undefined {
   if (id === undefined || epoch === undefined || sequence === undefined) {
     throw new Rejected(400, 'Producer-Id, Producer-Epoch and Producer-Seq must be sent together');
   }
-  if (id === '' || Buffer.byteLength(id) > producerBytesMax) {
-    throw new Rejected(400, `Producer-Id must be 1 to ${producerBytesMax} bytes long`);
+  if (id === '' || Buffer.byteLength(id) > nameBytesMax) {
+    throw new Rejected(400, `Producer-Id must be 1 to ${nameBytesMax} bytes long`);
   }
   if (!isWhole(epoch) || !isWhole(sequence)) {
     const got = `'${epoch}' and '${sequence}'`;

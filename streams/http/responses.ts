@@ -1,14 +1,23 @@
 /** What responses have in common. */
-import type { ServerResponse } from 'node:http';
+import type { IncomingMessage } from 'node:http';
+import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { constants, createGzip } from 'node:zlib';
 import type { Clock, RandomSource } from '../../common/clock.js';
-import type { KeyValues } from '../../machine/key-value-store.js';
 import type { Reply } from '../rejected.js';
-import { issuedOffset } from '../stream-page.js';
-import type { StreamRecord } from '../stream-record.js';
+import { tailOffset } from '../rejected.js';
+import type { Place } from '../service/read-operations.js';
 
 export type Headers = Record<string, string>;
+
+/** The part of a `ServerResponse` that the handler uses. */
+export interface Responder extends Writable {
+  readonly req: IncomingMessage;
+  readonly headersSent: boolean;
+  getHeader(name: string): string | number | string[] | undefined;
+  setHeader(name: string, value: string): unknown;
+  writeHead(status: number, headers: Headers): unknown;
+}
 
 export interface Answer {
   readonly status: number;
@@ -24,13 +33,13 @@ export interface StreamedBody {
 }
 
 /** Keeps the names that middleware has already added. */
-export function withVary(response: ServerResponse, names: string): string {
+export function withVary(response: Responder, names: string): string {
   const earlier = response.getHeader('vary');
   return earlier === undefined ? names : `${String(earlier)}, ${names}`;
 }
 
 export function writeHead(
-  response: ServerResponse,
+  response: Responder,
   status: number,
   headers?: Headers,
   length?: number,
@@ -46,7 +55,7 @@ export function writeHead(
 
 /** For a streamed body, returns a promise that rejects if the body fails or the client disconnects. */
 export function send(
-  response: ServerResponse,
+  response: Responder,
   { status, headers, body }: Answer,
 ): Promise<void> | undefined {
   const isGzip = headers?.['content-encoding'] === 'gzip';
@@ -67,8 +76,12 @@ const producerHeaders = [
 ] as const;
 
 /** The response to a write, or to a rejected request. */
-export function answerOf(store: KeyValues, { status, message, stream, producer }: Reply): Answer {
-  const headers = stream === undefined ? {} : positionHeaders(store, stream, stream.tail);
+export function answerOf(reply: Reply): Answer {
+  const { status, message, stream, producer } = reply;
+  const headers =
+    stream === undefined
+      ? {}
+      : positionHeaders({ stream, position: stream.tail, offset: tailOffset(reply) });
   // The protocol's pull request 243: so the next If-Match needs no request in between.
   if (stream !== undefined) headers['etag'] = `"${headers['stream-next-offset']}"`;
   if (producer !== undefined) {
@@ -84,15 +97,8 @@ export function answerOf(store: KeyValues, { status, message, stream, producer }
 }
 
 /** Of a response that ends at this position. */
-export function positionHeaders(
-  store: KeyValues,
-  stream: StreamRecord,
-  position: number,
-  previous?: string,
-): Headers {
-  const headers: Headers = {
-    'stream-next-offset': issuedOffset(store, stream, position, previous),
-  };
+export function positionHeaders({ stream, position, offset }: Place): Headers {
+  const headers: Headers = { 'stream-next-offset': offset };
   if (position === stream.tail && stream.isClosed) headers['stream-closed'] = 'true';
   return headers;
 }

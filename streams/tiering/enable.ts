@@ -2,8 +2,7 @@
 import type { Client } from '../../client/client.js';
 import { CommandCodec, sessionBytes } from '../../machine/command.js';
 import { LogLogError } from '../../proto/errors.js';
-import { tieredVersion } from '../packing.js';
-import { machineName } from '../stream-command.js';
+import { encodeCommand, extendedVersion, machineName } from '../stream-command.js';
 
 /** At or below the oldest live pack. Nodes refuse to trim past it. */
 export const packsCursor = 'archive/streams';
@@ -17,10 +16,13 @@ export async function enableTiering(client: Client): Promise<void> {
   // 0 is safe whatever has been packed before. The gateways advance it.
   await client.cursor(packsCursor).save(0);
   const session = Buffer.alloc(sessionBytes);
-  const data = Buffer.from(String(tieredVersion));
-  await client.append(
-    new CommandCodec(machineName).encode({ kind: 'upgrade', session, number: 0, data }),
-  );
+  const codec = new CommandCodec(machineName);
+  const version = Buffer.from(String(extendedVersion));
+  const command = encodeCommand({ op: 'tier' }, Buffer.alloc(0));
+  await client.append([
+    codec.encode({ kind: 'upgrade', session, number: 0, data: version }),
+    codec.encode({ kind: 'command', session, number: 0, data: command }),
+  ]);
 }
 
 /** A working archive also implies that all nodes respect the cursor. */

@@ -9,7 +9,7 @@ import type { Logger } from '../../common/logger.js';
 import type { Machine } from '../../machine/machine.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { livePacks } from '../extents.js';
-import { tieredVersion } from '../packing.js';
+import { isTiered } from '../packing.js';
 import { isSweepDue } from '../removal.js';
 import type { Applied } from '../state.js';
 import { encodeCommand } from '../stream-command.js';
@@ -70,11 +70,11 @@ export class Packer {
     this.#scope = new Scope(clock, 'stream tiering', {});
     this.#id = 1 + random.bytes(4).readUInt32LE();
     this.hot = new HotData(parts.machine.store, clock, parts.hotBytes, this.#scope.signal);
-    if (parts.machine.version >= tieredVersion) this.start();
+    if (isTiered(parts.machine.store)) this.#start();
   }
 
   /** Packing has its own loop, because maintenance may wait for the archive. */
-  start(): void {
+  #start(): void {
     if (this.#isStarted) return;
     this.#isStarted = true;
     void this.#repeat(packPauseMs, () => this.pack());
@@ -82,8 +82,8 @@ export class Packer {
   }
 
   applied({ addedBytes, packer }: Applied): void {
-    if (this.#parts.machine.version < tieredVersion) return;
-    this.start();
+    if (!isTiered(this.#parts.machine.store)) return;
+    this.#start();
     this.hot.add(addedBytes);
     if (packer === undefined || (this.#holder ?? packer) !== packer) return;
     this.#turn = { packer, seenMs: this.#clock.monotonicMs() };
@@ -123,7 +123,7 @@ export class Packer {
         );
         delayMs = pauseMs;
         // A restore can return to a state without tiering.
-        if (machine.version >= tieredVersion) await work();
+        if (isTiered(machine.store)) await work();
       } catch (error) {
         const { code, message } = asLogLogError(error);
         if (this.#scope.reason !== undefined || code === 'CLOSED') return this.close();

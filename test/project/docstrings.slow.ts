@@ -42,6 +42,17 @@ const apply = ({ command, store }) => {
 const counter = await Machine.open(client, { name: 'counter', apply });
 `;
 
+const streaming = `import { connect, Streams } from '@loglog/loglog';
+const client = await connect('localhost:7600');
+const streams = await Streams.open(client);
+await streams.create('orders', { contentType: 'application/json' });
+`;
+
+const surroundings: Record<string, readonly [before: string, after: string]> = {
+  'machine/machine.ts': [counting, 'await counter.close();\n'],
+  'streams/streams.ts': [streaming, 'await streams.close();\n'],
+};
+
 /** Node.js has it from 22.13 on. */
 const hasSqlite = await import(String('node:sqlite')).then(
   () => true,
@@ -81,8 +92,7 @@ t.test('every example runs', async (t) => {
   for (const { name, code, file } of examples) {
     if (name === 'sqliteStore' && !hasSqlite) continue;
     const module = `${modules.length}-${name}.mjs`;
-    const [before, after] =
-      file === 'machine/machine.ts' ? [counting, 'await counter.close();\n'] : [connected, ''];
+    const [before, after] = surroundings[file] ?? [connected, ''];
     let program = code.startsWith('import')
       ? code
       : `${before}${code}${after}await client.close();\n`;

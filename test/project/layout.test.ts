@@ -38,8 +38,10 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^machine\//, /^(proto|common|client|machine)\//],
   [/^testing\//, /^(proto|common|server|client|machine|testing)\//],
   [/^streams\/(http\/|streams\.ts$)/, /^(proto|common|client|machine|streams)\//],
-  [/^streams\/tiering\//, /^(proto|common|client|machine|streams\/(?!http))/],
-  [/^streams\//, /^(proto|machine|streams\/(?!http|tiering))/],
+  [/^streams\/(api|shards)\//, /^(proto|common|client|machine|streams\/(?!http))/],
+  [/^streams\/service\//, /^(proto|common|client|machine|streams\/(?!http|api|shards))/],
+  [/^streams\/tiering\//, /^(proto|common|client|machine|streams\/(tiering\/|[^/]+$))/],
+  [/^streams\//, /^(proto|machine|streams\/[^/]+$)/],
   [/^cli\//, /^(cli\/|client\/|proto\/|common\/|server\/index\.ts$|index\.ts$)/],
   [/^index\.ts$/, /^(proto|common|server|client|machine|streams)\//],
 ];

@@ -1,17 +1,24 @@
 /** The tests of the Durable Streams protocol: against one node, and with every request sent to the next of three. */
 import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
+import type { RequestListener } from 'node:http';
+import { pathToFileURL } from 'node:url';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import t from 'tap';
 import { installInto } from '../harness/installed-package.js';
 import { temporaryDirectory } from '../harness/temporary.js';
-import { serveStreams, serveTieredStreams } from './streams-server.js';
+import { serveListener, serveStreams, serveTieredStreams } from './streams-server.js';
 import { extentsIn } from './tiered-cluster.js';
 
 /** Raise them on purpose: the protocol still grows. */
-const packages = ['@durable-streams/server-conformance-tests@0.3.6', 'vitest@4.1.12'];
+const packages = [
+  '@durable-streams/server-conformance-tests@0.3.6',
+  'vitest@4.1.12',
+  'hono@5.0.3',
+  '@hono/node-server@2.1.13',
+];
 const testsExpected = 332;
 
 const longPollMs = 500;
@@ -21,6 +28,12 @@ const suite = `import { runConformanceTests } from '@durable-streams/server-conf
 runConformanceTests({ baseUrl: process.env.STREAMS_URL, longPollTimeoutMs: ${longPollMs} });
 `;
 const config = `export default { test: { include: ['suite.mjs'], testTimeout: 30_000 } };
+`;
+
+const hono = `import { getRequestListener } from '@hono/node-server';
+import { Hono } from 'hono';
+export const listenerOf = (streams) =>
+  getRequestListener(new Hono().all('/v1/stream/*', (c) => streams.fetch(c.req.raw)).fetch);
 `;
 
 const run = promisify(execFile);
@@ -56,18 +69,27 @@ async function checkProtocol(t: Test, url: string) {
   t.equal(numPassedTests, testsExpected);
 }
 
-for (const count of [1, 3]) {
-  t.test(`the protocol holds with requests to ${count} of ${count} nodes`, async (t) => {
-    const { url } = await serveStreams(t, count, { longPollMs });
-    await checkProtocol(t, url);
-    const lists = new Set<string>();
-    for (let i = 0; i < count; i += 1) lists.add(await (await fetch(`${url}/v1/stream/`)).text());
-    t.equal(lists.size, 1, 'every node has the same streams');
-  });
-}
+t.test('the protocol holds with requests rotating over three nodes', async (t) => {
+  const { url } = await serveStreams(t, 3, { longPollMs });
+  await checkProtocol(t, url);
+  const lists = new Set<string>();
+  for (let i = 0; i < 3; i += 1) lists.add(await (await fetch(`${url}/v1/stream/`)).text());
+  t.equal(lists.size, 1, 'every node has the same streams');
+});
 
 t.test('the protocol holds when all data is packed before each request', async (t) => {
   const { url, gateway } = await serveTieredStreams(t);
   await checkProtocol(t, url);
   t.ok(extentsIn(gateway).length > testsExpected);
+});
+
+// Last, because Hono replaces the global Request and Response.
+t.test('the protocol holds for streams.fetch under Hono', async (t) => {
+  const file = join(directory, 'hono.mjs');
+  await writeFile(file, hono);
+  const { listenerOf } = (await import(pathToFileURL(file).href)) as {
+    listenerOf: (streams: unknown) => RequestListener;
+  };
+  const { streams } = await serveStreams(t, 1, { longPollMs });
+  await checkProtocol(t, await serveListener(t, listenerOf(streams[0])));
 });

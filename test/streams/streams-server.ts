@@ -7,9 +7,12 @@ import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import type { StreamsOptions } from '../../index.js';
 import { Streams } from '../../index.js';
-import type { Gateway } from '../../streams/http/gateway.js';
+import type { Gateway } from '../../streams/service/gateway.js';
 import { requestHandler } from '../../streams/http/http.js';
-import { openGateway } from '../../streams/http/open-gateway.js';
+import { RequestBodies } from '../../streams/http/request-bodies.js';
+import { performOn } from '../../streams/service/operations.js';
+import { StreamService } from '../../streams/service/stream-service.js';
+import { openGateway } from '../../streams/service/open-gateway.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { settings } from './tiered-cluster.js';
@@ -61,7 +64,9 @@ export async function serveTieredStreams(
   await Streams.enableTiering(node);
   const gateway = await openGateway(node, settings, { snapshotBytes: 2 ** 18 });
   t.teardown(() => gateway.close());
-  const handler = requestHandler(gateway, '/v1/stream', undefined);
+  const service = new StreamService(performOn(gateway), gateway.parts);
+  const context = { ...settings, service, bodies: new RequestBodies() };
+  const handler = requestHandler(context, { base: '/v1/stream', origins: undefined });
   const pack = () => gateway.parts.packer.pack();
   const url = await serveListener(t, (request, response) => {
     // The first round leaves the last chunk of a busy stream.

@@ -7,8 +7,8 @@ import { KeyValueStore } from '../../machine/key-value-store.js';
 import type { Entry } from '../../proto/entries.js';
 import type { StreamData } from '../../streams/chunks.js';
 import { extentIn } from '../../streams/extents.js';
-import type { Gateway } from '../../streams/http/gateway.js';
-import { openGateway } from '../../streams/http/open-gateway.js';
+import type { Gateway } from '../../streams/service/gateway.js';
+import { openGateway } from '../../streams/service/open-gateway.js';
 import { applyCommand } from '../../streams/state.js';
 import { decodeCommand, encodeCommand } from '../../streams/stream-command.js';
 import { readPage } from '../../streams/stream-page.js';
@@ -117,7 +117,7 @@ export async function replay(entries: readonly Entry[]): Promise<KeyValueStore> 
       store.transact(() => applyCommand({ command, offset, time, store, version })).reply;
     const reply = apply(tiered, sent.data);
     const { command, bytes } = decodeCommand(sent.data);
-    if (command.op === 'pack') continue;
+    if (!('path' in command)) continue;
     if (reply.needsPosition) {
       apply(plain, encodeCommand({ op: 'touch', path: command.path, isRead: false }, bytes));
       continue;

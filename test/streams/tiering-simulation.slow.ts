@@ -7,7 +7,7 @@ import t from 'tap';
 import type { Entry } from '../../proto/entries.js';
 import { LogLogError } from '../../proto/errors.js';
 import { restoreArchive } from '../../server/offline/archive-restore.js';
-import type { Gateway } from '../../streams/http/gateway.js';
+import type { Gateway } from '../../streams/service/gateway.js';
 import { Rejected } from '../../streams/rejected.js';
 import { enableTiering } from '../../streams/tiering/enable.js';
 import { startAlone } from '../../testing/disaster-recovery.js';

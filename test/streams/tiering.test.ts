@@ -3,7 +3,7 @@ import t from 'tap';
 import { KeyValueStore } from '../../machine/key-value-store.js';
 import { restoreArchive } from '../../server/offline/archive-restore.js';
 import { livePacks } from '../../streams/extents.js';
-import type { Gateway } from '../../streams/http/gateway.js';
+import type { Gateway } from '../../streams/service/gateway.js';
 import { applyCommand, existingStream } from '../../streams/state.js';
 import { encodeCommand } from '../../streams/stream-command.js';
 import { positionOf, readPage } from '../../streams/stream-page.js';
@@ -159,12 +159,13 @@ t.test('appends wait while the backlog is too large', async (t) => {
 });
 
 t.test('stale, repeated and premature items are ignored', async (t) => {
-  const storeOf = async (text: string) => {
+  const storeOf = async (text: string, version = 2) => {
     const store = await KeyValueStore.open(null);
-    const apply = (command: Buffer, version = 2) =>
+    const apply = (command: Buffer) =>
       store.transact(() => applyCommand({ command, store, version, offset: 1, time: new Date(0) }));
-    const pack = ({ item, chunk }: PackedChunk, version = 2) =>
-      apply(encodeCommand({ op: 'pack', packer: 1, items: [item] }, chunk), version).addedBytes < 0;
+    const pack = ({ item, chunk }: PackedChunk) =>
+      apply(encodeCommand({ op: 'pack', packer: 1, items: [item] }, chunk)).addedBytes < 0;
+    apply(encodeCommand({ op: 'tier' }, Buffer.alloc(0)));
     apply(encodeCommand(create('s'), Buffer.alloc(4 * 2 ** 16 + 10, text)));
     return {
       apply,
@@ -174,7 +175,7 @@ t.test('stale, repeated and premature items are ignored', async (t) => {
   };
   const { apply, pack, items } = await storeOf('1,');
   t.notOk(pack((await storeOf('2,')).items[0]), 'from the history before a restore');
-  t.notOk(pack(items[0], 1), 'before tiering is enabled');
+  t.notOk((await storeOf('1,', 1)).pack(items[0]), 'before tiering is enabled');
   t.notOk(pack(items[1]), 'after hot data');
   t.ok(pack(items[0]));
   t.notOk(pack(items[0]), 'repeated');

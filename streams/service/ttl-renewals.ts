@@ -13,8 +13,8 @@ interface Renewal {
 export class TtlRenewals {
   readonly #clock: Clock;
   readonly #renew: (path: string) => void;
-  /** By stream id. The readers of a stream share one timer. */
-  readonly #renewals = new Map<number, Renewal>();
+  /** By stream id and path. The readers of a stream share one timer. */
+  readonly #renewals = new Map<string, Renewal>();
 
   constructor(clock: Clock, renew: (path: string) => void) {
     this.#clock = clock;
@@ -24,7 +24,8 @@ export class TtlRenewals {
   /** Renews the TTL until the returned function is called, which must happen exactly once. */
   hold(path: string, { id, ttlSeconds = 0 }: StreamRecord): () => void {
     if (ttlSeconds === 0) return () => {};
-    const renewal = this.#renewals.get(id) ?? { readers: 0 };
+    const key = `${id} ${path}`;
+    const renewal = this.#renewals.get(key) ?? { readers: 0 };
     const intervalMs = Math.min((ttlSeconds * 1000) / renewalsPerTtl, intervalMsMax);
     const schedule = (): void => {
       renewal.timer = this.#clock.after(intervalMs, () => {
@@ -34,12 +35,12 @@ export class TtlRenewals {
     };
     if (renewal.readers === 0) schedule();
     renewal.readers += 1;
-    this.#renewals.set(id, renewal);
+    this.#renewals.set(key, renewal);
     return () => {
       renewal.readers -= 1;
       if (renewal.readers > 0) return;
       renewal.timer?.cancel();
-      this.#renewals.delete(id);
+      this.#renewals.delete(key);
       // The TTL counts from the moment the last reader leaves.
       this.#renew(path);
     };

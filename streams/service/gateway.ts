@@ -1,18 +1,19 @@
 /** Between requests and the state: commands go through the log, and reads see everything that was acknowledged before. */
-import type { IncomingMessage } from 'node:http';
+import type { Client } from '../../client/client.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
-import { isPlainName } from '../../common/stream-names.js';
 import type { KeyValues } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/key-value-store.js';
 import type { Machine } from '../../machine/machine.js';
+import { LogLogError } from '../../proto/errors.js';
 import type { StreamData } from '../chunks.js';
 import { resolvePosition } from '../command-positions.js';
 import type { Reply } from '../rejected.js';
-import { Rejected } from '../rejected.js';
+import { accepted } from '../rejected.js';
 import type { Applied } from '../state.js';
 import { existingStream } from '../state.js';
-import type { AppendCommand, StreamCommand } from '../stream-command.js';
-import { encodeCommand } from '../stream-command.js';
+import type { AppendCommand, ExtendedCommand, StreamCommand } from '../stream-command.js';
+import { encodeCommand, extendedVersion } from '../stream-command.js';
 import { issuedOffset } from '../stream-page.js';
 import { expectedSequence } from '../stream-producers.js';
 import type { StreamRecord } from '../stream-record.js';
@@ -25,14 +26,10 @@ import {
 } from '../stream-record.js';
 import type { ColdReads } from '../tiering/cold-reads.js';
 import type { Packer } from '../tiering/packer.js';
-import { DataEvents } from './data-events.js';
-import { RequestBodies } from './request-bodies.js';
-import { storedPath } from './stored-names.js';
-import { TtlRenewals } from './ttl-renewals.js';
 import type { Watchers } from './watchers.js';
 
 /** While there is no leader, requests are held: not every client sends a request again after an error. */
-const holdMs = 25_000;
+export const holdMs = 25_000;
 const hold = { timeoutMs: holdMs };
 
 /** Behind a load balancer, requests of one producer can overtake each other. An early one waits for so long. */
@@ -40,58 +37,69 @@ const earlyMsMax = 250;
 
 const noBytes: Buffer = Buffer.alloc(0);
 
-/** What `authorize` decides about. */
-export interface StreamAccess {
-  readonly action: 'create' | 'append' | 'read' | 'delete' | 'list';
-  /** Relative to the base, and percent-encoded as it was when the stream was created. For `list`, the prefix. */
+/** Idle readers trust a barrier for so long. */
+const connectedMs = 10_000;
+
+export interface AtPath {
   readonly path: string;
-  /** The stream to fork from. */
-  readonly source?: string | undefined;
-  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
-  /** For whatever else matters, such as the certificate of the client. */
-  readonly request: IncomingMessage;
 }
 
-/** Whether to allow it. `public` also lets shared caches keep what is read. */
-export type Permission = boolean | 'public';
-
 export interface GatewayParts {
+  readonly client: Client;
   readonly machine: Machine<Applied>;
   readonly watchers: Watchers;
   readonly cold: ColdReads;
   readonly packer: Packer;
   readonly clock: Clock;
   readonly random: RandomSource;
-  readonly longPollMs: number;
-  readonly catchUpBytesMax: number;
-  readonly authorize: (access: StreamAccess) => Permission | Promise<Permission>;
   readonly logger: Logger | undefined;
 }
 
 export class Gateway {
   readonly parts: GatewayParts;
-  readonly bodies = new RequestBodies();
-  readonly events = new DataEvents();
-  readonly renewals: TtlRenewals;
   /** Paths with a background `touch` command in flight. */
   readonly #touching = new Set<string>();
+  #lastBarrierMs = -Infinity;
 
   constructor(parts: GatewayParts) {
     this.parts = parts;
-    this.renewals = new TtlRenewals(parts.clock, (path) => void this.touchIfDue(path));
   }
 
   get store(): KeyValues {
     return this.parts.machine.store;
   }
 
+  /** After a restore, stream ids and positions are reused in a new lineage. */
+  get lineage(): number | undefined {
+    return this.store instanceof KeyValueStore ? this.store.metadata.lineage : undefined;
+  }
+
   async submit(command: StreamCommand, bytes: Buffer = noBytes): Promise<Reply> {
     const { machine, cold, packer } = this.parts;
     if (bytes.length > 0 && packer.hot.isThrottled) await packer.hot.untilUnthrottled(holdMs);
-    const { reply } = await machine.submit(encodeCommand(command, bytes), hold);
-    if (!reply.needsPosition || (command.op !== 'create' && command.op !== 'append')) return reply;
-    const resolved = await cold.read((data) => resolvePosition(data, command));
-    return (await machine.submit(encodeCommand({ ...command, resolved }, bytes), hold)).reply;
+    let { reply } = await machine.submit(encodeCommand(command, bytes), hold);
+    if (reply.needsPosition && (command.op === 'create' || command.op === 'append')) {
+      const resolved = await cold.read((data) => resolvePosition(data, command));
+      ({ reply } = await machine.submit(encodeCommand({ ...command, resolved }, bytes), hold));
+    }
+    const { stream } = reply;
+    if (stream?.source === undefined) return reply;
+    return { ...reply, forkOffset: issuedOffset(this.store, stream, stream.tail) };
+  }
+
+  async submitExtended(command: ExtendedCommand): Promise<Reply> {
+    const { machine } = this.parts;
+    if (machine.version < extendedVersion) await this.#upgrade();
+    return (await machine.submit(encodeCommand(command, noBytes), hold)).reply;
+  }
+
+  /** The upgrade stops gateways of 0.1.0, so it waits for the end of a rolling upgrade. */
+  async #upgrade(): Promise<void> {
+    const { nodes } = await this.parts.client.status();
+    const old = nodes.find((node) => node.reachable && node.lineage === undefined);
+    if (old === undefined) return this.parts.machine.upgrade(hold);
+    const message = `this streams feature requires LogLog 0.2.0 on every node and gateway; upgrade node ${old.id} first`;
+    throw new LogLogError('PROTOCOL_VERSION', message);
   }
 
   /** Reads the stream as this replica has it now. `attempt` is repeated after tiered data has been loaded for it. */
@@ -106,13 +114,6 @@ export class Gateway {
     this.parts.watchers.close();
     this.parts.packer.close();
     await this.parts.machine.close();
-  }
-
-  /** The path under which the stream with this name is stored, or would be. */
-  async resolve(path: string): Promise<string> {
-    if (isPlainName(path) || streamAt(this.store, path) !== undefined) return path;
-    await this.barrier();
-    return storedPath(this.store, path);
   }
 
   /** Like `current`, but returns undefined for a missing stream and does not check expiry. */
@@ -162,8 +163,14 @@ export class Gateway {
   }
 
   /** After it, this node has everything that was acknowledged before the call. */
-  barrier(): Promise<void> {
-    return this.parts.machine.barrier(hold);
+  async barrier(): Promise<void> {
+    await this.parts.machine.barrier(hold);
+    this.#lastBarrierMs = this.parts.clock.monotonicMs();
+  }
+
+  /** Rejects if this replica has stopped or lost its leader, which to a waiting reader looks like an idle stream. */
+  async checkConnected(): Promise<void> {
+    if (this.parts.clock.monotonicMs() - this.#lastBarrierMs > connectedMs) await this.barrier();
   }
 
   /** The stream with everything that was acknowledged before the call. Throws 404 or 410 if there is none. */
@@ -171,9 +178,7 @@ export class Gateway {
     await this.barrier();
     const stream = existingStream(this.store, path);
     if (!this.needsTouch(stream, isRead)) return stream;
-    const reply = await this.submit({ op: 'touch', path, isRead });
-    if (reply.stream !== undefined && reply.status < 300) return reply.stream;
-    throw new Rejected(reply.status, reply.message ?? '');
+    return accepted(await this.submit({ op: 'touch', path, isRead })).stream ?? stream;
   }
 
   /** Renews or expires a stream on behalf of its live readers. Never rejects: the callers retry periodically. */
@@ -198,12 +203,5 @@ export class Gateway {
     const { ttlSeconds, expiresMs, usedMs } = stream;
     if (!isRead || ttlSeconds === undefined || expiresMs !== undefined) return false;
     return nowMs - usedMs >= ttlSeconds * 1000 * renewalFraction;
-  }
-
-  async authorize(access: StreamAccess): Promise<Permission> {
-    const permission = await this.parts.authorize(access);
-    if (permission === false)
-      throw new Rejected(403, `permission denied for action '${access.action}'`);
-    return permission;
   }
 }

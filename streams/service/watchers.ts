@@ -6,6 +6,17 @@ import { Rejected } from '../rejected.js';
 /** Live readers on this node. */
 export const watchersMax = 20_000;
 
+export function tooManyReaders(): Rejected {
+  return new Rejected(
+    429,
+    `this node has reached its limit of ${watchersMax} live readers; retry on another node`,
+  );
+}
+
+export function shuttingDown(): Rejected {
+  return new Rejected(503, 'this node is shutting down; retry on another node', { code: 'CLOSED' });
+}
+
 export class Watchers {
   readonly #clock: Clock;
   readonly #byPath = new Map<string, Set<() => void>>();
@@ -20,12 +31,8 @@ export class Watchers {
 
   /** `onChange` is called after changes until the returned function is. */
   add(path: string, onChange: () => void): () => void {
-    if (this.#count >= watchersMax) {
-      throw new Rejected(
-        429,
-        `this node has reached its limit of ${watchersMax} live readers; retry on another node`,
-      );
-    }
+    if (this.#isClosed) throw shuttingDown();
+    if (this.#count >= watchersMax) throw tooManyReaders();
     const watchers = this.#byPath.get(path) ?? new Set();
     this.#byPath.set(path, watchers);
     watchers.add(onChange);
@@ -60,8 +67,7 @@ export class Watchers {
     signal?.removeEventListener('abort', end);
     timer.cancel();
     remove();
-    if (this.#isClosed)
-      throw new Rejected(503, 'this node is shutting down; retry on another node');
+    if (this.#isClosed) throw shuttingDown();
   }
 
   /** Watchers hear of it later: at the moment, the change is being made. Many changes in one turn are one for them. */

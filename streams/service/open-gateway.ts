@@ -1,27 +1,24 @@
 /** Connects a gateway to the state machine of the streams, and to tiering. */
+import type { Logger } from '../../common/logger.js';
 import type { MachineOptions } from '../../machine/machine-options.js';
 import type { MachineLog } from '../../machine/machine.js';
 import { Machine } from '../../machine/machine.js';
-import type { GatewayParts } from './gateway.js';
 import { Gateway } from './gateway.js';
 import { Watchers } from './watchers.js';
-import { tieredVersion } from '../packing.js';
 import type { Applied } from '../state.js';
 import { applyCommand } from '../state.js';
-import { machineName } from '../stream-command.js';
+import { extendedVersion, machineName } from '../stream-command.js';
 import { ColdReads } from '../tiering/cold-reads.js';
 import { Packer } from '../tiering/packer.js';
 
-export interface GatewaySettings extends Pick<
-  GatewayParts,
-  'longPollMs' | 'catchUpBytesMax' | 'authorize' | 'logger'
-> {
+export interface GatewaySettings {
+  readonly logger: Logger | undefined;
   readonly hotBytes: number;
 }
 
 export async function openGateway(
   log: MachineLog,
-  { hotBytes, ...settings }: GatewaySettings,
+  settings: GatewaySettings,
   options: Omit<MachineOptions<Applied>, 'name' | 'apply'>,
 ): Promise<Gateway> {
   const client = 'client' in log ? log.client() : log;
@@ -34,8 +31,7 @@ export async function openGateway(
   const machine = await Machine.open<Applied>(shared, {
     ...options,
     name: machineName,
-    version: tieredVersion,
-    migrate: () => packer?.start(),
+    version: extendedVersion,
     apply(command) {
       const applied = applyCommand(command);
       watchers.notify(applied.changed);
@@ -44,6 +40,15 @@ export async function openGateway(
     },
   });
   const cold = new ColdReads(machine, client);
-  packer = new Packer({ machine, client, cold, hotBytes, logger });
-  return new Gateway({ ...settings, machine, watchers, cold, packer, clock, random });
+  packer = new Packer({ machine, client, cold, hotBytes: settings.hotBytes, logger });
+  return new Gateway({
+    logger: settings.logger,
+    client,
+    machine,
+    watchers,
+    cold,
+    packer,
+    clock,
+    random,
+  });
 }

@@ -1,0 +1,219 @@
+/** The options and results of direct calls, and the checks of their arguments. */
+import type { OptionTypes } from '../../common/option-types.js';
+import { optionTypes, shown } from '../../common/option-types.js';
+import { isPlainName, normalizedName } from '../../common/stream-names.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { ConsumerInfo, ListedStream } from '../service/lookup-operations.js';
+import { appendBytesMax, nameBytesMax, textBytesMax, ttlSecondsMax } from '../stream-limits.js';
+import type { ProducerRequest } from '../stream-record.js';
+
+/** Text or bytes as in a request body, or an object to encode as JSON. In JSON, an array is a batch of messages. */
+export type StreamContent = string | Uint8Array | object;
+
+export interface StreamLifetime {
+  /** The stream expires when it has not been read or written for this long. */
+  readonly ttlSeconds?: number | undefined;
+  readonly expiresAt?: Date | undefined;
+}
+
+export interface StreamCreateOptions extends StreamLifetime {
+  /** `application/octet-stream` by default. `application/json` preserves message boundaries. */
+  readonly contentType?: string | undefined;
+}
+
+export interface StreamForkOptions extends StreamLifetime {
+  /** The offset up to which the fork shares its source's data; the tail by default. */
+  readonly at?: string | undefined;
+}
+
+export interface StreamPipeOptions {
+  /** Appends only if the stream ends at this offset. */
+  readonly expect?: string | undefined;
+  /** Closes the stream afterwards. */
+  readonly close?: boolean | undefined;
+}
+
+export interface StreamAppendOptions extends StreamPipeOptions {
+  /** Deduplicates retries. Sequences count from 0 in each epoch, and a higher epoch fences lower ones. */
+  readonly producer?: ProducerRequest | undefined;
+}
+
+export interface StreamReadOptions {
+  /** An offset, or `now` for the tail; the start by default. */
+  readonly from?: string | undefined;
+  /** Waits for new data until the stream is closed. */
+  readonly follow?: boolean | undefined;
+  /** Aborting it ends the loop. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface StreamListOptions {
+  readonly prefix?: string | undefined;
+  /** Starts after this path. */
+  readonly after?: string | undefined;
+  readonly limit?: number | undefined;
+}
+
+export interface StreamPosition {
+  /** Where a reader or a conditional append continues. */
+  readonly nextOffset: string;
+}
+
+export interface StreamCreated extends StreamPosition {
+  /** False if the stream already existed with the same settings. */
+  readonly created: boolean;
+}
+
+export interface StreamAppended extends StreamPosition {
+  /** True if the producer had already appended this sequence. */
+  readonly duplicate: boolean;
+}
+
+/** The data of one or more appends. */
+export interface StreamChunk<Message = unknown> extends StreamPosition {
+  /** Whole UTF-8 characters for a text stream; the text of an array for a JSON stream. */
+  readonly data: Buffer;
+  /** The messages of a JSON stream, parsed on first use. Empty for other streams. */
+  readonly messages: Message[];
+}
+
+export interface StreamState<State = unknown> extends StreamPosition {
+  readonly state: State;
+  /** The version of the reducer that computed it. */
+  readonly version: number;
+}
+
+export interface StreamInfo extends ListedStream, StreamLifetime {
+  /** The first offset that has not been trimmed. */
+  readonly firstOffset: string;
+  /** The size from there to the tail. */
+  readonly bytes: number;
+  /** The stream that this one was forked from. */
+  readonly source?: string | undefined;
+  readonly consumers: readonly ConsumerInfo[];
+}
+
+/** A durable position in one stream. It is deleted with the stream, and does not prevent trimming. */
+export interface StreamConsumer {
+  /** The offset saved last, or undefined. `read` takes both as `from`. */
+  position(): Promise<string | undefined>;
+  /** Every call writes to the log. */
+  save(offset: string): Promise<void>;
+  remove(): Promise<void>;
+}
+
+const isCount = (value: unknown): boolean => optionTypes.offset.accepts(value);
+
+const isName = (value: unknown): boolean =>
+  typeof value === 'string' &&
+  value !== '' &&
+  value.isWellFormed() &&
+  Buffer.byteLength(value) <= nameBytesMax;
+
+const offset = {
+  what: 'a stream offset, such as a nextOffset',
+  code: 'OFFSET_INVALID',
+  accepts: (value: unknown) => typeof value === 'string' && /^(-1|now|\d{16}_\d{16})$/.test(value),
+} as const;
+
+const lifetimeTypes: OptionTypes<StreamLifetime> = {
+  ttlSeconds: {
+    what: `an integer from 0 to ${ttlSecondsMax}`,
+    accepts: (value) => isCount(value) && Number(value) <= ttlSecondsMax,
+  },
+  expiresAt: {
+    what: 'a valid Date',
+    accepts: (value) => value instanceof Date && value.getTime() >= 0,
+  },
+};
+
+export const createTypes: OptionTypes<StreamCreateOptions> = {
+  // It becomes a response header.
+  contentType: {
+    what: 'a media type, such as text/plain',
+    accepts: (value) =>
+      typeof value === 'string' && value.length <= textBytesMax && /^[\w.+-]+\/[ -~]+$/.test(value),
+  },
+  ...lifetimeTypes,
+};
+
+export const forkTypes: OptionTypes<StreamForkOptions> = { at: offset, ...lifetimeTypes };
+
+export const pipeTypes: OptionTypes<StreamPipeOptions> = {
+  expect: offset,
+  close: optionTypes.flag,
+};
+
+export const appendTypes: OptionTypes<StreamAppendOptions> = {
+  ...pipeTypes,
+  producer: {
+    what: `{ id, epoch, sequence } with an id of 1 to ${nameBytesMax} bytes and non-negative integers`,
+    accepts(value) {
+      const { id, epoch, sequence } = Object(value) as Record<string, unknown>;
+      return isName(id) && isCount(epoch) && isCount(sequence);
+    },
+  },
+};
+
+export const readTypes: OptionTypes<StreamReadOptions> = {
+  from: offset,
+  follow: optionTypes.flag,
+  signal: optionTypes.signal,
+};
+
+export const listTypes: OptionTypes<StreamListOptions> = {
+  prefix: optionTypes.text,
+  after: optionTypes.text,
+  limit: optionTypes.limit,
+};
+
+/** Escapes what a URL would. Rejects paths that HTTP clients could not address. */
+export function checkedPath(path: string): string {
+  if (typeof path !== 'string' || path === '' || /(^|\/)(\.|%2e){1,2}(\/|$)/i.test(path)) {
+    throw invalid(
+      `a stream path must be a non-empty string without . or .. segments, got ${shown(path)}`,
+    );
+  }
+  const escaped = isPlainName(path) ? path : path.replace(/[^!-~]+|["#<>?\\`{}]/g, normalizedName);
+  if (escaped.length <= textBytesMax) return escaped;
+  throw invalid(`the stream path exceeds the limit of ${textBytesMax} bytes`);
+}
+
+export function checkedOffset(value: string): string {
+  if (offset.accepts(value)) return value;
+  throw new LogLogError(offset.code, `expected ${offset.what}, got ${shown(value)}`);
+}
+
+export function checkConsumerName(name: string): void {
+  if (!isName(name))
+    throw invalid(`a consumer name must be text of 1 to ${nameBytesMax} bytes, got ${shown(name)}`);
+}
+
+export function isRaw(content: StreamContent): content is string | Uint8Array {
+  return typeof content === 'string' || content instanceof Uint8Array;
+}
+
+/** A copy, so the caller may reuse its buffer. */
+export function bodyOf(content: StreamContent): Buffer {
+  const body = Buffer.from(isRaw(content) ? content : jsonOf(content));
+  if (body.length <= appendBytesMax) return body;
+  const message = `the append has ${body.length} bytes, and the limit is ${appendBytesMax}; split it`;
+  throw new LogLogError('ENTRY_TOO_LARGE', message, { limit: appendBytesMax });
+}
+
+function jsonOf(content: object): string {
+  // JSON would turn a Promise, a Map or an ArrayBuffer into {}.
+  const kind = Object.prototype.toString.call(content).slice('[object '.length, -1);
+  if (kind !== 'Object' && kind !== 'Array') {
+    throw invalid(`stream data must be a string, a Uint8Array, an object or an array, got ${kind}`);
+  }
+  try {
+    return JSON.stringify(content);
+  } catch (error) {
+    throw invalid(`stream data cannot be encoded as JSON: ${String(error)}`);
+  }
+}
+
+export function invalid(message: string): LogLogError {
+  return new LogLogError('INVALID_ARGUMENT', message);
+}

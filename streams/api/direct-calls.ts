@@ -1,0 +1,193 @@
+/** The direct calls that return one result. `Streams` documents them. */
+import { checkOptions } from '../../common/option-types.js';
+import { isPlainName } from '../../common/stream-names.js';
+import { LogLogError } from '../../proto/errors.js';
+import { accepted, tailOffset } from '../rejected.js';
+import type { StreamService } from '../service/stream-service.js';
+import type { AppendCommand, CreateCommand } from '../stream-command.js';
+import type {
+  StreamAppended,
+  StreamAppendOptions,
+  StreamConsumer,
+  StreamContent,
+  StreamCreated,
+  StreamCreateOptions,
+  StreamForkOptions,
+  StreamInfo,
+  StreamPosition,
+  StreamState,
+} from './call-arguments.js';
+import {
+  appendTypes,
+  bodyOf,
+  checkConsumerName,
+  checkedOffset,
+  checkedPath,
+  createTypes,
+  forkTypes,
+  invalid,
+  isRaw,
+} from './call-arguments.js';
+import { callError, unlessMissing } from './call-errors.js';
+
+const noBytes: Buffer = Buffer.alloc(0);
+
+/** Calls `work` with the path under which the stream is stored. */
+export async function onStream<Result>(
+  service: StreamService,
+  name: string,
+  work: (path: string) => Promise<Result>,
+): Promise<Result> {
+  const path = checkedPath(name);
+  try {
+    return await work(isPlainName(path) ? path : await service.resolve(path));
+  } catch (error) {
+    throw callError(error, path);
+  }
+}
+
+export function create(
+  service: StreamService,
+  name: string,
+  options: StreamCreateOptions,
+): Promise<StreamCreated> {
+  return onStream(service, name, (path) => {
+    checkOptions('create', options, createTypes);
+    return submitCreate(service, path, options);
+  });
+}
+
+export function fork(
+  service: StreamService,
+  source: string,
+  name: string,
+  options: StreamForkOptions,
+): Promise<StreamCreated> {
+  return onStream(service, name, async (path) => {
+    checkOptions('fork', options, forkTypes);
+    return submitCreate(service, path, options, await service.resolve(checkedPath(source)));
+  });
+}
+
+async function submitCreate(
+  service: StreamService,
+  path: string,
+  { contentType, ttlSeconds, expiresAt, at }: StreamCreateOptions & StreamForkOptions,
+  source?: string,
+): Promise<StreamCreated> {
+  if (ttlSeconds !== undefined && expiresAt !== undefined)
+    throw invalid('use ttlSeconds or expiresAt, not both');
+  await service.checkNotReserved(path);
+  const command: CreateCommand = {
+    op: 'create',
+    path,
+    contentType,
+    isClosed: false,
+    ttlSeconds,
+    expiresMs: expiresAt?.getTime(),
+    source,
+    anchor: at === 'now' ? undefined : at,
+  };
+  const reply = accepted(await service.perform('create', { path, command, bytes: noBytes }));
+  return { created: reply.status === 201, nextOffset: tailOffset(reply) };
+}
+
+export function append(
+  service: StreamService,
+  name: string,
+  content: StreamContent,
+  options: StreamAppendOptions,
+): Promise<StreamAppended> {
+  return onStream(service, name, async (path) => {
+    checkOptions('append', options, appendTypes);
+    const { expect, producer, close = false } = options;
+    if (expect !== undefined && producer !== undefined)
+      throw invalid('use expect or producer, not both');
+    const body = bodyOf(content);
+    if (body.length === 0 && !close)
+      throw new LogLogError('EMPTY_APPEND', 'an append to a stream requires at least one byte');
+    const command: AppendCommand = {
+      op: 'append',
+      path,
+      closes: close,
+      contentType: isRaw(content) ? undefined : 'application/json',
+      producer: producer && { id: producer.id, epoch: producer.epoch, sequence: producer.sequence },
+      ifMatch: expect,
+    };
+    const reply = accepted(await service.append(command, body));
+    return {
+      nextOffset: tailOffset(reply),
+      duplicate: producer !== undefined && body.length > 0 && reply.status === 204,
+    };
+  });
+}
+
+export async function close(service: StreamService, name: string): Promise<StreamPosition> {
+  const { nextOffset } = await append(service, name, noBytes, { close: true });
+  return { nextOffset };
+}
+
+export function trim(service: StreamService, name: string, before: string): Promise<void> {
+  return onStream(service, name, async (path) => {
+    accepted(
+      await service.append(
+        { op: 'append', path, closes: false, trimBefore: checkedOffset(before) },
+        noBytes,
+      ),
+    );
+  });
+}
+
+export async function remove(service: StreamService, name: string): Promise<boolean> {
+  const removed = onStream(service, name, (path) =>
+    service.perform('remove', { path }).then(accepted),
+  );
+  return (await removed.catch(unlessMissing)) !== undefined;
+}
+
+export function inspect(service: StreamService, name: string): Promise<StreamInfo | undefined> {
+  return onStream(service, name, async (path) => {
+    const { stream, firstOffset, nextOffset, consumers } = await service.perform('inspect', {
+      path,
+    });
+    const { contentType, ttlSeconds, expiresMs, source } = stream;
+    return {
+      path,
+      contentType,
+      firstOffset,
+      nextOffset,
+      bytes: stream.tail - stream.start,
+      closed: stream.isClosed,
+      ...(ttlSeconds !== undefined && { ttlSeconds }),
+      ...(expiresMs !== undefined && { expiresAt: new Date(expiresMs) }),
+      ...(source !== undefined && { source: source.path }),
+      consumers,
+    };
+  }).catch(unlessMissing);
+}
+
+export function state<State>(service: StreamService, name: string): Promise<StreamState<State>> {
+  return onStream(service, name, async (path) => {
+    const found = await service.reductions.state(path);
+    return { ...found, state: JSON.parse(found.state) as State };
+  });
+}
+
+export function consumer(service: StreamService, stream: string, name: string): StreamConsumer {
+  checkedPath(stream);
+  checkConsumerName(name);
+  const save = (position: { offset?: string }): Promise<void> =>
+    onStream(service, stream, async (path) => {
+      accepted(await service.perform('saveConsumer', { path, name, ...position }));
+    });
+  return {
+    position: () =>
+      onStream(
+        service,
+        stream,
+        async (path) => (await service.perform('consumer', { path, name })).offset,
+      ),
+    save: async (offset) => save({ offset: checkedOffset(offset) }),
+    remove: () => save({}),
+  };
+}

@@ -1,0 +1,107 @@
+/** The direct calls that return an async iterable. */
+import { checkOptions } from '../../common/option-types.js';
+import { LogLogError } from '../../proto/errors.js';
+import { asArray } from '../json-messages.js';
+import type { Follower } from '../service/followers.js';
+import type { ListedStream } from '../service/lookup-operations.js';
+import type { StreamPage } from '../service/read-operations.js';
+import type { StreamService } from '../service/stream-service.js';
+import { listedMax } from '../stream-limits.js';
+import { pageBytesMax } from '../stream-page.js';
+import { isJson } from '../stream-record.js';
+import type { StreamChunk, StreamListOptions, StreamReadOptions } from './call-arguments.js';
+import { checkedPath, listTypes, readTypes } from './call-arguments.js';
+import { callError } from './call-errors.js';
+
+const retryMs = 500;
+
+export async function* read<Message>(
+  service: StreamService,
+  name: string,
+  options: StreamReadOptions,
+): AsyncGenerator<StreamChunk<Message>, void> {
+  checkOptions('read', options, readTypes);
+  const { from = '-1', follow = false, signal } = options;
+  let path = checkedPath(name);
+  let follower: Follower | undefined;
+  const stop = (): void => follower?.stop();
+  signal?.addEventListener('abort', stop);
+  try {
+    path = await service.resolve(path);
+    const start = await service.perform('locate', { path, offset: from, isRead: true });
+    if (signal?.aborted) return;
+    follower = service.followers.open(path, start, pageBytesMax);
+    for (let isUpToDate = false; ;) {
+      // A read that is up to date before the tail has an incomplete character left.
+      const page: StreamPage | undefined = await (follow
+        ? nextLive(service, follower)
+        : follower.next(isUpToDate ? 'last' : 'now'));
+      if (page === undefined) return;
+      if (page.bytes.length > 0) yield chunkOf(page);
+      const { stream, position } = page;
+      if (follow ? stream.isClosed && position === stream.tail : position >= start.stream.tail)
+        return;
+      isUpToDate = page.isUpToDate;
+      if (!isUpToDate) await service.nextTurn();
+    }
+  } catch (error) {
+    throw callError(error, path);
+  } finally {
+    signal?.removeEventListener('abort', stop);
+    stop();
+  }
+}
+
+/** A live reader outlasts outages of any length. */
+async function nextLive(
+  { clock }: StreamService,
+  follower: Follower,
+): Promise<StreamPage | undefined> {
+  for (;;) {
+    try {
+      return await follower.next('wait');
+    } catch (rejection) {
+      const error = callError(rejection);
+      if (!(error instanceof LogLogError) || !['DEADLINE', 'UNAVAILABLE'].includes(error.code))
+        throw rejection;
+      await new Promise<void>((resolve) => clock.after(retryMs, resolve));
+    }
+  }
+}
+
+function chunkOf<Message>({ stream, bytes, offset }: StreamPage): StreamChunk<Message> {
+  const hasMessages = isJson(stream.contentType);
+  // Either is a copy: other readers share the page.
+  const data = hasMessages ? asArray(bytes) : Buffer.from(bytes);
+  let messages: Message[] | undefined;
+  return {
+    data,
+    nextOffset: offset,
+    get messages() {
+      return (messages ??= hasMessages ? (JSON.parse(data.toString()) as Message[]) : []);
+    },
+  };
+}
+
+export async function* list(
+  service: StreamService,
+  options: StreamListOptions,
+): AsyncGenerator<ListedStream, void> {
+  checkOptions('list', options, listTypes);
+  let { after, limit: left = Infinity } = options;
+  try {
+    const { prefixes } = await service.perform('spellings', { prefix: options.prefix ?? '' });
+    do {
+      const page = await service.perform('list', {
+        prefixes,
+        after,
+        limit: Math.min(left, listedMax),
+      });
+      yield* page.streams;
+      left -= page.streams.length;
+      after = page.after;
+    } while (after !== undefined && left > 0);
+  } catch (error) {
+    throw callError(error);
+  }
+}

@@ -1,0 +1,107 @@
+/** Presents a standard `Request` to the Node.js handler, and turns what it writes into a `Response`. */
+import { IncomingMessage } from 'node:http';
+import { Socket } from 'node:net';
+import { Writable } from 'node:stream';
+import type { Headers, Responder } from './responses.js';
+
+export class FetchRequest extends IncomingMessage {
+  readonly original: Request;
+  #reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
+
+  constructor(original: Request) {
+    const { protocol, host, pathname, search } = new URL(original.url);
+    super(Object.assign(new Socket(), protocol === 'https:' && { encrypted: true }));
+    this.original = original;
+    this.method = original.method;
+    this.url = pathname + search;
+    this.headers = { host, ...Object.fromEntries(original.headers) };
+  }
+
+  override _read(): void {
+    this.#readChunk().catch(() => this.destroy());
+  }
+
+  async #readChunk(): Promise<void> {
+    this.#reader ??= this.original.body?.getReader();
+    const chunk = await this.#reader?.read();
+    this.complete = chunk?.done ?? true;
+    this.push(this.complete ? null : chunk?.value);
+  }
+}
+
+export class FetchResponder extends Writable implements Responder {
+  readonly req: FetchRequest;
+  /** Resolves when the headers are written. Rejects if the request is aborted before. */
+  readonly response: Promise<Response>;
+  headersSent = false;
+  readonly #headers: Headers = {};
+  #resolve: (response: Response) => void = () => {};
+  #body: ReadableStreamDefaultController<Uint8Array> | undefined;
+  /** Completes the last write, once the reader wants more. */
+  #resume: (() => void) | undefined;
+
+  constructor(request: Request) {
+    super();
+    this.req = new FetchRequest(request);
+    const { signal } = request;
+    const abort = (): void => void this.destroy();
+    signal.addEventListener('abort', abort);
+    this.response = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.on('error', reject).once('close', () => {
+        signal.removeEventListener('abort', abort);
+        this.req.destroy();
+        reject(signal.reason);
+      });
+    });
+    if (signal.aborted) abort();
+  }
+
+  getHeader(name: string): string | undefined {
+    return this.#headers[name];
+  }
+
+  setHeader(name: string, value: string): void {
+    this.#headers[name] = value;
+  }
+
+  writeHead(status: number, headers: Headers): void {
+    this.headersSent = true;
+    if (this.destroyed) return;
+    const hasBody = status !== 204 && status !== 304 && this.req.method !== 'HEAD';
+    const init = { status, headers: { ...this.#headers, ...headers } };
+    this.#resolve(new Response(hasBody ? this.#openBody() : null, init));
+  }
+
+  override _write(chunk: Buffer, _encoding: string, done: () => void): void {
+    if (this.#body === undefined) return done();
+    this.#resume = done;
+    // Readers may modify or transfer a chunk, and this one may be shared.
+    this.#body.enqueue(new Uint8Array(chunk));
+  }
+
+  override _final(done: () => void): void {
+    this.#body?.close();
+    this.#body = undefined;
+    done();
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#body?.error(
+      error ?? this.req.original.signal.reason ?? new Error('the response was aborted'),
+    );
+    done(error);
+  }
+
+  #openBody(): ReadableStream<Uint8Array> {
+    return new ReadableStream({
+      start: (controller) => void (this.#body = controller),
+      pull: () => {
+        const resume = this.#resume;
+        this.#resume = undefined;
+        resume?.();
+      },
+      cancel: () => void this.destroy(),
+    });
+  }
+}

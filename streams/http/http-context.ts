@@ -1,0 +1,50 @@
+/** What the HTTP handlers of one `Streams` share, and the application's authorization. */
+import type { IncomingMessage } from 'node:http';
+import type { Logger } from '../../common/logger.js';
+import { Rejected } from '../rejected.js';
+import type { StreamService } from '../service/stream-service.js';
+import { FetchRequest } from './fetch-adapter.js';
+import type { RequestBodies } from './request-bodies.js';
+
+/** What `authorize` decides about. */
+export interface StreamAccess {
+  readonly action: 'create' | 'append' | 'read' | 'delete' | 'list';
+  /** Relative to the base, and percent-encoded as it was when the stream was created. For `list`, the prefix. */
+  readonly path: string;
+  /** The stream to fork from. */
+  readonly source?: string | undefined;
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+  /** For whatever else matters, such as the certificate of the client. With `streams.fetch`, its socket is unconnected. */
+  readonly request: IncomingMessage;
+  /** The argument of `streams.fetch`, if the request came that way. */
+  readonly fetchRequest?: Request;
+}
+
+/** Whether to allow it. `public` also lets shared caches keep what is read. */
+export type Permission = boolean | 'public';
+
+export interface HttpContext {
+  readonly service: StreamService;
+  readonly bodies: RequestBodies;
+  readonly longPollMs: number;
+  readonly catchUpBytesMax: number;
+  readonly authorize: (access: StreamAccess) => Permission | Promise<Permission>;
+  readonly logger: Logger | undefined;
+}
+
+export function accessOf(
+  request: IncomingMessage,
+  action: StreamAccess['action'],
+  path: string,
+): StreamAccess {
+  const access = { action, path, headers: request.headers, request };
+  return request instanceof FetchRequest ? { ...access, fetchRequest: request.original } : access;
+}
+
+/** Throws 403 if the access is denied. */
+export async function demand(context: HttpContext, access: StreamAccess): Promise<Permission> {
+  const permission = await context.authorize(access);
+  if (permission === false)
+    throw new Rejected(403, `permission denied for action '${access.action}'`);
+  return permission;
+}

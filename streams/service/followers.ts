@@ -1,0 +1,116 @@
+/** Readers that move through a stream page by page. Those at the same position share one operation. */
+import type { Deferred } from '../../client/call-scope.js';
+import { deferred } from '../../client/call-scope.js';
+import type { Clock } from '../../common/clock.js';
+import type { Perform } from './operations.js';
+import type { PageRequest, Place, StreamPage } from './read-operations.js';
+import { TtlRenewals } from './ttl-renewals.js';
+import { shuttingDown, tooManyReaders, watchersMax } from './watchers.js';
+
+/** A reader has a position and no queue, so a slow one holds at most a page. */
+export interface Follower {
+  /** One call at a time. Resolves with undefined if it is interrupted, or the follower is stopped. */
+  next(mode: PageRequest['mode']): Promise<StreamPage | undefined>;
+  interrupt(): void;
+  /** Must be called in the end. Until then, the stream's TTL is renewed. */
+  stop(): void;
+}
+
+type Waiter = Deferred<StreamPage | undefined>;
+
+interface SharedPage {
+  readonly waiters: Set<Waiter>;
+  readonly unused: AbortController;
+}
+
+export class Followers {
+  readonly renewals: TtlRenewals;
+  readonly #perform: Perform;
+  readonly #pages = new Map<string, SharedPage>();
+  readonly #shutdowns = new Set<() => void>();
+  #lastUnshared = 0;
+  #isClosed = false;
+
+  constructor(perform: Perform, clock: Clock) {
+    this.#perform = perform;
+    // A failed renewal is repeated at the next interval.
+    this.renewals = new TtlRenewals(
+      clock,
+      (path) => void perform('renew', { path }).catch(() => {}),
+    );
+  }
+
+  /** When the streams are closed, `next` rejects and `onShutdown` is called. */
+  open(path: string, start: Place, bytesMax: number, onShutdown?: () => void): Follower {
+    if (this.#isClosed) throw shuttingDown();
+    if (this.#shutdowns.size >= watchersMax) throw tooManyReaders();
+    const release = this.renewals.hold(path, start.stream);
+    const [previous = ''] = start.offset.split('_');
+    let { stream, position } = start;
+    let leave: (() => void) | undefined;
+    const stop = (): void => {
+      leave?.();
+      if (this.#shutdowns.delete(shutdown)) release();
+    };
+    const shutdown = (): void => {
+      stop();
+      onShutdown?.();
+    };
+    this.#shutdowns.add(shutdown);
+    const next: Follower['next'] = async (mode) => {
+      let page: StreamPage | undefined;
+      if (this.#shutdowns.has(shutdown)) {
+        const { id, tail, isClosed } = stream;
+        // A linearizable read cannot use an operation that began before it.
+        const kind = mode === 'last' ? (this.#lastUnshared += 1) : mode;
+        const key = `${kind} ${id} ${tail} ${isClosed} ${position} ${previous} ${bytesMax} ${path}`;
+        const waiter: Waiter = deferred();
+        leave = this.#join(
+          key,
+          { path, id, tail, from: position, previous, bytesMax, mode },
+          waiter,
+        );
+        page = await waiter.promise;
+        leave = undefined;
+      }
+      if (this.#isClosed) throw shuttingDown();
+      if (page !== undefined) ({ stream, position } = page);
+      return page;
+    };
+    return { next, interrupt: () => leave?.(), stop };
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const shutdown of this.#shutdowns) shutdown();
+  }
+
+  /** Returns a function that gives up the wait. */
+  #join(key: string, request: PageRequest, waiter: Waiter): () => void {
+    const shared = this.#pages.get(key) ?? this.#request(key, request);
+    shared.waiters.add(waiter);
+    return () => {
+      waiter.resolve(undefined);
+      shared.waiters.delete(waiter);
+      if (shared.waiters.size === 0 && this.#forget(key, shared)) shared.unused.abort();
+    };
+  }
+
+  #request(key: string, request: PageRequest): SharedPage {
+    const shared: SharedPage = { waiters: new Set(), unused: new AbortController() };
+    this.#pages.set(key, shared);
+    const settle = (tell: (waiter: Waiter) => void): void => {
+      this.#forget(key, shared);
+      shared.waiters.forEach(tell);
+    };
+    this.#perform('page', request, shared.unused.signal).then(
+      (page) => settle((waiter) => waiter.resolve(page)),
+      (error: Error) => settle((waiter) => waiter.reject(error)),
+    );
+    return shared;
+  }
+
+  #forget(key: string, shared: SharedPage): boolean {
+    return this.#pages.get(key) === shared && this.#pages.delete(key);
+  }
+}

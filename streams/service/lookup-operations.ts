@@ -1,0 +1,145 @@
+/** Operations that read names and metadata. Each sees all writes that were acknowledged before it. */
+import { boundPrefixes, checkpointOf } from '../checkpoints.js';
+import { consumerPosition, consumersOf } from '../consumers.js';
+import type { Checkpoint } from '../stream-command.js';
+import { issuedOffset } from '../stream-page.js';
+import type { StreamRecord } from '../stream-record.js';
+import { streamAt, streamKey } from '../stream-record.js';
+import type { AtPath, Gateway } from './gateway.js';
+import { storedPath, storedPrefixes } from './stored-names.js';
+
+export interface ListedStream {
+  readonly path: string;
+  readonly contentType: string;
+  /** The offset at the tail. */
+  readonly nextOffset: string;
+  readonly closed: boolean;
+}
+
+export interface StreamList {
+  readonly streams: readonly ListedStream[];
+  /** Where the next page starts, if there may be one. */
+  readonly after?: string | undefined;
+}
+
+export interface ConsumerInfo {
+  readonly name: string;
+  readonly offset: string;
+  /** The distance to the tail. */
+  readonly lagBytes: number;
+}
+
+export interface Inspected {
+  readonly stream: StreamRecord;
+  readonly firstOffset: string;
+  readonly nextOffset: string;
+  readonly consumers: readonly ConsumerInfo[];
+}
+
+export interface ReducerInput {
+  readonly stream: StreamRecord;
+  readonly nextOffset: string;
+  readonly lineage: number | undefined;
+  /** Absent unless the stream can be read from there. */
+  readonly saved: (Checkpoint & { readonly offset: string }) | undefined;
+}
+
+/** The path under which the stream with this name is stored, or would be. */
+export async function resolve(gateway: Gateway, { path }: AtPath): Promise<AtPath> {
+  if (streamAt(gateway.store, path) === undefined) await gateway.find(path);
+  return { path: storedPath(gateway.store, path) };
+}
+
+export async function find(
+  gateway: Gateway,
+  { path }: AtPath,
+): Promise<{ stream: StreamRecord | undefined }> {
+  return { stream: await gateway.find(path) };
+}
+
+export async function inspect(gateway: Gateway, { path }: AtPath): Promise<Inspected> {
+  await gateway.current(path, false);
+  return gateway.read(path, (data, stream) => ({
+    stream,
+    firstOffset: issuedOffset(data, stream, stream.start),
+    nextOffset: issuedOffset(data, stream, stream.tail),
+    consumers: consumersOf(gateway.store, stream.id).map(([name, position]) => ({
+      name,
+      offset: issuedOffset(data, stream, position),
+      lagBytes: stream.tail - position,
+    })),
+  }));
+}
+
+export async function consumer(
+  gateway: Gateway,
+  { path, name }: AtPath & { readonly name: string },
+): Promise<{ offset?: string }> {
+  await gateway.current(path, false);
+  return gateway.read(path, (data, stream) => {
+    const position = consumerPosition(gateway.store, stream.id, name);
+    return position === undefined ? {} : { offset: issuedOffset(data, stream, position) };
+  });
+}
+
+export async function reducerInput(gateway: Gateway, { path }: AtPath): Promise<ReducerInput> {
+  await gateway.current(path, true);
+  return gateway.read(path, (data, stream) => {
+    const saved = checkpointOf(gateway.store, stream.id);
+    const isUsable = saved !== undefined && saved.position >= stream.start;
+    return {
+      stream,
+      nextOffset: issuedOffset(data, stream, stream.tail),
+      lineage: gateway.lineage,
+      saved: isUsable
+        ? { ...saved, offset: issuedOffset(data, stream, saved.position) }
+        : undefined,
+    };
+  });
+}
+
+export async function bindings(
+  gateway: Gateway,
+  _request: object,
+): Promise<{ prefixes: string[] }> {
+  await gateway.barrier();
+  return { prefixes: boundPrefixes(gateway.store) };
+}
+
+export async function spellings(
+  gateway: Gateway,
+  { prefix }: { readonly prefix: string },
+): Promise<{ prefixes: string[] }> {
+  await gateway.barrier();
+  return { prefixes: storedPrefixes(gateway.store, prefix) };
+}
+
+export interface ListRequest {
+  /** Spellings of one prefix. */
+  readonly prefixes: readonly string[];
+  readonly after: string | undefined;
+  readonly limit: number;
+}
+
+export async function list(
+  gateway: Gateway,
+  { prefixes, after, limit }: ListRequest,
+): Promise<StreamList> {
+  await gateway.barrier();
+  const from = after === undefined ? '' : `${streamKey(after)}\0`;
+  const found: [string, StreamRecord][] = [];
+  for (const prefix of prefixes.map(streamKey).sort()) {
+    found.push(
+      ...gateway.store.entries<StreamRecord>({ prefix, from, limit: limit - found.length }),
+    );
+  }
+  const streams = found
+    .filter(([, { isGone }]) => !isGone)
+    .map(([key, stream]) => ({
+      path: key.slice(streamKey('').length),
+      contentType: stream.contentType,
+      nextOffset: issuedOffset(gateway.store, stream, stream.tail),
+      closed: stream.isClosed,
+    }));
+  return { streams, after: found[limit - 1]?.[0].slice(streamKey('').length) };
+}

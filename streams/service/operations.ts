@@ -1,0 +1,33 @@
+/**
+ * Everything that HTTP requests and direct calls do with a gateway. Requests and results are JSON, except for a field
+ * `bytes`, so that an operation can run in another process.
+ */
+import type { Gateway } from './gateway.js';
+import * as lookups from './lookup-operations.js';
+import * as reads from './read-operations.js';
+import * as writes from './write-operations.js';
+
+const table = { ...lookups, ...reads, ...writes };
+
+export type Operation = keyof typeof table;
+export type RequestOf<Name extends Operation> = Parameters<(typeof table)[Name]>[1];
+export type ResultOf<Name extends Operation> = Awaited<ReturnType<(typeof table)[Name]>>;
+
+/** Runs an operation. The signal only ends a wait for new data. */
+export type Perform = <Name extends Operation>(
+  name: Name,
+  request: RequestOf<Name>,
+  signal?: AbortSignal,
+) => Promise<ResultOf<Name>>;
+
+const operations: {
+  readonly [Name in Operation]: (
+    gateway: Gateway,
+    request: RequestOf<Name>,
+    signal?: AbortSignal,
+  ) => Promise<ResultOf<Name>>;
+} = table;
+
+export function performOn(gateway: Gateway): Perform {
+  return (name, request, signal) => operations[name](gateway, request, signal);
+}

@@ -1,0 +1,203 @@
+/** Operations that read stream data. A read starts with `locate` or `catchUp`, and may continue on any replica. */
+import { isDeepStrictEqual } from 'node:util';
+import type { StreamData } from '../chunks.js';
+import { Rejected } from '../rejected.js';
+import { issuedOffset, positionOf, readBytes, readPage } from '../stream-page.js';
+import type { StreamRecord } from '../stream-record.js';
+import { deadlineMs, isOffsetOf, offsetToken, streamAt } from '../stream-record.js';
+import type { AtPath, Gateway } from './gateway.js';
+import { incompleteBytes, isText, readLivePage } from './live-page.js';
+
+/** The length of the longest UTF-8 sequence. */
+const characterBytesMax = 4;
+
+/** How long one `page` waits for data. Afterwards, it checks whether the stream has expired. */
+const waitMs = 15_000;
+const expiringWaitMs = 4000;
+
+const carriageReturn = 0x0d;
+const lineFeed = 0x0a;
+
+/** A position in a stream, and the offset that clients receive for it. */
+export interface Place {
+  readonly stream: StreamRecord;
+  readonly position: number;
+  readonly offset: string;
+}
+
+export interface AtOffset extends AtPath {
+  /** An offset, `-1` or `now`. */
+  readonly offset: string;
+}
+
+/** Continues a read that has seen the stream `id` with this tail. */
+export interface Continued extends AtPath {
+  readonly id: number;
+  readonly tail: number;
+  readonly from: number;
+}
+
+/** `isRead` renews the TTL. */
+export async function locate(
+  gateway: Gateway,
+  { path, offset, isRead }: AtOffset & { readonly isRead: boolean },
+): Promise<Place> {
+  await gateway.current(path, isRead);
+  return gateway.read(path, (data, stream) => {
+    const position = startOf(data, stream, offset);
+    return { stream, position, offset: issuedOffset(data, stream, position, offset) };
+  });
+}
+
+export interface CatchUpRequest extends AtOffset {
+  readonly bytesMax: number;
+  readonly firstBytesMax: number;
+}
+
+/** The range from `from` to `position`. */
+export interface CatchUp extends Place {
+  readonly from: number;
+  /** The start of the range. If tiered data is unavailable, the request fails while it can still get an error status. */
+  readonly bytes: Buffer;
+}
+
+/** Up to the tail, or to the last whole character of the append that reaches `bytesMax`. */
+export async function catchUp(gateway: Gateway, request: CatchUpRequest): Promise<CatchUp> {
+  const { path, offset, bytesMax, firstBytesMax } = request;
+  const attempt = (data: StreamData, stream: StreamRecord): CatchUp => {
+    const from = startOf(data, stream, offset);
+    const position = rangeEnd(data, stream, from + Math.max(bytesMax, characterBytesMax));
+    const bytes = readBytes(data, stream, from, Math.min(position, from + firstBytesMax));
+    return { stream, from, position, offset: issuedOffset(data, stream, position, offset), bytes };
+  };
+  if (mayBeSettled(gateway, request)) {
+    const found = await gateway.read(path, attempt);
+    if (found.position < found.stream.tail) return found;
+  }
+  await gateway.current(path, true);
+  return gateway.read(path, attempt);
+}
+
+/** The bytes between two positions, regardless of where appends end. */
+export function slice(
+  gateway: Gateway,
+  request: Continued & { readonly to: number },
+): Promise<{ bytes: Buffer }> {
+  return continueRead(gateway, request, (data, stream) => ({
+    bytes: readBytes(data, stream, request.from, request.to),
+  }));
+}
+
+export interface PageRequest extends Continued {
+  /** The stream id of the reader's first offset; see `issuedOffset`. */
+  readonly previous: string;
+  readonly bytesMax: number;
+  /** `wait` waits a while for data. `last` is linearizable, and does not withhold an incomplete character. */
+  readonly mode: 'now' | 'wait' | 'last';
+}
+
+/** Whole appends that end at `position`. */
+export interface StreamPage extends Place {
+  readonly bytes: Buffer;
+  /** True if at most an incomplete character follows. */
+  readonly isUpToDate: boolean;
+  /** The page is text that starts with the LF of a CRLF. */
+  readonly isInsideLineBreak: boolean;
+}
+
+export async function page(
+  gateway: Gateway,
+  request: PageRequest,
+  signal?: AbortSignal,
+): Promise<StreamPage> {
+  const { path, mode } = request;
+  const { clock, watchers, machine } = gateway.parts;
+  if (mode === 'last') await gateway.current(path, false);
+  const beganMs = clock.monotonicMs();
+  for (;;) {
+    const { applied } = machine;
+    const found = await continueRead(gateway, request, (data, stream) =>
+      pageIn(data, stream, request),
+    );
+    const { stream } = found;
+    if (mode !== 'wait' || found.bytes.length > 0 || stream.isClosed || signal?.aborted)
+      return found;
+    const endMs = beganMs + (deadlineMs(stream) < Infinity ? expiringWaitMs : waitMs);
+    const leftMs = endMs - clock.monotonicMs();
+    if (leftMs <= 0) {
+      await gateway.checkConnected();
+      await gateway.touchIfDue(path);
+      return found;
+    }
+    // A command may have been applied since the read, and would not wake a new watcher.
+    if (machine.applied === applied || isDeepStrictEqual(stream, streamAt(gateway.store, path)))
+      await watchers.wait(path, leftMs, signal);
+  }
+}
+
+/** Renews the TTL on behalf of live readers. */
+export async function renew(gateway: Gateway, { path }: AtPath): Promise<object> {
+  await gateway.touchIfDue(path);
+  return {};
+}
+
+function pageIn(
+  data: StreamData,
+  stream: StreamRecord,
+  { from, previous, bytesMax, mode }: PageRequest,
+): StreamPage {
+  const whole = readLivePage(data, stream, from, bytesMax);
+  // An incomplete character is acknowledged data too, and its remainder may never arrive.
+  const { bytes, next } =
+    mode === 'last' && whole.bytes.length === 0 ? readPage(data, stream, from) : whole;
+  return {
+    stream,
+    position: next,
+    offset: issuedOffset(data, stream, next, previous),
+    bytes,
+    isUpToDate: whole.isUpToDate,
+    isInsideLineBreak:
+      bytes[0] === lineFeed &&
+      isText(stream) &&
+      from > stream.start &&
+      readBytes(data, stream, from - 1, from)[0] === carriageReturn,
+  };
+}
+
+async function continueRead<Result>(
+  gateway: Gateway,
+  { path, id, tail, from }: Continued,
+  attempt: (data: StreamData, stream: StreamRecord) => Result,
+): Promise<Result> {
+  const known = streamAt(gateway.store, path);
+  // This replica may be behind the one that the read started on.
+  if (known?.id !== id || known.tail < tail) await gateway.barrier();
+  return gateway.read(path, (data, stream) => {
+    if (stream.id === id && stream.start <= from && stream.tail >= tail)
+      return attempt(data, stream);
+    throw new Rejected(
+      410,
+      'the stream was deleted or trimmed during the read; read again from -1',
+    );
+  });
+}
+
+function startOf(data: StreamData, stream: StreamRecord, offset: string): number {
+  return offset === 'now' ? stream.tail : positionOf(data, stream, offset);
+}
+
+function rangeEnd(data: StreamData, stream: StreamRecord, limit: number): number {
+  const end = limit < stream.tail ? readPage(data, stream, limit - 1, 1).next : stream.tail;
+  if (end === stream.tail) return end;
+  return end - incompleteBytes(stream, readBytes(data, stream, end - characterBytesMax, end));
+}
+
+/** A range that ends before the tail never changes, so it needs no round trip to the leader. */
+function mayBeSettled(gateway: Gateway, { path, offset, bytesMax }: CatchUpRequest): boolean {
+  const stream = streamAt(gateway.store, path);
+  if (stream === undefined || stream.isGone || gateway.needsTouch(stream, true)) return false;
+  // Other tokens mean something else when the stream has been created again.
+  return (
+    isOffsetOf(stream, offset) && offset < offsetToken(stream, Math.max(0, stream.tail - bytesMax))
+  );
+}

@@ -1,0 +1,91 @@
+/** A reducer as the application defines it, and the checks of its definition and its results. */
+import type { OptionTypes } from '../../common/option-types.js';
+import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
+import { canonicalName } from '../../common/stream-names.js';
+import { LogLogError } from '../../proto/errors.js';
+import { textBytesMax } from '../stream-limits.js';
+
+/** Folds the messages of a JSON stream into a state, which must be a JSON value. */
+export interface Reducer<State = unknown, Message = unknown> {
+  /** Raise it whenever `initial` or `reduce` changes its result. */
+  readonly version: number;
+  /** The state of an empty stream. */
+  readonly initial: State;
+  /** Returns the next state, and may modify the given one. It must be synchronous and deterministic. */
+  reduce(state: State, message: Message): State;
+  /** Converts the state that an earlier version saved at a trim. Untrimmed streams are reduced again instead. */
+  migrate?(state: unknown, version: number): State;
+}
+
+/** By stream prefix. Null removes the reducer of a prefix from the cluster. */
+export type ReducersByPrefix = Readonly<Record<string, Reducer | null>>;
+
+export const stateBytesMax = 2 ** 20;
+
+const reducerTypes: OptionTypes<Reducer> = {
+  version: {
+    what: 'a positive integer',
+    accepts: (value) => Number.isSafeInteger(value) && Number(value) > 0,
+  },
+  initial: { what: `a JSON value of at most ${stateBytesMax} bytes`, accepts: isState },
+  reduce: optionTypes.callback,
+  migrate: optionTypes.callback,
+};
+
+/** Returns the reducers by canonical prefix. */
+export function checkedReducers(given: ReducersByPrefix): Map<string, Reducer | null> {
+  if (Symbol.iterator in given) {
+    throw new LogLogError(
+      'INVALID_ARGUMENT',
+      `option reducers must be an object with prefixes as keys, got ${shown(given)}`,
+    );
+  }
+  const reducers = new Map<string, Reducer | null>();
+  for (const [prefix, reducer] of Object.entries(given)) {
+    if (prefix.length > textBytesMax) {
+      throw new LogLogError(
+        'INVALID_ARGUMENT',
+        `a reducer prefix exceeds the limit of ${textBytesMax} bytes`,
+      );
+    }
+    if (reducer !== null)
+      checkOptions(`reducer ${shown(prefix)}`, reducer, reducerTypes, [
+        'version',
+        'initial',
+        'reduce',
+      ]);
+    reducers.set(canonicalName(prefix), reducer);
+  }
+  return reducers;
+}
+
+/** Throws for values that JSON would change silently, such as a Map, a Date or NaN. */
+export function encodeState(state: unknown): string {
+  const text = JSON.stringify(state, function (this: Record<string, unknown>, key, value: unknown) {
+    const original = this[key];
+    if (isJsonValue(original) || (original === undefined && key !== '' && !Array.isArray(this)))
+      return value;
+    const what =
+      Object(original) === original ? Object(original).constructor.name : shown(original);
+    throw new TypeError(`the state must be a JSON value, but contains ${what}`);
+  });
+  if (Buffer.byteLength(text) <= stateBytesMax) return text;
+  throw new RangeError(`the state exceeds the limit of ${stateBytesMax} bytes`);
+}
+
+function isJsonValue(value: unknown): boolean {
+  if (typeof value !== 'object')
+    return typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
+  if (value === null || Array.isArray(value)) return true;
+  // A plain object of any realm.
+  return Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
+}
+
+function isState(value: unknown): boolean {
+  try {
+    encodeState(value);
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,216 @@
+/**
+ * Runs reducers on demand, in the gateway that is asked. Before a trim, the state at the trim position is saved as a
+ * checkpoint, so a stream's state is always its checkpoint plus its remaining messages.
+ */
+import type { Clock } from '../../common/clock.js';
+import { canonicalName } from '../../common/stream-names.js';
+import { ValueCache } from '../../machine/value-cache.js';
+import { LogLogError } from '../../proto/errors.js';
+import { asArray } from '../json-messages.js';
+import { accepted, hasStatus, Rejected } from '../rejected.js';
+import { isJson, padded } from '../stream-record.js';
+import type { ReducerInput } from './lookup-operations.js';
+import type { Perform } from './operations.js';
+import type { Reducer } from './reducer.js';
+import { encodeState } from './reducer.js';
+
+const cacheBytesMax = 16 * 2 ** 20;
+
+/** Reduced in one turn of the event loop, unless a single append is longer. */
+const turnBytesMax = 128 * 2 ** 10;
+
+/** A reduction starts over when a concurrent trim overtakes it. */
+const attemptsMax = 8;
+
+export interface EncodedState {
+  /** JSON text. */
+  readonly state: string;
+  readonly nextOffset: string;
+  readonly version: number;
+}
+
+interface Reduction extends ReducerInput {
+  readonly path: string;
+  readonly prefix: string;
+  readonly reducer: Reducer;
+}
+
+interface Progress {
+  readonly position: number;
+  readonly state: string;
+}
+
+export class Reductions {
+  readonly #perform: Perform;
+  readonly #clock: Clock;
+  readonly #reducers: ReadonlyMap<string, Reducer | null>;
+  readonly #prefixes: readonly string[];
+  /** The last state of each stream, after its padded position. */
+  readonly #cache = new ValueCache(cacheBytesMax, () => false);
+
+  constructor(perform: Perform, clock: Clock, reducers: ReadonlyMap<string, Reducer | null>) {
+    this.#perform = perform;
+    this.#clock = clock;
+    this.#reducers = reducers;
+    this.#prefixes = [...reducers.keys()].filter((prefix) => reducers.get(prefix) !== null);
+  }
+
+  /** Records the prefixes in the log, so that gateways without these reducers do not trim their input. */
+  async bind(): Promise<void> {
+    if (this.#reducers.size === 0) return;
+    const { prefixes } = await this.#perform('bindings', {});
+    for (const [prefix, reducer] of this.#reducers) {
+      const isBound = reducer !== null;
+      if (prefixes.includes(prefix) !== isBound)
+        accepted(await this.#perform('record', { op: 'bind', prefix, isBound }));
+    }
+  }
+
+  /** The state at the tail. Without the reducer, that of the last trim, from which a reader can continue as well. */
+  state(path: string): Promise<EncodedState> {
+    const prefix = longestPrefix(this.#prefixes, path);
+    const reducer = prefix === undefined ? undefined : this.#reducers.get(prefix);
+    return this.#withInput(path, async (input) => {
+      const { stream, saved, nextOffset } = input;
+      if (!isJson(stream.contentType))
+        throw failed(path, `reducers require application/json, but it is ${stream.contentType}`);
+      if (prefix !== undefined && reducer) {
+        const state = await this.#reduce({ ...input, path, prefix, reducer }, stream.tail);
+        return { state, nextOffset, version: reducer.version };
+      }
+      if (saved === undefined)
+        throw failed(path, 'this gateway has no reducer for it; set the option reducers');
+      return { state: saved.state, nextOffset: saved.offset, version: saved.version };
+    });
+  }
+
+  /** Resolves when no reducer needs the messages before the offset. */
+  async prepareTrim(path: string, offset: string): Promise<void> {
+    const { prefixes } = await this.#perform('bindings', {});
+    const prefix = longestPrefix([...prefixes, ...this.#prefixes], path);
+    if (prefix === undefined) return;
+    await this.#withInput(path, async (input) => {
+      const { stream, saved } = input;
+      // A stream that was trimmed before it had a reducer has no state to lose.
+      if (!isJson(stream.contentType) || (stream.start > 0 && saved === undefined)) return;
+      const position = await this.#trimPosition(path, offset);
+      if (position <= (saved?.position ?? 0)) return;
+      const reducer = this.#reducers.get(prefix);
+      if (!reducer)
+        throw failed(
+          path,
+          `this gateway lacks the reducer for '${prefix}'; trim through one that has it`,
+        );
+      const state = await this.#reduce({ ...input, path, prefix, reducer }, position);
+      const checkpoint = { position, prefix, version: reducer.version, state };
+      accepted(
+        await this.#perform('record', { op: 'checkpoint', path, id: stream.id, checkpoint }),
+      );
+    });
+  }
+
+  /** 0 if the offset is already trimmed. `apply` reports that, unless the request is a producer's retry. */
+  async #trimPosition(path: string, offset: string): Promise<number> {
+    try {
+      return (await this.#perform('locate', { path, offset, isRead: false })).position;
+    } catch (error) {
+      if (hasStatus(error, 410)) return 0;
+      throw error;
+    }
+  }
+
+  async #withInput<Result>(
+    path: string,
+    use: (input: ReducerInput) => Promise<Result>,
+  ): Promise<Result> {
+    for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
+      const input = await this.#perform('reducerInput', { path });
+      try {
+        return await use(input);
+      } catch (error) {
+        if (!hasStatus(error, 410)) throw error;
+      }
+    }
+    throw new Rejected(503, 'the stream is trimmed faster than its state can be computed; retry');
+  }
+
+  async #reduce(reduction: Reduction, to: number): Promise<string> {
+    const { path, reducer, stream, lineage } = reduction;
+    const key = `${lineage} ${stream.id} ${path}`;
+    const cached = this.#cached(key);
+    const isUsable =
+      cached !== undefined && cached.position >= stream.start && cached.position <= to;
+    const start = isUsable ? cached : startOf(reduction);
+    if (start.position === to) return start.state;
+    let state: unknown = JSON.parse(start.state);
+    const request = { path, id: stream.id, tail: to, previous: '', bytesMax: turnBytesMax };
+    for (let from = start.position; from < to;) {
+      if (from > start.position) await new Promise<void>((resolve) => this.#clock.soon(resolve));
+      const { bytes, position } = await this.#perform('page', { ...request, from, mode: 'now' });
+      const messages = JSON.parse(asArray(bytes.subarray(0, to - from)).toString()) as unknown[];
+      guarded(path, () => {
+        for (const message of messages) state = synchronous(reducer.reduce(state, message));
+      });
+      from = position;
+    }
+    const text = guarded(path, () => encodeState(state));
+    if (to > (cached?.position ?? 0)) this.#cache.set(key, padded(to) + text);
+    return text;
+  }
+
+  #cached(key: string): Progress | undefined {
+    const text = this.#cache.get(key)?.toString();
+    const { length } = padded(0);
+    return text === undefined
+      ? undefined
+      : { position: Number(text.slice(0, length)), state: text.slice(length) };
+  }
+}
+
+function startOf({ path, prefix, reducer, stream, saved }: Reduction): Progress {
+  if (stream.start === 0) return { position: 0, state: encodeState(reducer.initial) };
+  if (saved?.prefix !== prefix)
+    throw failed(path, `its history was trimmed without the reducer for '${prefix}'`);
+  if (saved.version === reducer.version) return saved;
+  const versions = `its state was saved by reducer version ${saved.version}, and this gateway has version ${reducer.version}`;
+  if (saved.version > reducer.version)
+    throw new Rejected(503, `cannot reduce the stream: ${versions}; retry on an upgraded gateway`);
+  if (reducer.migrate === undefined) throw failed(path, `${versions}; add migrate to the reducer`);
+  const migrate = (): unknown => reducer.migrate?.(JSON.parse(saved.state), saved.version);
+  return {
+    position: saved.position,
+    state: guarded(path, () => encodeState(synchronous(migrate()))),
+  };
+}
+
+function longestPrefix(prefixes: readonly string[], path: string): string | undefined {
+  const name = canonicalName(path);
+  return prefixes
+    .filter((prefix) => name.startsWith(prefix))
+    .sort()
+    .at(-1);
+}
+
+function synchronous(result: unknown): unknown {
+  if (!(result instanceof Promise)) return result;
+  // An unhandled rejection would end the process.
+  result.catch(() => {});
+  throw new TypeError('a reducer must not be asynchronous');
+}
+
+/** The application's error is only the cause, because HTTP clients receive the message. */
+function guarded<Result>(path: string, run: () => Result): Result {
+  try {
+    return run();
+  } catch (cause) {
+    throw failed(
+      path,
+      'the reducer threw or returned an invalid state; see the cause or the server log',
+      cause,
+    );
+  }
+}
+
+function failed(path: string, reason: string, cause?: unknown): LogLogError {
+  return new LogLogError('REDUCER_FAILED', `cannot reduce stream ${path}: ${reason}`, { cause });
+}

@@ -1,0 +1,59 @@
+/** What the HTTP handlers and the direct calls are built on: the operations, and the steps that combine several. */
+import type { Clock, RandomSource } from '../../common/clock.js';
+import { isPlainName } from '../../common/stream-names.js';
+import type { Reply } from '../rejected.js';
+import { Rejected } from '../rejected.js';
+import type { AppendCommand } from '../stream-command.js';
+import { Followers } from './followers.js';
+import type { Perform } from './operations.js';
+import type { Reducer } from './reducer.js';
+import { Reductions } from './reductions.js';
+
+export class StreamService {
+  readonly perform: Perform;
+  readonly clock: Clock;
+  readonly random: RandomSource;
+  readonly followers: Followers;
+  readonly reductions: Reductions;
+
+  constructor(
+    perform: Perform,
+    { clock, random }: Pick<StreamService, 'clock' | 'random'>,
+    reducers: ReadonlyMap<string, Reducer | null> = new Map(),
+  ) {
+    this.perform = perform;
+    this.clock = clock;
+    this.random = random;
+    this.followers = new Followers(perform, clock);
+    this.reductions = new Reductions(perform, clock, reducers);
+  }
+
+  /** The path under which the stream with this name is stored, or would be. */
+  async resolve(path: string): Promise<string> {
+    return isPlainName(path) ? path : (await this.perform('resolve', { path })).path;
+  }
+
+  append(command: AppendCommand, bytes: Buffer): Promise<Reply> {
+    const { path, trimBefore } = command;
+    const request = { path, command, bytes };
+    if (trimBefore === undefined) return this.perform('append', request);
+    return this.reductions
+      .prepareTrim(path, trimBefore)
+      .then(() => this.perform('append', request));
+  }
+
+  /** Section 6 of the protocol reserves `__ds`. Streams that an earlier release created there remain usable. */
+  async checkNotReserved(path: string): Promise<void> {
+    if (!/^__ds(\/|$)/.test(path) || (await this.perform('find', { path })).stream !== undefined)
+      return;
+    throw new Rejected(
+      501,
+      'the prefix __ds is reserved for subscriptions, which this server does not implement; use another path for streams',
+    );
+  }
+
+  /** Lets other work run between the pages of a long read. */
+  nextTurn(): Promise<void> {
+    return new Promise((resolve) => this.clock.soon(resolve));
+  }
+}

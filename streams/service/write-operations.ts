@@ -1,0 +1,90 @@
+/** Operations that submit a command. A rejection is either thrown or returned as the reply. */
+import { jsonDepthMax, messagesIn, withoutByteOrderMark } from '../json-messages.js';
+import { checkJson } from '../json-syntax.js';
+import type { Reply } from '../rejected.js';
+import { Rejected } from '../rejected.js';
+import type {
+  AppendCommand,
+  BindCommand,
+  CheckpointCommand,
+  CreateCommand,
+} from '../stream-command.js';
+import { isJson, streamAt } from '../stream-record.js';
+import type { AtPath, Gateway } from './gateway.js';
+import { locate } from './read-operations.js';
+
+export interface Write<Command> extends AtPath {
+  readonly command: Command;
+  /** As in a request body: JSON is not split into messages yet. */
+  readonly bytes: Buffer;
+}
+
+/** A fork without a content type inherits it. The state machine then splits the JSON, but enforces no limits. */
+export async function create(
+  gateway: Gateway,
+  { command, bytes }: Write<CreateCommand>,
+): Promise<Reply> {
+  const { contentType, source } = command;
+  const inherits = contentType === undefined && source !== undefined;
+  if (!inherits || bytes.length === 0)
+    return gateway.submit(command, contentOf(bytes, contentType));
+  if (!isJson((await gateway.find(source))?.contentType ?? ''))
+    return gateway.submit(command, bytes);
+  const text = withoutByteOrderMark(bytes);
+  checkJson(text, jsonDepthMax);
+  return gateway.submit(command, text);
+}
+
+/** Without a content type, the bytes have that of the stream. */
+export async function append(
+  gateway: Gateway,
+  { path, command, bytes }: Write<AppendCommand>,
+): Promise<Reply> {
+  if (command.contentType !== undefined || bytes.length === 0)
+    return await appendAs(gateway, command, bytes);
+  const known = streamAt(gateway.store, path)?.contentType;
+  if (known !== undefined) {
+    // This replica may not have seen yet that the stream was created again with another type.
+    try {
+      const reply = await appendAs(gateway, { ...command, contentType: known }, bytes);
+      if (reply.status !== 409 || (reply.stream?.contentType ?? known) === known) return reply;
+    } catch (error) {
+      if (!(error instanceof Rejected) || error.reply.status !== 400) throw error;
+    }
+  }
+  const { contentType } = await gateway.current(path, false);
+  return appendAs(gateway, { ...command, contentType }, bytes);
+}
+
+export function remove(gateway: Gateway, { path }: AtPath): Promise<Reply> {
+  return gateway.submit({ op: 'delete', path });
+}
+
+/** Without an offset, removes the consumer. */
+export async function saveConsumer(
+  gateway: Gateway,
+  { path, name, offset }: AtPath & { readonly name: string; readonly offset?: string },
+): Promise<Reply> {
+  const place = await locate(gateway, { path, offset: offset ?? 'now', isRead: false });
+  const position = offset === undefined ? undefined : place.position;
+  return gateway.submitExtended({ op: 'consumer', path, id: place.stream.id, name, position });
+}
+
+export function record(gateway: Gateway, command: CheckpointCommand | BindCommand): Promise<Reply> {
+  return gateway.submitExtended(command);
+}
+
+function appendAs(gateway: Gateway, command: AppendCommand, body: Buffer): Promise<Reply> {
+  const bytes = contentOf(body, command.contentType);
+  if (body.length > 0 && bytes.length === 0) {
+    throw new Rejected(400, 'an append requires at least one message, got an empty array');
+  }
+  return gateway.append(command, bytes);
+}
+
+/** JSON as messages, other bytes as they are. */
+function contentOf(body: Buffer, contentType: string | undefined): Buffer {
+  return body.length > 0 && isJson(contentType ?? '')
+    ? messagesIn(withoutByteOrderMark(body), jsonDepthMax)
+    : body;
+}

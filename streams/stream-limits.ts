@@ -1,0 +1,16 @@
+/** Limits that HTTP requests and direct calls share. */
+
+/** Of a path, a content type and a `Stream-Seq`. */
+export const textBytesMax = 1024;
+
+/** Of a producer id and a consumer name. */
+export const nameBytesMax = 256;
+
+/** About 317 years. */
+export const ttlSecondsMax = 9_999_999_999;
+
+/** An append must fit into one entry of the log. */
+export const appendBytesMax = 15 * 2 ** 20;
+
+/** Streams in one page of a listing. */
+export const listedMax = 1000;
