@@ -1,30 +1,36 @@
 /** `loglog streams`: administration of the named streams. */
 import { Command } from 'commander';
 import { Streams } from '../index.js';
-import {
-  clusterOption,
-  examples,
-  jsonOption,
-  timeoutOption,
-  withClient,
-} from './command-options.js';
+import { examples, withClient } from './command-options.js';
 import { printLines } from './output.js';
-
-type Options = Parameters<typeof withClient>[0] & { readonly json?: true };
+import type { StreamsCommandOptions } from './stream-data.js';
+import { appendCommand, listCommand, streamsSubcommand, tailCommand } from './stream-data.js';
 
 export function streamsCommand(): Command {
-  const example = examples('loglog streams enable-tiering');
-  const enable = new Command('enable-tiering')
+  return new Command('streams')
+    .summary('read, write and administer streams')
+    .description('Read, write and administer the named streams of a cluster.')
+    .addCommand(listCommand())
+    .addCommand(appendCommand())
+    .addCommand(tailCommand())
+    .addCommand(tieringCommand())
+    .addHelpText(
+      'after',
+      examples(
+        'loglog streams append notes --create text/plain hello',
+        'loglog streams tail notes',
+      ),
+    );
+}
+
+function tieringCommand(): Command {
+  return streamsSubcommand('enable-tiering', 'loglog streams enable-tiering')
     .summary('let old stream data move to the archive')
     .description(
       'Let old stream data leave the local stores and be read from the archive. This cannot be undone. ' +
         'Upgrade every application that opens the streams first: version 0.1.0 stops with FORMAT_UNKNOWN.',
     )
-    .addOption(jsonOption())
-    .addOption(clusterOption())
-    .addOption(timeoutOption('connecting'))
-    .addHelpText('after', example)
-    .action((options: Options) =>
+    .action((options: StreamsCommandOptions) =>
       withClient(options, async (client) => {
         await Streams.enableTiering(client);
         await printLines(
@@ -32,9 +38,4 @@ export function streamsCommand(): Command {
         );
       }),
     );
-  return new Command('streams')
-    .summary('administer HTTP streams')
-    .description('Administer the HTTP streams of a cluster.')
-    .addCommand(enable)
-    .addHelpText('after', example);
 }

@@ -1,0 +1,221 @@
+/** `loglog streams list`, `append` and `tail`. */
+import { Command, Option } from 'commander';
+import { printable } from '../common/printable.js';
+import type { StreamChunk, StreamInfo } from '../index.js';
+import { LogLogError, Streams } from '../index.js';
+import type { ClusterOptions, JsonOption } from './command-options.js';
+import {
+  clusterOption,
+  examples,
+  jsonOption,
+  parseLimit,
+  timeoutOption,
+  withClient,
+} from './command-options.js';
+import { entriesOf } from './frames.js';
+import { Output, printLines } from './output.js';
+
+export type StreamsCommandOptions = ClusterOptions & JsonOption;
+
+interface AppendOptions extends StreamsCommandOptions {
+  readonly create?: string;
+  readonly expect?: string;
+  readonly close?: true;
+}
+
+interface TailOptions extends StreamsCommandOptions {
+  readonly from?: string;
+  readonly consumer?: string;
+  readonly follow: boolean;
+}
+
+export function streamsSubcommand(name: string, ...usages: readonly string[]): Command {
+  return new Command(name)
+    .addOption(jsonOption())
+    .addOption(clusterOption())
+    .addOption(timeoutOption('connecting'))
+    .addHelpText('after', examples(...usages));
+}
+
+export function listCommand(): Command {
+  return streamsSubcommand('list', 'loglog streams list chats/')
+    .summary('list streams')
+    .description(
+      'Print the path, content type, tail offset and status of each stream, separated by tabs.',
+    )
+    .argument('[prefix]', 'list only paths that start with it')
+    .addOption(new Option('--limit <count>', 'maximum number of streams').argParser(parseLimit))
+    .action((prefix: string | undefined, options: StreamsCommandOptions & { limit?: number }) =>
+      withStreams(options, async (streams) => {
+        const output = new Output();
+        for await (const stream of streams.list({ prefix, limit: options.limit })) {
+          const cells = [
+            stream.path,
+            stream.contentType,
+            stream.nextOffset,
+            stream.closed ? 'closed' : 'open',
+          ];
+          await output.line(
+            (options.json ? [JSON.stringify(stream)] : cells).map(printable).join('\t'),
+          );
+          if (output.closed) break;
+        }
+        await output.flush();
+      }),
+    );
+}
+
+export function appendCommand(): Command {
+  return streamsSubcommand(
+    'append',
+    'loglog streams append notes --create text/plain hello',
+    'loglog streams append orders < orders.jsonl',
+  )
+    .summary('append to a stream and print its tail offset')
+    .description(
+      'Append to a stream. For a JSON stream, each argument or input line is one message; other input is copied unchanged.',
+    )
+    .argument('<path>', 'the stream')
+    .argument('[lines...]', 'lines to append (default: read standard input)')
+    .option('--create <content-type>', 'create the stream if it does not exist')
+    .option('--expect <offset>', 'append only if the stream ends at this offset')
+    .option('--close', 'close the stream afterwards')
+    .action((path: string, lines: string[], options: AppendOptions) =>
+      withStreams(options, (streams) => append(streams, path, lines, options)),
+    );
+}
+
+export function tailCommand(): Command {
+  return streamsSubcommand(
+    'tail',
+    'loglog streams tail notes',
+    'loglog streams tail orders --consumer billing --no-follow',
+  )
+    .summary('print a stream and follow it')
+    .description(
+      'Print a stream, and follow it until it is closed. A JSON stream is printed as one message per line.',
+    )
+    .argument('<path>', 'the stream')
+    .option('--from <offset>', "an offset, 'start' or 'end' (default: start)")
+    .option(
+      '--consumer <name>',
+      'resume at the position of this consumer if it has one, and save it',
+    )
+    .option('--no-follow', 'stop at the tail')
+    .action((path: string, options: TailOptions) =>
+      withStreams(options, (streams) => tail(streams, path, options)),
+    );
+}
+
+export function withStreams(
+  options: ClusterOptions,
+  work: (streams: Streams) => Promise<void>,
+): Promise<void> {
+  return withClient(options, async (client) => {
+    await using streams = await Streams.open(client);
+    await work(streams);
+  });
+}
+
+async function append(
+  streams: Streams,
+  path: string,
+  lines: readonly string[],
+  options: AppendOptions,
+): Promise<void> {
+  const { create: contentType, expect, close = false } = options;
+  if (contentType !== undefined && (await streams.inspect(path)) === undefined)
+    await streams.create(path, { contentType });
+  const stream = await existing(
+    streams,
+    path,
+    'create it with --create text/plain or --create application/json',
+  );
+  const given = lines.length > 0 ? lines.map((line) => Buffer.from(`${line}\n`)) : undefined;
+  const source = isJson(stream)
+    ? messagesOf(given ?? entriesOf(process.stdin, { type: 'text' }))
+    : (given ?? process.stdin);
+  const { nextOffset } = await streams.pipe(path, source, { expect, close });
+  await printLines(options.json ? JSON.stringify({ nextOffset }) : nextOffset);
+}
+
+/** Each as a batch of one, so that a line with an array stays one message. */
+async function* messagesOf(
+  lines: AsyncIterable<Buffer> | Iterable<Buffer>,
+): AsyncGenerator<Buffer, void> {
+  const decoder = new TextDecoder('utf-8', { fatal: true });
+  let number = 0;
+  for await (const line of lines) {
+    number += 1;
+    let text: string;
+    try {
+      text = decoder.decode(line).trim();
+      if (text === '') continue;
+      JSON.parse(text);
+    } catch (cause) {
+      throw new LogLogError(
+        'INVALID_ARGUMENT',
+        `line ${number} is not valid JSON; only the lines before it were appended`,
+        { cause },
+      );
+    }
+    yield Buffer.from(`[${text}]`);
+  }
+}
+
+async function tail(streams: Streams, path: string, options: TailOptions): Promise<void> {
+  const { from: given = 'start', follow } = options;
+  const stream = await existing(streams, path, "see 'loglog streams list'");
+  const consumer =
+    options.consumer === undefined ? undefined : streams.consumer(path, options.consumer);
+  const saved = await consumer?.position();
+  const from = saved ?? (given === 'start' ? '-1' : given === 'end' ? stream.nextOffset : given);
+  // Otherwise the next run would skip to a later end.
+  if (saved === undefined) await consumer?.save(from);
+  const output = new Output();
+  for await (const chunk of streams.read(path, { from, follow })) {
+    const data = options.json
+      ? jsonLine(stream, chunk)
+      : isJson(stream)
+        ? messageLines(chunk.data)
+        : chunk.data;
+    await output.write(
+      process.stdout.isTTY ? data.toString().replace(/[^\t\n]+/g, printable) : data,
+    );
+    await output.flush();
+    if (output.closed) break;
+    await consumer?.save(chunk.nextOffset);
+  }
+}
+
+function jsonLine(stream: StreamInfo, { data, nextOffset }: StreamChunk): string {
+  if (isJson(stream))
+    return `{"nextOffset":"${nextOffset}","messages":${data.toString().replace(/[\r\n]/g, '')}}\n`;
+  return `${JSON.stringify({ nextOffset, base64: data.toString('base64') })}\n`;
+}
+
+/** Splits a JSON array without parsing it, which would round large numbers. */
+export function messageLines(array: Buffer): string {
+  let depth = 0;
+  let isString = false;
+  const lines = array
+    .toString('utf8', 1, array.length - 1)
+    .replace(/\\.|["[\]{},]|\s+/g, (token) => {
+      if (token === '"') isString = !isString;
+      if (isString) return token;
+      if (token === '[' || token === '{') depth += 1;
+      if (token === ']' || token === '}') depth -= 1;
+      return token === ',' && depth === 0 ? '\n' : token.trim();
+    });
+  return `${lines}\n`;
+}
+
+async function existing(streams: Streams, path: string, remedy: string): Promise<StreamInfo> {
+  const stream = await streams.inspect(path);
+  if (stream !== undefined) return stream;
+  throw new LogLogError('STREAM_NOT_FOUND', `stream ${path} does not exist; ${remedy}`);
+}
+
+function isJson({ contentType }: StreamInfo): boolean {
+  return /^application\/json\s*(;|$)/i.test(contentType);
+}

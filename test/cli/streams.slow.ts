@@ -1,0 +1,44 @@
+/** `loglog streams list`, `append` and `tail`. */
+import t from 'tap';
+import { messageLines } from '../../cli/stream-data.js';
+import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { fc, runs } from '../harness/seeds.js';
+import { Printed, resultOf, Shell } from './shell.js';
+
+const node = (await EmbeddedCluster.start(t, 1)).node('n1');
+const shell = new Shell([node.address]);
+
+t.test('JSON lines keep their digits, and a consumer resumes', async (t) => {
+  const lines = '\ufeff{"id": 12345678901234567890}\r\n\r\n[1, "a, b"]\r\n1, 2\r\n3';
+  t.match(await shell.run(['streams', 'append', 'orders', '--create', 'application/json'], lines), {
+    status: 2,
+    stderr: 'line 4 is not valid JSON',
+  });
+  const consume = () => shell.lines('streams', 'tail', 'orders', '--consumer', 'c', '--no-follow');
+  t.same(await consume(), ['{"id":12345678901234567890}', '[1,"a, b"]']);
+  const [offset] = await shell.lines('streams', 'append', 'orders', '4');
+  t.same(await consume(), ['4']);
+  t.same(await shell.lines('streams', 'list', 'or'), [`orders\tapplication/json\t${offset}\topen`]);
+});
+
+t.test('tail follows a stream until it is closed', async (t) => {
+  t.match(await shell.run(['streams', 'append', 'notes', 'a']), { status: 1, stderr: '--create' });
+  await shell.lines('streams', 'append', 'notes', '--create', 'text/plain', 'a');
+  const tail = shell.start(['streams', 'tail', 'notes']);
+  t.teardown(() => void tail.kill());
+  const result = resultOf(tail);
+  await new Printed(tail).match(/^a$/);
+  await shell.output(['streams', 'append', 'notes', '--close'], 'b\r\nc');
+  const { status, stdout } = await result;
+  t.same([status, stdout.toString()], [0, 'a\nb\r\nc']);
+});
+
+t.test('any JSON message is printed as one line', async (t) => {
+  const property = fc.property(
+    fc.array(fc.jsonValue(), { minLength: 1 }),
+    (messages) =>
+      messageLines(Buffer.from(JSON.stringify(messages, null, 2))) ===
+      messages.map((each) => `${JSON.stringify(each)}\n`).join(''),
+  );
+  t.doesNotThrow(() => fc.assert(property, { numRuns: runs(200, 200) }));
+});
