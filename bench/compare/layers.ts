@@ -68,6 +68,18 @@ export const layers: Readonly<Record<string, Layer>> = {
     await using streams = await library.Streams.open(node, { directory: join(directory, 'state') });
     return await requestRate(setup, streams.handler());
   },
+
+  async 'stream-direct'({ library, node, directory, seconds }) {
+    if (library.Streams?.prototype.append === undefined) return null;
+    await using streams = await library.Streams.open(node, { directory: join(directory, 'state') });
+    let next = 0;
+    await repeat(
+      keyCount,
+      100,
+      async () => void (await streams.create(`s${next++}`, { contentType })),
+    );
+    return await callRate(() => streams.append(`s${next++ % keyCount}`, body), seconds);
+  },
 };
 
 export const wrkLayers: readonly string[] = ['bare-http', 'stream-post'];

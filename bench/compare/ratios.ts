@@ -9,6 +9,7 @@ export type Figures = Record<string, number[]>;
 const layerRatios = [
   ['submit', 'append'],
   ['stream-post', 'bare-http'],
+  ['stream-direct', 'stream-post'],
 ] as const;
 
 export function ratioTable(current: Figures, baseline: Figures, baselineName: string): string[] {
