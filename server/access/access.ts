@@ -66,6 +66,11 @@ export class Access {
     if (rules !== undefined) this.#refreshLater();
   }
 
+  /** False if every caller has all permissions. */
+  get authenticates(): boolean {
+    return this.#rules !== undefined || this.#options.asksForCertificate;
+  }
+
   close(): void {
     this.#timer?.cancel();
   }

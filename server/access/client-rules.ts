@@ -1,4 +1,5 @@
 /** What a client may do at a node. */
+import { canonicalName } from '../../common/stream-names.js';
 import { isLogName } from '../../proto/logs.js';
 
 /** Every client may ask for the status of a node; `observe` adds its metrics. */
@@ -59,6 +60,10 @@ export function isLogPrefix(value: unknown): value is string {
 export function coversLog({ logs }: ClientRules, right: Right, log: string): boolean {
   if (logs === undefined) return log === defaultLog || right === 'admin' || right === 'observe';
   return logs.some((prefix) => prefix === everyLog || log.startsWith(prefix));
+}
+
+export function coversStream({ streams = [''] }: ClientRules, path: string): boolean {
+  return streams.some((prefix) => canonicalName(path).startsWith(canonicalName(prefix)));
 }
 
 /** Whether the client may know the log's name and status. It needs that of the default log to connect. */

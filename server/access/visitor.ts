@@ -1,10 +1,9 @@
 /** A client on one connection: what it may do, and what it does. */
 import type { Clock } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
-import { canonicalName } from '../../common/stream-names.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { ClientRules, Right } from './client-rules.js';
-import { coversLog, defaultLog, seesLog } from './client-rules.js';
+import { coversLog, coversStream, defaultLog, seesLog } from './client-rules.js';
 import type { ClientUsage } from './client-usage.js';
 
 /** What the client may do by now; undefined if it is none any more. */
@@ -63,6 +62,11 @@ export class Visitor {
     return allowed;
   }
 
+  /** Requires only that the client is still known. */
+  authenticate(call: string): Allowed {
+    return this.#demand(call, () => undefined);
+  }
+
   #demand(call: string, check: (rules: ClientRules) => void): Allowed {
     const { address, logger } = this.#parts;
     let client: string | undefined;
@@ -84,10 +88,10 @@ export class Visitor {
   }
 
   /** For a named stream over HTTP; `path` is its name, or the begin of the names that are listed. */
-  demandNamed(call: string, right: Right, path: string): void {
-    this.#demand(call, (rules) => {
-      const { name, streams = [''] } = rules;
-      if (!streams.some((prefix) => canonicalName(path).startsWith(canonicalName(prefix)))) {
+  demandNamed(call: string, right: Right, path: string): Allowed {
+    return this.#demand(call, (rules) => {
+      const { name } = rules;
+      if (!coversStream(rules, path)) {
         throw new LogLogError('PERMISSION_DENIED', `client ${name} cannot use stream ${path}`);
       }
       checkRight(rules, call, right);
