@@ -11,6 +11,8 @@ export interface Metric {
   readonly help: string;
   /** Tells several values of the metric apart, such as `peer`. */
   readonly label?: string;
+  /** A gauge that is the same for all logs of a node. Only the default log exports it. */
+  readonly isPerNode?: boolean;
 }
 
 /** A number, or one for each value of the label. Undefined: not known now. */
@@ -28,6 +30,12 @@ export interface Metrics {
   gauge(metric: Metric, read: () => Reading | Promise<Reading>): void;
   /** A number that is counted elsewhere, and only grows. */
   total(metric: Metric, read: () => number): void;
+}
+
+/** The metrics of one replica of a named log. */
+export interface LogMetrics extends Metrics {
+  /** Removes its series. */
+  close(): void;
 }
 
 export const noMetrics: Metrics = {

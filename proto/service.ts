@@ -269,6 +269,22 @@ export interface NodeStatus extends InLineage {
   readonly removed?: boolean;
   /** Absent if the log has no archive and none is configured. */
   readonly archive?: ArchiveStatus;
+  /** Nodes of version 0.1.0 do not report it. */
+  readonly resources?: NodeResources;
+}
+
+/** Of the whole node. Counters cover all its logs since the start; the other fields are sampled every 5 seconds. */
+export interface NodeResources {
+  /** Group commits as a leader, and the sum of their latencies. */
+  readonly commits: number;
+  readonly commitMicros: number;
+  /** Synced writes, and the sum of their latencies. */
+  readonly syncs: number;
+  readonly syncMicros: number;
+  readonly diskFreeBytes?: number;
+  readonly diskTotalBytes?: number;
+  /** In milliseconds since 1970. Absent without TLS. */
+  readonly certificateExpiryMs?: number;
 }
 
 /** The state of the archive. Only the leader sets the optional fields. */

@@ -127,13 +127,18 @@ function exportDisk(metrics: Metrics, { clock, store, orderer }: Parts): void {
   const room = new DiskRoom(disk, directory, clock);
   const forecast = new DiskForecast(clock);
   metrics.gauge(
-    { name: 'disk_free_bytes', help: 'Free space on the file system of the data directory.' },
+    {
+      name: 'disk_free_bytes',
+      help: 'Free space on the file system of the data directory.',
+      isPerNode: true,
+    },
     () => room.freeBytes(),
   );
   metrics.gauge(
     {
       name: 'disk_until_full_seconds',
       help: 'Time until the disk is full at the rate of the last 6 hours. Absent for the first 10 minutes.',
+      isPerNode: true,
     },
     async () => {
       const freeBytes = await room.freeBytes();

@@ -59,7 +59,7 @@ export const sessionsMax = 4096;
 /** What a status says about the process. */
 export type ProcessStatus = Pick<
   NodeStatus,
-  'version' | 'processId' | 'residentBytes' | 'cpuMicros' | 'peerBytesSent'
+  'version' | 'processId' | 'residentBytes' | 'cpuMicros' | 'peerBytesSent' | 'resources'
 >;
 
 export interface ServiceParts {

@@ -3,11 +3,9 @@ import { accessSync, constants, existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { LogLogError } from '../../proto/errors.js';
 import { asLogLogError } from '../../proto/errors.js';
-import { packageVersion } from '../../proto/generated.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import { checksumLibrary } from '../../proto/checksum.js';
 import { systemClock, systemRandom } from '../../common/system.js';
-import { noMetrics } from '../../common/metrics.js';
 import { splitAddress } from '../../common/parse/address.js';
 import { checkAccess } from '../archive/check-access.js';
 import { checkDistinctPorts } from '../settings/distinct-ports.js';
@@ -21,7 +19,6 @@ import { createRouter } from './log-router.js';
 import { LogHost } from './logs/log-host.js';
 import type { LogLink, LogResources } from './logs/running-replica.js';
 import type { OnNodeEvent } from '../group/node-event.js';
-import type { ProcessStatus } from '../group/node-service.js';
 import type { Disk } from '../disk/disk.js';
 import { systemDisk, systemDiskWith } from '../disk/system-disk.js';
 import type { NodeOptions, NodeSettings } from '../settings/options.js';
@@ -32,7 +29,8 @@ import { GrpcServer } from '../api/grpc-server.js';
 import type { ClusterAnswer } from '../identity/bootstrap.js';
 import { askAddresses, askPeers } from '../identity/discovery.js';
 import { checkNodeCertificate } from '../identity/node-certificates.js';
-import { startObserver } from '../observe/observer.js';
+import type { Monitoring } from './monitoring.js';
+import { startMonitoring } from './monitoring.js';
 import type { Security } from './security.js';
 import { openSecurity } from './security.js';
 import type { WebSocketPeersOptions } from '../peers/peer-transport.js';
@@ -70,6 +68,7 @@ export class ServerNode {
   /** Where it answers `/metrics`, `/livez` and `/readyz`; undefined without the option `http`. */
   readonly httpAddress: string | undefined;
   readonly service: LogRouter;
+  readonly monitoring: Monitoring;
   /** Resolves with the reason if the node had to stop by itself, for example because its disk failed. */
   readonly failed: Promise<LogLogError>;
   readonly #open: readonly Closable[];
@@ -104,14 +103,15 @@ export class ServerNode {
     service: LogRouter;
     address: string;
     peerAddress: string | undefined;
-    httpAddress: string | undefined;
+    monitoring: Monitoring;
     open: readonly Closable[];
   }) {
     this.id = parts.settings.id;
     this.clusterId = parts.host.defaultLog.identity.clusterId;
     this.address = parts.address;
     this.peerAddress = parts.peerAddress;
-    this.httpAddress = parts.httpAddress;
+    this.httpAddress = parts.monitoring.observer.address;
+    this.monitoring = parts.monitoring;
     this.service = parts.service;
     this.failed = parts.host.failed;
     this.#open = parts.open;
@@ -167,15 +167,11 @@ async function startNode(
 ): Promise<ServerNode> {
   open.push(await lockData(settings));
   const security = await openSecurity(settings);
-  const { access, certificates, nodeCertificates } = security;
+  const { access, nodeCertificates } = security;
   open.push({ close: async () => access.close() });
-  const observer = await startObserver(settings.http, {
-    certificates,
-    checkObserver: (request) => access.checkObserver(request),
-    logger: settings.logger,
-  });
-  open.push(observer);
-  access.countIn(observer.metrics);
+  const monitoring = await startMonitoring(settings, security);
+  const { observer } = monitoring;
+  open.push(monitoring);
   // Peers tell it to clients. It is known once the node listens.
   let address = '';
   let cluster: ClusterAnswer | undefined;
@@ -204,9 +200,9 @@ async function startNode(
     transport: peers ?? noPeers,
     openStore,
     onEvent,
-    metrics: observer.metrics,
-    processStatus: () => processStatus(peers),
-    resourcesFor: (link) => logResources(link, peers),
+    metrics: monitoring.resources.watching(observer.metrics),
+    processStatus: () => monitoring.processStatus(peers?.bytesSent),
+    resourcesFor: (link) => logResources(link, peers, monitoring),
   });
   open.push({ close: () => host.stop() });
   const service = createRouter(host);
@@ -226,21 +222,25 @@ async function startNode(
     open,
     address: clientAddress,
     peerAddress: peers?.address,
-    httpAddress: observer.address,
+    monitoring,
   });
 }
 
 function logResources(
-  { key, cluster, peers, logger }: LogLink,
+  { key, name, cluster, peers, logger }: LogLink,
   shared: WebSocketPeers | undefined,
+  monitoring: Monitoring,
 ): LogResources {
-  const metrics = noMetrics;
+  const metrics = monitoring.observer.metricsOf(name);
   const transport = shared?.forLog(key, { cluster: () => cluster, peers, logger, metrics });
   return {
     transport: transport ?? noPeers,
-    metrics,
-    processStatus: () => processStatus(transport),
-    close: async () => transport?.close(),
+    metrics: monitoring.resources.watching(metrics),
+    processStatus: () => monitoring.processStatus(transport?.bytesSent),
+    async close() {
+      metrics.close();
+      await transport?.close();
+    },
   };
 }
 
@@ -295,17 +295,6 @@ function nodeDisk({ logger }: NodeSettings): Disk {
       isTold = true;
     },
   });
-}
-
-function processStatus(peers: WebSocketPeers | undefined): ProcessStatus {
-  const { user, system } = process.cpuUsage();
-  return {
-    version: packageVersion,
-    processId: process.pid,
-    residentBytes: process.memoryUsage.rss(),
-    cpuMicros: user + system,
-    peerBytesSent: peers?.bytesSent ?? 0,
-  };
 }
 
 async function listenToPeers(

@@ -11,12 +11,15 @@ import type { ListenAddress } from '../../common/listen.js';
 import { listen } from '../../common/listen.js';
 import type { LiveFiles } from '../../common/live-files.js';
 import type { Logger } from '../../common/logger.js';
-import type { Metrics } from '../../common/metrics.js';
+import type { LogMetrics, Metrics } from '../../common/metrics.js';
 import { noMetrics } from '../../common/metrics.js';
 import type { Check, KnownStatus } from '../../common/node-checks.js';
 import { isPassed, readinessOf } from '../../common/node-checks.js';
 import { asLogLogError } from '../../proto/errors.js';
+import type { CatalogueService } from '../../proto/logs.js';
 import type { LogLogService } from '../../proto/service.js';
+import type { ConsoleHandler } from './console-routes.js';
+import { isConsoleRequest, routeUpgrades } from './console-routes.js';
 import type { PrometheusMetrics } from './prometheus.js';
 
 /** For a request, and for a client to take more of the answer. */
@@ -25,23 +28,31 @@ const silenceMsMax = 5_000;
 /** The oldest gives way to the next one: whoever holds connections open cannot make a probe fail. */
 const connectionsMax = 64;
 
+type ObservedService = Pick<LogLogService & CatalogueService, 'status' | 'listLogs'>;
+
 export interface Observer {
   readonly metrics: Metrics;
   /** `host:port`, as really bound. */
   readonly address: string | undefined;
+  metricsOf(log: string): LogMetrics;
   /** The log is open. */
-  opened(service: LogLogService): void;
+  opened(service: ObservedService): void;
+  /** Serves the console on the same port, and closes it with the port. */
+  mount(console: ConsoleHandler): void;
   close(): Promise<void>;
 }
 
 const nobody: Observer = {
   metrics: noMetrics,
   address: undefined,
+  metricsOf: () => ({ ...noMetrics, close: () => undefined }),
   opened: () => undefined,
+  mount: () => undefined,
   close: async () => undefined,
 };
 
 export interface ObserverOptions {
+  readonly nodeId: string;
   readonly certificates: LiveFiles<Certificates> | undefined;
   /** Throws for somebody who may not read the metrics. Probes need no right. */
   readonly checkObserver: (request: IncomingMessage) => Promise<void>;
@@ -74,7 +85,8 @@ class HttpObserver implements Observer {
   readonly #http: Server;
   /** Oldest first. */
   readonly #sockets = new Set<Socket>();
-  #service: LogLogService | undefined;
+  #service: ObservedService | undefined;
+  #console: ConsoleHandler | undefined;
   /** Shared by all who ask at the same time. */
   #reading: Promise<string> | undefined;
 
@@ -100,17 +112,32 @@ class HttpObserver implements Observer {
     this.address = await listen(this.#http, at, this.#options.logger);
   }
 
-  opened(service: LogLogService): void {
+  metricsOf(log: string): LogMetrics {
+    return this.metrics.forLog(log);
+  }
+
+  opened(service: ObservedService): void {
     this.#service = service;
+    const help = '0 if a replica that is placed on this node has failed or is still being opened.';
+    this.metrics.gauge({ name: 'replica_is_running', help, label: 'log' }, () =>
+      runningReplicas(service, this.#options.nodeId),
+    );
+  }
+
+  mount(console: ConsoleHandler): void {
+    this.#console = console;
+    routeUpgrades(this.#http, console);
   }
 
   async close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#http.close(() => resolve()));
+    this.#console?.close();
     this.#http.closeAllConnections();
     await closed;
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    if (this.#console && isConsoleRequest(request)) return this.#console.request(request, response);
     const { status, body, headers } = await this.#answer(request);
     response.writeHead(status, {
       'Content-Type': 'text/plain; charset=utf-8',
@@ -139,6 +166,12 @@ class HttpObserver implements Observer {
         return checksAnswer('livez', [{ name: 'process' }], isVerbose);
       case '/readyz':
         return checksAnswer('readyz', readinessOf(await this.#status()), isVerbose);
+      case '/console':
+      case '/console/':
+        return {
+          status: 404,
+          body: 'the console is not running; it requires --console and an open log\n',
+        };
       default:
         return { status: 404, body: 'there is /metrics, /livez and /readyz\n' };
     }
@@ -174,6 +207,21 @@ class HttpObserver implements Observer {
     const [oldest] = this.#sockets;
     if (this.#sockets.size > connectionsMax) oldest?.destroy();
   }
+}
+
+/** A replica that is not running exports no other series. Empty while the node stops. */
+async function runningReplicas(
+  service: ObservedService,
+  nodeId: string,
+): Promise<Map<string, number>> {
+  const { signal } = new AbortController();
+  const reply = await service.listLogs({ linearizable: false }, signal).catch(() => undefined);
+  const running = new Map<string, number>();
+  for (const { name, replicas } of reply?.logs ?? []) {
+    const own = replicas.find(({ node }) => node === nodeId);
+    if (own !== undefined) running.set(name, Number(own.running));
+  }
+  return running;
 }
 
 /** In the form that Kubernetes made known: `[+]leader ok`. */

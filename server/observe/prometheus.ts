@@ -1,6 +1,6 @@
 /** The metrics of one node in the format of Prometheus. */
 import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom-client';
-import type { Metric, Metrics, Reading } from '../../common/metrics.js';
+import type { LogMetrics, Metric, Metrics, Reading } from '../../common/metrics.js';
 
 /** From 0.1 ms, a write to a good SSD, to 6.6 s. */
 const bucketSeconds = Array.from({ length: 17 }, (_, i) => 0.0001 * 2 ** i);
@@ -12,6 +12,21 @@ collectDefaultMetrics({ register: surroundings });
 export class PrometheusMetrics implements Metrics {
   /** Of this node alone: an application may have others, and a registry of its own. */
   readonly #registry = new Registry();
+  /** Open replicas of named logs, oldest first. */
+  readonly #logs = new Set<PrometheusMetrics>();
+  readonly #log: string | undefined;
+
+  constructor(log?: string) {
+    this.#log = log;
+    if (log !== undefined) this.#registry.setDefaultLabels({ log });
+  }
+
+  /** The series of a named log have the label `log`. */
+  forLog(name: string): LogMetrics {
+    const metrics = new PrometheusMetrics(name);
+    this.#logs.add(metrics);
+    return Object.assign(metrics, { close: () => void this.#logs.delete(metrics) });
+  }
 
   get contentType(): string {
     return this.#registry.contentType;
@@ -19,8 +34,10 @@ export class PrometheusMetrics implements Metrics {
 
   /** As text. */
   async read(): Promise<string> {
-    const texts = await Promise.all([this.#registry.metrics(), surroundings.metrics()]);
-    return texts.join('\n');
+    // A restored replica can run next to the one that it replaces, and a series must not occur twice.
+    const byName = new Map([...this.#logs].map((each) => [each.#log, each.#registry]));
+    const registries = [this.#registry, ...byName.values(), surroundings];
+    return merged(await Promise.all(registries.map((registry) => registry.metrics())));
   }
 
   histogram(metric: Metric): { observe(durationMs: number, labelValue?: string): void } {
@@ -32,6 +49,7 @@ export class PrometheusMetrics implements Metrics {
   }
 
   gauge(metric: Metric, read: () => Reading | Promise<Reading>): void {
+    if (metric.isPerNode && this.#log !== undefined) return;
     const gauge: Gauge = new Gauge({
       ...this.#options(metric),
       async collect() {
@@ -63,6 +81,18 @@ export class PrometheusMetrics implements Metrics {
       registers: [this.#registry],
     };
   }
+}
+
+/** The format requires all series of a metric to follow a single HELP and TYPE line. */
+function merged(texts: readonly string[]): string {
+  const families = new Map<string, string[]>();
+  for (const family of texts.flatMap((text) => text.trim().split('\n\n')).filter(Boolean)) {
+    const [help = '', type = '', ...series] = family.split('\n');
+    const lines = families.get(type) ?? [help, type];
+    lines.push(...series);
+    families.set(type, lines);
+  }
+  return [...families.values()].map((lines) => `${lines.join('\n')}\n`).join('\n');
 }
 
 function labelsOf({ label }: Metric, value: string | undefined): Record<string, string> {

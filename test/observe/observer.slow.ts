@@ -82,6 +82,31 @@ t.test('metrics say what happens in a cluster', async (t) => {
   }
 });
 
+t.test('the series of a named log have its label, and leave with its replica', async (t) => {
+  const cluster = await EmbeddedCluster.start(t, 3, { http: '127.0.0.1:0' });
+  const client = await cluster.client();
+  await client.logs.create('orders', { nodes: ['n1'] });
+  const { end } = await client.log('orders').append('hello');
+  const scrape = async (id: string): Promise<string> =>
+    (await get(cluster.node(id).httpAddress, '/metrics')).text;
+  const label = '{log="orders"}';
+  const text = await scrape('n1');
+  const labelsOf = (name: string): string[] => [...valuesOf(text, `loglog_${name}`).keys()];
+  t.ok(Number(valuesOf(text, 'loglog_commit_offset_bytes').get(label)) >= end);
+  t.same(labelsOf('server_proposals_committed_total'), ['', label]);
+  t.same(labelsOf('disk_wal_fsync_duration_seconds_count'), ['', label]);
+  t.same(labelsOf('disk_free_bytes'), ['']);
+  t.same([...valuesOf(text, 'loglog_replica_is_running')], [[label, 1]]);
+  const types = text.match(/^# TYPE .*/gm);
+  t.equal(new Set(types).size, types?.length, 'each metric is declared once');
+
+  await client.logs.move('orders', ['n2']);
+  await until('no series on n1', async () => !(await scrape('n1')).includes('orders'));
+  t.match(await scrape('n2'), label);
+  await client.logs.delete('orders');
+  await until('no series on n2', async () => !(await scrape('n2')).includes('orders'));
+});
+
 t.test('dashboard, alerts and guide name metrics that there are', async (t) => {
   const cluster = await EmbeddedCluster.start(t, 3, { http: '127.0.0.1:0' });
   const { text } = await get(cluster.node('n1').httpAddress, '/metrics');

@@ -1,0 +1,56 @@
+/** What a node reports about itself: metrics, probes and the process part of its status. */
+import { packageVersion } from '../../proto/generated.js';
+import type { Access } from '../access/access.js';
+import type { ProcessStatus } from '../group/node-service.js';
+import { ResourceMonitor } from '../observe/node-resources.js';
+import type { Observer } from '../observe/observer.js';
+import { startObserver } from '../observe/observer.js';
+import type { NodeSettings } from '../settings/options.js';
+import type { Security } from './security.js';
+
+/** The key under which a `Node` offers its `Monitoring` to the command line, for the web console. */
+export const consoleHost = Symbol('console host');
+
+export interface Monitoring {
+  readonly observer: Observer;
+  readonly resources: ResourceMonitor;
+  /** Authenticates the callers of the observer's port. */
+  readonly access: Access;
+  processStatus(peerBytesSent?: number): ProcessStatus;
+  close(): Promise<void>;
+}
+
+export async function startMonitoring(
+  { id, http, directory, logger }: NodeSettings,
+  { access, certificates }: Security,
+): Promise<Monitoring> {
+  const observer = await startObserver(http, {
+    nodeId: id,
+    certificates,
+    checkObserver: (request) => access.checkObserver(request),
+    logger,
+  });
+  access.countIn(observer.metrics);
+  const resources = new ResourceMonitor(directory, certificates);
+  await resources.refresh();
+  return {
+    observer,
+    resources,
+    access,
+    processStatus(peerBytesSent = 0) {
+      const { user, system } = process.cpuUsage();
+      return {
+        version: packageVersion,
+        processId: process.pid,
+        residentBytes: process.memoryUsage.rss(),
+        cpuMicros: user + system,
+        peerBytesSent,
+        resources: resources.current,
+      };
+    },
+    close() {
+      resources.close();
+      return observer.close();
+    },
+  };
+}

@@ -1,0 +1,82 @@
+/** Disk space, certificate expiry and latency for the status of a node, which is available without `--http`. */
+import { X509Certificate } from 'node:crypto';
+import { statfs } from 'node:fs/promises';
+import type { Certificates } from '../../common/certificates.js';
+import type { LiveFiles } from '../../common/live-files.js';
+import type { Metrics } from '../../common/metrics.js';
+import type { NodeResources } from '../../proto/service.js';
+
+const refreshMs = 5000;
+
+export class ResourceMonitor {
+  readonly #directory: string;
+  readonly #certificates: LiveFiles<Certificates> | undefined;
+  readonly #commits = { count: 0, ms: 0 };
+  readonly #syncs = { count: 0, ms: 0 };
+  readonly #timer = setTimeout(() => void this.refresh(), refreshMs).unref();
+  #sampled: Partial<NodeResources> = {};
+
+  constructor(directory: string, certificates: LiveFiles<Certificates> | undefined) {
+    this.#directory = directory;
+    this.#certificates = certificates;
+  }
+
+  /** Never waits for the disk, which may hang. */
+  get current(): NodeResources {
+    return {
+      commits: this.#commits.count,
+      commitMicros: Math.round(1000 * this.#commits.ms),
+      syncs: this.#syncs.count,
+      syncMicros: Math.round(1000 * this.#syncs.ms),
+      ...this.#sampled,
+    };
+  }
+
+  /** Adds the latencies that a log reports to the totals of the node. */
+  watching(metrics: Metrics): Metrics {
+    const totals = new Map([
+      ['server_commit_duration_seconds', this.#commits],
+      ['disk_wal_fsync_duration_seconds', this.#syncs],
+    ]);
+    return {
+      gauge: (metric, read) => metrics.gauge(metric, read),
+      total: (metric, read) => metrics.total(metric, read),
+      histogram(metric) {
+        const histogram = metrics.histogram(metric);
+        const total = totals.get(metric.name);
+        if (total === undefined) return histogram;
+        return {
+          observe(durationMs) {
+            total.count += 1;
+            total.ms += durationMs;
+            histogram.observe(durationMs);
+          },
+        };
+      },
+    };
+  }
+
+  async refresh(): Promise<void> {
+    const disk = await statfs(this.#directory).catch(() => undefined);
+    this.#certificates?.refresh();
+    const cert = this.#certificates?.content.cert;
+    this.#sampled = {
+      ...(disk && {
+        diskFreeBytes: safe(disk.bavail * disk.bsize),
+        diskTotalBytes: safe(disk.blocks * disk.bsize),
+      }),
+      ...(cert && { certificateExpiryMs: safe(Date.parse(new X509Certificate(cert).validTo)) }),
+    };
+    // This does not restart a timer that was cleared.
+    this.#timer.refresh();
+  }
+
+  close(): void {
+    clearTimeout(this.#timer);
+  }
+}
+
+/** Elastic file systems report exbibytes, and a client rejects a status with numbers that it cannot represent. */
+function safe(value: number): number {
+  return value > 0 ? Math.min(value, Number.MAX_SAFE_INTEGER) : 0;
+}
