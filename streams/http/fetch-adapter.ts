@@ -17,7 +17,9 @@ export class FetchRequest extends IncomingMessage {
     this.headers = { host, ...Object.fromEntries(original.headers) };
   }
 
-  override _read(): void {
+  override _read(size: number): void {
+    // IncomingMessage suspends reading ahead until its own method has run.
+    super._read(size);
     this.#readChunk().catch(() => this.destroy());
   }
 
