@@ -1,5 +1,6 @@
-/** examples/streams-web in a real browser, if there is one: the page itself misses nothing. */
+/** The examples with a page, in a real browser, if there is one: the page itself misses nothing. */
 import t from 'tap';
+import { freeBasePort } from '../../cli/local-cluster.js';
 import { connect } from '../../index.js';
 import { Printed } from '../cli/shell.js';
 import { launchBrowser, withoutBrowser } from '../harness/browser.js';
@@ -47,5 +48,40 @@ t.test(
       shown,
       shown.map((_, index) => index + 1),
     );
+  },
+);
+
+t.test(
+  'chat: a reply survives a reload, and the loss of its server',
+  { skip: withoutBrowser },
+  async (t) => {
+    const env = { PORT: '0', BASE_PORT: String(await freeBasePort(3)) };
+    const printed = new Printed(await runExample(t, 'chat/server.js', { env }));
+    const [, url = ''] = await printed.match(/^open (http.*)/);
+    const page = await (await launchBrowser(t)).newPage();
+    await page.goto(url);
+    const send = async (text: string) => {
+      await page.getByLabel('Message').fill(text);
+      await page.getByRole('button').click();
+    };
+    const reply = async () => (await page.locator('#reply').textContent()) ?? '';
+    const more = async () => {
+      const { length } = await reply();
+      await until('more words', async () => (await reply()).length > length + 12, 60_000);
+    };
+    // Two minutes of writing, so the reply is incomplete when its server is killed.
+    const prompt = Array.from({ length: 500 }, (_, i) => i % 10).join(' ');
+    await send(prompt);
+    await more();
+    await page.reload();
+    await more();
+    const writer = page.getByText('is writing; stop it');
+    const [, id = '', pid] = /^(\w+) .* (\d+)$/.exec((await writer.textContent()) ?? '') ?? [];
+    process.kill(Number(pid), 'SIGKILL');
+    await printed.match(new RegExp(`^${id} has stopped`));
+    await writer.filter({ hasNotText: id }).waitFor({ timeout: 60_000 });
+    await more();
+    const shown = await reply();
+    t.equal(shown, `You wrote: ${prompt}`.slice(0, shown.length));
   },
 );
