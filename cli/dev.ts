@@ -1,7 +1,6 @@
 /** `loglog dev`: a cluster on this machine to try things on. */
 import { Command, Option } from 'commander';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Client, ClusterStatus } from '../index.js';
 import { connect } from '../client/connect.js';
@@ -31,7 +30,7 @@ import {
   untilStatus,
 } from './local-cluster.js';
 import { exitCodes, Output, warn } from './output.js';
-import { membersMax, openStreamsDoor } from '../server/index.js';
+import { loadIdentity, membersMax, openStreamsDoor, systemDisk } from '../server/index.js';
 import { parsePath } from './paths.js';
 import type { ServedStreams, StreamsFlags } from './serve-streams.js';
 import { hotBytesOption, longPollOption, serveStreams, streamsPort } from './serve-streams.js';
@@ -123,7 +122,7 @@ async function runDev(given: DevCommandOptions): Promise<void> {
     directory: data,
     basePort: port,
     count,
-    founders: foundersOf(count, data),
+    founders: await foundersOf(count, data),
     name: 'dev',
   };
   const options = { ...nodes, logLevel, flags, firstFlags };
@@ -146,12 +145,13 @@ async function runDev(given: DevCommandOptions): Promise<void> {
   await served?.streams.close();
 }
 
-/** Nodes that are added to an existing cluster join it as learners, whatever their number. */
-function foundersOf(count: number, data: string): number {
-  const hasData = (node: number): boolean => existsSync(join(data, `n${node}`, 'identity'));
+/** An existing cluster keeps its voters: further nodes join it as learners. */
+async function foundersOf(count: number, data: string): Promise<number> {
+  // The node reports an identity that cannot be read.
+  const identity = await loadIdentity(systemDisk, join(data, 'n1')).catch(() => undefined);
+  if (identity !== undefined) return Math.min(count, identity.members.length);
   if (count < 3) return 1;
-  const isGrowing = hasData(1) && !hasData(count);
-  return (count === 5 || count === 7) && !isGrowing ? count : 3;
+  return count === 5 || count === 7 ? count : 3;
 }
 
 /** As `serve` takes them. */
@@ -213,7 +213,7 @@ async function run(
   }
   await output.line(leaderLine(status));
   await onServing?.(client);
-  for (const line of suggestions(cluster)) await output.line(line);
+  for (const line of suggestions(cluster, status)) await output.line(line);
   const watches = [...cluster.processes.values()].map((node) =>
     watch(node, { cluster, client, output, signal }),
   );
@@ -258,7 +258,7 @@ async function newLeaderLine(client: Client): Promise<string> {
   }
 }
 
-function suggestions({ nodes, addresses }: LocalCluster): string[] {
+function suggestions({ addresses }: LocalCluster, { nodes }: ClusterStatus): string[] {
   const isDefault = addresses[0] === defaultCluster[0];
   const where = isDefault ? [] : ['--cluster', addresses.join(',')];
   const command = (...args: string[]) => commandLine([...args, ...where]);
@@ -268,7 +268,7 @@ function suggestions({ nodes, addresses }: LocalCluster): string[] {
     `  ${command('tail', '--follow')}`,
     `  ${command('append', 'hello')}`,
     `  ${command('status')}`,
-    ...(nodes.length > 2
+    ...(nodes.filter(({ votes }) => votes).length > 1
       ? ['Stop any one process with kill -9: the cluster stays available.']
       : []),
     'Ctrl-C stops the cluster.',

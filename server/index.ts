@@ -24,6 +24,7 @@ export { NodeThread } from './node-thread.js';
 export type { NodeOptions } from './settings/options.js';
 export { checkName, defaults, parseArchiveOption } from './settings/options.js';
 export { nodeUri } from './identity/node-certificates.js';
+export { loadIdentity } from './identity/identity.js';
 export { checkMigrated } from './identity/migration-state.js';
 export type { Migrated } from './offline/migration.js';
 export { migrateDirectory } from './offline/migration.js';
