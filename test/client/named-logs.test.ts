@@ -172,6 +172,23 @@ t.test('a log is found and used while the default log has no quorum', (t) =>
   }),
 );
 
+t.test('a node that does not know the id yet is not taken for another cluster', (t) =>
+  withCluster(3, async (cluster, admin) => {
+    const { id } = await admin.logs.create('a', { nodes: ['n1'] });
+    await admin.log('a').append('x');
+    const { service } = cluster.node('n1');
+    const original = { ...service };
+    const foreign = <Request extends { clusterId?: string }>(request: Request): Request =>
+      request.clusterId === id ? { ...request, clusterId: 'unknown' } : request;
+    service.status = (request, signal) => original.status(foreign(request), signal);
+    service.tail = (request, handlers) => original.tail(foreign(request), handlers);
+    const reads = Promise.all([texts(admin.log('a')), texts(cluster.client().log('a'))]);
+    await cluster.sleep(1000);
+    Object.assign(service, original);
+    t.same(await reads, [['x'], ['x']]);
+  }),
+);
+
 t.test('a machine reads from its own node whenever that has a replica', (t) =>
   withCluster(4, async (cluster, admin) => {
     await admin.logs.create('a', { nodes: ['n2', 'n3', 'n4'] });

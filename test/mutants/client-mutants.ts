@@ -92,6 +92,11 @@ export const clientMutations: readonly Mutation[] = [
     'if (next === page.commitOffset && next <= wanted.to)',
     'if (next <= wanted.to)',
   ]),
+  breaks('clients keep order', 'moves-not-followed', 'never looks for the new nodes of a log', [
+    'await this.#relocate();',
+    'return;',
+    '#locate',
+  ]),
   changesNothing('later-lookout', 'looks for another leader a little later', [
     'const leaderSilenceMsMax = 2000;',
     'const leaderSilenceMsMax = 2200;',
