@@ -13,7 +13,7 @@ export const accessMutations: readonly Mutation[] = [
     'demand',
   ]),
   breaks('rights are asked for', 'any-stream', 'lets a client use the streams of others', [
-    'if (!streams.some((prefix) => canonicalName(path).startsWith(canonicalName(prefix)))) {',
+    'if (!coversStream(rules, path)) {',
     'if (false) {',
   ]),
   breaks('rights are asked for', 'any-log', 'lets a client use the logs of others', [
