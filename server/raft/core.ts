@@ -4,6 +4,7 @@
  */
 import { createLog, lastTerm, membershipOf, trimMarks } from './raft-log.js';
 import type { Log } from './raft-log.js';
+import { isCurrent } from './membership.js';
 import type { Progress } from './peer-progress.js';
 import type {
   Effect,
@@ -178,6 +179,14 @@ export function ignore(core: Core, from: NodeId, reason: Implausible): void {
 /** Whether this node may vote and acknowledge: it remembers all that it promised. */
 export function isAdmitted(state: RaftState): boolean {
   return state.admitted === state.incarnation && !state.rejoining;
+}
+
+/**
+ * Whether the last membership names this incarnation. Until a replaced node has copied the log up to its admission,
+ * the membership describes its predecessor, which may have been the only voter.
+ */
+export function isNamedByLog({ state, options }: Core): boolean {
+  return isCurrent(membershipOf(state.log), options.id, state.incarnation);
 }
 
 /** The disk has had something to sync for an election timeout, and has made no progress. */

@@ -2,7 +2,7 @@
  * Elections, with pre-vote and check-quorum (Ongaro's dissertation, sections 9.6 and 6.2): nobody
  * raises its term before a quorum would vote for it, and nobody who hears a leader votes.
  */
-import { isAdmitted, isDiskStalled, send } from './core.js';
+import { isAdmitted, isDiskStalled, isNamedByLog, send } from './core.js';
 import type { Candidate, Core } from './core.js';
 import { becomeLeader } from './leader.js';
 import { durableEnd, membershipOf } from './raft-log.js';
@@ -128,7 +128,7 @@ function advanceCampaign(core: Core, candidate: Candidate): void {
 function mayCampaign(core: Core): boolean {
   const { term, log } = core.state;
   const isAble = isAdmitted(core.state) && !isDiskStalled(core) && term < termMax;
-  return isAble && isVoter(membershipOf(log), core.options.id);
+  return isAble && isNamedByLog(core) && isVoter(membershipOf(log), core.options.id);
 }
 
 /**

@@ -3,7 +3,7 @@
  * one incarnation and begins as the next.
  */
 import type { Core } from './core.js';
-import { advanceCommit, isAdmitted, reportCorrupt, send } from './core.js';
+import { advanceCommit, isAdmitted, isNamedByLog, reportCorrupt, send } from './core.js';
 import { endTransfer } from './leader-transfer.js';
 import { isAlone } from './quorum.js';
 import {
@@ -199,7 +199,7 @@ export function acknowledgeTo(core: Core, leader: NodeId, rejection?: Rejection)
 export function onSuperseded(core: Core, incarnation: number): void {
   const { state, options } = core;
   if (incarnation !== state.incarnation || state.rejoining) return;
-  if (isAlone(membershipOf(state.log), options.id)) return;
+  if (isNamedByLog(core) && isAlone(membershipOf(state.log), options.id)) return;
   becomeFollower(core, state.term, null);
   endTransfer(core, false);
   state.rejoining = true;

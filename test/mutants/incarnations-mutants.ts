@@ -5,6 +5,12 @@ import type { Mutation } from './mutation.js';
 export const incarnationMutations: readonly Mutation[] = [
   breaks(
     'incarnations are admitted',
+    'predecessor-campaigns',
+    'campaigns by the membership of an earlier incarnation',
+    ['isAble && isNamedByLog(core)', 'isAble'],
+  ),
+  breaks(
+    'incarnations are admitted',
     'admitted-uncommitted',
     'tells a node that it is admitted before its admission is committed',
     ['end <= log.commitOffset', 'true', 'sendAdmitted'],
