@@ -12,6 +12,7 @@ import { serverMutations } from './server-mutants.js';
 import { tieringMutations } from './tiering-mutants.js';
 import { archiveMutations } from './archive-mutants.js';
 import { trimmingMutations } from './trimming-mutants.js';
+import { namedLogMutations } from './named-logs-mutants.js';
 import { uploadMutations } from './uploads-mutants.js';
 
 export interface Area {
@@ -83,6 +84,12 @@ export const areas: readonly Area[] = [
     mutations: archiveMutations,
     isCore: false,
     tests: ['archive/eviction.test.js', 'archive/uploading.test.js'],
+  },
+  {
+    name: 'named-logs',
+    mutations: namedLogMutations,
+    isCore: false,
+    tests: ['logs/disasters.test.js', 'logs/catalogue.test.js', 'logs/moves.test.js'],
   },
   {
     name: 'uploads',

@@ -72,6 +72,9 @@ export const rules = {
   'uploads are committed': 'so the name of an object determines its content',
   'eviction loses nothing': 'only archived segments leave the disks, and they stay readable',
   'the archive stays restorable': 'an object is deleted only when no restore needs it',
+  'a replica is removed only when it is not needed':
+    'its log has confirmed the move, or was deleted',
+  'a log starts only once': 'a named log that may have entries is never bootstrapped again',
   'reads are committed': 'and on this disk, and verified',
   'waiters wake': 'readers, tails, and those who ask for the end',
   'rights are asked for': 'at every call, of the client that makes it',

@@ -1,0 +1,41 @@
+/** Faults in creating, moving and deleting named logs. */
+import { breaks } from './mutation.js';
+import type { Mutation } from './mutation.js';
+
+const kept = 'a replica is removed only when it is not needed';
+const once = 'a log starts only once';
+
+export const namedLogMutations: readonly Mutation[] = [
+  breaks(kept, 'move-unconfirmed', 'completes a move that the log has not confirmed', [
+    'leading.confirmedRevision !== record.revision',
+    "record.state === 'creating' && leading.confirmedRevision !== record.revision",
+  ]),
+  breaks(kept, 'restored-catalogue-trusted', 'takes a restored placement for current', [
+    "record.state === 'ready' && record.epoch === epoch",
+    "record.state === 'ready'",
+  ]),
+  breaks(kept, 'deleted-at-once', 'removes the files of a deleted log immediately', [
+    'nowMs() - record.changedMs >= deletionDelayMs',
+    'true',
+  ]),
+  breaks(kept, 'replaced-removed', 'removes the entries that a recovered log gave up', [
+    'this.running?.group.control.store.endOffset === 0',
+    "record.state === 'replaced'",
+  ]),
+  breaks(kept, 'undrained-removed', 'removes a node that holds replicas', [
+    'this.#checkDrained(change) ??',
+    '',
+  ]),
+  breaks(once, 'lost-log-restarts', 'bootstraps a log again from a restored catalogue', [
+    'record.holders[0] === node && record.epoch === epoch',
+    'record.holders[0] === node',
+  ]),
+  breaks(once, 'restored-creation-abandoned', 'abandons a creation that may have completed', [
+    "existing.state === 'creating' && existing.epoch === epoch",
+    "existing.state === 'creating'",
+  ]),
+  breaks(once, 'id-before-ready', 'lets clients write to a log that can still be abandoned', [
+    "state !== 'creating' && identity !== null",
+    'identity !== null',
+  ]),
+];
