@@ -17,6 +17,7 @@ import type { Application } from './application.js';
 import { messagesOf, nextOffset, openApplication, snapshotBytes } from './application.js';
 import type { Release } from './releases.js';
 import { buildRelease, current, loglog } from './releases.js';
+import { scaleOut } from './scale-out.js';
 
 const commit = '8210172e6c617f08deb304502e139795fcb7011d';
 const previous = await buildRelease('0.1.0', commit, await temporaryDirectory(t));
@@ -323,3 +324,5 @@ t.test('tiering packs a store of 0.1.0 in place, and stops gateways of 0.1.0', a
     });
   }
 });
+
+t.test('a cluster of 0.1.0 grows to six nodes and twelve logs', (t) => scaleOut(t, previous));

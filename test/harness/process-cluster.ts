@@ -35,7 +35,8 @@ export class ProcessCluster extends LocalCluster {
       return cluster.stop();
     });
     const common = { name: 'test', logLevel: 'error' } as const;
-    const cluster = new this({ ...common, directory, basePort, count, flags });
+    const founders = [1, 3, 5, 7].includes(count) ? count : 3;
+    const cluster = new this({ ...common, founders, directory, basePort, count, flags });
     return cluster;
   }
 
