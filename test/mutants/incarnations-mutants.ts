@@ -7,7 +7,7 @@ export const incarnationMutations: readonly Mutation[] = [
     'incarnations are admitted',
     'predecessor-campaigns',
     'campaigns by the membership of an earlier incarnation',
-    ['isAble && isNamedByLog(core)', 'isAble'],
+    ['isAble && isNamedByLog(core)', 'isAble', 'mayCampaign'],
   ),
   breaks(
     'incarnations are admitted',

@@ -9,33 +9,41 @@ export const namedLogMutations: readonly Mutation[] = [
   breaks(kept, 'move-unconfirmed', 'completes a move that the log has not confirmed', [
     'leading.confirmedRevision !== record.revision',
     "record.state === 'creating' && leading.confirmedRevision !== record.revision",
+    'decideProgress',
   ]),
   breaks(kept, 'restored-catalogue-trusted', 'takes a restored placement for current', [
     "record.state === 'ready' && record.epoch === epoch",
     "record.state === 'ready'",
+    'isSettled',
   ]),
   breaks(kept, 'deleted-at-once', 'removes the files of a deleted log immediately', [
     'nowMs() - record.changedMs >= deletionDelayMs',
     'true',
+    'HostedReplica',
   ]),
   breaks(kept, 'replaced-removed', 'removes the entries that a recovered log gave up', [
     'this.running?.group.control.store.endOffset === 0',
     "record.state === 'replaced'",
+    'HostedReplica',
   ]),
   breaks(kept, 'undrained-removed', 'removes a node that holds replicas', [
     'this.#checkDrained(change) ??',
     '',
+    'MemberRequests',
   ]),
   breaks(once, 'lost-log-restarts', 'bootstraps a log again from a restored catalogue', [
     'record.holders[0] === node && record.epoch === epoch',
     'record.holders[0] === node',
+    'isBootstrapper',
   ]),
   breaks(once, 'restored-creation-abandoned', 'abandons a creation that may have completed', [
     "existing.state === 'creating' && existing.epoch === epoch",
     "existing.state === 'creating'",
+    'create',
   ]),
   breaks(once, 'id-before-ready', 'lets clients write to a log that can still be abandoned', [
     "state !== 'creating' && identity !== null",
     'identity !== null',
+    'ClusterReports',
   ]),
 ];
