@@ -20,6 +20,7 @@ import { LogHost } from './logs/log-host.js';
 import type { LogLink, LogResources } from './logs/running-replica.js';
 import type { OnNodeEvent } from '../group/node-event.js';
 import type { Disk } from '../disk/disk.js';
+import { fencedDisk } from '../disk/fenced-disk.js';
 import { systemDisk, systemDiskWith } from '../disk/system-disk.js';
 import type { NodeOptions, NodeSettings } from '../settings/options.js';
 import { archiveOff, resolveOptions } from '../settings/options.js';
@@ -182,7 +183,8 @@ async function startNode(
     metrics: observer.metrics,
   });
   open.push(peers ?? noPeers);
-  const disk = nodeDisk(settings);
+  const disk = fencedDisk(nodeDisk(settings));
+  open.push({ close: () => disk.fence() });
   const directory = await openDirectory(disk, settings, {
     random: systemRandom,
     clock: systemClock,

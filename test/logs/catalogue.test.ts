@@ -168,3 +168,24 @@ t.test('a failed write of a named log stops the node', async (t) => {
   await site.pass(100);
   t.equal(node.failure?.code, 'DISK_FAILED');
 });
+
+t.test('a retention change reopens replicas that are in the middle of a trim', async (t) => {
+  const site = await LogsCluster.start(1);
+  const { key } = await site.create('a');
+  const node = site.cluster.node('n1');
+  await site.append('a', ...large);
+  // Only the creation of a base file is slow, so the old group outlasts its stop.
+  let isSavingBase = false;
+  node.diskDelayMs = () => {
+    const before = isSavingBase;
+    isSavingBase = node.disk.files().some(({ path }) => /base.*unfinished/.test(path));
+    return isSavingBase && !before ? 500 : 0;
+  };
+  await site.change({ type: 'retain', key, retention: { retainBytes: 65_536 } });
+  await site.cluster.until('a trim', () => isSavingBase);
+  await site.change({ type: 'retain', key, retention: {} });
+  await site.append('a', 'last');
+  await site.pass(3000);
+  t.equal(node.failure, null);
+  t.equal((await site.read('a')).at(-1), 'last');
+});

@@ -3,6 +3,7 @@ import type { Logger } from '../../../common/logger.js';
 import type { Metrics } from '../../../common/metrics.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { LogRetention } from '../../../proto/logs.js';
+import { fencedDisk } from '../../disk/fenced-disk.js';
 import type { Environment } from '../../group/group-parts.js';
 import { Group } from '../../group/group.js';
 import type { ClusterAnswer, Neighbours } from '../../identity/bootstrap.js';
@@ -76,7 +77,8 @@ export class RunningReplica {
     const { key, label, signal } = request;
     const settings = settingsOf(request, context);
     const neighbours = neighboursOf(label, settings);
-    const directory = await openDirectory(context.disk, settings, { ...context, neighbours });
+    const disk = fencedDisk(context.disk);
+    const directory = await openDirectory(disk, settings, { ...context, neighbours });
     const isPeer = (id: NodeId): boolean =>
       id !== settings.id && label.record?.holders.includes(id) === true;
     const resources = context.resourcesFor({
@@ -88,6 +90,7 @@ export class RunningReplica {
     });
     const release = async (): Promise<void> => {
       await resources.close();
+      await disk.fence();
       await directory.hardState.close();
     };
     try {
@@ -95,6 +98,7 @@ export class RunningReplica {
       const group = await Group.open(settings, directory, {
         ...context,
         ...resources,
+        disk,
         signal,
         onEvent,
       });
