@@ -33,7 +33,7 @@ export class FetchRequest extends IncomingMessage {
 
 export class FetchResponder extends Writable implements Responder {
   readonly req: FetchRequest;
-  /** Resolves when the headers are written. Rejects if the request is aborted before. */
+  /** Resolves when the headers are written. Frameworks log rejections, so a client that has left gets 499. */
   readonly response: Promise<Response>;
   headersSent = false;
   readonly #headers: Headers = {};
@@ -53,7 +53,7 @@ export class FetchResponder extends Writable implements Responder {
       this.on('error', reject).once('close', () => {
         signal.removeEventListener('abort', abort);
         this.req.destroy();
-        reject(signal.reason);
+        if (!this.headersSent) resolve(new Response(null, { status: 499 }));
       });
     });
     if (signal.aborted) abort();
@@ -71,7 +71,7 @@ export class FetchResponder extends Writable implements Responder {
     this.headersSent = true;
     if (this.destroyed) return;
     const hasBody = status !== 204 && status !== 304 && this.req.method !== 'HEAD';
-    const init = { status, headers: { ...this.#headers, ...headers } };
+    const init = { status, headers: Object.assign(this.#headers, headers) };
     this.#resolve(new Response(hasBody ? this.#openBody() : null, init));
   }
 
@@ -89,9 +89,13 @@ export class FetchResponder extends Writable implements Responder {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    this.#body?.error(
-      error ?? this.req.original.signal.reason ?? new Error('the response was aborted'),
-    );
+    // Events may end anywhere. Any other body must not look complete.
+    if (
+      this.#headers['content-type'] === 'text/event-stream' &&
+      !('stream-next-offset' in this.#headers)
+    )
+      this.#body?.close();
+    else this.#body?.error(error ?? new Error('the response was aborted'));
     done(error);
   }
 
@@ -103,7 +107,10 @@ export class FetchResponder extends Writable implements Responder {
         this.#resume = undefined;
         resume?.();
       },
-      cancel: () => void this.destroy(),
+      cancel: () => {
+        this.#body = undefined;
+        this.destroy();
+      },
     });
   }
 }

@@ -234,8 +234,8 @@ t.test(
     const events = await request(streams, 's?offset=-1&live=sse');
     await pause(12_000);
     t.has(await streams.inspect('s'), { bytes: 0, closed: false });
-    abort.abort(new Error('left'));
-    t.equal(await codeOf(poll), 'left');
+    abort.abort();
+    t.equal((await poll).status, 499);
     await events.body?.cancel();
     await pause(12_000);
     t.equal(await streams.inspect('s'), undefined);
