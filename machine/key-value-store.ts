@@ -56,9 +56,6 @@ export function rawOf(store: KeyValues): RawKeyValues {
 /** Written and not read for long, beyond this: the next read comes from the disk. */
 const cacheBytesMax = 32 * 2 ** 20;
 
-/** So much is written at a time, and twice as much makes the machine wait for the disk. */
-const dirtyBytesMax = 4 * 2 ** 20;
-
 /** Stands for a value in the disk snapshot, so that deleting much data during a copy needs no memory. */
 const inSnapshot: unique symbol = Symbol('inSnapshot');
 
@@ -85,6 +82,8 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   /** Changed since the last write began. */
   #dirty = new Set<string>();
   #dirtyBytes = 0;
+  /** So much is written at a time, and twice as much makes the machine wait for the disk. */
+  readonly #dirtyBytesMax: number;
   /** Being written. */
   #leaving: ReadonlySet<string> = new Set();
   #writing: Promise<void> | null = null;
@@ -96,7 +95,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   /** At most a snapshot and a digest. */
   readonly #copies = new Set<Copying>();
 
-  static async open(disk: StateDisk | null): Promise<KeyValueStore> {
+  static async open(disk: StateDisk | null, cacheBytes = cacheBytesMax): Promise<KeyValueStore> {
     const keys = new SortedKeys();
     try {
       for await (const some of disk?.keys() ?? []) for (const key of some) keys.add(key);
@@ -104,14 +103,15 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
       await disk?.close();
       throw error;
     }
-    return new KeyValueStore(disk, keys);
+    return new KeyValueStore(disk, keys, cacheBytes);
   }
 
-  private constructor(disk: StateDisk | null, keys: SortedKeys) {
+  private constructor(disk: StateDisk | null, keys: SortedKeys, cacheBytes: number) {
+    this.#dirtyBytesMax = cacheBytes / 8;
     this.#disk = disk;
     this.#keys = keys;
     this.#values = new ValueCache(
-      disk === null ? Infinity : cacheBytesMax,
+      disk === null ? Infinity : cacheBytes,
       (key) => this.#dirty.has(key) || this.#leaving.has(key),
     );
     this.applied = disk?.applied ?? 0;
@@ -206,11 +206,11 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     if (this.#failure !== null) throw this.#failure;
     this.applied = offset;
     this.metadata = metadata;
-    if (this.#disk === null || this.#dirtyBytes < dirtyBytesMax) return undefined;
+    if (this.#disk === null || this.#dirtyBytes < this.#dirtyBytesMax) return undefined;
     const isLate = this.#writing !== null;
     const written = this.#write();
     written.catch(() => undefined); // the next call throws it
-    return isLate && this.#dirtyBytes >= 2 * dirtyBytesMax ? written : undefined;
+    return isLate && this.#dirtyBytes >= 2 * this.#dirtyBytesMax ? written : undefined;
   }
 
   copy(): Generator<Buffer, void> {
@@ -270,7 +270,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     for await (const [key, value] of decodeRecords(pieces)) {
       this.#put(key, value);
       // Not yet as the state of any offset: a restart in the middle begins again.
-      if (this.#dirtyBytes >= dirtyBytesMax) await this.#write();
+      if (this.#dirtyBytes >= this.#dirtyBytesMax) await this.#write();
     }
     this.applied = applied;
     this.metadata = metadata;

@@ -1,4 +1,5 @@
 /** What a machine is opened with. */
+import type { CallOptions } from '../client/call-scope.js';
 import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { optionTypes } from '../common/option-types.js';
@@ -57,6 +58,13 @@ export interface MachineOptions<Result, State = KeyValues> {
   readonly snapshotBytes?: number;
   /** Opens another kind of state, given whose it is. */
   readonly store?: (owner: string) => Promise<StateStore<State>>;
+}
+
+/** The key of an option for machines of this package: the limits of catching up in `Machine.open`. */
+export const opening: unique symbol = Symbol('opening');
+
+export interface OpeningLimits {
+  readonly [opening]?: CallOptions;
 }
 
 /** An upgrade appends one entry per version, so versions count up from 1 and are not dates. */

@@ -17,8 +17,8 @@ import { CommandCodec, sessionBytes } from './command.js';
 import type { Divergence } from './comparison.js';
 import { Comparison } from './comparison.js';
 import type { KeyValues } from './key-value-store.js';
-import type { MachineOptions } from './machine-options.js';
-import { machineOptionTypes, openStore } from './machine-options.js';
+import type { MachineOptions, OpeningLimits } from './machine-options.js';
+import { machineOptionTypes, opening, openStore } from './machine-options.js';
 import { PendingCommands } from './pending-commands.js';
 import { Snapshots } from './snapshots.js';
 import type { StateStore } from './state-store.js';
@@ -123,7 +123,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       const { clusterId } = await client.status();
       const store = await openStore(options, `${options.name} of cluster ${clusterId}`);
       machine = new Machine(log, client, options, codec, store);
-      await machine.barrier();
+      await machine.barrier((options as OpeningLimits)[opening]);
       return machine;
     } catch (error) {
       if (machine !== undefined) await machine.close();
