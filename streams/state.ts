@@ -16,6 +16,7 @@ import { applyPack, isTiered, tieringKey } from './packing.js';
 import type { Reply } from './rejected.js';
 import { Rejected } from './rejected.js';
 import { expireStream, removeBeginning, removeStream, scheduleExpiry, sweep } from './removal.js';
+import { applyRoute, checkUnrouted } from './routes.js';
 import type {
   AppendCommand,
   CreateCommand,
@@ -81,6 +82,7 @@ export function applyCommand({
     case 'consumer':
     case 'checkpoint':
     case 'bind':
+    case 'route':
     case 'tier': {
       const reply = version < extendedVersion ? notUpgraded : applyExtended(store, command);
       return { reply, changed: [], addedBytes: 0 };
@@ -98,6 +100,7 @@ function applyExtended(store: KeyValues, command: ExtendedCommand): Reply {
     if (command.op === 'consumer') applyConsumer(store, command);
     else if (command.op === 'checkpoint') applyCheckpoint(store, command.id, command.checkpoint);
     else if (command.op === 'bind') applyBinding(store, command);
+    else if (command.op === 'route') applyRoute(store, command.route);
     else store.set(tieringKey, true);
     return { status: 204 };
   } catch (error) {
@@ -130,6 +133,7 @@ function applyToStream(step: Step, command: StreamCommand): Applied {
 function carryOut(step: Step, command: StreamCommand, found: StreamRecord | undefined): Reply {
   const { store, timeMs } = step;
   const { op, path } = command;
+  if (found === undefined) checkUnrouted(store, path);
   switch (op) {
     case 'create':
       return create(step, command);
@@ -155,7 +159,9 @@ function carryOut(step: Step, command: StreamCommand, found: StreamRecord | unde
 
 /** Throws 404 or 410 if there is none. */
 export function existingStream(store: KeyValues, path: string): StreamRecord {
-  return existing(streamAt(store, path));
+  const stream = streamAt(store, path);
+  if (stream === undefined) checkUnrouted(store, path);
+  return existing(stream);
 }
 
 function existing(stream: StreamRecord | undefined): StreamRecord {
@@ -248,6 +254,7 @@ interface Source {
 
 function sourceOf(store: KeyValues, command: CreateCommand, path: string): Source {
   const { contentType } = command;
+  checkUnrouted(store, path);
   const stream = streamAt(store, path);
   if (stream === undefined)
     throw new Rejected(404, 'source stream not found; check Stream-Forked-From');

@@ -108,8 +108,20 @@ export interface TierCommand {
   readonly op: 'tier';
 }
 
+/** The logs over which the streams under a prefix are spread. */
+export interface Route {
+  readonly prefix: string;
+  readonly logs: readonly string[];
+}
+
+export interface RouteCommand {
+  readonly op: 'route';
+  readonly route: Route;
+}
+
 /** Commands that LogLog 0.1.0 does not know. */
-export type ExtendedCommand = ConsumerCommand | CheckpointCommand | BindCommand | TierCommand;
+export type ExtendedCommand =
+  ConsumerCommand | CheckpointCommand | BindCommand | TierCommand | RouteCommand;
 
 /**
  * The machine version from which extended commands take effect. It stops replicas of 0.1.0, including those that start

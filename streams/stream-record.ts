@@ -12,6 +12,7 @@
  * | `old/ID`                   | position before which the data can go; null: all          |
  * | `pack/OFFSET`              | number of extents that refer to the pack at this offset   |
  * | `reducers`                 | the prefixes that have a reducer                          |
+ * | `routes`                   | the sharded prefixes and their logs (routes.ts)           |
  * | `tiering`                  | true once tiering is enabled                              |
  */
 import type { KeyValues } from '../machine/key-value-store.js';

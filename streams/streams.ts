@@ -1,7 +1,10 @@
 /** Named streams on a log: for application code, and over HTTP with the Durable Streams protocol. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
+import { LevelDisk } from '../machine/level-disk.js';
 import type { MachineLog } from '../machine/machine.js';
 import type {
   StreamAppended,
@@ -30,18 +33,21 @@ import type { Mount, RequestHandler } from './http/http.js';
 import { handleFetch, requestHandler } from './http/http.js';
 import { checkOrigins } from './http/origins.js';
 import { RequestBodies } from './http/request-bodies.js';
-import type { Gateway } from './service/gateway.js';
 import type { ListedStream } from './service/lookup-operations.js';
 import { openGateway } from './service/open-gateway.js';
-import { performOn } from './service/operations.js';
 import type { ReducersByPrefix } from './service/reducer.js';
 import { checkedReducers } from './service/reducer.js';
 import { StreamService } from './service/stream-service.js';
+import { createShards, enableShardTiering } from './shards/create-shards.js';
+import type { ShardDisks } from './shards/hosted-shards.js';
+import { StreamBackend } from './shards/stream-backend.js';
 import { enableTiering } from './tiering/enable.js';
 
 export interface StreamsOptions {
   /** Where this node keeps the streams. Without it, they are in memory, and a restart reads the log again. */
   readonly directory?: string;
+  /** False keeps no stream data in this process, and forwards everything to the nodes that serve streams. */
+  readonly replica?: boolean;
   /** Authorizes every HTTP request, whether or not the stream exists. Without it, everything is allowed. */
   readonly authorize?: (access: StreamAccess) => Permission | Promise<Permission>;
   /** How long a long poll waits for something new; 20 s by default. */
@@ -63,6 +69,7 @@ export interface StreamsOptions {
 
 const streamsOptionTypes: OptionTypes<StreamsOptions> = {
   directory: optionTypes.text,
+  replica: optionTypes.flag,
   authorize: optionTypes.callback,
   longPollMs: optionTypes.milliseconds,
   acceptLineage: optionTypes.number,
@@ -118,7 +125,7 @@ const handlerOptionTypes: OptionTypes<HandlerOptions> = {
  * Examples of methods without imports continue with these `streams` and a JSON stream `orders`.
  */
 export class Streams {
-  readonly #gateway: Gateway;
+  readonly #backend: StreamBackend;
   readonly #service: StreamService;
   readonly #http: HttpContext;
 
@@ -144,14 +151,17 @@ export class Streams {
     const { catchUpBytesMax = catchUpBytesMaxDefault, hotBytes = hotBytesDefault } = options;
     const reducers = checkedReducers(options.reducers ?? {});
     const settings = { hotBytes, logger };
-    const gateway = await openGateway(log, settings, {
+    const machine = {
       acceptLineage: options.acceptLineage,
       ...(directory !== undefined && { directory }),
       ...(logger !== undefined && { logger }),
-    });
-    const service = new StreamService(performOn(gateway), gateway.parts, reducers);
+    };
+    const root = options.replica === false ? undefined : await openGateway(log, settings, machine);
+    const disks = directory === undefined ? undefined : shardDisks(directory);
+    const backend = new StreamBackend(log, root, settings, disks);
+    const service = new StreamService(backend.router.perform, backend.client.environment, reducers);
     const bodies = new RequestBodies();
-    const streams = new Streams(gateway, {
+    const streams = new Streams(backend, {
       service,
       bodies,
       longPollMs,
@@ -186,15 +196,16 @@ export class Streams {
     const client = 'client' in log ? log.client() : log;
     try {
       await enableTiering(client);
+      await enableShardTiering(client);
     } finally {
       if (client !== log) await client.close();
     }
   }
 
-  private constructor(gateway: Gateway, http: HttpContext) {
+  private constructor(backend: StreamBackend, http: HttpContext) {
     this.#service = http.service;
     this.#http = http;
-    this.#gateway = gateway;
+    this.#backend = backend;
   }
 
   /**
@@ -405,6 +416,30 @@ export class Streams {
   }
 
   /**
+   * Spreads the streams under a prefix over new logs, by the path segment after the prefix, and resolves with the names
+   * of the logs. The prefix must not have streams yet. This cannot be undone or changed; calling it again is harmless.
+   *
+   * ```js
+   * import { Node, Streams } from '@loglog/loglog';
+   *
+   * const node = await Node.start({ id: 'n1', clusterName: 'example', directory: './sharded' });
+   * const streams = await Streams.open(node); // on every node that is to hold shards
+   * await streams.shard('chats/', { logs: 2 });
+   * await streams.create('chats/42');
+   * await streams.close();
+   * await node.stop();
+   * ```
+   */
+  async shard(prefix: string, options: { readonly logs: number }): Promise<string[]> {
+    checkOptions('shard', options, { logs: optionTypes.limit }, ['logs']);
+    try {
+      return await createShards(this.#backend.client, this.#service.perform, prefix, options.logs);
+    } catch (error) {
+      throw callError(error);
+    }
+  }
+
+  /**
    * Writes the streams to their directory, and ends live readers. The node keeps running. To close one stream, use
    * `closeStream`.
    *
@@ -419,7 +454,7 @@ export class Streams {
    */
   async close(): Promise<void> {
     this.#service.followers.close();
-    await this.#gateway.close();
+    await this.#backend.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -431,4 +466,12 @@ function mountOf(call: string, options: HandlerOptions): Mount {
   checkOptions(call, options, handlerOptionTypes);
   const { base = '/v1/stream', origins } = options;
   return { base: base.replace(/\/+$/, ''), origins: origins && checkOrigins(origins) };
+}
+
+function shardDisks(directory: string): ShardDisks {
+  const pathOf = (id: string): string => join(directory, 'shards', id);
+  return {
+    open: (id, owner) => LevelDisk.open(pathOf(id), owner),
+    remove: (id) => rm(pathOf(id), { recursive: true, force: true }),
+  };
 }

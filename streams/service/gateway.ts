@@ -10,6 +10,7 @@ import type { StreamData } from '../chunks.js';
 import { resolvePosition } from '../command-positions.js';
 import type { Reply } from '../rejected.js';
 import { accepted } from '../rejected.js';
+import { checkUnrouted, misdirected } from '../routes.js';
 import type { Applied } from '../state.js';
 import { existingStream } from '../state.js';
 import type { AppendCommand, ExtendedCommand, StreamCommand } from '../stream-command.js';
@@ -82,6 +83,7 @@ export class Gateway {
       const resolved = await cold.read((data) => resolvePosition(data, command));
       ({ reply } = await machine.submit(encodeCommand({ ...command, resolved }, bytes), hold));
     }
+    if (reply.status === misdirected) accepted(reply);
     const { stream } = reply;
     if (stream?.source === undefined) return reply;
     return { ...reply, forkOffset: issuedOffset(this.store, stream, stream.tail) };
@@ -119,6 +121,7 @@ export class Gateway {
   /** Like `current`, but returns undefined for a missing stream and does not check expiry. */
   async find(path: string): Promise<StreamRecord | undefined> {
     await this.barrier();
+    checkUnrouted(this.store, path);
     return streamAt(this.store, path);
   }
 

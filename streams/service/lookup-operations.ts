@@ -1,7 +1,9 @@
 /** Operations that read names and metadata. Each sees all writes that were acknowledged before it. */
 import { boundPrefixes, checkpointOf } from '../checkpoints.js';
 import { consumerPosition, consumersOf } from '../consumers.js';
-import type { Checkpoint } from '../stream-command.js';
+import { isTiered } from '../packing.js';
+import { isNewRoute, routesIn } from '../routes.js';
+import type { Checkpoint, Route } from '../stream-command.js';
 import { issuedOffset } from '../stream-page.js';
 import type { StreamRecord } from '../stream-record.js';
 import { streamAt, streamKey } from '../stream-record.js';
@@ -104,6 +106,16 @@ export async function bindings(
 ): Promise<{ prefixes: string[] }> {
   await gateway.barrier();
   return { prefixes: boundPrefixes(gateway.store) };
+}
+
+/** Throws if `proposed` could not be added now. */
+export async function layout(
+  gateway: Gateway,
+  { proposed }: { readonly proposed?: Route },
+): Promise<{ routes: readonly Route[]; isTiered: boolean }> {
+  await gateway.barrier();
+  if (proposed !== undefined) isNewRoute(gateway.store, proposed);
+  return { routes: routesIn(gateway.store), isTiered: isTiered(gateway.store) };
 }
 
 export async function spellings(

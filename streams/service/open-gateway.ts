@@ -1,6 +1,6 @@
 /** Connects a gateway to the state machine of the streams, and to tiering. */
 import type { Logger } from '../../common/logger.js';
-import type { MachineOptions } from '../../machine/machine-options.js';
+import type { MachineOptions, OpeningLimits } from '../../machine/machine-options.js';
 import type { MachineLog } from '../../machine/machine.js';
 import { Machine } from '../../machine/machine.js';
 import { Gateway } from './gateway.js';
@@ -14,12 +14,14 @@ import { Packer } from '../tiering/packer.js';
 export interface GatewaySettings {
   readonly logger: Logger | undefined;
   readonly hotBytes: number;
+  /** Memory for tiered data that has been read back. */
+  readonly cacheBytes?: number;
 }
 
 export async function openGateway(
   log: MachineLog,
   settings: GatewaySettings,
-  options: Omit<MachineOptions<Applied>, 'name' | 'apply'>,
+  options: Omit<MachineOptions<Applied>, 'name' | 'apply'> & OpeningLimits,
 ): Promise<Gateway> {
   const client = 'client' in log ? log.client() : log;
   // The machine closes a client that it has received from a node.
@@ -39,7 +41,7 @@ export async function openGateway(
       return applied;
     },
   });
-  const cold = new ColdReads(machine, client);
+  const cold = new ColdReads(machine, client, settings.cacheBytes);
   packer = new Packer({ machine, client, cold, hotBytes: settings.hotBytes, logger });
   return new Gateway({
     logger: settings.logger,

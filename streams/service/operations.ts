@@ -31,3 +31,11 @@ const operations: {
 export function performOn(gateway: Gateway): Perform {
   return (name, request, signal) => operations[name](gateway, request, signal);
 }
+
+export function isOperation(name: string): name is Operation {
+  return Object.hasOwn(table, name);
+}
+
+export function isWrite(name: Operation): boolean {
+  return name in writes;
+}

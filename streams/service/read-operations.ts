@@ -11,9 +11,11 @@ import { incompleteBytes, isText, readLivePage } from './live-page.js';
 /** The length of the longest UTF-8 sequence. */
 const characterBytesMax = 4;
 
-/** How long one `page` waits for data. Afterwards, it checks whether the stream has expired. */
+/** How long one `page` waits for data. */
 const waitMs = 15_000;
-const expiringWaitMs = 4000;
+
+/** The same if the wait cannot be cancelled, or if the stream must be checked for expiry. */
+const shortWaitMs = 4000;
 
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
@@ -122,7 +124,8 @@ export async function page(
     const { stream } = found;
     if (mode !== 'wait' || found.bytes.length > 0 || stream.isClosed || signal?.aborted)
       return found;
-    const endMs = beganMs + (deadlineMs(stream) < Infinity ? expiringWaitMs : waitMs);
+    const endMs =
+      beganMs + (signal === undefined || deadlineMs(stream) < Infinity ? shortWaitMs : waitMs);
     const leftMs = endMs - clock.monotonicMs();
     if (leftMs <= 0) {
       await gateway.checkConnected();

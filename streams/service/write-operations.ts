@@ -8,6 +8,7 @@ import type {
   BindCommand,
   CheckpointCommand,
   CreateCommand,
+  RouteCommand,
 } from '../stream-command.js';
 import { isJson, streamAt } from '../stream-record.js';
 import type { AtPath, Gateway } from './gateway.js';
@@ -70,7 +71,10 @@ export async function saveConsumer(
   return gateway.submitExtended({ op: 'consumer', path, id: place.stream.id, name, position });
 }
 
-export function record(gateway: Gateway, command: CheckpointCommand | BindCommand): Promise<Reply> {
+export function record(
+  gateway: Gateway,
+  command: CheckpointCommand | BindCommand | RouteCommand,
+): Promise<Reply> {
   return gateway.submitExtended(command);
 }
 

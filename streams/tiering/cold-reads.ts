@@ -39,11 +39,12 @@ export class ColdReads {
   readonly #machine: Machine<Applied>;
   readonly #client: Client;
   readonly #codec: CommandCodec;
-  readonly #cache = new ValueCache(cacheBytesMax, () => false);
+  readonly #cache: ValueCache;
   readonly #reading = new Map<number, Promise<Pack>>();
   readonly #limit = new Semaphore(loadingMax, waitingMax, overloaded);
 
-  constructor(machine: Machine<Applied>, client: Client) {
+  constructor(machine: Machine<Applied>, client: Client, cacheBytes = cacheBytesMax) {
+    this.#cache = new ValueCache(cacheBytes, () => false);
     this.#machine = machine;
     this.#client = client;
     this.#codec = new CommandCodec(machine.name);

@@ -9,6 +9,7 @@ import type { Mutation } from './mutation.js';
 import { raftMutations } from './raft-mutants.js';
 import { repairMutations } from './repair-mutants.js';
 import { serverMutations } from './server-mutants.js';
+import { streamMutations } from './stream-mutants.js';
 import { tieringMutations } from './tiering-mutants.js';
 import { archiveMutations } from './archive-mutants.js';
 import { trimmingMutations } from './trimming-mutants.js';
@@ -109,6 +110,12 @@ export const areas: readonly Area[] = [
     mutations: tieringMutations,
     isCore: false,
     tests: ['streams/tiering.test.js'],
+  },
+  {
+    name: 'streams',
+    mutations: streamMutations,
+    isCore: false,
+    tests: ['streams/shards.test.js', 'streams/reducers.test.js'],
   },
   {
     name: 'access',

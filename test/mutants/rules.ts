@@ -85,6 +85,8 @@ export const rules = {
   'replicas do not diverge silently': 'after a restore, a local failure, or a change of code',
   'tiering preserves streams':
     'packs replace equal bytes, and stay in the log while they are in use',
+  'shards are invisible': 'each stream is on one log, and behaves the same through every gateway',
+  'trims preserve reduced state': 'or are refused, whichever reducers a gateway has',
   'clients keep order': 'each entry once, under one sequence, to the current leader',
 } as const;
 

@@ -41,7 +41,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^streams\/(api|shards)\//, /^(proto|common|client|machine|streams\/(?!http))/],
   [/^streams\/service\//, /^(proto|common|client|machine|streams\/(?!http|api|shards))/],
   [/^streams\/tiering\//, /^(proto|common|client|machine|streams\/(tiering\/|[^/]+$))/],
-  [/^streams\//, /^(proto|machine|streams\/[^/]+$)/],
+  [/^streams\//, /^(proto|common\/stream-names|machine|streams\/[^/]+$)/],
   [/^cli\//, /^(cli\/|client\/|proto\/|common\/|server\/index\.ts$|index\.ts$)/],
   [/^index\.ts$/, /^(proto|common|server|client|machine|streams)\//],
 ];

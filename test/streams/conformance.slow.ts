@@ -1,12 +1,13 @@
-/** The tests of the Durable Streams protocol: against one node, and with every request sent to the next of three. */
+/** The tests of the Durable Streams protocol: on shards, on tiered data, and under Hono. */
 import { execFile } from 'node:child_process';
-import { readFile, writeFile } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import type { RequestListener } from 'node:http';
 import { pathToFileURL } from 'node:url';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import t from 'tap';
+import { until } from '../harness/embedded-cluster.js';
 import { installInto } from '../harness/installed-package.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { serveListener, serveStreams, serveTieredStreams } from './streams-server.js';
@@ -69,12 +70,33 @@ async function checkProtocol(t: Test, url: string) {
   t.equal(numPassedTests, testsExpected);
 }
 
-t.test('the protocol holds with requests rotating over three nodes', async (t) => {
-  const { url } = await serveStreams(t, 3, { longPollMs });
+/** Sends each request to the next listener. */
+function rotating(listeners: readonly RequestListener[]): RequestListener {
+  let requests = 0;
+  return (request, response) => listeners[requests++ % listeners.length]?.(request, response);
+}
+
+t.test('the protocol holds on shards, with requests rotating over three nodes', async (t) => {
+  const { streams, cluster, directory } = await serveStreams(t, 3, { longPollMs });
+  const [, ...moved] = (await streams[0]?.shard('', { logs: 3 })) ?? [];
+  // One shard stays on all nodes. Two thirds of the requests for the others are forwarded.
+  const { logs } = await cluster.client();
+  await Promise.all(moved.map((log, i) => logs.move(log, [`n${i + 1}`])));
+  const next = rotating(streams.map((each) => each.handler()));
+  // The groups "Fork - …" fork across shard keys, which is refused. Their streams are given one key instead.
+  const underOneKey = (path: string) =>
+    path.replace(/^\/v1\/stream\/(?=fork-|nonexistent)/, '$&forks/');
+  const url = await serveListener(t, (request, response) => {
+    const source = request.headers['stream-forked-from'];
+    if (typeof source === 'string') request.headers['stream-forked-from'] = underOneKey(source);
+    request.url = underOneKey(request.url ?? '');
+    next(request, response);
+  });
   await checkProtocol(t, url);
-  const lists = new Set<string>();
-  for (let i = 0; i < 3; i += 1) lists.add(await (await fetch(`${url}/v1/stream/`)).text());
-  t.equal(lists.size, 1, 'every node has the same streams');
+  await until(
+    'the stores of moved shards are removed',
+    async () => (await readdir(join(directory, 'n3', 'shards'))).length === 1,
+  );
 });
 
 t.test('the protocol holds when all data is packed before each request', async (t) => {
@@ -84,12 +106,16 @@ t.test('the protocol holds when all data is packed before each request', async (
 });
 
 // Last, because Hono replaces the global Request and Response.
-t.test('the protocol holds for streams.fetch under Hono', async (t) => {
+t.test('the protocol holds for streams.fetch under Hono, rotating over three nodes', async (t) => {
   const file = join(directory, 'hono.mjs');
   await writeFile(file, hono);
   const { listenerOf } = (await import(pathToFileURL(file).href)) as {
     listenerOf: (streams: unknown) => RequestListener;
   };
-  const { streams } = await serveStreams(t, 1, { longPollMs });
-  await checkProtocol(t, await serveListener(t, listenerOf(streams[0])));
+  const { streams } = await serveStreams(t, 3, { longPollMs });
+  const url = await serveListener(t, rotating(streams.map(listenerOf)));
+  await checkProtocol(t, url);
+  const lists = new Set<string>();
+  for (const _ of streams) lists.add(await (await fetch(`${url}/v1/stream/`)).text());
+  t.equal(lists.size, 1, 'every node has the same streams');
 });

@@ -22,6 +22,8 @@ export interface StreamsServer {
   readonly url: string;
   readonly streams: readonly Streams[];
   readonly cluster: EmbeddedCluster;
+  /** Has a store for each node id. */
+  readonly directory: string;
 }
 
 export async function serveStreams(
@@ -51,7 +53,7 @@ export async function serveStreams(
   server.keepAliveTimeout = 60_000;
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
-  return { url: `http://127.0.0.1:${port}`, streams, cluster };
+  return { url: `http://127.0.0.1:${port}`, streams, cluster, directory };
 }
 
 /** One node with tiering, which packs all stream data before it serves a request. */

@@ -1,0 +1,130 @@
+/**
+ * Creates the logs of a prefix, and then its route. The names of the logs follow from the arguments, so repeating the
+ * call completes one that was interrupted.
+ */
+import { createHash } from 'node:crypto';
+import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
+import { shown } from '../../common/option-types.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { ListLogsReply } from '../../proto/logs.js';
+import { logsMax, replicasPerNodeMax } from '../../proto/logs.js';
+import { accepted } from '../rejected.js';
+import type { Perform } from '../service/operations.js';
+import type { Route } from '../stream-command.js';
+import { nameBytesMax } from '../stream-limits.js';
+import { enableTiering } from '../tiering/enable.js';
+import { hostsOf } from './forwarder.js';
+import { streamsService } from './relay-frames.js';
+
+/** Streams do not depend on it: a log is never trimmed past its last snapshot. */
+const retention = { retainBytes: 256 * 2 ** 20 };
+
+/** How long a node that has just opened its streams may take to announce that. */
+const announceMs = 3000;
+const pollMs = 100;
+
+/** Resolves with the names of the logs. */
+export async function createShards(
+  client: Client,
+  perform: Perform,
+  prefix: string,
+  count: number,
+): Promise<string[]> {
+  const route = routeFor(prefix, count);
+  await perform('layout', { proposed: route });
+  const placement = await settledPlacement(client);
+  const { clusterId } = await client.status();
+  if (placement.logs.some(({ id }) => id === clusterId))
+    throw rejected('only the streams of the default log can be sharded');
+  checkCapacity(placement, route);
+  for (const name of route.logs) {
+    if (placement.logs.some((log) => log.name === name && log.state !== 'creating')) continue;
+    await client[internal].createLog({ name, owner: streamsService, retention });
+  }
+  accepted(await perform('record', { op: 'route', route }));
+  if ((await perform('layout', {})).isTiered) await enableShardTiering(client);
+  return [...route.logs];
+}
+
+/** Does nothing for the client of a named log. */
+export async function enableShardTiering(client: Client): Promise<void> {
+  const [{ logs }, { clusterId }] = await Promise.all([client.logs.list(), client.status()]);
+  if (logs.some(({ id }) => id === clusterId)) return;
+  const shards = logs.filter(
+    ({ owner, state }) => owner === streamsService && state !== 'creating',
+  );
+  await Promise.all(shards.map(({ name }) => enableTiering(client.log(name))));
+}
+
+function routeFor(prefix: string, count: number): Route {
+  if (
+    typeof prefix !== 'string' ||
+    prefix.length > nameBytesMax ||
+    !/^([\w-][\w.-]*\/)*$/.test(prefix)
+  ) {
+    const rule = `be empty or end with a slash, and have at most ${nameBytesMax} letters, digits, dots, dashes, underscores and slashes`;
+    throw new LogLogError(
+      'INVALID_ARGUMENT',
+      `a prefix such as chats/ must ${rule}, got ${shown(prefix)}`,
+    );
+  }
+  if (count > logsMax)
+    throw new LogLogError(
+      'INVALID_ARGUMENT',
+      `a cluster has at most ${logsMax} logs, got ${count}`,
+    );
+  const hash = createHash('sha256').update(`${count} ${prefix}`).digest('hex').slice(0, 8);
+  return {
+    prefix,
+    logs: Array.from({ length: count }, (_, i) => `streams-${hash}-${String(i).padStart(2, '0')}`),
+  };
+}
+
+async function settledPlacement(client: Client): Promise<ListLogsReply> {
+  const { clock } = client.environment;
+  const endMs = clock.monotonicMs() + announceMs;
+  for (;;) {
+    const placement = await client.logs.list();
+    if (
+      hostsOf(placement, undefined).length === placement.nodes.length ||
+      clock.monotonicMs() > endMs
+    )
+      return placement;
+    await new Promise<void>((resolve) => clock.after(pollMs, resolve));
+  }
+}
+
+/** Shard logs cannot be deleted, so none is created unless all of them fit. */
+function checkCapacity(placement: ListLogsReply, route: Route): void {
+  const { logs, nodes, unregistered } = placement;
+  const missing = route.logs.filter((name) => !logs.some((log) => log.name === name));
+  if (missing.length === 0) return;
+  const restored = unregistered.find(({ name }) => missing.includes(name));
+  if (restored !== undefined)
+    throw rejected(
+      `log ${restored.name} has an unregistered replica; run 'loglog logs adopt' first`,
+    );
+  const hosts = hostsOf(placement, undefined);
+  const replicas = nodes.length < 3 ? 1 : 3;
+  if (hosts.length < replicas) {
+    throw rejected(
+      `sharding requires ${replicas} running nodes that serve streams, found ${hosts.length}; start them with --streams, or call Streams.open(node)`,
+    );
+  }
+  const free = hosts
+    .map(
+      (host) =>
+        replicasPerNodeMax -
+        logs.filter((log) => log.replicas.some(({ node }) => node === host)).length,
+    )
+    .reduce((sum, slots) => sum + Math.min(slots, missing.length), 0);
+  if (logs.length + missing.length <= logsMax && replicas * missing.length <= free) return;
+  throw rejected(
+    `${missing.length} more logs would exceed ${logsMax} logs per cluster or ${replicasPerNodeMax} replicas per node; use fewer logs`,
+  );
+}
+
+function rejected(message: string): LogLogError {
+  return new LogLogError('CHANGE_REJECTED', message);
+}

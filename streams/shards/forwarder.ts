@@ -1,0 +1,152 @@
+/** Runs an operation on some replica of a log: in this process if it has one, and on others while that fails. */
+import { Backoff, reasonOf, sleep } from '../../client/call-scope.js';
+import type { Client } from '../../client/client.js';
+import type { ErrorCode } from '../../proto/errors.js';
+import { LogLogError, withOutcome } from '../../proto/errors.js';
+import type { ListLogsReply } from '../../proto/logs.js';
+import { Rejected } from '../rejected.js';
+import { holdMs } from '../service/gateway.js';
+import type { Operation, Perform, RequestOf, ResultOf } from '../service/operations.js';
+import { isWrite } from '../service/operations.js';
+import { RelayClient } from './relay-client.js';
+import { streamsService } from './relay-frames.js';
+
+/** For an operation that can be repeated on another node. It exceeds the wait of a forwarded live read. */
+const attemptMs = 8000;
+
+const placementAgeMsMax = 1000;
+
+/** Another replica would answer the same. */
+const finalCodes: ReadonlySet<ErrorCode> = new Set([
+  'UNAUTHENTICATED',
+  'PERMISSION_DENIED',
+  'PROTOCOL_VERSION',
+  'INVALID_ARGUMENT',
+  'BAD_FRAMING',
+  'UNKNOWN_LOG',
+]);
+
+export class Forwarder {
+  readonly #client: Client;
+  readonly #hosted: (log: string | undefined) => Perform | undefined;
+  readonly #closing: AbortSignal;
+  readonly #relay: RelayClient;
+  /** The node in use for each log. Keeping to one makes batches larger. */
+  readonly #chosen = new Map<string | undefined, string>();
+  #placement: ListLogsReply | undefined;
+  #placementMs = -Infinity;
+  #listing: Promise<ListLogsReply> | undefined;
+
+  constructor(
+    client: Client,
+    hosted: (log: string | undefined) => Perform | undefined,
+    closing: AbortSignal,
+  ) {
+    this.#client = client;
+    this.#hosted = hosted;
+    this.#closing = closing;
+    this.#relay = new RelayClient(client, closing);
+  }
+
+  async perform<Name extends Operation>(
+    log: string | undefined,
+    name: Name,
+    request: RequestOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>> {
+    const { clock, random } = this.#client.environment;
+    const endMs = clock.monotonicMs() + holdMs;
+    const canRepeat = isRepeatable(name, request);
+    let backoff: Backoff | undefined;
+    let node: string | undefined;
+    let isUncertain = false;
+    for (;;) {
+      try {
+        const local = backoff === undefined ? this.#hosted(log) : undefined;
+        if (local !== undefined) return await local(name, request, signal);
+        node = await this.#choose(log, node);
+        const target = { log, node, timeoutMs: canRepeat ? attemptMs : holdMs };
+        return (await this.#relay.send(target, name, request)) as ResultOf<Name>;
+      } catch (error) {
+        const failure = replicaFailure(error);
+        isUncertain ||= isWrite(name) && failure.outcome === 'unknown';
+        const outcome = isUncertain ? 'unknown' : 'none';
+        if (this.#closing.aborted) throw withOutcome(reasonOf(this.#closing), outcome);
+        if (finalCodes.has(failure.code)) throw withOutcome(failure, outcome);
+        if (this.#chosen.get(log) === node) this.#chosen.delete(log);
+        if ((isUncertain && !canRepeat) || signal?.aborted || clock.monotonicMs() >= endMs) {
+          const message = `no replica of ${log ?? 'the default log'} completed the request: ${failure.message}`;
+          throw new LogLogError('UNAVAILABLE', message, { outcome, cause: failure });
+        }
+        backoff ??= new Backoff(random);
+        // After closing, the next attempt fails with the right outcome.
+        await sleep(clock, backoff.next(), this.#closing).catch(() => {});
+      }
+    }
+  }
+
+  async #choose(log: string | undefined, failed: string | undefined): Promise<string> {
+    const nodes = hostsOf(await this.#recentPlacement(), log);
+    const chosen = this.#chosen.get(log);
+    if (chosen !== undefined && nodes.includes(chosen)) return chosen;
+    const { random } = this.#client.environment;
+    const index =
+      failed === undefined
+        ? Math.floor(random.fraction() * nodes.length)
+        : nodes.indexOf(failed) + 1;
+    const node = nodes[index % nodes.length];
+    if (node === undefined)
+      throw new LogLogError(
+        'UNAVAILABLE',
+        'none of its nodes serves streams; start them with --streams',
+      );
+    this.#chosen.set(log, node);
+    return node;
+  }
+
+  /** Refreshed in the background: an outdated placement only costs an attempt. */
+  #recentPlacement(): ListLogsReply | Promise<ListLogsReply> {
+    const nowMs = this.#client.environment.clock.monotonicMs();
+    if (this.#placement !== undefined && nowMs - this.#placementMs < placementAgeMsMax)
+      return this.#placement;
+    this.#placementMs = nowMs;
+    this.#listing ??= this.#client.logs
+      .list({ linearizable: false, timeoutMs: attemptMs, signal: this.#closing })
+      .then((placement) => (this.#placement = placement))
+      .finally(() => (this.#listing = undefined));
+    this.#listing.catch(() => {});
+    return this.#placement ?? this.#listing;
+  }
+}
+
+/** The nodes that should have the streams of a log. Those known to be running are preferred. */
+export function hostsOf({ logs, nodes }: ListLogsReply, log: string | undefined): string[] {
+  if (log === undefined) {
+    return nodes
+      .filter(({ reachable, services }) => reachable && services.includes(streamsService))
+      .map(({ id }) => id);
+  }
+  const info = logs.find(({ name }) => name === log);
+  if (info === undefined) {
+    throw new LogLogError(
+      'UNAVAILABLE',
+      `log ${log} is not listed; check that this client has permission for it`,
+    );
+  }
+  const running = info.replicas.filter((replica) => replica.running);
+  return (running.length > 0 ? running : info.replicas).map(({ node }) => node);
+}
+
+/** Whether a second execution is harmless if the first has taken effect, or still will. */
+function isRepeatable(name: Operation, request: object): boolean {
+  if (name === 'append') return (request as RequestOf<'append'>).command.producer !== undefined;
+  return !isWrite(name);
+}
+
+/** Throws an error that is the answer to the operation. */
+function replicaFailure(error: unknown): LogLogError {
+  if (error instanceof LogLogError) return error;
+  if (error instanceof Rejected && error.reply.code === 'CLOSED')
+    return new LogLogError('SHUTTING_DOWN', error.message);
+  throw error;
+}

@@ -1,0 +1,96 @@
+/** Sends each operation to the log that has its stream, and merges listings. */
+import { hasStatus, Rejected } from '../rejected.js';
+import { logsUnder, misdirected, shardOf } from '../routes.js';
+import type { ListRequest, StreamList } from '../service/lookup-operations.js';
+import type { Operation, Perform, RequestOf, ResultOf } from '../service/operations.js';
+import type { Route } from '../stream-command.js';
+import type { Forwarder } from './forwarder.js';
+
+export class ShardRouter {
+  /** May lack the newest routes. */
+  routes: readonly Route[] = [];
+  readonly #root: Perform;
+  readonly #forwarder: Forwarder;
+
+  /** `root` runs operations on the default log. */
+  constructor(root: Perform, forwarder: Forwarder) {
+    this.#root = root;
+    this.#forwarder = forwarder;
+  }
+
+  readonly perform: Perform = async <Name extends Operation>(
+    name: Name,
+    request: RequestOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>> => {
+    if (name === 'list') return (await this.#list(request as ListRequest)) as ResultOf<Name>;
+    if (name === 'spellings')
+      return (await this.#spellings(request as RequestOf<'spellings'>)) as ResultOf<Name>;
+    for (;;) {
+      const log = this.#logOf(name, request);
+      if (log !== undefined) return await this.#forwarder.perform(log, name, request, signal);
+      try {
+        return await this.#root(name, request, signal);
+      } catch (error) {
+        if (!hasStatus(error, misdirected)) throw error;
+        await this.refresh();
+      }
+    }
+  };
+
+  /** Resolves with every route that was added before the call. */
+  async refresh(): Promise<readonly Route[]> {
+    const { routes } = await this.#root('layout', {});
+    this.routes = routes;
+    return routes;
+  }
+
+  #logOf(name: Operation, request: object): string | undefined {
+    if (this.routes.length === 0 || !('path' in request)) return undefined;
+    const shard = shardOf(this.routes, String(request.path));
+    const source = name === 'create' ? (request as RequestOf<'create'>).command.source : undefined;
+    if (source === undefined || shardOf(this.routes, source)?.key === shard?.key) return shard?.log;
+    throw new Rejected(
+      409,
+      `a fork must have the same shard key as its source; use a path such as ${source}/copy`,
+    );
+  }
+
+  async #spellings(request: RequestOf<'spellings'>): Promise<ResultOf<'spellings'>> {
+    const results = await this.#gather(request.prefix, 'spellings', request);
+    return { prefixes: [...new Set(results.flatMap(({ prefixes }) => prefixes))] };
+  }
+
+  async #list(request: ListRequest): Promise<StreamList> {
+    const {
+      prefixes: [prefix = ''],
+      limit,
+    } = request;
+    const pages = await this.#gather(prefix, 'list', request);
+    // Beyond the end of the shortest incomplete page, streams may be missing.
+    const [end] = pages.flatMap(({ after }) => after ?? []).sort();
+    const streams = pages
+      .flatMap((page) => page.streams)
+      .filter(({ path }) => end === undefined || path <= end)
+      .sort((a, b) => (a.path < b.path ? -1 : 1));
+    return { streams: streams.slice(0, limit), after: streams[limit - 1]?.path ?? end };
+  }
+
+  /** The results of all logs that may have streams under the prefix. */
+  async #gather<Name extends Operation>(
+    prefix: string,
+    name: Name,
+    request: RequestOf<Name>,
+  ): Promise<ResultOf<Name>[]> {
+    const ofShards = (routes: readonly Route[]): Promise<ResultOf<Name>[]> =>
+      Promise.all(
+        logsUnder(routes, prefix).map((log) => this.#forwarder.perform(log, name, request)),
+      );
+    if (shardOf(this.routes, prefix) !== undefined) return ofShards(this.routes);
+    const [own, others] = await Promise.all([
+      this.#root(name, request),
+      this.refresh().then(ofShards),
+    ]);
+    return [own, ...others];
+  }
+}

@@ -1,0 +1,60 @@
+/** Faults in shards and reducers. */
+import type { Mutation } from './mutation.js';
+import { breaks } from './mutation.js';
+
+const shards = 'shards are invisible';
+const reducers = 'trims preserve reduced state';
+
+export const streamMutations: readonly Mutation[] = [
+  breaks(
+    shards,
+    'create-under-route',
+    'lets a stale gateway create a second stream in the default log',
+    ['if (found === undefined) checkUnrouted(store, path);', '', 'carryOut'],
+  ),
+  breaks(
+    shards,
+    'route-hides-stream',
+    'accepts a route although a stream was created under it meanwhile',
+    [
+      'if (isNewRoute(store, route))',
+      'if (!routesIn(store).some((each) => each.prefix === route.prefix))',
+      'applyRoute',
+    ],
+  ),
+  breaks(shards, 'relay-repeats-append', 'forwards an append with an unknown outcome again', [
+    'request.command.producer !== undefined',
+    'true',
+    'isRepeatable',
+  ]),
+  breaks(shards, 'relay-writes-for-reader', 'runs a write for a caller that may only read', [
+    "isWrite(tag) && right !== 'append'",
+    'false',
+  ]),
+  breaks(shards, 'listing-skips-streams', 'continues a listing past an incomplete page', [
+    'end === undefined || path <= end',
+    'true',
+    'ShardRouter',
+  ]),
+  breaks(shards, 'moved-shard-stays', 'keeps running a shard after its replica has moved', [
+    "scope.abort(new LogLogError('CLOSED', 'the shard has moved'))",
+    'void 0',
+    'HostedShards',
+  ]),
+  breaks(
+    reducers,
+    'trim-ignores-binding',
+    'trims the input of a reducer that only other gateways have',
+    ['[...prefixes, ...this.#prefixes]', 'this.#prefixes', 'Reductions'],
+  ),
+  breaks(reducers, 'checkpoint-goes-back', 'replaces a checkpoint by an earlier one', [
+    'checkpoint.position <= (checkpointOf(store, id)?.position ?? 0)',
+    'false',
+  ]),
+  breaks(
+    reducers,
+    'state-of-other-version',
+    'continues from the state of another reducer version',
+    ['saved.version === reducer.version', 'true', 'startOf'],
+  ),
+];
