@@ -1,7 +1,7 @@
 /** `loglog streams list`, `append` and `tail`. */
 import { Command, Option } from 'commander';
 import { printable } from '../common/printable.js';
-import type { StreamChunk, StreamInfo } from '../index.js';
+import type { Client, StreamChunk, StreamInfo } from '../index.js';
 import { LogLogError, Streams } from '../index.js';
 import type { ClusterOptions, JsonOption } from './command-options.js';
 import {
@@ -112,9 +112,19 @@ export function withStreams(
   work: (streams: Streams) => Promise<void>,
 ): Promise<void> {
   return withClient(options, async (client) => {
-    await using streams = await Streams.open(client);
+    // Loading all streams into this process is the last resort.
+    await using streams = await Streams.open(client, { replica: !(await servesStreams(client)) });
     await work(streams);
   });
+}
+
+async function servesStreams(client: Client): Promise<boolean> {
+  // Nodes of version 0.1.0 do not have this call.
+  const listed = await client.logs.list({ linearizable: false }).catch(() => undefined);
+  return (
+    listed?.nodes.some(({ reachable, services }) => reachable && services.includes('streams')) ===
+    true
+  );
 }
 
 async function append(

@@ -1,10 +1,17 @@
 /** `loglog streams`: administration of the named streams. */
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { Streams } from '../index.js';
-import { examples, withClient } from './command-options.js';
+import { logsMax } from '../proto/logs.js';
+import { examples, parseCount, withClient } from './command-options.js';
 import { printLines } from './output.js';
 import type { StreamsCommandOptions } from './stream-data.js';
-import { appendCommand, listCommand, streamsSubcommand, tailCommand } from './stream-data.js';
+import {
+  appendCommand,
+  listCommand,
+  streamsSubcommand,
+  tailCommand,
+  withStreams,
+} from './stream-data.js';
 
 export function streamsCommand(): Command {
   return new Command('streams')
@@ -13,6 +20,7 @@ export function streamsCommand(): Command {
     .addCommand(listCommand())
     .addCommand(appendCommand())
     .addCommand(tailCommand())
+    .addCommand(shardCommand())
     .addCommand(tieringCommand())
     .addHelpText(
       'after',
@@ -20,6 +28,27 @@ export function streamsCommand(): Command {
         'loglog streams append notes --create text/plain hello',
         'loglog streams tail notes',
       ),
+    );
+}
+
+function shardCommand(): Command {
+  return streamsSubcommand('shard', 'loglog streams shard chats/ --logs 12')
+    .summary('spread the streams under a prefix over several logs')
+    .description(
+      'Create logs for the streams under a prefix that has none yet, and print their names. ' +
+        'The path segment after the prefix selects the log. This cannot be undone or changed.',
+    )
+    .argument('<prefix>', "ends with a slash; '' for all streams")
+    .addOption(
+      new Option('--logs <count>', 'number of logs')
+        .argParser((text) => parseCount('logs', text, logsMax))
+        .makeOptionMandatory(),
+    )
+    .action((prefix: string, options: StreamsCommandOptions & { logs: number }) =>
+      withStreams(options, async (streams) => {
+        const logs = await streams.shard(prefix, { logs: options.logs });
+        await printLines(...(options.json ? [JSON.stringify({ prefix, logs })] : logs));
+      }),
     );
 }
 

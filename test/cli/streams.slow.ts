@@ -1,6 +1,7 @@
-/** `loglog streams list`, `append` and `tail`. */
+/** `loglog streams list`, `append`, `tail` and `shard`. */
 import t from 'tap';
 import { messageLines } from '../../cli/stream-data.js';
+import { Streams } from '../../index.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
 import { fc, runs } from '../harness/seeds.js';
 import { Printed, resultOf, Shell } from './shell.js';
@@ -31,6 +32,14 @@ t.test('tail follows a stream until it is closed', async (t) => {
   await shell.output(['streams', 'append', 'notes', '--close'], 'b\r\nc');
   const { status, stdout } = await result;
   t.same([status, stdout.toString()], [0, 'a\nb\r\nc']);
+});
+
+t.test('the commands reach sharded streams through the nodes that serve them', async (t) => {
+  await using streams = await Streams.open(node);
+  t.equal((await shell.lines('streams', 'shard', 'chats/', '--logs', '2')).length, 2);
+  await shell.lines('streams', 'append', 'chats/1', '--create', 'text/plain', '--close', 'hi');
+  t.has(await streams.inspect('chats/1'), { bytes: 3, closed: true });
+  t.same(await shell.lines('streams', 'tail', 'chats/1'), ['hi']);
 });
 
 t.test('any JSON message is printed as one line', async (t) => {
