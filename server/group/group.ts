@@ -142,6 +142,10 @@ export class Group {
     return this.#parts;
   }
 
+  get hasFailed(): boolean {
+    return this.#state === 'failed';
+  }
+
   get identity(): Identity {
     return this.#directory.identity;
   }
@@ -200,7 +204,7 @@ export class Group {
   async stop(): Promise<void> {
     if (this.#state === 'stopped') return;
     if (this.#parts.archiver.isEnabled) await this.#parts.archiver.flush();
-    const hasFailed = this.#state === 'failed';
+    const { hasFailed } = this;
     if (
       !hasFailed &&
       this.#parts.replica.leadingTerm !== null &&

@@ -12,6 +12,9 @@ import type { SimulatedNode } from '../../testing/simulated-cluster.js';
 import { seeds } from '../harness/seeds.js';
 import { LogsCluster, signal } from './logs-cluster.js';
 
+/** A replica that was moved away and back finds its disk full when it rejoins. */
+const fullDiskSeed = 174;
+
 const rounds = 12;
 const patient = { timeoutMs: 120_000 };
 
@@ -206,7 +209,7 @@ class Run {
 }
 
 t.test('logs keep their entries while they are created, moved and deleted', async (t) => {
-  for (const seed of seeds(4, 12)) {
+  for (const seed of [fullDiskSeed, ...seeds(4, 8)]) {
     const site = await LogsCluster.start(6, { seed, node: { retainBytes: 65_536 } });
     await t.resolves(new Run(site, seed).all(), `seed ${seed}`);
   }

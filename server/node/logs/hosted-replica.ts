@@ -14,6 +14,9 @@ import { RunningReplica } from './running-replica.js';
 /** The time that an operator has to copy the files of a log that was deleted by mistake. */
 export const deletionDelayMs = 3_600_000;
 
+/** A full disk is the only failure that is retried before the node restarts. */
+const fullDiskRetryMs = 4000;
+
 export interface HostContext extends ReplicaContext {
   /** The cluster's time. */
   readonly nowMs: () => number;
@@ -31,6 +34,7 @@ export class HostedReplica {
   /** From the latest linearizable read; undefined before the first one, and if the catalogue lacks the log. */
   #record: LogRecord | undefined;
   #failure: LogLogError | undefined;
+  #retryDueMs = 0;
   #opening: AbortController | undefined;
   /** Steps run one at a time. */
   #work: Promise<void> | undefined;
@@ -113,9 +117,11 @@ export class HostedReplica {
     // Not even a restored catalogue brings back a lineage that was given up.
     if (this.#label?.record?.state === 'replaced') return;
     if (record !== undefined && this.#mustStop(record)) return this.#retire(record);
-    // A full disk is the only failure that is retried before the next start.
-    if (this.#failure !== undefined && this.#failure.code !== 'RESOURCE_EXHAUSTED')
-      return this.#close();
+    if (this.#failure !== undefined) {
+      if (this.running?.group.hasFailed === true) await this.#close();
+      if (this.#context.clock.monotonicMs() < this.#retryDueMs) return;
+      this.#failure = undefined;
+    }
     const { running } = this;
     if (record && running && !isSameRetention(record.retention, running.retention))
       await this.#close();
@@ -126,7 +132,6 @@ export class HostedReplica {
       if (this.running === undefined && this.#label !== undefined)
         await this.#open(this.#label, record);
     }
-    this.#failure = this.#failure?.code === 'RESOURCE_EXHAUSTED' ? undefined : this.#failure;
   }
 
   async #saveLabel(record: LogRecord): Promise<void> {
@@ -205,7 +210,9 @@ export class HostedReplica {
     const error = asLogLogError(cause);
     if (error.code === this.#failure?.code) return;
     this.#failure = error;
-    const { settings, onDiskFailed, onChange } = this.#context;
+    const { clock, settings, onDiskFailed, onChange } = this.#context;
+    this.#retryDueMs =
+      error.code === 'RESOURCE_EXHAUSTED' ? clock.monotonicMs() + fullDiskRetryMs : Infinity;
     const fields = {
       log: this.record?.name ?? this.#label?.name,
       code: error.code,
