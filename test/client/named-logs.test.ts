@@ -4,7 +4,8 @@ import type { Client } from '../../client/client.js';
 import { createClient } from '../../client/client.js';
 import { Machine } from '../../machine/machine.js';
 import { ProcessClock } from '../../testing/process-clock.js';
-import { SimulatedCluster } from '../../testing/simulated-cluster.js';
+import type { SimulatedCluster } from '../../testing/simulated-cluster.js';
+import { LogsCluster } from '../logs/logs-cluster.js';
 import { add } from '../machine/machine-fixture.js';
 
 const unknownLog = { code: 'UNKNOWN_LOG' };
@@ -14,14 +15,7 @@ async function withCluster(
   size: number,
   body: (cluster: SimulatedCluster, admin: Client) => Promise<void>,
 ): Promise<void> {
-  const cluster = await SimulatedCluster.start({ spares: size - 3 });
-  const admin = cluster.client('admin');
-  for (const node of cluster.nodes.slice(3)) {
-    if (!node.isRunning) await cluster.clock.run(node.start());
-    await cluster.clock.run(
-      admin.changeMembers({ type: 'add', id: node.id, address: node.peerAddress }),
-    );
-  }
+  const { cluster, admin } = await LogsCluster.start(size);
   await cluster.clock.run(body(cluster, admin));
   await cluster.close();
 }
@@ -136,12 +130,14 @@ t.test('idle clients find a log whose replicas have all moved', (t) =>
     await admin.logs.create('a', { nodes: ['n4', 'n5', 'n6'] });
     const open = (name: string): Client => cluster.client(name).log('a');
     const [writer, reader, observer] = [open('writer'), open('reader'), open('observer')];
+    const unused = open('unused');
     const large = 'x'.repeat(20_000);
-    await Promise.all([writer.append(large), reader.ready(), observer.ready()]);
+    await Promise.all([writer.append(large), reader.ready(), observer.ready(), unused.ready()]);
     await admin.logs.move('a', ['n1', 'n2', 'n3']);
     for (const node of cluster.nodes.slice(3)) node.crash();
     for (let i = 0; i < 3; i += 1) await writer.append(large);
-    t.equal((await texts(reader)).length, 4);
+    await unused.append('first', { timeoutMs: 3000 });
+    t.equal((await texts(reader)).length, 5);
     const { nodes } = await observer.status();
     t.same(
       nodes.map(({ id }) => id),
