@@ -148,23 +148,6 @@ export class Client {
     };
   }
 
-  /**
-   * The client of a named log. It shares this client's connections and is closed with the client of the
-   * default log. Its calls reject with UNKNOWN_LOG if the log does not exist or was deleted; it never
-   * switches to a later log of the same name. Repeated calls return the same client while that is usable.
-   *
-   * ```js
-   * await client.logs.create('orders');
-   * const orders = client.log('orders');
-   * await orders.append('order 17');
-   * for await (const entry of orders.read()) console.log(entry.data.toString());
-   * ```
-   */
-  log(name: string): Client {
-    this.#checkOpen();
-    return this.#named.shared(name);
-  }
-
   /** Time and randomness for what is built on the client. */
   get environment(): Environment {
     return this.#cluster.environment;
@@ -410,6 +393,23 @@ export class Client {
     return this.#within('changing the membership', { ...options, timeoutMs }, (signal) =>
       changeMembers(this.#cluster, change, timeoutMs, signal),
     );
+  }
+
+  /**
+   * The client of a named log. It shares this client's connections and is closed with the client of the
+   * default log. Its calls reject with UNKNOWN_LOG if the log does not exist or was deleted; it never
+   * switches to a later log of the same name. Repeated calls return the same client while that is usable.
+   *
+   * ```js
+   * await client.logs.create('orders');
+   * const orders = client.log('orders');
+   * await orders.append('order 17');
+   * for await (const entry of orders.read()) console.log(entry.data.toString());
+   * ```
+   */
+  log(name: string): Client {
+    this.#checkOpen();
+    return this.#named.shared(name);
   }
 
   /**

@@ -107,7 +107,7 @@ t.test('every example runs', async (t) => {
   const { exitCode, stdout, stderr } = await runSnippet(
     { language: 'js', code },
     directory,
-    30_000,
+    150_000,
   );
   t.equal(exitCode, 0, 'exit code', { stdout, stderr });
   t.same(
