@@ -19,7 +19,7 @@ import {
 } from './command-options.js';
 import { frameEntry } from './frames.js';
 import { Output } from './output.js';
-import { findLast, findTime } from './tail-start.js';
+import { findLast, findTime } from '../client/tail-start.js';
 
 interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption {
   readonly from: number | 'start' | 'end';
