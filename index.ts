@@ -16,11 +16,13 @@ import type { LeaderChange, NodeStatus } from './proto/service.js';
 import { withProtocolVersion } from './proto/service.js';
 import type {
   DeprecatedNodeOptions,
+  Monitoring,
   NodeEvent,
   NodeOptions,
   VerifyReport,
 } from './server/index.js';
 import {
+  consoleHost,
   currentOptions,
   isolatedLogger,
   NodeThread,
@@ -153,6 +155,11 @@ export class Node extends EventEmitter<NodeEvents> {
       node = new Node(thread, remoteService(channel), thread.relays, options);
     }
     return node;
+  }
+
+  /** Internal. Undefined if the node has its own thread. */
+  get [consoleHost](): Monitoring | undefined {
+    return this.#server instanceof ServerNode ? this.#server.monitoring : undefined;
   }
 
   get id(): string {

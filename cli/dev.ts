@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import type { Client, ClusterStatus } from '../index.js';
 import { connect } from '../client/connect.js';
+import type { Retention } from '../console/backend/console-messages.js';
 import { LogLogError } from '../proto/errors.js';
 import type { ArchiveFlags } from './archive-options.js';
 import { archiveArguments, archiveOptions } from './archive-options.js';
@@ -23,6 +24,7 @@ import type { NodeProcess } from './local-cluster.js';
 import {
   commandLine,
   firstPortInUse,
+  freeBasePort,
   LocalCluster,
   localHost,
   startTimeoutMs,
@@ -32,6 +34,7 @@ import {
 import { exitCodes, Output, warn } from './output.js';
 import { loadIdentity, membersMax, openStreamsDoor, systemDisk } from '../server/index.js';
 import { parsePath } from './paths.js';
+import { serveDevConsole } from './serve-console.js';
 import type { ServedStreams, StreamsFlags } from './serve-streams.js';
 import { hotBytesOption, longPollOption, serveStreams, streamsPort } from './serve-streams.js';
 import { createLogger } from './serve.js';
@@ -75,9 +78,10 @@ export function devCommand(): Command {
         .default(defaultPort),
     )
     .addOption(
-      new Option('--http <port>', 'port for /metrics, /livez and /readyz of n1').argParser(
-        parsePort,
-      ),
+      new Option(
+        '--http <port>',
+        'port for the console, and for the metrics and probes of n1',
+      ).argParser(parsePort),
     )
     .addOption(
       new Option('--streams [port]', 'serve named streams over HTTP')
@@ -117,7 +121,8 @@ async function runDev(given: DevCommandOptions): Promise<void> {
     throw new LogLogError('ADDRESS_IN_USE', message);
   }
   const flags = [...retentionFlags(given), ...archiveArguments(given)];
-  const firstFlags = http === undefined ? [] : ['--http', `${localHost}:${http}`];
+  const ports = http === undefined ? { base: port } : { http, nodeHttp: await freeBasePort(1) };
+  const firstFlags = 'http' in ports ? ['--http', `${localHost}:${ports.nodeHttp}`] : [];
   const nodes = {
     directory: data,
     basePort: port,
@@ -130,6 +135,12 @@ async function runDev(given: DevCommandOptions): Promise<void> {
   const { streams, streamsHotBytes: hotBytes, longPoll } = given;
   let served: ServedStreams | undefined;
   const onServing = async (client: Client) => {
+    const opened = streams === undefined ? undefined : () => served?.streams;
+    const url = await serveDevConsole(
+      { client, retention: retentionOf(given), streams: opened },
+      ports,
+    );
+    await output.line(`the console is at ${url}`);
     if (http !== undefined) {
       await output.line(`metrics of n1 are at http://${localHost}:${http}/metrics`);
     }
@@ -152,6 +163,15 @@ async function foundersOf(count: number, data: string): Promise<number> {
   if (identity !== undefined) return Math.min(count, identity.members.length);
   if (count < 3) return 1;
   return count === 5 || count === 7 ? count : 3;
+}
+
+function retentionOf(given: DevCommandOptions): Retention {
+  return {
+    retainBytes: given.retainBytes,
+    retainAgeMs: given.retainAge,
+    retainFreeBytes: given.retainFree,
+    archiveRetainAgeMs: given.archiveRetainAge,
+  };
 }
 
 /** As `serve` takes them. */

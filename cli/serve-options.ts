@@ -18,6 +18,8 @@ import {
 } from './command-options.js';
 import type { NamedOptions } from './configuration.js';
 import { parsePath } from './paths.js';
+import type { ConsoleFlags } from './serve-console.js';
+import { consoleOptions } from './serve-console.js';
 import type { StreamsFlags } from './serve-streams.js';
 import {
   hotBytesOption,
@@ -108,11 +110,12 @@ export const processOptions: readonly Option[] = [
   streamsOriginsOption(),
   hotBytesOption(),
   longPollOption(),
+  ...consoleOptions(),
   logLevelOption('info'),
   timeoutOption('startup'),
 ];
 
-export interface ProcessOptions extends StreamsFlags {
+export interface ProcessOptions extends StreamsFlags, ConsoleFlags {
   /** Streams are kept there, too. */
   readonly data: string;
   readonly logLevel: LogLevel;

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import pino from 'pino';
 import { printable } from '../common/printable.js';
-import type { Logger, NodeOptions } from '../index.js';
+import type { Logger, NodeOptions, Streams } from '../index.js';
 import { Node } from '../index.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import type { DeprecatedNodeOptions } from '../server/index.js';
@@ -13,6 +13,7 @@ import type { LogLevel } from './command-options.js';
 import { examples, orDeadline } from './command-options.js';
 import { Configuration } from './configuration.js';
 import { colour, exitCodes, printLines, warn } from './output.js';
+import { checkConsoleFlags, serveNodeConsole } from './serve-console.js';
 import type { ProcessOptions } from './serve-options.js';
 import { nodeOptions, processOptions } from './serve-options.js';
 import type { ServedStreams } from './serve-streams.js';
@@ -51,6 +52,7 @@ export function serveCommand(): Command {
     )
     .action(({ check, newCluster }: { readonly check?: true; readonly newCluster?: string }) => {
       configuration.complete(required);
+      checkConsoleFlags(command.opts());
       // Node.start checks the types, as it does for every caller.
       const options = {
         ...configuration.valuesOf(nodeOptions),
@@ -100,6 +102,12 @@ async function runServe(
     announce(`${node.id} answers /metrics, /livez and /readyz on ${node.httpAddress}`);
   }
   const streams = startStreams(node, options, flags, logger);
+  if (flags.console) {
+    const opened = flags.streams === undefined ? undefined : streams.opened;
+    announce(
+      `${node.id} serves the console at ${await serveNodeConsole(node, options, flags, opened)}`,
+    );
+  }
   // Tells `loglog dev`, or another parent process, that the node serves.
   process.send?.('serving');
   tellSystemd(logger);
@@ -151,7 +159,11 @@ function startStreams(
   options: NodeOptions,
   { streams, streamsOrigins, streamsHotBytes, longPoll, data }: ProcessOptions,
   logger: Logger,
-): { readonly failed: Promise<LogLogError>; close(): Promise<void> } {
+): {
+  readonly failed: Promise<LogLogError>;
+  readonly opened: () => Streams | undefined;
+  close(): Promise<void>;
+} {
   let served: ServedStreams | undefined;
   const failed = new Promise<LogLogError>((resolve) => {
     if (streams === undefined) return;
@@ -174,7 +186,7 @@ function startStreams(
         resolve(asLogLogError(error));
       });
   });
-  return { failed, close: async () => served?.streams.close() };
+  return { failed, opened: () => served?.streams, close: async () => served?.streams.close() };
 }
 
 /**

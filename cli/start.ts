@@ -22,6 +22,7 @@ import {
   withTemporaryCluster,
 } from './local-cluster.js';
 import { exitCodeOf, exitCodes, Output, reportError } from './output.js';
+import { serveDevConsole } from './serve-console.js';
 
 const nodeCount = 3;
 const texts = ['one log', 'three nodes', 'the same bytes on each'];
@@ -52,7 +53,12 @@ async function runCluster(output: Output, basePort: number, directory: string): 
   await runUntilInterrupted(new LocalCluster(options), {
     output,
     timeoutMs: startTimeoutMs,
-    onServing: (client) => appendAndRead(client, output),
+    async onServing(client) {
+      await appendAndRead(client, output);
+      const url = await serveDevConsole({ client, retention: {} }, { base: basePort });
+      await output.line('');
+      await output.line(`the console is at ${url}`);
+    },
   });
 }
 

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
 import { messageTypes } from './message-types.mjs';
+import { buildConsole } from './build-console.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const tsc = join(
@@ -24,6 +25,8 @@ writeFileSync(
 try {
   run('-p', '.');
   run('-p', 'server/raft'); // the pure core, compiled without Node's types: it cannot name the outside world
+  run('-p', 'console/web');
+  buildConsole(root);
 } catch {
   process.exit(1); // the compiler has said why
 }

@@ -15,6 +15,7 @@ const sources = [
   'machine',
   'testing',
   'streams',
+  'console',
   'cli',
   'examples',
   'bench',

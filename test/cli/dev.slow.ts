@@ -39,6 +39,7 @@ async function startDev(t: Test): Promise<Dev> {
   const printed = new Printed(child);
   const [, metrics = ''] = await printed.match(/^metrics of n1 are at (http:.*)$/);
   t.equal((await fetch(metrics)).status, 200);
+  t.equal((await fetch(new URL('/console/', metrics))).status, 200);
   await printed.match(/Ctrl-C/);
   const [, leader = ''] = await printed.match(/^(n\d) leads, term \d+$/);
   const processIds = new Map<string, number>();
@@ -127,6 +128,8 @@ t.test('npm start runs a cluster, on other ports if its own are in use', async (
   const [, directory = ''] = await printed.match(/^starting 3 nodes, data in (\/\S+)$/);
   const [, address = ''] = await printed.match(/^n2 serves clients on (127\.0\.0\.1:\d+), /);
   await printed.match(/Ctrl-C/);
+  const [, url = ''] = await printed.match(/^the console is at (\S+)$/);
+  t.match(await (await fetch(url)).text(), '<title>LogLog');
   t.equal(printed.lines.filter((line) => line.startsWith('appended ')).length, 3);
   t.equal(printed.lines.filter((line) => line.startsWith('read ')).length, 3);
   t.equal((await new Shell([address]).lines('tail')).length, 3);

@@ -19,6 +19,7 @@ export const sourceFolders = [
   'machine',
   'streams',
   'testing',
+  'console/backend',
   'cli',
 ];
 

@@ -42,7 +42,8 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^streams\/service\//, /^(proto|common|client|machine|streams\/(?!http|api|shards))/],
   [/^streams\/tiering\//, /^(proto|common|client|machine|streams\/(tiering\/|[^/]+$))/],
   [/^streams\//, /^(proto|common\/stream-names|machine|streams\/[^/]+$)/],
-  [/^cli\//, /^(cli\/|client\/|proto\/|common\/|server\/index\.ts$|index\.ts$)/],
+  [/^cli\//, /^(cli\/|console\/|client\/|proto\/|common\/|server\/index\.ts$|index\.ts$)/],
+  [/^console\//, /^((proto|common|client|streams|console\/backend)\/|server\/index\.ts$)/],
   [/^index\.ts$/, /^(proto|common|server|client|machine|streams)\//],
 ];
 /** The words that all of the server shares: types, and the number of the first incarnation. */

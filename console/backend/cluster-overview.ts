@@ -1,0 +1,162 @@
+/** Collects the state of all nodes and logs. */
+import type { ClusterStatus } from '../../client/calls.js';
+import type { Client } from '../../client/client.js';
+import type { LogInfo } from '../../proto/logs.js';
+import { problemsOf } from './cluster-problems.js';
+import type { ArchiveLag, LogRow, NodeRow, Overview, Retention } from './console-messages.js';
+
+const timeoutMs = 2000;
+
+/** All pages share a survey for this long. */
+const surveyAgeMsMax = 500;
+
+/** Archive lag takes a request to the leader of each log, so it is refreshed less often. */
+const archiveAgeMsMax = 5000;
+
+type Survey = Omit<Overview, 'problems'>;
+
+/** Shares a result while it is loading, and for `ageMsMax` afterwards. */
+class Cached<Value> {
+  #value: Promise<Value> | undefined;
+
+  get(ageMsMax: number, load: () => Promise<Value>): Promise<Value> {
+    this.#value ??= load().finally(() => {
+      setTimeout(() => (this.#value = undefined), ageMsMax).unref();
+    });
+    return this.#value;
+  }
+}
+
+export class ClusterSurvey {
+  readonly #client: Client;
+  readonly #retention: Retention;
+  readonly #survey = new Cached<Survey>();
+  readonly #archives = new Cached<ReadonlyMap<string, ArchiveLag>>();
+  /** The commit offsets of named logs in the previous survey, by key. */
+  #earlier = new Map<string, number>();
+
+  constructor(client: Client, retention: Retention) {
+    this.#client = client;
+    this.#retention = retention;
+  }
+
+  /** Includes the default log, whose status every client may request, and the named logs that are visible. */
+  async overview(isVisible: (log: string) => boolean): Promise<Overview> {
+    const survey = await this.#survey.get(surveyAgeMsMax, () => this.#load());
+    const visible = {
+      ...survey,
+      logs: survey.logs.filter(({ name }) => name === '' || isVisible(name)),
+    };
+    return { ...visible, problems: problemsOf(visible) };
+  }
+
+  async #load(): Promise<Survey> {
+    const timeMs = Date.now();
+    const status = await this.#client.status({ timeoutMs });
+    const isReachable = status.nodes.some(({ reachable }) => reachable);
+    const { logs } = isReachable
+      ? await this.#client.logs.list({ linearizable: false })
+      : { logs: [] };
+    const first = defaultLogRow(status, this.#retention);
+    const archives =
+      first.archive && (await this.#archives.get(archiveAgeMsMax, () => this.#loadArchives(logs)));
+    const earlier = this.#earlier;
+    this.#earlier = new Map(logs.map((log) => [log.key, commitOffsetOf(log.replicas)]));
+    return {
+      timeMs,
+      term: status.term,
+      nodes: status.nodes.map((node) => nodeRow(node, first.leader)),
+      logs: [
+        first,
+        ...logs.map((log) =>
+          namedLogRow(log, earlier.get(log.key), archives && (archives.get(log.key) ?? {})),
+        ),
+      ],
+    };
+  }
+
+  async #loadArchives(logs: readonly LogInfo[]): Promise<ReadonlyMap<string, ArchiveLag>> {
+    const archives = new Map<string, ArchiveLag>();
+    await Promise.allSettled(
+      logs.map(async ({ name, key, leader }) => {
+        if (leader === undefined) return;
+        const log = this.#client.log(name);
+        const status = await log.status({ node: leader, signal: AbortSignal.timeout(timeoutMs) });
+        archives.set(key, archiveLag(status) ?? {});
+      }),
+    );
+    return archives;
+  }
+}
+
+function nodeRow(node: ClusterStatus['nodes'][number], leader: string | undefined): NodeRow {
+  const { id, address, votes } = node;
+  if (!node.reachable) return { id, address, role: 'unreachable' };
+  const { version, admitted, stalled, repairs, resources } = node;
+  const isDeposed = node.role === 'leader' && id !== leader;
+  const role = isDeposed ? 'follower' : node.role;
+  return {
+    ...resources,
+    id,
+    address,
+    version,
+    admitted,
+    stalled,
+    role: votes ? role : 'learner',
+    repairedBytes: repairs.bytes,
+  };
+}
+
+function archiveLag({ nodes, leader }: ClusterStatus): ArchiveLag | undefined {
+  const reachable = nodes.filter((node) => node.reachable);
+  const archive = (reachable.find(({ id }) => id === leader) ?? reachable[0])?.archive;
+  return archive && { lagMs: archive.lagMs, problem: archive.problem };
+}
+
+function defaultLogRow(status: ClusterStatus, retention: Retention): LogRow {
+  const reachable = status.nodes.filter((node) => node.reachable);
+  const commitOffset = Math.max(0, ...reachable.map((node) => node.commitOffset));
+  const sizes = reachable.map(
+    (node) => node.commitOffset - (node.archive?.localOffset ?? node.firstOffset),
+  );
+  return {
+    name: '',
+    state: 'ready',
+    leader: reachable.find(({ id, role }) => id === status.leader && role === 'leader')?.id,
+    commitOffset,
+    bytes: Math.max(0, ...sizes),
+    replicas: status.nodes.map((node) => ({
+      node: node.id,
+      lagBytes: node.reachable ? Math.max(0, commitOffset - node.durableOffset) : undefined,
+    })),
+    retention,
+    archive: archiveLag(status),
+  };
+}
+
+function commitOffsetOf(replicas: LogInfo['replicas']): number {
+  return Math.max(0, ...replicas.map(({ commitOffset }) => commitOffset));
+}
+
+/** The report of a replica may be a second old. Its lag is measured from `earlierOffset`, so that this age does not count. */
+function namedLogRow(
+  { name, state, leader, replicas, retention }: LogInfo,
+  earlierOffset: number | undefined,
+  archive: ArchiveLag | undefined,
+): LogRow {
+  const commitOffset = commitOffsetOf(replicas);
+  return {
+    name,
+    state,
+    leader,
+    commitOffset,
+    bytes: Math.max(0, ...replicas.map((replica) => replica.commitOffset - replica.firstOffset)),
+    replicas: replicas.map(({ node, running, problem, commitOffset: own }) => ({
+      node,
+      problem,
+      lagBytes: running ? Math.max(0, (earlierOffset ?? commitOffset) - own) : undefined,
+    })),
+    retention,
+    archive,
+  };
+}

@@ -1,0 +1,193 @@
+/**
+ * What the page and the server exchange over the WebSocket, as JSON. Both come from the same build, so this is not a
+ * public interface. The page opens queries, and requests each further result when it has processed the previous one.
+ */
+
+/** Entries in one view of a log, and streams in one page of a search. */
+export const rowsMax = 100;
+
+/** The part of an entry or stream that is displayed at a time. */
+export const sliceBytesMax = 64 * 1024;
+
+/** The server sends a message at least this often. */
+export const heartbeatMs = 1000;
+
+/** `log` is empty for the default log. */
+export interface Queries {
+  overview: { input: object; result: Overview };
+  cursors: { input: { log: string }; result: readonly CursorRow[] };
+  /** Follows the log unless a position is given. */
+  entries: { input: { log: string } & Position; result: EntryRange };
+  entry: { input: { log: string; offset: number; at: number }; result: Slice & { timeMs: number } };
+  streams: { input: { prefix: string; after?: string | undefined }; result: StreamPage };
+  stream: { input: { path: string }; result: StreamDetails };
+  streamData: {
+    input: { path: string; from: string; at: number };
+    result: Slice & { nextOffset: string };
+  };
+  streamTail: { input: { path: string }; result: StreamUpdate };
+}
+
+export type QueryName = keyof Queries;
+export type InputOf<Name extends QueryName> = Queries[Name]['input'];
+export type ResultOf<Name extends QueryName> = Queries[Name]['result'];
+
+export type ToServer =
+  | { readonly type: 'hello'; readonly token?: string | undefined }
+  | { readonly type: 'open'; readonly id: number; readonly name: QueryName; readonly input: object }
+  | { readonly type: 'next' | 'cancel'; readonly id: number };
+
+export type ToPage =
+  | { readonly type: 'welcome'; readonly welcome: Welcome }
+  | { readonly type: 'heartbeat' }
+  | { readonly type: 'result'; readonly id: number; readonly result: unknown }
+  | { readonly type: 'failed'; readonly id: number; readonly failure: Failure }
+  /** The server closes the connection. */
+  | { readonly type: 'refused'; readonly failure: Failure };
+
+export interface Failure {
+  readonly code: string;
+  readonly message: string;
+  readonly isTemporary: boolean;
+}
+
+export interface Welcome {
+  readonly clusterName: string;
+  /** Absent if the node does not authenticate clients. */
+  readonly client?: string | undefined;
+  readonly hasStreams: boolean;
+  /** Set for a client that may only use the streams with these prefixes. */
+  readonly streamPrefixes?: readonly string[] | undefined;
+}
+
+export interface Overview {
+  readonly timeMs: number;
+  readonly term: number;
+  readonly nodes: readonly NodeRow[];
+  readonly logs: readonly LogRow[];
+  readonly problems: readonly Problem[];
+}
+
+export interface NodeRow {
+  readonly id: string;
+  readonly address?: string | undefined;
+  /** In the default log. */
+  readonly role: 'leader' | 'follower' | 'candidate' | 'learner' | 'unreachable';
+  readonly version?: string;
+  readonly admitted?: boolean;
+  readonly stalled?: string | undefined;
+  readonly repairedBytes?: number;
+  readonly diskFreeBytes?: number;
+  readonly diskTotalBytes?: number;
+  readonly certificateExpiryMs?: number;
+  readonly commits?: number;
+  readonly commitMicros?: number;
+  readonly syncs?: number;
+  readonly syncMicros?: number;
+}
+
+export interface Retention {
+  readonly retainBytes?: number | undefined;
+  readonly retainAgeMs?: number | undefined;
+  readonly retainFreeBytes?: number | undefined;
+  readonly archiveRetainAgeMs?: number | undefined;
+}
+
+export interface LogRow {
+  readonly name: string;
+  readonly state: 'creating' | 'ready' | 'moving';
+  readonly leader?: string | undefined;
+  readonly commitOffset: number;
+  /** On the disk of the largest replica. */
+  readonly bytes: number;
+  readonly replicas: readonly ReplicaRow[];
+  readonly retention: Retention;
+  readonly archive?: ArchiveLag | undefined;
+}
+
+export interface ArchiveLag {
+  readonly lagMs?: number | undefined;
+  readonly problem?: string | undefined;
+}
+
+export interface ReplicaRow {
+  readonly node: string;
+  /** Absent if the replica is not running. */
+  readonly lagBytes?: number | undefined;
+  readonly problem?: string | undefined;
+}
+
+export interface Problem {
+  readonly severity: 'critical' | 'warning';
+  readonly title: string;
+  readonly remedy: string;
+  /** A section of the documentation in the package. */
+  readonly runbook: string;
+}
+
+export interface CursorRow {
+  readonly name: string;
+  readonly offset: number | string;
+  readonly lagBytes: number;
+}
+
+export interface Position {
+  readonly from?: number | undefined;
+  readonly before?: number | undefined;
+  readonly timeMs?: number | undefined;
+}
+
+/** Every entry whose offset is at least `from` and less than `to`. */
+export interface EntryRange {
+  readonly from: number;
+  readonly to: number;
+  readonly entries: readonly EntryRow[];
+  /** Set if this range starts where the previous result of the query ended. */
+  readonly continues?: boolean;
+  readonly isFirst: boolean;
+  readonly isLast: boolean;
+}
+
+export interface EntryRow {
+  readonly offset: number;
+  readonly timeMs: number;
+  readonly bytes: number;
+  /** The first bytes, in base64. */
+  readonly preview: string;
+}
+
+export interface Slice {
+  /** The position of `data` within the `bytes` of the whole. */
+  readonly at: number;
+  readonly bytes: number;
+  /** In base64. */
+  readonly data: string;
+}
+
+export interface StreamRow {
+  readonly path: string;
+  readonly contentType: string;
+  readonly nextOffset: string;
+  readonly closed: boolean;
+}
+
+export interface StreamPage {
+  readonly streams: readonly StreamRow[];
+  readonly hasMore: boolean;
+}
+
+export interface StreamDetails extends StreamRow {
+  readonly firstOffset: string;
+  readonly bytes: number;
+  readonly ttlSeconds?: number | undefined;
+  readonly expiresMs?: number | undefined;
+  readonly source?: string | undefined;
+  readonly consumers: readonly CursorRow[];
+}
+
+export interface StreamUpdate {
+  /** In base64. */
+  readonly data: string;
+  /** What precedes `data` in the stream. */
+  readonly after: 'start' | 'previous' | 'omitted';
+}

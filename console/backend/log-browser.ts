@@ -1,0 +1,172 @@
+/** Reads one screen of a log at a time, at a cost that does not depend on the length or speed of the log. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Client } from '../../client/client.js';
+import { verifyPage } from '../../client/pages.js';
+import { findTime } from '../../client/tail-start.js';
+import { Semaphore } from '../../common/semaphore.js';
+import type { Entry } from '../../proto/entries.js';
+import { entriesOf } from '../../proto/entries.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { Page } from '../../proto/service.js';
+import type { CursorRow, EntryRange, EntryRow, Position, ResultOf } from './console-messages.js';
+import { rowsMax, sliceBytesMax } from './console-messages.js';
+
+const previewBytesMax = 192;
+const pageBytes = 128 * 1024;
+const timeoutMs = 15_000;
+const tailIntervalMs = 200;
+
+/** Read for one range, which then has fewer entries. A live tail reads at most this much per second. */
+const scannedBytesMax = 32 * 2 ** 20;
+
+/** Shared by all pages of the process: each read may return a batch of 16 MiB. */
+const readsMax = 4;
+const waitingReadsMax = 256;
+const reads = new Semaphore(
+  readsMax,
+  waitingReadsMax,
+  () =>
+    new LogLogError(
+      'RESOURCE_EXHAUSTED',
+      `${waitingReadsMax} console reads are waiting; retry later`,
+    ),
+);
+
+export class LogBrowser {
+  readonly #client: Client;
+  readonly #call: { readonly signal: AbortSignal; readonly timeoutMs: number };
+
+  constructor(client: Client, signal: AbortSignal) {
+    this.#client = client;
+    this.#call = { signal, timeoutMs };
+  }
+
+  async cursors(): Promise<CursorRow[]> {
+    const cursors = await this.#client.cursors(this.#call);
+    const { dataEnd } = await this.#client.end(this.#call);
+    return cursors.map(({ name, offset }) => ({
+      name,
+      offset,
+      lagBytes: Math.max(0, dataEnd - offset),
+    }));
+  }
+
+  async entry(offset: number, at: number): Promise<ResultOf<'entry'>> {
+    const { entries } = await this.#read(offset, 1);
+    const found = entries.find((entry) => entry.offset === offset);
+    if (found === undefined)
+      throw new LogLogError('OFFSET_INVALID', `no entry starts at offset ${offset}`);
+    const data = found.data.subarray(at, at + sliceBytesMax).toString('base64');
+    return { at, data, bytes: found.data.length, timeMs: found.time.getTime() };
+  }
+
+  async *ranges({ from, before, timeMs }: Position): AsyncGenerator<EntryRange> {
+    if (from !== undefined) yield await this.#after(from);
+    else if (before !== undefined) yield await this.#before(before, 0);
+    else if (timeMs !== undefined) {
+      const start = await findTime(this.#client, new Date(timeMs), { signal: this.#call.signal });
+      yield await this.#after(start === 'start' ? 0 : start);
+    } else yield* this.#follow();
+  }
+
+  /** Entries that would scroll out of the page before it is drawn are not read, so the tail never falls behind. */
+  async *#follow(): AsyncGenerator<EntryRange> {
+    let shown: { readonly to: number; readonly lineage: number | undefined } | undefined;
+    for (;;) {
+      const { dataEnd, lineage } = await this.#client.end({ ...this.#call, linearizable: false });
+      if (lineage !== shown?.lineage) shown = undefined;
+      let pauseMs = tailIntervalMs;
+      if (shown === undefined || dataEnd > shown.to) {
+        const range = await this.#before(dataEnd, shown?.to ?? 0);
+        yield { ...range, isLast: true, continues: range.from === shown?.to };
+        shown = { to: dataEnd, lineage };
+        pauseMs = Math.max(pauseMs, (1000 * (range.to - range.from)) / scannedBytesMax);
+      }
+      await sleep(pauseMs, undefined, this.#call);
+    }
+  }
+
+  /** The first entries from `from` on, or from the start of a log that was trimmed past it. */
+  async #after(from: number, isFirst = from === 0): Promise<EntryRange> {
+    const rows: EntryRow[] = [];
+    let to = from;
+    let isLast = false;
+    try {
+      while (!isLast && rows.length <= rowsMax && to - from < scannedBytesMax) {
+        const page = await this.#read(to, pageBytes);
+        const wanted = page.entries.filter(({ offset }) => offset >= from);
+        rows.push(...wanted.slice(0, rowsMax + 1).map(rowOf));
+        to = Math.max(to, page.next);
+        isLast = to >= page.commitOffset;
+      }
+    } catch (error) {
+      return this.#after(firstOffsetIn(error), true);
+    }
+    const range = { from, to, isFirst, isLast, entries: rows.slice(0, rowsMax) };
+    const next = rows[rowsMax];
+    return next === undefined ? range : { ...range, to: next.offset, isLast: false };
+  }
+
+  /** The last entries from `floor` up to `to`. Batches can only be read forwards, so this steps back page by page. */
+  async #before(to: number, floor: number, startsLog = floor === 0): Promise<EntryRange> {
+    const rows: EntryRow[] = [];
+    let from = to;
+    try {
+      while (from > floor && rows.length <= rowsMax && to - from < scannedBytesMax) {
+        const step = await this.#stepBack(from, floor);
+        rows.unshift(...step.rows);
+        ({ from } = step);
+      }
+    } catch (error) {
+      return this.#before(to, firstOffsetIn(error), true);
+    }
+    const entries = rows.slice(-rowsMax);
+    if (rows.length > rowsMax) from = entries[0]?.offset ?? from;
+    return { from, to, entries, isFirst: startsLog && from <= floor, isLast: false };
+  }
+
+  /** Covers about one page before `to`, from the start of a batch. */
+  async #stepBack(to: number, floor: number): Promise<{ from: number; rows: EntryRow[] }> {
+    const rows: EntryRow[] = [];
+    let from = Math.max(floor, to - pageBytes);
+    for (let next = from; next < to;) {
+      const page = await this.#read(next, to - next);
+      if (page.next <= next) {
+        // Either this node lags behind the one that reported the end, or the log ends here.
+        if ((await this.#client.end(this.#call)).end <= next) break;
+        await sleep(tailIntervalMs, undefined, this.#call);
+        continue;
+      }
+      const wanted = page.entries.filter(({ offset }) => offset >= floor && offset < to);
+      rows.push(...wanted.slice(-rowsMax - 1).map(rowOf));
+      from = Math.max(floor, Math.min(from, page.offset));
+      ({ next } = page);
+    }
+    return { from, rows };
+  }
+
+  #read(offset: number, limit: number): Promise<Page & { entries: Entry[] }> {
+    return reads.run(async () => {
+      const page = await this.#client.readPage({ ...this.#call, offset, limit });
+      const batches = verifyPage(page, offset).filter(({ header }) => header.kind === 'data');
+      return { ...page, entries: batches.flatMap((batch) => [...entriesOf(batch)]) };
+    });
+  }
+}
+
+function rowOf({ offset, time, data }: Entry): EntryRow {
+  const preview = data.toString('base64', 0, previewBytesMax);
+  return { offset, timeMs: time.getTime(), bytes: data.length, preview };
+}
+
+/** Where the log starts according to OFFSET_TRIMMED. Rethrows any other error. */
+function firstOffsetIn(error: unknown): number {
+  if (
+    error instanceof LogLogError &&
+    error.code === 'OFFSET_TRIMMED' &&
+    error.firstOffset !== undefined
+  ) {
+    return error.firstOffset;
+  }
+  throw error;
+}

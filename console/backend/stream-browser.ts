@@ -1,0 +1,105 @@
+/** Reads streams for one caller. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { shown } from '../../common/option-types.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { Allowed } from '../../server/index.js';
+import { coversStream } from '../../server/index.js';
+import { endOfMessages } from '../../streams/json-messages.js';
+import type { Streams } from '../../streams/streams.js';
+import type {
+  ResultOf,
+  StreamDetails,
+  StreamPage,
+  StreamRow,
+  StreamUpdate,
+} from './console-messages.js';
+import { rowsMax, sliceBytesMax } from './console-messages.js';
+
+/** A stream can only be read forwards. A longer one is followed from its tail, without its history. */
+const historyBytesMax = 4 * 2 ** 20;
+const updateIntervalMs = 100;
+
+export class StreamBrowser {
+  readonly #streams: Streams;
+  readonly #rules: () => Allowed['rules'];
+  readonly #signal: AbortSignal;
+
+  /** `rules` returns the current permissions of the caller. */
+  constructor(streams: Streams, rules: () => Allowed['rules'], signal: AbortSignal) {
+    this.#streams = streams;
+    this.#rules = rules;
+    this.#signal = signal;
+  }
+
+  /** Checks a stored path, which may be spelled differently from the request. */
+  #isVisible(path: string): boolean {
+    return coversStream(this.#rules(), path);
+  }
+
+  async list(prefix: string, after: string | undefined): Promise<StreamPage> {
+    const found: StreamRow[] = [];
+    const range = { prefix, limit: rowsMax + 1, ...(after !== undefined && { after }) };
+    for await (const stream of this.#streams.list(range)) {
+      if (this.#isVisible(stream.path)) found.push(stream);
+    }
+    return { streams: found.slice(0, rowsMax), hasMore: found.length > rowsMax };
+  }
+
+  async details(path: string): Promise<StreamDetails> {
+    const stream = await this.#streams.inspect(path);
+    if (stream === undefined || !this.#isVisible(stream.path)) {
+      throw new LogLogError('STREAM_NOT_FOUND', `stream ${shown(path)} does not exist`);
+    }
+    const { source, expiresAt, ...details } = stream;
+    return {
+      ...details,
+      // HTTP does not expose consumers, so they are shown only to clients that can read the whole log.
+      consumers: this.#rules().streams === undefined ? stream.consumers : [],
+      expiresMs: expiresAt?.getTime(),
+      source: source !== undefined && this.#isVisible(source) ? source : undefined,
+    };
+  }
+
+  /** A part of the first page from `from` on. */
+  async slice(path: string, from: string, at: number): Promise<ResultOf<'streamData'>> {
+    const stream = await this.details(path);
+    for await (const page of this.#streams.read(path, { from, signal: this.#signal })) {
+      const whole = displayed(page.data, stream);
+      const data = whole.subarray(at, at + sliceBytesMax).toString('base64');
+      return { at, data, bytes: whole.length, nextOffset: page.nextOffset };
+    }
+    return { at: 0, data: '', bytes: 0, nextOffset: stream.nextOffset };
+  }
+
+  async *follow(path: string): AsyncGenerator<StreamUpdate> {
+    const signal = this.#signal;
+    const stream = await this.details(path);
+    const hasHistory = stream.bytes <= historyBytesMax;
+    const from = hasHistory ? stream.firstOffset : stream.nextOffset;
+    let after: StreamUpdate['after'] = hasHistory ? 'start' : 'omitted';
+    if (from === stream.nextOffset) yield { data: '', after };
+    for await (const page of this.#streams.read(path, { from, follow: true, signal })) {
+      const data = displayed(page.data, stream);
+      const isCut = data.length > sliceBytesMax;
+      yield {
+        data: data.subarray(-sliceBytesMax).toString('base64'),
+        after: isCut ? 'omitted' : after,
+      };
+      after = 'previous';
+      await sleep(updateIntervalMs, undefined, { signal });
+    }
+  }
+}
+
+/** Turns the array of a JSON stream into one message per line, without parsing its numbers. */
+function displayed(data: Buffer, { contentType }: StreamRow): Buffer {
+  if (!/^\s*application\/json\s*(;|$)/i.test(contentType)) return data;
+  if (data.length <= '[]'.length) return Buffer.alloc(0);
+  // In JSON, a raw line break is always white space.
+  const lines = Buffer.from(data.toString('latin1', 1).replace(/[\r\n]\s*/g, ''), 'latin1');
+  for (let end = 0; end < lines.length;) {
+    end += endOfMessages(lines.subarray(end), 1) ?? lines.length - end;
+    lines.write('\n', end - 1);
+  }
+  return lines;
+}

@@ -1,0 +1,137 @@
+/** The health of the cluster. */
+import type { VNode } from 'preact';
+import type { NodeRow, Overview, Problem } from '../backend/console-messages.js';
+import { absent, duration, size } from './display-units.js';
+import { archiveText } from './logs-page.js';
+import type { RateHistory } from './rate-history.js';
+import type { ChartKind } from './time-chart.js';
+import { TimeChart } from './time-chart.js';
+import type { Tone } from './widgets.js';
+import { Badge, Fact } from './widgets.js';
+
+const throughput: ChartKind = {
+  title: 'Throughput',
+  series: [{ label: 'Committed', field: 'bytesPerSecond' }],
+  unit: (bytes) => `${size(bytes)}/s`,
+  steps: Array.from({ length: 40 }, (_, power) => 2 ** power),
+  rangeMin: 1024,
+};
+
+const latency: ChartKind = {
+  title: 'Mean latency',
+  series: [
+    { label: 'Commit', field: 'commitMs' },
+    { label: 'Disk sync', field: 'syncMs' },
+  ],
+  unit: duration,
+  rangeMin: 1,
+};
+
+const roleTones: Readonly<Record<NodeRow['role'], Tone>> = {
+  leader: 'accent',
+  follower: 'neutral',
+  learner: 'neutral',
+  candidate: 'warning',
+  unreachable: 'critical',
+};
+
+export function ClusterPage({ history: { overview, samples } }: { history: RateHistory }): VNode {
+  const { nodes, logs, term, problems } = overview;
+  return (
+    <>
+      <h1>Cluster</h1>
+      {problems.map((problem) => (
+        <ProblemNotice key={problem.title} problem={problem} />
+      ))}
+      <dl class="card facts large">
+        <Fact name="Reachable nodes">
+          {nodes.filter(({ role }) => role !== 'unreachable').length} of {nodes.length}
+        </Fact>
+        <Fact name="Leader">
+          {nodes.find(({ role }) => role === 'leader')?.id ?? 'None'} <small>term {term}</small>
+        </Fact>
+        <Fact name="Logs">{logs.length}</Fact>
+        <Fact name="Data">{size(logs.reduce((sum, { bytes }) => sum + bytes, 0))}</Fact>
+        <Fact name="Archive lag">{archiveText(logs)}</Fact>
+      </dl>
+      <div class="columns">
+        <TimeChart kind={throughput} samples={samples} />
+        <TimeChart kind={latency} samples={samples} />
+      </div>
+      <section class="card">
+        <table aria-label="Nodes">
+          <thead>
+            <tr>
+              <th>Node</th>
+              <th>Role</th>
+              <th>Address</th>
+              <th class="number">Replicas</th>
+              <th class="number">Leads</th>
+              <th class="number">Replication lag</th>
+              <th>Disk space</th>
+              <th>Certificate</th>
+              <th>Version</th>
+            </tr>
+          </thead>
+          <tbody>
+            {nodes.map((node) => (
+              <NodeLine key={node.id} node={node} overview={overview} />
+            ))}
+          </tbody>
+        </table>
+      </section>
+    </>
+  );
+}
+
+function ProblemNotice({ problem }: { problem: Problem }): VNode {
+  return (
+    <div class={`notice ${problem.severity}`} role="alert">
+      <strong>{problem.title}</strong>
+      <span class="grow">{problem.remedy}</span>
+      <span>
+        Runbook: <code>{problem.runbook}</code>
+      </span>
+    </div>
+  );
+}
+
+function NodeLine({ node, overview }: { node: NodeRow; overview: Overview }): VNode {
+  const { id, role, diskFreeBytes: free, diskTotalBytes: total } = node;
+  const replicas = overview.logs.flatMap((log) => log.replicas.filter((each) => each.node === id));
+  const lags = replicas.flatMap(({ lagBytes }) => lagBytes ?? []);
+  return (
+    <tr>
+      <th scope="row">{id}</th>
+      <td>
+        <Badge tone={roleTones[role]}>{role}</Badge>
+      </td>
+      <td class="mono">{node.address ?? absent}</td>
+      <td class="number">{replicas.length}</td>
+      <td class="number">{overview.logs.filter(({ leader }) => leader === id).length}</td>
+      <td class="number">{lags.length === 0 ? absent : size(Math.max(...lags))}</td>
+      <td>
+        {free === undefined || !total ? (
+          absent
+        ) : (
+          <>
+            <span class="meter">
+              <i style={{ width: `${100 * (1 - free / total)}%` }} />
+            </span>
+            {size(free)} free
+          </>
+        )}
+      </td>
+      <td>{certificateText(node, overview.timeMs)}</td>
+      <td class="muted">{node.version ?? absent}</td>
+    </tr>
+  );
+}
+
+function certificateText(
+  { certificateExpiryMs: expiryMs, commits }: NodeRow,
+  nowMs: number,
+): string {
+  if (expiryMs === undefined) return commits === undefined ? absent : 'No TLS';
+  return expiryMs <= nowMs ? 'Expired' : `Expires in ${duration(expiryMs - nowMs)}`;
+}

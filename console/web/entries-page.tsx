@@ -1,0 +1,210 @@
+/** One log: its placement, cursors and entries. */
+import type { VNode } from 'preact';
+import type { EntryRange, EntryRow, LogRow } from '../backend/console-messages.js';
+import { rowsMax } from '../backend/console-messages.js';
+import type { Format } from './data-formats.js';
+import { asHex, asText, fromBase64, visible } from './data-formats.js';
+import { FormatChoice, formatOf, SliceViewer } from './data-viewer.js';
+import { retentionText, size, timestamp } from './display-units.js';
+import { archiveText, LogState, logTitle, Placement } from './logs-page.js';
+import type { Address, Parameters } from './page-address.js';
+import { linkTo, linkWith, numberOf } from './page-address.js';
+import { useQuery, useResults } from './server-link.js';
+import { Action, Badge, Cursors, Empty, Fact, Pending, Scroller } from './widgets.js';
+
+/** Keeps the latest entries. They are always consecutive. */
+function withRange(range: EntryRange, previous: EntryRange | undefined): EntryRange {
+  if (previous === undefined || range.continues !== true) return range;
+  const all = [...previous.entries, ...range.entries];
+  if (all.length <= rowsMax) return { ...previous, to: range.to, entries: all };
+  const entries = all.slice(-rowsMax);
+  return { ...range, entries, from: entries[0]?.offset ?? range.from, isFirst: false };
+}
+
+function linkToPosition(position: Parameters): string {
+  return linkWith({ from: '', before: '', time: '', entry: '', at: '', ...position });
+}
+
+export function EntriesPage(
+  props: Pick<Address, 'parameters'> & { logs: readonly LogRow[] },
+): VNode {
+  const { name = '', from, before, time, entry, at = '0' } = props.parameters;
+  const format = formatOf(props.parameters['format']);
+  const log = props.logs.find((each) => each.name === name);
+  const isLive = (from ?? before ?? time) === undefined;
+  const timeMs = time === undefined ? undefined : Date.parse(time);
+  const input = { log: name, from: numberOf(from), before: numberOf(before), timeMs };
+  const loading = useResults('entries', input, withRange);
+  const cursors = useQuery('cursors', { log: name });
+  const range = loading.value;
+  return (
+    <>
+      <h1>
+        <a href={linkTo('logs')}>Logs</a> / {visible(logTitle(name))}{' '}
+        {log && <LogState log={log} />}
+      </h1>
+      {log && <LogFacts log={log} />}
+      <section class="card fill">
+        <Toolbar range={range} isLive={isLive} format={format} />
+        <div class="panes">
+          <Scroller toEnd={(from ?? time) === undefined} page={`${isLive || range?.to}`}>
+            {range === undefined && <Pending of={loading} />}
+            {range && (
+              <EntryTable
+                range={range}
+                isLive={isLive}
+                format={format}
+                selected={numberOf(entry)}
+              />
+            )}
+            {range?.entries.length === 0 && (
+              <Empty title={isLive ? 'Waiting for entries' : 'No entries in this range'}>
+                {isLive && log && <code>loglog append {name && `--log ${name} `}hello</code>}
+              </Empty>
+            )}
+          </Scroller>
+          {entry !== undefined && (
+            <EntryPane
+              key={entry}
+              log={name}
+              offset={Number(entry)}
+              at={Number(at)}
+              format={format}
+            />
+          )}
+        </div>
+      </section>
+      <Cursors title="Cursor" rows={cursors.value ?? []} />
+    </>
+  );
+}
+
+function LogFacts({ log }: { log: LogRow }): VNode {
+  return (
+    <dl class="card facts">
+      <Fact name="Placement">
+        <Placement log={log} />
+      </Fact>
+      <Fact name="Size">{size(log.bytes)}</Fact>
+      <Fact name="Commit offset">{log.commitOffset}</Fact>
+      <Fact name="Retention">{retentionText(log.retention)}</Fact>
+      <Fact name="Archive lag">{archiveText([log])}</Fact>
+    </dl>
+  );
+}
+
+interface RangeProps<Range> {
+  readonly range: Range;
+  readonly isLive: boolean;
+  readonly format: Format;
+}
+
+function Toolbar({ range, isLive, format }: RangeProps<EntryRange | undefined>): VNode {
+  return (
+    <div class="toolbar">
+      <Action
+        href={isLive ? range && linkToPosition({ before: range.to }) : linkToPosition({})}
+        shortcut="f"
+      >
+        {isLive ? 'Pause' : 'Follow'}
+      </Action>
+      <div class="group">
+        <Action href={linkToPosition({ from: 0 })}>Oldest</Action>
+        <Action
+          href={range?.isFirst === false && linkToPosition({ before: range.from })}
+          shortcut="p"
+        >
+          Older
+        </Action>
+        <Action href={range?.isLast === false && linkToPosition({ from: range.to })} shortcut="n">
+          Newer
+        </Action>
+      </div>
+      <input
+        aria-label="Go to offset or time"
+        aria-keyshortcuts="/"
+        placeholder="Offset, or time as YYYY-MM-DD HH:MM"
+        onInput={({ currentTarget }) => currentTarget.setCustomValidity('')}
+        onKeyDown={({ key, currentTarget }) => {
+          if (key === 'Enter') seek(currentTarget);
+        }}
+      />
+      <span class="grow">{isLive && range && <Badge tone="good">following</Badge>}</span>
+      <FormatChoice format={format} />
+    </div>
+  );
+}
+
+function seek(input: HTMLInputElement): void {
+  const text = input.value.trim();
+  if (/^\d+$/.test(text)) return location.assign(linkToPosition({ from: text }));
+  const [, date, clock = '00:00', zone = 'Z'] =
+    /^(\d{4}-\d\d-\d\d)(?:[ T]([\d:.]+)(Z|[+-][\d:]+)?)?$/.exec(text) ?? [];
+  const time = `${date}T${clock}${zone}`;
+  if (date !== undefined && Date.parse(time) >= 0) return location.assign(linkToPosition({ time }));
+  input.setCustomValidity(
+    `Enter an offset, or a UTC time such as ${timestamp(Date.now()).slice(0, 16)}.`,
+  );
+  input.reportValidity();
+}
+
+function EntryTable(props: RangeProps<EntryRange> & { selected: number | undefined }): VNode {
+  const { range, isLive, format, selected } = props;
+  // Selecting an entry pauses the tail.
+  const base = linkWith({ entry: '', at: '', ...(isLive && { before: range.to }) });
+  return (
+    <table class="entries" aria-label="Entries">
+      <thead>
+        <tr>
+          <th class="number">Offset</th>
+          <th>Time (UTC)</th>
+          <th class="number">Size</th>
+          <th>Data</th>
+        </tr>
+      </thead>
+      <tbody class="mono">
+        {range.entries.map((entry) => (
+          <tr key={entry.offset} aria-current={entry.offset === selected}>
+            <td class="number">
+              <a class="row-link" href={`${base}&entry=${entry.offset}`}>
+                {entry.offset}
+              </a>
+            </td>
+            <td class="muted">{timestamp(entry.timeMs)}</td>
+            <td class="number muted">{size(entry.bytes)}</td>
+            <td class="preview">{previewOf(entry, format)}</td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}
+
+function previewOf({ preview, bytes }: EntryRow, format: Format): string {
+  const data = fromBase64(preview);
+  return (format === 'hex' ? asHex(data) : asText(data)) + (data.length < bytes ? '…' : '');
+}
+
+function EntryPane(props: { log: string; offset: number; at: number; format: Format }): VNode {
+  const { log, offset, at, format } = props;
+  const loading = useQuery('entry', { log, offset, at });
+  const entry = loading.value;
+  return (
+    <aside aria-label="Entry">
+      <div class="toolbar">
+        <h2>Entry {offset}</h2>
+        <span class="muted grow">
+          {entry && `${size(entry.bytes)} · ${timestamp(entry.timeMs)}`}
+        </span>
+        <Action href={linkWith({ entry: '', at: '' })} shortcut="Escape">
+          Close
+        </Action>
+      </div>
+      {entry === undefined ? (
+        <Pending of={loading} />
+      ) : (
+        <SliceViewer slice={entry} format={format} />
+      )}
+    </aside>
+  );
+}

@@ -1,0 +1,102 @@
+/** The list of logs. */
+import type { VNode } from 'preact';
+import type { LogRow } from '../backend/console-messages.js';
+import { duration, retentionText, size } from './display-units.js';
+import { linkTo } from './page-address.js';
+import { Badge } from './widgets.js';
+
+export function logTitle(name: string): string {
+  return name === '' ? 'Default log' : name;
+}
+
+/** The worst state of these logs. */
+export function archiveText(logs: readonly LogRow[]): string {
+  const archives = logs.flatMap(({ archive }) => archive ?? []);
+  if (archives.length === 0) return 'No archive';
+  if (archives.some(({ problem }) => problem !== undefined)) return 'Failing';
+  const lagMs = Math.max(...archives.map((archive) => archive.lagMs ?? NaN));
+  if (Number.isNaN(lagMs)) return 'Unknown';
+  return lagMs === 0 ? 'Up to date' : duration(lagMs);
+}
+
+export function LogState({ log: { state, leader, replicas } }: { log: LogRow }): VNode {
+  if (state !== 'creating' && leader === undefined) return <Badge tone="critical">no leader</Badge>;
+  if (state !== 'ready') return <Badge tone="accent">{state}</Badge>;
+  const isDegraded = replicas.some(({ lagBytes }) => lagBytes === undefined);
+  return isDegraded ? <Badge tone="warning">degraded</Badge> : <Badge tone="good">ready</Badge>;
+}
+
+export function Placement({ log: { replicas, leader } }: { log: LogRow }): VNode {
+  return (
+    <span class="badges">
+      {replicas.map(({ node, lagBytes }) => {
+        if (lagBytes === undefined)
+          return (
+            <Badge key={node} tone="critical">
+              {node} · down
+            </Badge>
+          );
+        if (node === leader)
+          return (
+            <Badge key={node} tone="accent">
+              {node} · leader
+            </Badge>
+          );
+        return (
+          <Badge key={node} tone="neutral">
+            {node}
+          </Badge>
+        );
+      })}
+    </span>
+  );
+}
+
+export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
+  return (
+    <>
+      <h1>Logs</h1>
+      <section class="card">
+        <table aria-label="Logs">
+          <thead>
+            <tr>
+              <th>Log</th>
+              <th>State</th>
+              <th>Placement</th>
+              <th class="number">Size</th>
+              <th class="number">Commit offset</th>
+              <th>Retention</th>
+              <th>Archive lag</th>
+            </tr>
+          </thead>
+          <tbody>
+            {logs.map((log) => (
+              <tr key={log.name}>
+                <th scope="row">
+                  <a class="row-link" href={linkTo('log', { name: log.name })}>
+                    {logTitle(log.name)}
+                  </a>
+                </th>
+                <td>
+                  <LogState log={log} />
+                </td>
+                <td>
+                  <Placement log={log} />
+                </td>
+                <td class="number">{size(log.bytes)}</td>
+                <td class="number mono">{log.commitOffset}</td>
+                <td>{retentionText(log.retention)}</td>
+                <td>{archiveText([log])}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </section>
+      {logs.every(({ name }) => name === '') && (
+        <p class="muted">
+          Create a named log with <code>loglog logs create NAME</code>.
+        </p>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,110 @@
+/** Finds streams by prefix. */
+import type { VNode } from 'preact';
+import { useLayoutEffect, useState } from 'preact/hooks';
+import type { StreamRow } from '../backend/console-messages.js';
+import type { Address } from './page-address.js';
+import { linkTo, linkWith } from './page-address.js';
+import { useQuery } from './server-link.js';
+import { Action, Badge, Empty, Pending } from './widgets.js';
+
+const typingPauseMs = 200;
+
+export function StreamState({ stream: { closed } }: { stream: StreamRow }): VNode {
+  return closed ? <Badge tone="neutral">closed</Badge> : <Badge tone="good">open</Badge>;
+}
+
+/** `permitted` lists the prefixes of a client that is restricted to them. */
+export function StreamSearch(
+  props: Pick<Address, 'parameters'> & { permitted: readonly string[] },
+): VNode {
+  const { prefix = props.permitted[0] ?? '', after } = props.parameters;
+  const loading = useQuery('streams', { prefix, after });
+  const page = loading.value;
+  return (
+    <>
+      <h1>Streams</h1>
+      <section class="card">
+        <div class="toolbar">
+          <PrefixInput prefix={prefix} />
+          {props.permitted.map((each) => (
+            <Action key={each} href={linkTo('streams', { prefix: each })}>
+              {each}
+            </Action>
+          ))}
+          <span class="grow" />
+          <div class="group">
+            <Action href={after && linkWith({ after: '' })}>First page</Action>
+            <Action
+              href={page?.hasMore && linkWith({ after: page.streams.at(-1)?.path })}
+              shortcut="n"
+            >
+              Next page
+            </Action>
+          </div>
+        </div>
+        {page === undefined ? <Pending of={loading} /> : <StreamTable streams={page.streams} />}
+        {page?.streams.length === 0 && (
+          <Empty title="No streams">
+            {prefix === ''
+              ? 'Streams appear here when they are created.'
+              : 'No path starts with this prefix.'}
+          </Empty>
+        )}
+      </section>
+    </>
+  );
+}
+
+function PrefixInput({ prefix }: { prefix: string }): VNode {
+  const [text, setText] = useState(prefix);
+  useLayoutEffect(() => setText(prefix), [prefix]);
+  useLayoutEffect(() => {
+    if (text === prefix) return undefined;
+    const timer = setTimeout(
+      () => location.replace(linkTo('streams', { prefix: text })),
+      typingPauseMs,
+    );
+    return () => clearTimeout(timer);
+  }, [text]);
+  return (
+    <input
+      aria-label="Search by prefix"
+      aria-keyshortcuts="/"
+      placeholder="Search by prefix"
+      maxLength={1024}
+      value={text}
+      onInput={({ currentTarget }) => setText(currentTarget.value)}
+    />
+  );
+}
+
+function StreamTable({ streams }: { streams: readonly StreamRow[] }): VNode {
+  return (
+    <table aria-label="Streams">
+      <thead>
+        <tr>
+          <th>Path</th>
+          <th>State</th>
+          <th>Content type</th>
+          <th class="number">Next offset</th>
+        </tr>
+      </thead>
+      <tbody>
+        {streams.map((stream) => (
+          <tr key={stream.path}>
+            <th scope="row" class="name">
+              <a class="row-link" href={linkTo('stream', { path: stream.path })}>
+                {stream.path}
+              </a>
+            </th>
+            <td>
+              <StreamState stream={stream} />
+            </td>
+            <td class="name">{stream.contentType}</td>
+            <td class="number mono muted">{stream.nextOffset}</td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}

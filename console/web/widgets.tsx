@@ -1,0 +1,119 @@
+/** Elements that several views share. */
+import type { ComponentChildren, VNode } from 'preact';
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import type { CursorRow } from '../backend/console-messages.js';
+import { visible } from './data-formats.js';
+import { size } from './display-units.js';
+import type { Loading } from './server-link.js';
+
+interface Parent {
+  readonly children?: ComponentChildren;
+}
+
+export type Tone = 'neutral' | 'accent' | 'good' | 'warning' | 'critical';
+
+export function Badge({ tone, children }: Parent & { tone: Tone }): VNode {
+  return <span class={`badge ${tone}`}>{children}</span>;
+}
+
+export function Empty({ title, children }: Parent & { title: string }): VNode {
+  return (
+    <div class="empty">
+      <strong>{title}</strong>
+      <p>{children}</p>
+    </div>
+  );
+}
+
+/** In place of a value that has not been loaded. */
+export function Pending({ of: { failure } }: { of: Loading<unknown> }): VNode {
+  if (failure === undefined) return <div class="empty">Loading…</div>;
+  const title = failure.isTemporary ? 'Unavailable, retrying…' : 'Cannot be displayed';
+  return (
+    <div role="alert">
+      <Empty title={failure.code === 'PERMISSION_DENIED' ? 'Permission denied' : title}>
+        {visible(failure.message)}
+      </Empty>
+    </div>
+  );
+}
+
+export function Fact({ name, children }: Parent & { name: string }): VNode {
+  return (
+    <div>
+      <dt>{name}</dt>
+      <dd>{children}</dd>
+    </div>
+  );
+}
+
+/** A link that looks like a button. It is disabled without `href`. */
+export function Action(
+  props: Parent & { href: string | false | undefined; shortcut?: string },
+): VNode {
+  const { href, shortcut, children } = props;
+  if (!href)
+    return (
+      <span class="button" aria-disabled="true">
+        {children}
+      </span>
+    );
+  return (
+    <a class="button" href={href} aria-keyshortcuts={shortcut}>
+      {children}
+    </a>
+  );
+}
+
+/** Scrolls to the end of growing content, unless the user has scrolled up. Changing `page` resets the position. */
+export function Scroller({
+  toEnd,
+  page,
+  children,
+}: Parent & { toEnd: boolean; page: string }): VNode {
+  const element = useRef<HTMLDivElement>(null);
+  const { scrollHeight = 0, scrollTop = 0, clientHeight = 0 } = element.current ?? {};
+  const wasAtEnd = scrollHeight - scrollTop - clientHeight < 4;
+  const scroll = (): void => element.current?.scrollTo(0, toEnd ? element.current.scrollHeight : 0);
+  useLayoutEffect(scroll, [page]);
+  useLayoutEffect(() => {
+    if (toEnd && wasAtEnd) scroll();
+  });
+  return (
+    <div class="scroller" ref={element} tabIndex={0}>
+      {children}
+    </div>
+  );
+}
+
+export function Cursors({
+  title,
+  rows,
+}: {
+  title: string;
+  rows: readonly CursorRow[];
+}): VNode | null {
+  if (rows.length === 0) return null;
+  return (
+    <section class="card cursors">
+      <table aria-label={`${title}s`}>
+        <thead>
+          <tr>
+            <th>{title}</th>
+            <th class="number">Offset</th>
+            <th class="number">Lag</th>
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map(({ name, offset, lagBytes }) => (
+            <tr key={name}>
+              <td class="name">{visible(name)}</td>
+              <td class="number mono">{offset}</td>
+              <td class="number">{size(lagBytes)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </section>
+  );
+}

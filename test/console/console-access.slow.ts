@@ -1,0 +1,255 @@
+/** The console shows a caller no more than its own permissions allow. */
+import { X509Certificate } from 'node:crypto';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { get } from 'node:https';
+import { join } from 'node:path';
+import t from 'tap';
+import { serveNodeConsole } from '../../cli/serve-console.js';
+import { queriesMax, sessionsMax } from '../../console/backend/console-session.js';
+import { Streams } from '../../index.js';
+import { hashOf } from '../access/access-fixture.js';
+import { TestAuthority } from '../harness/certificates.js';
+import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { ConsoleSocket } from './console-socket.js';
+
+const denied = { code: 'PERMISSION_DENIED' };
+const unauthenticated = { code: 'UNAUTHENTICATED' };
+
+const authority = await TestAuthority.create(t);
+const tls = await authority.nodes('n1');
+const ca = readFileSync(tls.ca);
+const access = join(authority.directory, 'access.json');
+const clients: Record<string, object> = {
+  reader: { rights: ['read'] },
+  operator: { rights: ['admin', 'observe', 'append'] },
+  shop: { rights: ['read'], logs: ['orders'] },
+  chat: { rights: ['read'], streams: ['chats/'] },
+  limited: { rights: ['read'], limits: { streams: 1 } },
+  'by-token': { rights: ['read'] },
+  'by-certificate': { rights: ['read'] },
+};
+
+/** The token of each client is its name. */
+function saveClients(): void {
+  const entries = Object.entries(clients).map(([name, rules]) => [
+    name,
+    { ...rules, tokens: [hashOf(name)] },
+  ]);
+  writeFileSync(`${access}.new`, JSON.stringify({ clients: Object.fromEntries(entries) }));
+  renameSync(`${access}.new`, access);
+}
+
+async function certificateOf(
+  name: string,
+  issuer = authority,
+): Promise<Record<'ca' | 'cert' | 'key', Buffer>> {
+  const { cert, key } = await issuer.client(name);
+  return { ca, cert: readFileSync(cert), key: readFileSync(key) };
+}
+
+saveClients();
+const cluster = await EmbeddedCluster.start(t, 1, { tls, access, http: '127.0.0.1:0' });
+const node = cluster.node('n1');
+const client = node.client();
+const streams = await Streams.open(node);
+t.teardown(() => Promise.all([streams.close(), client.close()]));
+
+function request(path: string, headers: Record<string, string> = {}): Promise<IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    const options = { ca, headers, servername: 'localhost', agent: false };
+    get(`https://${node.httpAddress}${path}`, options, (response) => resolve(response.resume())).on(
+      'error',
+      reject,
+    );
+  });
+}
+
+const withoutConsole = await request('/console/');
+const proxy = 'https://ops.example.com';
+const url = await serveNodeConsole(
+  node,
+  cluster.optionsOf('n1'),
+  { consoleOrigins: [proxy] },
+  () => streams,
+);
+
+t.test('a metrics port has no console by default', async (t) => {
+  t.equal(withoutConsole.statusCode, 404);
+});
+
+t.test('a node serves a limited number of pages', async (t) => {
+  for (let i = 0; i < sessionsMax; i += 1)
+    await ConsoleSocket.open(t, url, { ca, token: 'reader' });
+  await t.rejects(ConsoleSocket.open(t, url, { ca, token: 'reader' }), {
+    code: 'RESOURCE_EXHAUSTED',
+  });
+  t.equal((await request('/livez')).statusCode, 200);
+});
+
+t.test('Host and Origin must name the node or a listed origin', async (t) => {
+  const page = await request('/console/');
+  t.match(page, { statusCode: 200, headers: { 'content-security-policy': /^default-src 'none'/ } });
+  t.equal((await request('/console/', { host: 'other.example.com' })).statusCode, 403);
+  t.equal((await request('/console/', { host: 'ops.example.com' })).statusCode, 200);
+  t.equal((await request('/console/missing')).statusCode, 404);
+  t.equal((await request('/console')).headers.location, './console/');
+  t.equal((await request('/livez', { connection: 'Upgrade', upgrade: 'h2c' })).statusCode, 200);
+  const identity = { ...(await certificateOf('reader')), servername: 'localhost' };
+  for (const origin of ['https://other.example.com', 'https://127.0.0.1', 'null', '']) {
+    await t.rejects(
+      ConsoleSocket.open(t, url, { ...identity, origin }),
+      /403/,
+      `origin '${origin}'`,
+    );
+  }
+  const rebound = { origin: 'https://other.example.com', headers: { host: 'other.example.com' } };
+  await t.rejects(ConsoleSocket.open(t, url, { ...identity, ...rebound }), /403/);
+  await t.resolves(ConsoleSocket.open(t, url, { ...identity, origin: proxy }));
+});
+
+t.test('a caller must authenticate', async (t) => {
+  const foreign = await certificateOf('reader', await TestAuthority.create(t, 'other'));
+  for (const identity of [
+    { ca },
+    { ca, token: 'wrong' },
+    await certificateOf('unlisted'),
+    foreign,
+  ]) {
+    await t.rejects(ConsoleSocket.open(t, url, identity), unauthenticated);
+  }
+  await t.resolves(ConsoleSocket.open(t, url, { ca, headers: { authorization: 'Bearer reader' } }));
+});
+
+t.test('entries and cursors require the read permission on their log', async (t) => {
+  const offsets = new Map([['', (await client.append('entry')).offset]]);
+  for (const name of ['orders', 'payroll']) {
+    await client.logs.create(name);
+    offsets.set(name, (await client.log(name).append('entry')).offset);
+  }
+  for (const [name, readable] of [
+    ['reader', ''],
+    ['shop', 'orders'],
+    ['operator'],
+    ['chat'],
+  ] as const) {
+    for (const identity of [{ ca, token: name }, await certificateOf(name)]) {
+      const socket = await ConsoleSocket.open(t, url, identity);
+      for (const [log, offset] of offsets) {
+        const outcomes = await Promise.allSettled([
+          socket.ask('entries', { log }),
+          socket.ask('entry', { log, offset, at: 0 }),
+          socket.ask('cursors', { log }),
+        ]);
+        const expected = log === readable ? { status: 'fulfilled' } : { reason: denied };
+        t.has(outcomes, [expected, expected, expected], `${name} on '${log}'`);
+      }
+    }
+  }
+});
+
+t.test('the overview omits the logs of other clients', async (t) => {
+  const socket = await ConsoleSocket.open(t, url, { ca, token: 'shop' });
+  const { logs, nodes, problems } = await socket.ask('overview', {});
+  t.same(
+    logs.map(({ name }) => name),
+    ['', 'orders'],
+  );
+  t.notMatch(socket.transcript, 'payroll');
+  await t.rejects(socket.ask('entries', { log: 'missing' }), denied, 'whether or not a log exists');
+  t.equal(
+    nodes[0]?.certificateExpiryMs,
+    Date.parse(new X509Certificate(readFileSync(tls.cert)).validTo),
+  );
+  t.ok(Number(nodes[0]?.diskFreeBytes) > 0 && Number(nodes[0]?.commitMicros) > 0);
+  t.ok(problems.some(({ title }) => title === 'Certificate expires soon: n1'));
+});
+
+t.test('streams are restricted to the prefixes of the client', async (t) => {
+  await streams.create('private/a', { contentType: 'application/json' });
+  await streams.append('private/a', '[{"id":\n 12345678901234567890},"a,b"]');
+  await streams.fork('private/a', 'chats/b');
+  await streams
+    .consumer('chats/b', 'private-consumer')
+    .save((await streams.inspect('chats/b'))?.nextOffset ?? '');
+  const socket = await ConsoleSocket.open(t, url, { ca, token: 'chat' });
+  t.has(await socket.ask('streams', { prefix: 'chats/' }), { streams: [{ path: 'chats/b' }] });
+  t.has(await socket.ask('stream', { path: 'chats/b' }), { closed: false });
+  const { data } = await socket.ask('streamTail', { path: 'chats/b' });
+  t.equal(atob(data), '{"id":12345678901234567890}\n"a,b"\n');
+  t.notMatch(
+    socket.transcript,
+    'private',
+    'neither the source of the fork nor a consumer is named',
+  );
+  const reader = await ConsoleSocket.open(t, url, { ca, token: 'reader' });
+  t.has(await reader.ask('stream', { path: 'chats/b' }), {
+    source: 'private/a',
+    consumers: [{ name: 'private-consumer', lagBytes: 0 }],
+  });
+  await t.rejects(socket.ask('overview', {}), denied);
+  await t.rejects(socket.ask('streams', { prefix: '' }), denied);
+  for (const path of ['private/a', 'chats/../private/a', 'chats/%2e%2e/private/a']) {
+    const refused = { code: /PERMISSION_DENIED|STREAM_NOT_FOUND|INVALID_ARGUMENT/ };
+    await t.rejects(socket.ask('stream', { path }), refused);
+    await t.rejects(socket.ask('streamTail', { path }), refused);
+    await t.rejects(socket.ask('streamData', { path, from: '-1', at: 0 }), refused);
+  }
+  const operator = await ConsoleSocket.open(t, url, { ca, token: 'operator' });
+  await t.rejects(operator.ask('streamTail', { path: 'chats/b' }), denied);
+});
+
+t.test('tails count against the limit of the client', async (t) => {
+  const socket = await ConsoleSocket.open(t, url, { ca, token: 'limited' });
+  const id = socket.start('entries', { log: '' });
+  await t.rejects(socket.ask('entries', { log: '' }), { code: 'RESOURCE_EXHAUSTED' });
+  socket.send({ type: 'cancel', id });
+  await t.resolves(socket.ask('entries', { log: '' }));
+});
+
+t.test('revocation ends idle tails, and removal ends the connection', async (t) => {
+  const identities = {
+    'by-token': { ca, token: 'by-token' },
+    'by-certificate': await certificateOf('by-certificate'),
+  };
+  for (const [name, identity] of Object.entries(identities)) {
+    const socket = await ConsoleSocket.open(t, url, identity);
+    const tails = [
+      socket.start('entries', { log: '' }),
+      socket.start('streamTail', { path: 'chats/b' }),
+    ];
+    for (const id of tails) await socket.receive(id);
+    clients[name] = { rights: ['append'] };
+    saveClients();
+    for (const id of tails) await t.rejects(socket.receive(id), denied, name);
+    delete clients[name];
+    saveClients();
+    await t.rejects(socket.receive(), unauthenticated, name);
+  }
+});
+
+t.test('invalid messages get an error', async (t) => {
+  const open = (): Promise<ConsoleSocket> => ConsoleSocket.open(t, url, { ca, token: 'reader' });
+  const queries = [
+    { name: 'append' },
+    { name: 'toString' },
+    { name: 'entries', input: null },
+    { name: 'entries', input: {} },
+  ];
+  for (const message of [
+    null,
+    7,
+    { type: 'hello' },
+    { type: 'next' },
+    ...queries.map((query) => ({ type: 'open', id: 1, ...query })),
+  ]) {
+    const socket = await open();
+    socket.send(message);
+    await t.rejects(socket.receive(1), { code: 'INVALID_ARGUMENT' }, JSON.stringify(message));
+  }
+  const socket = await open();
+  await t.rejects(socket.ask('entries', { log: '', from: -1 }), { code: 'OFFSET_INVALID' });
+  await t.rejects(socket.ask('entries', { log: '', from: 2 ** 50 }), { code: 'OFFSET_BEYOND_END' });
+  for (let i = 0; i <= queriesMax; i += 1) socket.start('overview', {});
+  await t.rejects(socket.receive(), { code: 'RESOURCE_EXHAUSTED' });
+});

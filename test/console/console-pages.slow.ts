@@ -1,0 +1,248 @@
+/** The console in Chromium, against real processes. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Page } from 'playwright-core';
+import type { Test } from 'tap';
+import t from 'tap';
+import { freeBasePort, localHost, untilLeader } from '../../cli/local-cluster.js';
+import { rowsMax } from '../../console/backend/console-messages.js';
+import { connect } from '../../index.js';
+import { hashOf } from '../access/access-fixture.js';
+import { Printed, resultOf, Shell } from '../cli/shell.js';
+import { launchBrowser, withoutBrowser as skip } from '../harness/browser.js';
+import { until } from '../harness/embedded-cluster.js';
+import { ProcessCluster } from '../harness/process-cluster.js';
+import { temporaryDirectory } from '../harness/temporary.js';
+
+const timeoutMs = 90_000;
+const markup = '<script>document.title = "run"</script><img src="x">';
+
+/** `errors` collects exceptions, violations of the content security policy, and requests outside the console. */
+async function openPage(t: Test, url: string): Promise<{ page: Page; errors: string[] }> {
+  const page = await (await (await launchBrowser(t)).newContext()).newPage();
+  const errors: string[] = [];
+  page.context().setDefaultTimeout(timeoutMs);
+  page.on('pageerror', ({ message }) => errors.push(message));
+  page.on('console', (message) => {
+    if (/Content.Security.Policy|Trusted/.test(message.text())) errors.push(message.text());
+  });
+  page.on('request', (request) => {
+    if (!request.url().startsWith(url)) errors.push(request.url());
+  });
+  await page.goto(url);
+  return { page, errors };
+}
+
+const previews = (page: Page): Promise<string[]> => page.locator('.preview').allTextContents();
+
+function untilLast(page: Page, text: string): Promise<void> {
+  return page.locator('tr:last-child .preview').getByText(text, { exact: true }).waitFor();
+}
+
+t.test('the console of a development cluster', { skip }, async (t) => {
+  const port = await freeBasePort(4);
+  const data = await temporaryDirectory(t, async () => {
+    dev.kill('SIGTERM');
+    await ended;
+  });
+  const dev = new Shell([]).start([
+    'dev',
+    '--data',
+    data,
+    '--port',
+    `${port}`,
+    '--streams',
+    `${port + 30}`,
+  ]);
+  const ended = resultOf(dev);
+  const printed = new Printed(dev);
+  const [, url = ''] = await printed.match(/^the console is at (\S+)$/);
+  await printed.match(/Ctrl-C/);
+  const client = await connect(`${localHost}:${port}`, { timeoutMs });
+  t.teardown(() => client.close());
+  await client.logs.create('orders', { timeoutMs });
+  const orders = client.log('orders');
+  const { page, errors } = await openPage(t, url);
+
+  await t.test('shows markup as text, and works by keyboard and by link', async (t) => {
+    await page.getByText('3 of 3').waitFor();
+    await page.keyboard.press('2');
+    await page.getByRole('link', { name: 'orders' }).waitFor();
+    for (const key of ['j', 'j', 'Enter']) await page.keyboard.press(key);
+    await page.getByText('Waiting for entries').waitFor();
+    const { offset } = await orders.append(markup);
+    await orders.cursor(markup).save(offset);
+    await untilLast(page, markup);
+    for (const key of ['k', 'Enter']) await page.keyboard.press(key);
+    t.equal(await page.locator('aside pre').textContent(), markup);
+    await page.getByLabel('Cursors').getByText(markup).waitFor();
+    t.equal(await page.locator('main script, main img').count(), 0);
+    await page.getByRole('link', { name: 'Hex' }).click();
+    await page.reload();
+    t.match(await page.locator('aside pre').textContent(), /^000000 {2}3c 73 63/);
+  });
+
+  await t.test(
+    'keeps consecutive rows and bounded memory at 10,000 entries per second',
+    async (t) => {
+      await page.goto(`${url}#/log?name=orders`);
+      const writer = orders.writer();
+      const total = 40_000;
+      const startMs = performance.now();
+      const writing = (async () => {
+        for (let number = 1; number <= total; number += 1) {
+          await writer.write(`${number} ${'.'.repeat(100)}`);
+          if (number % 500 === 0)
+            await sleep(Math.max(0, startMs + number / 10 - performance.now()));
+        }
+        await writer.close({ timeoutMs });
+      })();
+      await until(
+        'the last entry',
+        async () => {
+          await sleep(200);
+          const numbers = (await previews(page))
+            .filter((text) => text.endsWith('...'))
+            .map((text) => parseInt(text));
+          const isConsecutive = numbers.every((number, index) => number - index === numbers[0]);
+          if (!isConsecutive || numbers.length > rowsMax) t.fail(`rows: ${numbers.join()}`);
+          return numbers.at(-1) === total;
+        },
+        timeoutMs,
+      );
+      await writing;
+
+      await orders.append('the end'.padStart(15 * 2 ** 20, 'x'), { timeoutMs });
+      await page.getByRole('row', { name: '15 MiB' }).getByRole('link').click();
+      await page.getByRole('link', { name: 'Last part' }).click();
+      await page.locator('aside pre', { hasText: 'the end' }).waitFor();
+      const session = await page.context().newCDPSession(page);
+      await session.send('HeapProfiler.collectGarbage');
+      const { usedSize } = await session.send('Runtime.getHeapUsage');
+      t.ok(
+        usedSize < 12 * 2 ** 20,
+        `the heap, ${usedSize} bytes, is smaller than the 15 MiB entry`,
+      );
+    },
+  );
+
+  await t.test('finds, inspects and follows a stream', async (t) => {
+    const send = async (method: string, path: string, body: string): Promise<void> => {
+      const init = { method, body, headers: { 'content-type': 'text/plain' } };
+      t.ok((await fetch(`http://${localHost}:${port + 30}/v1/stream/${path}`, init)).ok);
+    };
+    await send('PUT', 'chats/1', 'first ');
+    await send('PUT', 'jobs/1', 'other');
+    await page.keyboard.press('3');
+    await page.getByText('jobs/1').waitFor();
+    await page.getByLabel('Search by prefix').fill('chats/');
+    await page.getByText('jobs/1').waitFor({ state: 'detached' });
+    await page.getByRole('link', { name: 'chats/1' }).click();
+    await page.locator('pre', { hasText: 'first' }).waitFor();
+    await send('POST', 'chats/1', markup);
+    t.equal(await page.locator('pre', { hasText: 'script' }).textContent(), `first ${markup}`);
+  });
+
+  await t.test(
+    'shows the death of the leader and its successor, with no gap in the tail',
+    async (t) => {
+      const cluster = await page.context().newPage();
+      await cluster.goto(url);
+      await page.goto(`${url}#/log`);
+      const texts = Array.from({ length: 60 }, (_, index) => `entry ${index}`);
+      for (const text of texts.slice(0, 20)) await client.append(text);
+      await untilLast(page, 'entry 19');
+      const { leader, nodes } = await untilLeader(client, timeoutMs);
+      const appending = (async () => {
+        for (const text of texts.slice(20)) await client.append(text, { timeoutMs });
+      })();
+      for (const node of nodes)
+        if (node.reachable && node.id === leader) process.kill(node.processId, 'SIGKILL');
+      await appending;
+      await untilLast(page, 'entry 59');
+      t.same(
+        (await previews(page)).filter((text) => text.startsWith('entry')),
+        texts,
+      );
+      await cluster.getByRole('row', { name: `${leader} unreachable` }).waitFor();
+      await cluster.getByRole('row', { name: new RegExp(`^(?!${leader})n\\d leader`) }).waitFor();
+      t.match(
+        await cluster
+          .getByRole('alert')
+          .getByText('troubleshooting.md#no-leader')
+          .first()
+          .textContent(),
+        /^docs/,
+      );
+    },
+  );
+  t.same(errors, []);
+});
+
+t.test('serve --console requires the read permission, and reconnects', { skip }, async (t) => {
+  const access = join(await temporaryDirectory(t), 'access.json');
+  const grant = (...rights: string[]): Promise<void> => {
+    const clients = {
+      operator: { rights: ['observe', 'append'], tokens: [hashOf('operator-token')] },
+      reader: { rights, tokens: [hashOf('reader-token')] },
+    };
+    return writeFile(access, JSON.stringify({ clients }));
+  };
+  await grant('read');
+  const http = `${localHost}:${await freeBasePort(1)}`;
+  const cluster = await ProcessCluster.start(t, 1, [
+    '--http',
+    http,
+    '--console',
+    '--access',
+    access,
+  ]);
+  const client = await connect(cluster.addresses, { token: 'operator-token' });
+  t.teardown(() => client.close());
+  await client.append('confidential');
+  const { page, errors } = await openPage(t, `http://${http}/console/`);
+  const signIn = async (token: string): Promise<void> => {
+    await page.getByLabel('Token').fill(token);
+    await page.getByRole('button', { name: 'Sign in' }).click();
+  };
+  await signIn('wrong');
+  await page.getByRole('alert').waitFor();
+  await signIn('operator-token');
+  await page.getByRole('link', { name: 'Logs' }).click();
+  await page.getByRole('link', { name: 'Default log' }).click();
+  await page.getByText('Permission denied').waitFor();
+  t.same(await previews(page), []);
+
+  await page.getByRole('button', { name: 'Sign out' }).click();
+  await signIn('reader-token');
+  await untilLast(page, 'confidential');
+  await cluster.killNodes(['n1']);
+  await page.getByText('Disconnected').waitFor();
+  await cluster.restart('n1');
+  await client.append('later');
+  await untilLast(page, 'later');
+  t.same(await previews(page), ['confidential', 'later']);
+
+  await grant('append');
+  await page.getByText('Permission denied').waitFor();
+  t.same(await previews(page), [], 'revocation clears the page');
+  t.same(errors, []);
+});
+
+t.test('--console requires --http', async (t) => {
+  const node = [
+    '--id',
+    'n1',
+    '--cluster-name',
+    'test',
+    '--listen',
+    `${localHost}:0`,
+    '--data',
+    await temporaryDirectory(t),
+  ];
+  t.match(await new Shell([]).run(['serve', ...node, '--console', '--check']), {
+    status: 2,
+    stderr: /requires --http/,
+  });
+});
