@@ -1,14 +1,15 @@
 # Alert rules for Prometheus. They expect one scrape job for each cluster: docs/operations/monitoring.md
+# Series of named logs have the label `log`. For an alert with that label, add `--log NAME` to its commands.
 groups:
   - name: loglog
     rules:
       - alert: LogLogNoLeader
-        expr: max by (job) (loglog_server_has_leader) == 0
+        expr: max by (job, log) (loglog_server_has_leader) == 0
         for: 30s
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.job }} has no leader and cannot accept appends'
+          summary: '{{ $labels.job }}{{ with $labels.log }} (log {{ . }}){{ end }} has no leader and cannot accept appends'
           description: >-
             A majority of the voters must be running and connected. Run `loglog status` and start
             the nodes that are unreachable.
@@ -19,7 +20,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.instance }} cannot store appends because disk space has run out'
+          summary: '{{ $labels.instance }}{{ with $labels.log }} (log {{ . }}){{ end }} cannot store appends because disk space has run out'
           description: >-
             Run `loglog trim OFFSET` to remove old segments, or free or add disk space. Appends
             resume automatically. If a full node has fallen behind the others, trim past its durable
@@ -31,11 +32,23 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} has no known leader'
+          summary: '{{ $labels.instance }}{{ with $labels.log }} (log {{ . }}){{ end }} has no known leader'
           description: >-
             If the other nodes have a leader, this node cannot connect to it or was removed from the
             cluster. Search its log for "no connection to a peer" and correct the reported cause,
             such as a wrong address in --peers.
+
+      - alert: LogLogReplicaDown
+        expr: loglog_replica_is_running == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The replica of log {{ $labels.log }} on {{ $labels.instance }} is not running'
+          description: >-
+            Search the log of the node for "a replica has failed", correct the cause, and restart the
+            node. If the other replicas are healthy, you can instead stop the node, remove the
+            directory logs/KEY (see `loglog logs list --json`), and start it; it copies the log again.
 
       - alert: LogLogDiskFillsUp
         expr: loglog_disk_until_full_seconds < 4 * 86400
@@ -46,7 +59,8 @@ groups:
           summary: 'The disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}'
           description: >-
             Run `loglog trim OFFSET`, or restart the nodes one at a time with --retain-bytes,
-            --retain-age or --retain-free.
+            --retain-age or --retain-free. These apply to the default log; for a named log, use
+            `loglog logs retain`.
 
       - alert: LogLogFollowerBehind
         expr: loglog_follower_lag_bytes > 64 * 1024 * 1024
@@ -54,7 +68,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.peer }} is {{ $value | humanize1024 }}B behind the leader'
+          summary: '{{ $labels.peer }}{{ with $labels.log }} (log {{ . }}){{ end }} is {{ $value | humanize1024 }}B behind the leader'
           description: >-
             Another failure may stop appends. Start the node if it is down; it catches up
             automatically. Otherwise check its disk and network latency.
@@ -64,7 +78,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} has seen {{ $value | humanize }} leader changes in the last hour'
+          summary: '{{ $labels.instance }}{{ with $labels.log }} (log {{ . }}){{ end }} has seen {{ $value | humanize }} leader changes in the last hour'
           description: >-
             Check for restarts and for CPU, disk or network saturation. If short stalls are
             unavoidable, restart the nodes one at a time with a higher --election-timeout.
@@ -96,7 +110,7 @@ groups:
             leadership to an unaffected node with `loglog transfer ID`.
 
       - alert: LogLogDiskLosesData
-        expr: increase(loglog_repaired_bytes_total[1d]) > 0
+        expr: sum without (log) (increase(loglog_repaired_bytes_total[1d])) > 0
         labels:
           severity: warning
         annotations:
@@ -112,7 +126,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} cannot archive the log'
+          summary: '{{ $labels.instance }}{{ with $labels.log }} (log {{ . }}){{ end }} cannot archive the log'
           description: >-
             Appends continue, but retention frees no disk space. `loglog status` shows the cause and
             its remedy. Test changed settings or credentials with `loglog serve --check`, then
@@ -125,7 +139,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'The archive of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind'
+          summary: 'The archive of {{ $labels.instance }}{{ with $labels.log }} (log {{ . }}){{ end }} is {{ $value | humanizeDuration }} behind'
           description: >-
             Newer entries would be lost with the nodes, and they fill the disks. Check `loglog
             status` and restore the connection to the object store; the backlog is then uploaded

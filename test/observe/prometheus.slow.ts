@@ -21,10 +21,14 @@ interface Rule {
   readonly health: string;
   readonly lastError?: string;
   readonly state: string;
+  readonly alerts: readonly { readonly annotations: { readonly summary: string } }[];
 }
 
 t.test('Prometheus accepts metrics, alerts and dashboard', { skip }, async (t) => {
   const cluster = await EmbeddedCluster.start(t, 3, { http: '127.0.0.1:0' });
+  const client = await cluster.client();
+  await client.changeMembers({ type: 'add', id: 'n4', address: await cluster.joinNode('n4') });
+  await client.logs.create('orders', { nodes: ['n2', 'n3', 'n4'] });
   const targets = [...cluster.nodes.values()].map(({ httpAddress }) => httpAddress);
   const directory = await temporaryDirectory(t);
   const config = join(directory, 'prometheus.yml');
@@ -53,8 +57,8 @@ t.test('Prometheus accepts metrics, alerts and dashboard', { skip }, async (t) =
     return groups.flatMap((group) => group.rules);
   };
 
-  await until('three scrapes', async () => {
-    const up = await query('sum(loglog_server_has_leader) == 3');
+  await until('a scrape of every replica', async () => {
+    const up = await query('sum(loglog_server_has_leader) == 7');
     return (up?.data?.['result'] as unknown as readonly unknown[] | undefined)?.length === 1;
   });
   await until('an evaluation', async () => {
@@ -67,13 +71,24 @@ t.test('Prometheus accepts metrics, alerts and dashboard', { skip }, async (t) =
   }
   for (const expression of dashboardQueries()) {
     const text = expression.replaceAll('$job', 'loglog').replaceAll('$__rate_interval', '1m');
-    t.match(await query(text), { status: 'success' }, text);
+    const forAllLogs = text.replaceAll('$log', '.*');
+    t.match(await query(forAllLogs), { status: 'success' }, text);
+    // The forecast is absent for the first 10 minutes.
+    if (text.includes('until_full')) continue;
+    await until(
+      `a result of ${text}`,
+      async () => (await query(forAllLogs))?.data?.['result']?.[0] !== undefined,
+    );
   }
 
-  const [first, second] = [...cluster.nodes.keys()];
-  await Promise.all([first, second].map((id) => cluster.stopNode(id ?? '')));
-  await until('an alert', async () => {
-    const alert = (await rules()).find(({ name }) => name === 'LogLogNoLeader');
-    return alert?.state === 'pending' || alert?.state === 'firing';
-  });
+  const untilLeaderless = (...subjects: string[]): Promise<void> =>
+    until(`alerts for ${subjects.join()}`, async () => {
+      const { alerts = [] } = (await rules()).find(({ name }) => name === 'LogLogNoLeader') ?? {};
+      const found = alerts.map(({ annotations }) => annotations.summary.replace(/ has no.*/, ''));
+      return found.toSorted().join() === subjects.join();
+    });
+  await Promise.all(['n3', 'n4'].map((id) => cluster.stopNode(id)));
+  await untilLeaderless('loglog (log orders)');
+  await cluster.stopNode('n1');
+  await untilLeaderless('loglog', 'loglog (log orders)');
 });

@@ -164,6 +164,22 @@ const remedies: Readonly<Record<string, Remedy>> = {
     await untilMetric(site, ['n1'], metric, (value) => value === 1);
   },
 
+  async LogLogReplicaDown(t, metric) {
+    const site = await Deployment.start(t, 3);
+    await site.run('loglog logs create audit; loglog append --log audit first');
+    const [, key] = /"key":"(\w+)"/.exec(await site.run('loglog logs list --json')) ?? [];
+    await site.stop('n1');
+    await site.run(`cp n2/data/logs/${key}/identity n1/data/logs/${key}/`);
+    await site.start('n1');
+    await site.logged('n1', 'a replica has failed');
+    await untilMetric(site, ['n1'], metric, (value) => value === 0);
+    await site.stop('n1');
+    await site.run(`rm -r n1/data/logs/${key}`);
+    await site.start('n1');
+    await untilMetric(site, ['n1'], metric, (value) => value === 1);
+    t.equal(await site.run('loglog cat --log audit --node n1 --timeout 1m'), 'first');
+  },
+
   async LogLogFollowerBehind(t, metric) {
     const site = await Deployment.start(t, 3);
     await site.stop('n3');
