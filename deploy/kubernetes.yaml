@@ -34,6 +34,7 @@ metadata:
   labels: { app: loglog }
 spec:
   serviceName: loglog
+  # Further pods add capacity for named logs. Add each with `loglog members add`; drain and remove it before scaling in.
   replicas: 3
   selector:
     matchLabels: { app: loglog }
@@ -66,6 +67,17 @@ spec:
       containers:
         - name: loglog
           image: loglog:0.2.0
+          # The first three pods bootstrap the cluster, and the others join it as learners. A joining node must listen on
+          # an address that its peers can reach. An empty variable counts as unset.
+          command:
+            - sh
+            - -c
+            - |
+              case $LOGLOG_ID in
+                *-[012]) ;;
+                *) export LOGLOG_PEERS= LOGLOG_JOIN="$JOIN" LOGLOG_PEER_LISTEN="`hostname -f`:7601" ;;
+              esac
+              exec loglog serve
           env:
             - name: LOGLOG_ID
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -84,6 +96,8 @@ spec:
               value: 0.0.0.0:7601
             - name: LOGLOG_PEERS
               value: loglog-0=loglog-0.loglog:7601,loglog-1=loglog-1.loglog:7601,loglog-2=loglog-2.loglog:7601
+            - name: JOIN
+              value: loglog-0.loglog:7601,loglog-1.loglog:7601,loglog-2.loglog:7601
             - name: LOGLOG_HTTP
               value: 0.0.0.0:7690
             - name: LOGLOG_TLS_CERT

@@ -1,10 +1,10 @@
 /** The image and the StatefulSet in deploy/, without Kubernetes: processes that are told the same as its pods. */
 import { Command } from 'commander';
+import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { rename, writeFile } from 'node:fs/promises';
 import { get } from 'node:https';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { Configuration, variableOf } from '../../cli/configuration.js';
@@ -12,7 +12,9 @@ import { freeBasePort, localHost, mainFile } from '../../cli/local-cluster.js';
 import { nodeOptions, processOptions } from '../../cli/serve-options.js';
 import type { NodeOptions } from '../../server/index.js';
 import { checkNode } from '../../server/index.js';
+import { resultOf } from '../cli/shell.js';
 import { TestAuthority } from '../harness/certificates.js';
+import { until } from '../harness/embedded-cluster.js';
 import { owned } from '../harness/processes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { readText } from '../project/repository.js';
@@ -22,6 +24,7 @@ interface Probe {
 }
 
 interface Container {
+  readonly command: readonly string[];
   readonly env: readonly {
     readonly name: string;
     readonly value?: string;
@@ -36,8 +39,10 @@ const dockerfile = readText('deploy/Dockerfile');
 const [, , statefulSet] = parseAllDocuments(readText('deploy/kubernetes.yaml'));
 const container = statefulSet?.toJS().spec.template.spec.containers[0] as Container;
 const names = ['loglog-0', 'loglog-1', 'loglog-2'];
+const added = 'loglog-3';
 
-const certificates = await (await TestAuthority.create(t, 'loglog')).nodes(...names);
+const authority = await TestAuthority.create(t, 'loglog');
+const certificates = await authority.nodes(...names);
 /** Where the secret is in a pod, and what stands for it here. */
 const secret: Readonly<Record<string, string>> = {
   '/etc/loglog/cert.pem': certificates.cert,
@@ -67,40 +72,62 @@ t.test('the settings of the pods exist and are valid', async (t) => {
     configuration.complete(['id', 'data', 'listen', 'peers'], variables);
     const known = configuration.options.map(variableOf);
     const unknown = Object.keys(variables).filter((variable) => !known.includes(variable));
-    t.same(unknown, ['NAMESPACE', 'LOGLOG_CLUSTER']);
+    t.same(unknown, ['UV_THREADPOOL_SIZE', 'NAMESPACE', 'LOGLOG_CLUSTER', 'JOIN']);
     const options = configuration.valuesOf(nodeOptions) as unknown as NodeOptions;
     await checkNode({ ...options, directory: t.testdirName });
   }
 });
 
-t.test('the pods become a cluster, say that they are ready, and stop', async (t) => {
+t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
   const data = await temporaryDirectory(t);
-  const base = await freeBasePort(names.length);
+  const pods = [...names, added];
+  const base = await freeBasePort(pods.length);
   // Pods have the same ports at different addresses. Here it is the other way round.
-  const addressOf = (name: string, port: number) => {
-    const index = container.ports.findIndex(({ containerPort }) => containerPort === port);
-    return `${localHost}:${base + 10 * names.indexOf(name) + index}`;
+  const portOf = (name: string, port: number): number =>
+    base +
+    10 * pods.indexOf(name) +
+    container.ports.findIndex(({ containerPort }) => containerPort === port);
+  const localized = (name: string, text: string): string =>
+    text
+      .replace(
+        /([\w-]+)[\w.-]*:(\d+)/g,
+        (_, host: string, port: string) =>
+          `${localHost}:${portOf(host === '0' ? name : host, Number(port))}`,
+      )
+      .replace('`:7601', `\`:${portOf(name, 7601)}`);
+  const programs = {
+    loglog: `exec "${process.execPath}" "${mainFile}" "$@"`,
+    hostname: `echo ${localHost}`,
   };
-  const [program, ...args] = ['ENTRYPOINT', 'CMD'].flatMap((instruction) => {
-    const [, list = ''] = new RegExp(`^${instruction} (.*)$`, 'm').exec(dockerfile) ?? [];
-    return JSON.parse(list) as string[];
-  });
-  t.equal(program, 'loglog');
-  const nodes = names.map((name) => {
-    const env: NodeJS.ProcessEnv = { PATH: process.env['PATH'] };
-    for (const [key, value] of Object.entries(variablesOf(name))) {
-      env[key] = value.replace(/([\w-]+)[\w.-]*:(\d+)/g, (_, host: string, port: string) =>
-        addressOf(host === '0' ? name : host, Number(port)),
-      );
-    }
+  for (const [name, script] of Object.entries(programs)) {
+    await writeFile(join(data, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  }
+  const runIn = (name: string, command: readonly string[]): ChildProcessWithoutNullStreams => {
+    const env: NodeJS.ProcessEnv = { PATH: `${data}:${process.env['PATH']}` };
+    for (const [key, value] of Object.entries(variablesOf(name))) env[key] = localized(name, value);
     env['LOGLOG_DATA'] = join(data, name);
-    const node = spawn(process.execPath, [mainFile, ...args], { env, stdio: 'ignore' });
-    return owned(t, node);
-  });
+    const [program = '', ...args] = command.map((word) => localized(name, word));
+    return owned(t, spawn(program, args, { env }));
+  };
+  /** Returns the function that stops the pod. */
+  const start = (name: string, command = container.command): (() => Promise<void>) => {
+    const node = runIn(name, command);
+    const result = resultOf(node);
+    return async () => {
+      node.kill('SIGTERM');
+      t.has(await result, { status: 0 }, `${name} stops`);
+    };
+  };
+  /** As `kubectl exec loglog-0 -- COMMAND`. */
+  const exec = async (command: string): Promise<string> => {
+    const { status, stdout, stderr } = await resultOf(runIn('loglog-0', command.split(' ')));
+    t.equal(status, 0, command, { stderr });
+    return stdout.toString();
+  };
   /** As Kubernetes asks: without a certificate, and without checking that of the pod. */
   const answers = (name: string, { httpGet: { path, port, scheme } }: Probe) => {
     const found = container.ports.find((each) => each.name === port);
-    const url = `${scheme.toLowerCase()}://${addressOf(name, found?.containerPort ?? 0)}${path}`;
+    const url = `${scheme.toLowerCase()}://${localHost}:${portOf(name, found?.containerPort ?? 0)}${path}`;
     return new Promise<boolean>((resolve) => {
       get(url, { rejectUnauthorized: false, agent: false }, (response) => {
         response.resume();
@@ -108,11 +135,32 @@ t.test('the pods become a cluster, say that they are ready, and stop', async (t)
       }).on('error', () => resolve(false));
     });
   };
+  const imageCommand = ['ENTRYPOINT', 'CMD'].flatMap((instruction) => {
+    const [, list = ''] = new RegExp(`^${instruction} (.*)$`, 'm').exec(dockerfile) ?? [];
+    return JSON.parse(list) as string[];
+  });
+  const stops = [start('loglog-0'), start('loglog-1', imageCommand), start('loglog-2')];
   for (const name of names) {
-    while (!(await answers(name, container.readinessProbe))) await sleep(50);
+    await until(`${name} to be ready`, () => answers(name, container.readinessProbe));
     t.ok(await answers(name, container.livenessProbe), `${name} is ready and alive`);
   }
-  const ended = nodes.map((node) => once(node, 'exit'));
-  for (const node of nodes) node.kill('SIGTERM');
-  for (const end of ended) t.same(await end, [0, null]);
+  for (const log of ['orders', 'audit']) await exec(`loglog logs create ${log}`);
+  await exec('loglog append --log orders kept');
+
+  await authority.nodes(...pods).then(async ({ cert, key }) => {
+    await rename(key, certificates.key);
+    await rename(cert, certificates.cert);
+  });
+  const stopAdded = start(added);
+  await until('the new pod to run', () => answers(added, container.livenessProbe));
+  await exec('loglog members add loglog-3=loglog-3.loglog:7601');
+  await until('the new pod to be ready', () => answers(added, container.readinessProbe));
+  await exec('loglog logs rebalance');
+  t.match(await exec('loglog logs list'), /^(orders|audit) .*loglog-3/m);
+
+  await exec('loglog logs drain loglog-3');
+  await exec('loglog members remove loglog-3');
+  await stopAdded();
+  t.equal(await exec('loglog cat --log orders'), 'kept');
+  await Promise.all(stops.map((stop) => stop()));
 });
