@@ -62,7 +62,7 @@ export function SliceViewer({ slice, format }: { slice: Slice; format: Format })
   const lastAt = bytes - 1 - ((bytes - 1) % sliceBytesMax);
   return (
     <>
-      <Scroller toEnd={false} page={slice.data}>
+      <Scroller page={slice.data}>
         <Data data={data} at={at} format={format} />
       </Scroller>
       {data.length < bytes && (

@@ -47,7 +47,7 @@ export function EntriesPage(
       <section class="card fill">
         <Toolbar range={range} isLive={isLive} format={format} />
         <div class="panes">
-          <Scroller toEnd={(from ?? time) === undefined} page={`${isLive || range?.to}`}>
+          <Scroller follows={isLive} page={range?.to} toEnd={before !== undefined}>
             {range === undefined && <Pending of={loading} />}
             {range && (
               <EntryTable

@@ -102,7 +102,7 @@ function Following({ stream, format }: DataProps): VNode {
         </span>
         <FormatChoice format={format} />
       </div>
-      <Scroller toEnd page="">
+      <Scroller follows>
         {latest === undefined && <Pending of={loading} />}
         {latest?.data.length === 0 && (
           <Empty title={stream.closed ? 'The stream is closed' : 'Waiting for data'} />

@@ -65,22 +65,34 @@ export function Action(
   );
 }
 
-/** Scrolls to the end of growing content, unless the user has scrolled up. Changing `page` resets the position. */
-export function Scroller({
-  toEnd,
-  page,
-  children,
-}: Parent & { toEnd: boolean; page: string }): VNode {
+interface ScrollerProps extends Parent {
+  /** Keeps the end of growing content in view, unless the user has scrolled up. */
+  readonly follows?: boolean;
+  /** Otherwise, a change of this value scrolls to the start, or with `toEnd` to the end. */
+  readonly page?: unknown;
+  readonly toEnd?: boolean;
+}
+
+export function Scroller({ follows, page, toEnd, children }: ScrollerProps): VNode {
   const element = useRef<HTMLDivElement>(null);
-  const { scrollHeight = 0, scrollTop = 0, clientHeight = 0 } = element.current ?? {};
-  const wasAtEnd = scrollHeight - scrollTop - clientHeight < 4;
-  const scroll = (): void => element.current?.scrollTo(0, toEnd ? element.current.scrollHeight : 0);
-  useLayoutEffect(scroll, [page]);
+  const isAtEnd = useRef(true);
+  const scroll = (down = false): void =>
+    element.current?.scrollTo(0, down ? element.current.scrollHeight : 0);
   useLayoutEffect(() => {
-    if (toEnd && wasAtEnd) scroll();
+    if (!follows) scroll(toEnd);
+  }, [page]);
+  useLayoutEffect(() => {
+    isAtEnd.current = true;
+  }, [follows]);
+  useLayoutEffect(() => {
+    if (follows && isAtEnd.current) scroll(true);
   });
+  const onScroll = (): void => {
+    const { scrollHeight = 0, scrollTop = 0, clientHeight = 0 } = element.current ?? {};
+    isAtEnd.current = scrollHeight - scrollTop - clientHeight < 4;
+  };
   return (
-    <div class="scroller" ref={element} tabIndex={0}>
+    <div class="scroller" ref={element} tabIndex={0} onScroll={onScroll}>
       {children}
     </div>
   );

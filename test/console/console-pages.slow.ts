@@ -1,5 +1,5 @@
 /** The console in Chromium, against real processes. */
-import { writeFile } from 'node:fs/promises';
+import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
@@ -112,6 +112,8 @@ t.test('the console of a development cluster', { skip }, async (t) => {
         timeoutMs,
       );
       await writing;
+      const lastRow = await page.locator('.preview').last().boundingBox();
+      t.ok(Number(lastRow?.y) < Number(page.viewportSize()?.height), 'the last row is in view');
 
       await orders.append('the end'.padStart(15 * 2 ** 20, 'x'), { timeoutMs });
       await page.getByRole('row', { name: '15 MiB' }).getByRole('link').click();
@@ -182,12 +184,13 @@ t.test('the console of a development cluster', { skip }, async (t) => {
 
 t.test('serve --console requires the read permission, and reconnects', { skip }, async (t) => {
   const access = join(await temporaryDirectory(t), 'access.json');
-  const grant = (...rights: string[]): Promise<void> => {
+  const grant = async (...rights: string[]): Promise<void> => {
     const clients = {
       operator: { rights: ['observe', 'append'], tokens: [hashOf('operator-token')] },
       reader: { rights, tokens: [hashOf('reader-token')] },
     };
-    return writeFile(access, JSON.stringify({ clients }));
+    await writeFile(`${access}.new`, JSON.stringify({ clients }));
+    await rename(`${access}.new`, access);
   };
   await grant('read');
   const http = `${localHost}:${await freeBasePort(1)}`;
