@@ -155,8 +155,11 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
   await until('the new pod to run', () => answers(added, container.livenessProbe));
   await exec('loglog members add loglog-3=loglog-3.loglog:7601');
   await until('the new pod to be ready', () => answers(added, container.readinessProbe));
-  await exec('loglog logs rebalance');
-  t.match(await exec('loglog logs list'), /^(orders|audit) .*loglog-3/m);
+  // The other nodes learn within a second that the pod can take replicas.
+  await until('a replica on the new pod', async () => {
+    await exec('loglog logs rebalance');
+    return /^(orders|audit) .*loglog-3/m.test(await exec('loglog logs list'));
+  });
 
   await exec('loglog logs drain loglog-3');
   await exec('loglog members remove loglog-3');

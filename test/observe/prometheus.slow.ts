@@ -25,7 +25,10 @@ interface Rule {
 }
 
 t.test('Prometheus accepts metrics, alerts and dashboard', { skip }, async (t) => {
-  const cluster = await EmbeddedCluster.start(t, 3, { http: '127.0.0.1:0' });
+  const cluster = await EmbeddedCluster.start(t, 3, {
+    http: '127.0.0.1:0',
+    electionTimeoutMs: 2000,
+  });
   const client = await cluster.client();
   await client.changeMembers({ type: 'add', id: 'n4', address: await cluster.joinNode('n4') });
   await client.logs.create('orders', { nodes: ['n2', 'n3', 'n4'] });
