@@ -8,6 +8,7 @@ import { connect } from '../../index.js';
 import { assert } from '../../proto/errors.js';
 import type { CertificateFiles } from '../harness/certificates.js';
 import { TestAuthority } from '../harness/certificates.js';
+import type { NamedLog } from './named-logs.js';
 import { Network } from './proxy-network.js';
 import type { ProcessEnd } from './watched-process.js';
 import { WatchedProcess } from './watched-process.js';
@@ -38,6 +39,8 @@ export class NemesisCluster {
   readonly ids: readonly string[];
   readonly network: Network;
   readonly volumes: Volumes;
+  /** The named logs that exist, by name. */
+  readonly logs = new Map<string, NamedLog>();
   readonly #plans: readonly NodePlan[];
   /** Of all nodes and clients: they share one. */
   readonly tls: CertificateFiles;

@@ -50,6 +50,26 @@ t.test('a short run under faults keeps every promise', async (t) => {
   t.ok(Object.keys(result.faults).length > 0, JSON.stringify(result.faults));
 });
 
+t.test(
+  'named logs keep their entries while they are created, moved and deleted under faults',
+  async (t) => {
+    const result = await runNemesis({
+      nodes: 3,
+      seconds: 10,
+      seed: firstSeed,
+      faults: ['kill', 'cut', 'logs'],
+      writtenPerSecond: 0,
+      directory: await temporaryDirectory(t),
+      keeps: false,
+      mounts: false,
+      signal: new AbortController().signal,
+      onProgress: (line) => t.comment(line),
+    });
+    t.same(result.problems, []);
+    t.ok(Number(result.faults.logs) >= 4, 'two moves, a deletion and a creation');
+  },
+);
+
 t.test('a node that ends by itself is a problem, and is started again', async (t) => {
   const directory = await temporaryDirectory(t);
   const story = new Story(join(directory, 'story.log'), () => undefined);

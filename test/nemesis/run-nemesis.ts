@@ -8,6 +8,7 @@ import { seededRandom } from '../../testing/seeded-random.js';
 import { NemesisCluster } from './nemesis-cluster.js';
 import { Contents } from './content.js';
 import { readFinalLog, verifyDirectories } from './last-checks.js';
+import { createLogs } from './faults/change-logs.js';
 import type { FaultKind } from './faults/table.js';
 import { callTimeoutMs } from './reading-sessions.js';
 import { Recorder } from './history-recorder.js';
@@ -24,7 +25,7 @@ export interface NemesisOptions {
   /** Decides which faults there are, on whom and how; times are real. */
   readonly seed: number;
   readonly faults: readonly FaultKind[];
-  /** What writers append in a second, all together. */
+  /** What writers append in a second, all together. With 0, the default log has no clients. */
   readonly writtenPerSecond: number;
   /** Of this run alone: logs of the nodes, their data, `story.log`. */
   readonly directory: string;
@@ -92,10 +93,14 @@ async function runOn(
 ): Promise<NemesisResult> {
   const { seed, nodes, onProgress } = options;
   await cluster.create();
+  if (options.faults.includes('logs')) await createLogs(cluster, story, seededRandom(seed));
   const startedAt = performance.now();
   const recorder = new Recorder(new Contents(seededRandom(seed)));
   const random = seededRandom(seed + 1);
-  const workload = new Workload(cluster, recorder, story, random, options.writtenPerSecond);
+  const workload =
+    options.writtenPerSecond === 0
+      ? undefined
+      : new Workload(cluster, recorder, story, random, options.writtenPerSecond);
   const progress = setInterval(() => {
     const elapsed = Math.round((performance.now() - startedAt) / 1000);
     const { acknowledged, unknown, failed, pendingCount } = recorder;
@@ -113,7 +118,8 @@ async function runOn(
     const seconds = (performance.now() - startedAt) / 1000;
     onProgress('healed; waiting for every answer');
     await bringBack(cluster);
-    await workload.finish();
+    await workload?.finish();
+    for (const log of cluster.logs.values()) await log.check();
     const { acknowledged, unknown } = recorder;
     const { operations, violations } = await judge(cluster, story, recorder, options);
     return {
@@ -134,7 +140,7 @@ async function runOn(
     clearTimeout(timer);
     options.signal.removeEventListener('abort', end);
     clearInterval(progress);
-    await workload.close();
+    await workload?.close();
   }
 }
 

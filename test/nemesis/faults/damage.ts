@@ -34,7 +34,10 @@ export async function damageFile(
   kind: DamageKind,
   random: RandomSource,
 ): Promise<Damage | undefined> {
-  const names = await readdir(directory, { recursive: true });
+  // The files of a deleted log stay below logs/ for a while, and are not repaired.
+  const names = (await readdir(directory, { recursive: true })).filter(
+    (name) => !name.startsWith('logs/'),
+  );
   const choices = fileKinds
     .map((pattern) => names.filter((name) => pattern.test(name.split('/').at(-1) ?? '')))
     .filter((files) => files.length > 0);

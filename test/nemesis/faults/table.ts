@@ -1,4 +1,5 @@
 /** Every kind of fault, and which of them may happen at the same time. */
+import { changeLogs } from './change-logs.js';
 import { fillDisk } from './fill-disk.js';
 import type { Fault } from './nemesis-fault.js';
 import { killAll, killLeader, killOne } from './kill.js';
@@ -36,6 +37,7 @@ export const faultTable = {
   corrupt: { lane: 'disk', inject: corrupt },
   wipe: { lane: 'disk', inject: wipe },
   'older-copy': { lane: 'disk', inject: olderCopy },
+  logs: { lane: 'disk', inject: changeLogs },
 } as const satisfies Record<string, FaultRow>;
 
 export type FaultKind = keyof typeof faultTable;

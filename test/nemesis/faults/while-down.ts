@@ -40,6 +40,7 @@ export async function whileDown(
     story.problem(`${id} has not caught up within ${caughtUpMs} ms`);
     return undefined;
   }
+  for (const log of cluster.logs.values()) await log.replicated();
   if (changed === 'unchanged') return undefined;
   const { incarnation } = status;
   return { incarnation, isAnother: incarnation !== before.incarnation };
