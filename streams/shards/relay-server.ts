@@ -53,10 +53,12 @@ function checkedOperation({ right }: RelayedCall, { tag, value }: Frame, count: 
       'PROTOCOL_VERSION',
       `unknown stream operation ${shown(tag.slice(0, 80))}; upgrade this node`,
     );
-  if (isWrite(tag) && right !== 'append')
+  // The node has checked only `right`, and neither permission implies the other.
+  const required = isWrite(tag) ? 'append' : 'read';
+  if (right !== required)
     throw new LogLogError(
       'PERMISSION_DENIED',
-      `stream operation ${tag} requires the append permission`,
+      `stream operation ${tag} requires the ${required} permission`,
     );
   if ((count === 1 || tag === 'append') && isBounded(tag, value)) return tag;
   throw new LogLogError(

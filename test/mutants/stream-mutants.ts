@@ -28,8 +28,9 @@ export const streamMutations: readonly Mutation[] = [
     'isRepeatable',
   ]),
   breaks(shards, 'relay-writes-for-reader', 'runs a write for a caller that may only read', [
-    "isWrite(tag) && right !== 'append'",
+    'right !== required',
     'false',
+    'checkedOperation',
   ]),
   breaks(shards, 'listing-skips-streams', 'continues a listing past an incomplete page', [
     'end === undefined || path <= end',

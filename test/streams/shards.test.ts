@@ -114,8 +114,8 @@ test('after a lost reply, only an append with a producer is sent again', async (
 test('a relayed operation needs its permission, and has a bounded result', async (t) => {
   const log = logOf('c/1');
   const [node = ''] = await sharded.hostsOf(log);
-  const relay = (payload: Buffer) =>
-    admin.log(log)[internal].relay({ node, service: 'streams', right: 'read', payload });
+  const relay = (payload: Buffer, right: 'read' | 'append' = 'read') =>
+    admin.log(log)[internal].relay({ node, service: 'streams', right, payload });
   for (const [tag, code] of [
     ['remove', 'PERMISSION_DENIED'],
     ['slice', 'INVALID_ARGUMENT'],
@@ -124,6 +124,8 @@ test('a relayed operation needs its permission, and has a bounded result', async
     const reply = await relay(encodeFrame({ tag, value: { path: 'c/1', from: 0, to: 2 ** 30 } }));
     t.has(decodeFrames(reply), [{ tag: 'error', value: { code } }]);
   }
+  const read = encodeFrame({ tag: 'slice', value: { path: 'c/1', from: 0, to: 1 } });
+  t.has(decodeFrames(await relay(read, 'append')), [{ value: { code: 'PERMISSION_DENIED' } }]);
   t.equal(await codeOf(relay(Buffer.from('junk'))), 'BAD_FRAMING');
 });
 
