@@ -68,6 +68,7 @@ export class Applier<Result, State> {
   #skipped: ReadonlySet<number> | undefined;
   /** Where the last transient failure was reported, so that its retries are not. */
   #warnedOffset = -1;
+  #hasCaughtUp = false;
   #flushTimer: Timer | undefined;
 
   constructor(parts: ApplierParts<Result, State>) {
@@ -101,6 +102,7 @@ export class Applier<Result, State> {
     const { clock } = client.environment;
     const entries = this.#read(store.applied, (end) => {
       this.#advance(end)?.catch(() => undefined); // the store fails again with the next command
+      this.#hasCaughtUp = true;
       this.#backoff.reset();
       snapshots.caughtUp(end);
       comparison.start();
@@ -180,10 +182,15 @@ export class Applier<Result, State> {
     } else if (failure.code === 'HISTORY_CHANGED' && this.#metadata.lineage === undefined) {
       // Opened against nodes of version 0.1.0: adopting the new lineage would hide the change.
       this.#mustRebuild = true;
-    } else if (!retriedCodes.has(failure.code)) {
+    } else if (!retriedCodes.has(failure.code) && !this.#isJoining(failure)) {
       throw failure;
     }
     await sleep(client.environment.clock, this.#backoff.next(), signal);
+  }
+
+  /** A new node serves before it is a member, and before its own client has heard of that. */
+  #isJoining({ code }: LogLogError): boolean {
+    return code === 'UNKNOWN_NODE' && !this.#hasCaughtUp;
   }
 
   /** Looks for a `skip` in the rest of the log, and stops the machine while there is none. */

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import type { Command, LogLogError, MachineOptions } from '../../index.js';
 import { Machine, Node } from '../../index.js';
+import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 
@@ -135,4 +136,19 @@ t.test('what apply must not do is an error', async (t) => {
   await machine.close();
   await t.rejects(machine.submit('x'), { code: 'CLOSED' });
   await t.rejects(Machine.open(node, { name: '', apply: add }), { code: 'INVALID_ARGUMENT' });
+});
+
+t.test('a machine on a joining node opens once the node is a member', async (t) => {
+  const cluster = await SimulatedCluster.start({ spares: 1 });
+  const node = { id: 'n4', client: () => cluster.client('n4') };
+  const admit = async () => {
+    await cluster.sleep(2000);
+    await cluster
+      .client()
+      .changeMembers({ type: 'add', id: 'n4', address: cluster.node('n4').peerAddress });
+  };
+  const [machine] = await cluster.clock.run(
+    Promise.all([Machine.open(node, { name: 'joining', apply: () => 7 }), admit()]),
+  );
+  t.equal(await cluster.clock.run(machine.submit('')), 7);
 });
