@@ -120,7 +120,7 @@ async function runDev(given: DevCommandOptions): Promise<void> {
     const message = `${localHost}:${used} is in use; stop the process that uses it or set --port`;
     throw new LogLogError('ADDRESS_IN_USE', message);
   }
-  const flags = [...retentionFlags(given), ...archiveArguments(given)];
+  const flags = [...retentionFlags(given), ...archiveArguments(given), ...streamsFlags(given)];
   const ports = http === undefined ? { base: port } : { http, nodeHttp: await freeBasePort(1) };
   const firstFlags = 'http' in ports ? ['--http', `${localHost}:${ports.nodeHttp}`] : [];
   const nodes = {
@@ -172,6 +172,14 @@ function retentionOf(given: DevCommandOptions): Retention {
     retainFreeBytes: given.retainFree,
     archiveRetainAgeMs: given.archiveRetainAge,
   };
+}
+
+/** Shards are placed only on nodes that serve streams. The published port stays here, and outlives any node. */
+function streamsFlags({ streams, streamsHotBytes }: DevCommandOptions): string[] {
+  if (streams === undefined) return [];
+  const limit =
+    streamsHotBytes === undefined ? [] : ['--streams-hot-bytes', String(streamsHotBytes)];
+  return ['--streams', `${localHost}:0`, ...limit];
 }
 
 /** As `serve` takes them. */

@@ -37,7 +37,7 @@ export function streamsSubcommand(name: string, ...usages: readonly string[]): C
     .addHelpText('after', examples(...usages));
 }
 
-export function listCommand(): Command {
+export function listSubcommand(): Command {
   return streamsSubcommand('list', 'loglog streams list chats/')
     .summary('list streams')
     .description(
@@ -65,7 +65,7 @@ export function listCommand(): Command {
     );
 }
 
-export function appendCommand(): Command {
+export function appendSubcommand(): Command {
   return streamsSubcommand(
     'append',
     'loglog streams append notes --create text/plain hello',
@@ -85,7 +85,7 @@ export function appendCommand(): Command {
     );
 }
 
-export function tailCommand(): Command {
+export function tailSubcommand(): Command {
   return streamsSubcommand(
     'tail',
     'loglog streams tail notes',

@@ -6,10 +6,10 @@ import { examples, parseCount, withClient } from './command-options.js';
 import { printLines } from './output.js';
 import type { StreamsCommandOptions } from './stream-data.js';
 import {
-  appendCommand,
-  listCommand,
+  appendSubcommand,
+  listSubcommand,
   streamsSubcommand,
-  tailCommand,
+  tailSubcommand,
   withStreams,
 } from './stream-data.js';
 
@@ -17,9 +17,9 @@ export function streamsCommand(): Command {
   return new Command('streams')
     .summary('read, write and administer streams')
     .description('Read, write and administer the named streams of a cluster.')
-    .addCommand(listCommand())
-    .addCommand(appendCommand())
-    .addCommand(tailCommand())
+    .addCommand(listSubcommand())
+    .addCommand(appendSubcommand())
+    .addCommand(tailSubcommand())
     .addCommand(shardCommand())
     .addCommand(tieringCommand())
     .addHelpText(
