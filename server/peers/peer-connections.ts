@@ -134,7 +134,9 @@ export class PeerAcceptor {
   #accept(websocket: WebSocket, request: IncomingMessage): void {
     const { clock, logger } = this.#options;
     websocket.on('error', (error) => logger.debug({ err: error }, 'a peer connection failed'));
-    watchLiveness(websocket, request.socket, clock);
+    // The dialler's pings are enough, and pings are half the traffic of an idle replica.
+    const isNamedLog = this.#options.path !== undefined;
+    watchLiveness(websocket, request.socket, clock, isNamedLog ? null : undefined);
     const timer = clock.after(handshakeMsMax, () => websocket.terminate());
     websocket.once('close', () => timer.cancel());
     websocket.once('message', (data) => {
@@ -222,13 +224,14 @@ export function remoteEnd({ remoteAddress, remotePort }: Socket): string {
 /**
  * Pings the other side, which does the same, and closes the connection when nothing comes. It
  * counts bytes rather than messages, since a large message may take long; and intervals rather than
- * time, since a process that was paused finds its time gone and the bytes still in the socket.
+ * time, since a process that was paused finds its time gone and the bytes still in the socket. If
+ * `onRoundTrip` is null, it only listens.
  */
 export function watchLiveness(
   websocket: WebSocket,
   socket: Socket,
   clock: Clock,
-  onRoundTrip: (durationMs: number) => void = () => undefined,
+  onRoundTrip: ((durationMs: number) => void) | null = () => undefined,
 ): void {
   let bytesRead = socket.bytesRead;
   let silentIntervals = 0;
@@ -239,7 +242,7 @@ export function watchLiveness(
       websocket.terminate();
       return;
     }
-    websocket.ping(String(clock.monotonicMs()));
+    if (onRoundTrip !== null) websocket.ping(String(clock.monotonicMs()));
     timer = clock.after(pingIntervalMs, check);
   };
   let timer = clock.after(pingIntervalMs, check);
@@ -247,7 +250,7 @@ export function watchLiveness(
   websocket.on('pong', (sent: Buffer) => {
     const durationMs = clock.monotonicMs() - Number(sent.toString('latin1'));
     // Other pings have other contents, which are no number.
-    if (durationMs >= 0) onRoundTrip(durationMs);
+    if (durationMs >= 0) onRoundTrip?.(durationMs);
   });
 }
 
