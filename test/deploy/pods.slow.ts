@@ -10,6 +10,7 @@ import { parseAllDocuments } from 'yaml';
 import { Configuration, variableOf } from '../../cli/configuration.js';
 import { freeBasePort, localHost, mainFile } from '../../cli/local-cluster.js';
 import { nodeOptions, processOptions } from '../../cli/serve-options.js';
+import { connect } from '../../index.js';
 import type { NodeOptions } from '../../server/index.js';
 import { checkNode } from '../../server/index.js';
 import { resultOf } from '../cli/shell.js';
@@ -119,10 +120,9 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
     };
   };
   /** As `kubectl exec loglog-0 -- COMMAND`. */
-  const exec = async (command: string): Promise<string> => {
-    const { status, stdout, stderr } = await resultOf(runIn('loglog-0', command.split(' ')));
+  const exec = async (command: string): Promise<void> => {
+    const { status, stderr } = await resultOf(runIn('loglog-0', command.split(' ')));
     t.equal(status, 0, command, { stderr });
-    return stdout.toString();
   };
   /** As Kubernetes asks: without a certificate, and without checking that of the pod. */
   const answers = (name: string, { httpGet: { path, port, scheme } }: Probe) => {
@@ -144,8 +144,12 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
     await until(`${name} to be ready`, () => answers(name, container.readinessProbe));
     t.ok(await answers(name, container.livenessProbe), `${name} is ready and alive`);
   }
-  for (const log of ['orders', 'audit']) await exec(`loglog logs create ${log}`);
-  await exec('loglog append --log orders kept');
+  const logs = ['orders', 'audit'];
+  const timeoutMs = 120_000;
+  const client = await connect(`${localHost}:${base}`, { tls: certificates, timeoutMs });
+  t.teardown(() => client.close());
+  await Promise.all(logs.map((log) => client.logs.create(log, { timeoutMs })));
+  for (const log of logs) await client.log(log).append('kept');
 
   await authority.nodes(...pods).then(async ({ cert, key }) => {
     await rename(key, certificates.key);
@@ -158,12 +162,16 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
   // The other nodes learn within a second that the pod can take replicas.
   await until('a replica on the new pod', async () => {
     await exec('loglog logs rebalance');
-    return /^(orders|audit) .*loglog-3/m.test(await exec('loglog logs list'));
+    return (await client.logs.list()).logs.some(({ nodes }) => nodes.includes(added));
   });
 
   await exec('loglog logs drain loglog-3');
   await exec('loglog members remove loglog-3');
   await stopAdded();
-  t.equal(await exec('loglog cat --log orders'), 'kept');
+  const entries: string[] = [];
+  for (const log of logs) {
+    for await (const { data } of client.log(log).read()) entries.push(data.toString());
+  }
+  t.same(entries, ['kept', 'kept']);
   await Promise.all(stops.map((stop) => stop()));
 });
