@@ -67,6 +67,13 @@ export function isSettled(record: LogRecord, epoch: number): boolean {
   return record.state === 'ready' && record.epoch === epoch;
 }
 
+/** Whether `record` comes from a restored catalogue that lacks the change in a replica's `saved` record. */
+export function predates(record: LogRecord, saved: LogRecord, epoch: number): boolean {
+  return (
+    record.epoch !== epoch && record.revision < saved.revision && record.changedMs < saved.changedMs
+  );
+}
+
 export function findRecord(catalogue: Catalogue, key: string): LogRecord | undefined {
   return catalogue.find((record) => record.key === key);
 }

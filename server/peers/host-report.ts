@@ -28,6 +28,6 @@ export interface LeaderReport extends LogIdentity {
   readonly successors: readonly NodeId[];
   /** The revision of the catalogue record whose target is the committed membership; 0 if there is none. */
   readonly confirmedRevision: number;
-  /** The record in the replica's label, as JSON. Sent only while the catalogue lacks the log. */
+  /** The record in the replica's label, as JSON. Sent only while the catalogue may lack it. */
   readonly record?: string;
 }

@@ -34,7 +34,7 @@ t.test('a log that has lost every replica does not restart empty', async (t) => 
   site.cluster.node('n4').disk.wipe();
   await site.start('n4');
   await t.rejects(site.append('a', 'second'), { code: 'DEADLINE' });
-  t.equal((await site.info('a')).leader, undefined);
+  t.match((await site.info('a')).replicas, [{ problem: /restore the log/ }]);
   await t.resolves(site.append('b', 'unaffected'));
 });
 
@@ -49,11 +49,31 @@ t.test('a restored catalogue deletes no replica that it does not know', async (t
   await site.append('later', 'two');
   await restoreDefaultLog(site, backup);
   t.strictSame(await site.read('moved'), ['one']);
+  t.strictSame(site.storedOn((await site.info('moved')).key), ['n3']);
   t.strictSame((await site.list()).unregistered, [{ name: 'later', key, node: 'n3' }]);
   await t.rejects(site.create('later'), /loglog logs adopt later/);
   t.match(await site.change({ type: 'adopt', key }), { replicaCount: 1, retention });
   t.strictSame(await site.read('later'), ['two']);
 });
+
+t.test(
+  'a restored catalogue brings back neither an earlier retention nor a deleted log',
+  async (t) => {
+    const site = await LogsCluster.start(3);
+    const { logs } = site.admin;
+    await site.run(logs.create('kept', { nodes: ['n2'], retention: { retainBytes: 65_536 } }));
+    await site.create('deleted', ['n3']);
+    const backup = await backUp(site.cluster, await site.cluster.leader());
+    const retention = { retainBytes: 2 ** 30 };
+    await site.run(logs.retain('kept', retention));
+    await site.run(logs.delete('deleted'));
+    await site.append('kept', ...Array.from({ length: 20 }, () => 'x'.repeat(20_000)));
+    await restoreDefaultLog(site, backup);
+    t.equal((await site.read('kept')).length, 20);
+    t.strictSame((await site.info('kept')).retention, retention);
+    t.equal((await site.info('deleted')).leader, undefined);
+  },
+);
 
 t.test('a catalogue from the middle of a creation does not create the log again', async (t) => {
   const site = await LogsCluster.start(4);

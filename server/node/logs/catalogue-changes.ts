@@ -3,7 +3,8 @@ import { LogLogError } from '../../../proto/errors.js';
 import type { LogChange, LogHost, LogRetention } from '../../../proto/logs.js';
 import { checkLogName, logsMax } from '../../../proto/logs.js';
 import type { Catalogue, LiveRecord, LogIdentity, LogRecord } from '../../log/catalogue.js';
-import { findRecord, isLive, isSettled, recordFromJson } from '../../log/catalogue.js';
+import { findRecord, isLive, isSettled, predates, recordFromJson } from '../../log/catalogue.js';
+import type { LeaderReport } from '../../peers/host-report.js';
 import type { NodeId } from '../../raft/types.js';
 import type { ClusterReports } from './cluster-reports.js';
 import { checkReplicaCount, Placement, replicaCounts } from './placement.js';
@@ -60,6 +61,10 @@ export function decideProgress({ catalogue, reports, epoch }: ChangeContext): Lo
   return catalogue.filter(isLive).flatMap((record): LogRecord[] => {
     const leading = reports.leaderOf(record.key)?.leading;
     if (leading === undefined || isSettled(record, epoch)) return [];
+    const saved = savedRecord(leading);
+    if (saved !== undefined && predates(record, saved, epoch)) {
+      return [{ ...saved, holders: union(saved.holders, record.holders) }];
+    }
     if (record.identity === null) return [{ ...record, identity: identityOf(leading) }];
     if (leading.confirmedRevision !== record.revision) return [];
     return [{ ...record, state: 'ready', epoch, holders: record.target }];
@@ -194,8 +199,7 @@ function adopt({ key, replaces }: ChangeOf<'adopt'>, context: ChangeContext): Lo
   if (twin !== undefined) {
     throw rejected(`the replica is a copy of log ${twin.name}; restore it under that name`);
   }
-  const source =
-    leading.record === undefined ? previous : recordFromJson(JSON.parse(leading.record));
+  const source = savedRecord(leading) ?? previous;
   const { replicaCount = replicaCountDefault, retention = {}, owner } = source ?? {};
   const available = union(leading.nodes, new Placement(others, context.nodes, owner).candidates);
   const target = available.slice(0, fitting(replicaCount, available.length)).toSorted();
@@ -213,6 +217,10 @@ function adopt({ key, replaces }: ChangeOf<'adopt'>, context: ChangeContext): Lo
     ...unstamped,
   };
   return previous === undefined ? [record] : [{ ...previous, state: 'replaced' }, record];
+}
+
+function savedRecord({ record }: LeaderReport): LogRecord | undefined {
+  return record === undefined ? undefined : recordFromJson(JSON.parse(record));
 }
 
 function liveRecord(key: string, { catalogue }: ChangeContext): LiveRecord {

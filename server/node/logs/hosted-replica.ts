@@ -5,7 +5,7 @@ import { hasIdentity } from '../../identity/identity.js';
 import type { ReplicaDirectory, ReplicaLabel } from '../../identity/replica-label.js';
 import { removeReplica, saveLabel } from '../../identity/replica-label.js';
 import type { LogRecord } from '../../log/catalogue.js';
-import { findRecord, isLive, isSettled } from '../../log/catalogue.js';
+import { findRecord, isLive, isSettled, predates } from '../../log/catalogue.js';
 import type { ReplicaReport } from '../../peers/host-report.js';
 import { isSameRetention } from './catalogue-changes.js';
 import type { ReplicaContext } from './running-replica.js';
@@ -16,6 +16,9 @@ export const deletionDelayMs = 3_600_000;
 
 /** A full disk is the only failure that is retried before the node restarts. */
 const fullDiskRetryMs = 4000;
+
+const lostState =
+  'replica has lost its state; unless the log has a quorum without it, recover or restore the log';
 
 export interface HostContext extends ReplicaContext {
   /** The cluster's time. */
@@ -31,7 +34,7 @@ export class HostedReplica {
   readonly #context: HostContext;
   /** As it is on disk. */
   #label: ReplicaLabel | undefined;
-  /** From the latest linearizable read; undefined before the first one, and if the catalogue lacks the log. */
+  /** From the latest linearizable read; undefined before the first one, and if the catalogue is older than the label. */
   #record: LogRecord | undefined;
   #failure: LogLogError | undefined;
   #retryDueMs = 0;
@@ -63,7 +66,8 @@ export class HostedReplica {
     const name = record?.name ?? this.#label?.name;
     if (name === undefined || (record !== undefined && !isLive(record))) return undefined;
     const store = running?.group.control.store;
-    const problem = this.#failure?.message ?? running?.mover.problem;
+    const isLost = record?.state === 'ready' && running?.group.control.replica.admitted === false;
+    const problem = this.#failure?.message ?? (isLost ? lostState : running?.mover.problem);
     const leading = running?.leading;
     const unlisted = this.#record === undefined && record && { record: JSON.stringify(record) };
     return {
@@ -79,11 +83,18 @@ export class HostedReplica {
   }
 
   /** Starts whatever is due. Called after each change, and every second. */
-  review(record: LogRecord | undefined): void {
+  review(listed: LogRecord | undefined): void {
     if (this.#isStopped || this.isRemoved) return;
+    // An earlier retention would trim the log, and an earlier state could undo its deletion.
+    const saved = this.#label?.record;
+    const record =
+      listed && saved && predates(listed, saved, this.#context.catalogue.epoch)
+        ? undefined
+        : listed;
     this.#record = record;
     if (record !== undefined && this.#mustStop(record)) this.#opening?.abort();
-    this.running?.mover.run().catch((error: unknown) => this.#fail(error));
+    if (record !== undefined)
+      this.running?.mover.run().catch((error: unknown) => this.#fail(error));
     this.#work ??= this.#step(record)
       .catch((error: unknown) => this.#fail(error))
       .finally(() => {
