@@ -4,7 +4,8 @@ import type { Client } from '../../client/client.js';
 import type { ErrorCode } from '../../proto/errors.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
 import type { ListLogsReply } from '../../proto/logs.js';
-import { Rejected } from '../rejected.js';
+import type { Reply } from '../rejected.js';
+import { accepted, Rejected } from '../rejected.js';
 import { holdMs } from '../service/gateway.js';
 import type { Operation, Perform, RequestOf, ResultOf } from '../service/operations.js';
 import { isWrite } from '../service/operations.js';
@@ -66,9 +67,10 @@ export class Forwarder {
         if (local !== undefined) return await local(name, request, signal);
         node = await this.#choose(log, node);
         const target = { log, node, timeoutMs: canRepeat ? attemptMs : holdMs };
-        return (await this.#relay.send(target, name, request)) as ResultOf<Name>;
+        const result = await this.#relay.send(target, name, request);
+        return (isUncertain ? accepted(result as Reply) : result) as ResultOf<Name>;
       } catch (error) {
-        const failure = replicaFailure(error);
+        const failure = replicaFailure(error, isUncertain);
         isUncertain ||= isWrite(name) && failure.outcome === 'unknown';
         const outcome = isUncertain ? 'unknown' : 'none';
         if (this.#closing.aborted) throw withOutcome(reasonOf(this.#closing), outcome);
@@ -144,9 +146,11 @@ function isRepeatable(name: Operation, request: object): boolean {
 }
 
 /** Throws an error that is the answer to the operation. */
-function replicaFailure(error: unknown): LogLogError {
+function replicaFailure(error: unknown, isUncertain: boolean): LogLogError {
   if (error instanceof LogLogError) return error;
   if (error instanceof Rejected && error.reply.code === 'CLOSED')
     return new LogLogError('SHUTTING_DOWN', error.message);
-  throw error;
+  if (!isUncertain || !(error instanceof Rejected)) throw error;
+  const message = `an earlier attempt may have been stored, and its retry was rejected: ${error.message}`;
+  throw new LogLogError('UNAVAILABLE', message, { outcome: 'unknown' });
 }

@@ -111,6 +111,21 @@ test('after a lost reply, only an append with a producer is sent again', async (
   t.equal(await textOf(n1.read('c/lost')), 'abc');
 });
 
+test('a retry that finds the stream closed does not claim that nothing was stored', async (t) => {
+  const outside = await sharded.outside('late writer');
+  await outside.create('c/closed', text);
+  let isClosed = false;
+  sharded.losesReply = ({ payload }) => !isClosed && payload.includes('uncertain');
+  const producer = { id: 'p', epoch: 0, sequence: 0 };
+  const failure = outside
+    .append('c/closed', 'uncertain', { producer })
+    .catch((error: unknown) => error);
+  while ((await textOf(n1.read('c/closed'))) === '') await cluster.sleep(10);
+  await n1.closeStream('c/closed');
+  isClosed = true;
+  t.has(await failure, { code: 'UNAVAILABLE', outcome: 'unknown' });
+});
+
 test('a relayed operation needs its permission, and has a bounded result', async (t) => {
   const log = logOf('c/1');
   const [node = ''] = await sharded.hostsOf(log);
