@@ -120,10 +120,11 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     const client = 'client' in log ? log.client() : log;
     let machine: Machine<Result, State> | undefined;
     try {
-      const { clusterId } = await client.status();
+      const limits = (options as OpeningLimits)[opening];
+      const { clusterId } = await client.status(limits?.signal && { signal: limits.signal });
       const store = await openStore(options, `${options.name} of cluster ${clusterId}`);
       machine = new Machine(log, client, options, codec, store);
-      await machine.barrier((options as OpeningLimits)[opening]);
+      await machine.barrier(limits);
       return machine;
     } catch (error) {
       if (machine !== undefined) await machine.close();
