@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import type { RandomSource } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
+import { DiskError } from '../disk/disk.js';
 import { asFields, asText } from '../disk/json-file.js';
 import { createSlots, readSlots } from '../disk/slot-file.js';
 import type { LogRecord } from '../log/catalogue.js';
@@ -42,9 +43,19 @@ export function newReplicaDirectory(data: string, random: RandomSource): Replica
   return replicaDirectory(data, drawLogKey(random));
 }
 
+/** Release 0.1.0 did not reserve the name, so an operator may have a file called `logs` there. */
+export async function listLogsDirectory(disk: Disk, data: string): Promise<string[]> {
+  try {
+    return await disk.list(join(data, replicasDirectoryName));
+  } catch (error) {
+    if (error instanceof DiskError && error.systemCode === 'ENOTDIR') return [];
+    throw error;
+  }
+}
+
 /** Writes nothing. Throws DiskError and FORMAT_UNKNOWN. */
 export async function replicasIn(disk: Disk, data: string): Promise<ReplicaDirectory[]> {
-  const names = await disk.list(join(data, replicasDirectoryName));
+  const names = await listLogsDirectory(disk, data);
   return Promise.all(
     names.filter(isLogKey).map(async (key) => {
       const replica = replicaDirectory(data, key);
@@ -71,7 +82,7 @@ export async function removeReplica(disk: Disk, data: string, key: string): Prom
 /** Completes interrupted removals, and returns the remaining replicas. */
 export async function recoverReplicas(disk: Disk, data: string): Promise<ReplicaDirectory[]> {
   const parent = join(data, replicasDirectoryName);
-  for (const name of await disk.list(parent)) {
+  for (const name of await listLogsDirectory(disk, data)) {
     if (name.endsWith(removedSuffix) && isLogKey(name.slice(0, -removedSuffix.length))) {
       await disk.removeTree(join(parent, name));
     }

@@ -7,6 +7,7 @@ import type { Disk } from '../disk/disk.js';
 import { checkEmpty } from '../identity/directory.js';
 import { loadIdentity } from '../identity/identity.js';
 import {
+  listLogsDirectory,
   newReplicaDirectory,
   replicasDirectoryName,
   replicasIn,
@@ -56,7 +57,7 @@ export async function logsInDirectory(disk: Disk, directory: string): Promise<St
   const labelled = (await replicasIn(disk, directory)).flatMap(({ key, label }) =>
     label ? [key] : [],
   );
-  const others = (await disk.list(join(directory, replicasDirectoryName)))
+  const others = (await listLogsDirectory(disk, directory))
     .filter((name) => isLogName(name) && !labelled.includes(name))
     .map((name) => ({ name, location: logLocation(directory, name) }));
   return [...(await storedReplicas(disk, directory)), ...others];
