@@ -141,6 +141,11 @@ async function restoreNamedLogs(
   for (const name of new Set([...namesIn(catalogue), ...later])) {
     await failures.attempt(name, async () => {
       const kept = present.find((replica) => replica.name === name);
+      // An interrupted run may have used another source or --until.
+      if (kept?.isRegistered === false) {
+        const reason = `${kept.location} has a copy from an earlier restore; adopt it, or remove that directory and restore with --log ${name}`;
+        throw new LogLogError('DIRECTORY_NOT_EMPTY', reason);
+      }
       if (kept !== undefined) return warn(`keeping the copy of log ${name} in ${kept.location}`);
       const log = selectLog(stored, name, source);
       const identity = recordOf(name)?.identity;
