@@ -121,7 +121,8 @@ async function runDev(given: DevCommandOptions): Promise<void> {
     throw new LogLogError('ADDRESS_IN_USE', message);
   }
   const flags = [...retentionFlags(given), ...archiveArguments(given), ...streamsFlags(given)];
-  const ports = http === undefined ? { base: port } : { http, nodeHttp: await freeBasePort(1) };
+  const preferred = given.streams === port + 2 ? 0 : port + 2;
+  const ports = http === undefined ? { preferred } : { http, nodeHttp: await freeBasePort(1) };
   const firstFlags = 'http' in ports ? ['--http', `${localHost}:${ports.nodeHttp}`] : [];
   const nodes = {
     directory: data,

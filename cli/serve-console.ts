@@ -87,12 +87,9 @@ export async function serveNodeConsole(
   return `${options.tls === undefined ? 'http' : 'https'}://${node.httpAddress}${consolePath}`;
 }
 
-/**
- * Either the port of `--http`, whose other requests are forwarded to n1, or the client port of n1. The console then
- * prefers the port after n1's peer port.
- */
+/** Either the port of `--http`, whose other requests are forwarded to n1, or a port to use if it is free. */
 export type DevPorts =
-  { readonly http: number; readonly nodeHttp: number } | { readonly base: number };
+  { readonly http: number; readonly nodeHttp: number } | { readonly preferred: number };
 
 /** Serves the console from the parent process of the nodes, so that it outlives each of them. Returns its URL. */
 export async function serveDevConsole(sources: Sources, ports: DevPorts): Promise<string> {
@@ -114,7 +111,7 @@ export async function serveDevConsole(sources: Sources, ports: DevPorts): Promis
   const bind = (port: number): Promise<string> => listen(server, { host: localHost, port }, quiet);
   const address = await ('http' in ports
     ? bind(ports.http)
-    : bind(ports.base + 2).catch(() => bind(0)));
+    : bind(ports.preferred).catch(() => bind(0)));
   return `http://${address}${consolePath}`;
 }
 

@@ -55,7 +55,7 @@ async function runCluster(output: Output, basePort: number, directory: string): 
     timeoutMs: startTimeoutMs,
     async onServing(client) {
       await appendAndRead(client, output);
-      const url = await serveDevConsole({ client, retention: {} }, { base: basePort });
+      const url = await serveDevConsole({ client, retention: {} }, { preferred: basePort + 2 });
       await output.line('');
       await output.line(`the console is at ${url}`);
     },
