@@ -69,7 +69,7 @@ function drainProblem(layout: Layout, log: LogInfo, to: readonly string[]): stri
   }
   if (to.length === nodes.length) return undefined;
   const service = owner === undefined ? '' : ` that runs ${owner}`;
-  return `needs another reachable node${service} with fewer than ${replicasPerNodeMax} replicas`;
+  return `needs another reachable node${service}; start or add one (a node holds at most ${replicasPerNodeMax} replicas)`;
 }
 
 /** Adds two replicas, because their number is odd. Returns whether it has. */

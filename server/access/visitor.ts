@@ -149,6 +149,10 @@ function checkRight({ name, rights }: ClientRules, call: string, right?: Right):
 function checkLog(rules: ClientRules, right: Right | undefined, log: string): void {
   if (right === undefined ? seesLog(rules, log) : coversLog(rules, right, log)) return;
   const subject = log === defaultLog ? 'the default log' : `log ${log}`;
-  const message = `client ${rules.name} is not permitted to use ${subject}; add ${log} to its 'logs' in the access file`;
+  const caveat =
+    rules.logs === undefined
+      ? `, with ${defaultLog} and every other log that it uses or administers`
+      : '';
+  const message = `client ${rules.name} is not permitted to use ${subject}; add ${log} to its 'logs' in the access file${caveat}`;
   throw new LogLogError('PERMISSION_DENIED', message);
 }

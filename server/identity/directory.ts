@@ -297,7 +297,10 @@ export async function checkEmpty(
     (name) => !known.has(name) && !name.endsWith('.unfinished') && name !== 'lost+found',
   );
   if (stranger === undefined) return;
-  const reason = `${directory} contains ${stranger}; use an empty directory`;
+  const kept = names.includes(replicasDirectoryName)
+    ? `, and keep ${replicasDirectoryName}/ if it holds named logs`
+    : '';
+  const reason = `${directory} contains ${stranger}; use an empty directory${kept}`;
   throw new LogLogError('DIRECTORY_NOT_EMPTY', reason);
 }
 
