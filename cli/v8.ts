@@ -36,6 +36,10 @@ export function tuneV8(): void {
 const buffersBytesMax = 160 * 2 ** 20;
 /** If more buffers are in use, V8 may keep a quarter as much garbage. */
 const garbageShareMax = 0.25;
+/** After a burst of connections, a heap that may grow tenfold would keep hundreds of megabytes of garbage. */
+const heapBytesMax = 192 * 2 ** 20;
+/** Applies instead if much of the heap is in use. It is the largest factor that V8 uses by default. */
+const heapGrowthMax = 4;
 const garbageIntervalMs = 25;
 
 /**
@@ -47,13 +51,17 @@ export function limitGarbage(): void {
   setFlagsFromString('--expose-gc');
   const collectGarbage = runInNewContext('gc') as () => void;
   let usedBytes = 0;
+  let liveHeapBytes = 0;
   const check = () => {
-    const { external_memory: bytes } = getHeapStatistics();
+    const { external_memory: bytes, used_heap_size: heapBytes } = getHeapStatistics();
     // V8 frees buffers in the background after a collection: the least that is seen is in use.
     usedBytes = Math.min(usedBytes, bytes);
-    if (bytes < Math.max(buffersBytesMax, usedBytes * (1 + garbageShareMax))) return;
+    liveHeapBytes = Math.min(liveHeapBytes, heapBytes);
+    const buffersFit = bytes < Math.max(buffersBytesMax, usedBytes * (1 + garbageShareMax));
+    if (buffersFit && heapBytes < Math.max(heapBytesMax, liveHeapBytes * heapGrowthMax)) return;
     collectGarbage();
     usedBytes = bytes;
+    liveHeapBytes = heapBytes;
   };
   setInterval(check, garbageIntervalMs).unref();
 }
