@@ -65,6 +65,12 @@ t.test(`both ports of a node get ${inputCount} hostile inputs each`, async (t) =
   if (target === undefined) throw new Error('one of the nodes leads');
   const dice = new Dice(firstSeed);
 
+  // The flood can depose a leader on a slow machine before it has accepted any input.
+  for (let sent = 0; sent < inputCount; sent += inputsPerConnection) {
+    await send(target.address, clientPackets(dice, inputsPerConnection, 'stranger'));
+    if ((await client.end()).dataEnd > 0) break;
+  }
+
   let isDone = false;
   const appended: number[] = [];
   const working = (async () => {
