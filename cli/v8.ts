@@ -37,9 +37,11 @@ const buffersBytesMax = 160 * 2 ** 20;
 /** If more buffers are in use, V8 may keep a quarter as much garbage. */
 const garbageShareMax = 0.25;
 /** After a burst of connections, a heap that may grow tenfold would keep hundreds of megabytes of garbage. */
-const heapBytesMax = 192 * 2 ** 20;
-/** Applies instead if much of the heap is in use. It is the largest factor that V8 uses by default. */
-const heapGrowthMax = 4;
+const heapBytesMax = 128 * 2 ** 20;
+/** Applies instead if much of the heap is in use. */
+const heapGrowthMax = 2;
+/** A smaller process can afford that garbage. */
+const residentBytesMax = 320 * 2 ** 20;
 const garbageIntervalMs = 25;
 
 /**
@@ -58,7 +60,8 @@ export function limitGarbage(): void {
     usedBytes = Math.min(usedBytes, bytes);
     liveHeapBytes = Math.min(liveHeapBytes, heapBytes);
     const buffersFit = bytes < Math.max(buffersBytesMax, usedBytes * (1 + garbageShareMax));
-    if (buffersFit && heapBytes < Math.max(heapBytesMax, liveHeapBytes * heapGrowthMax)) return;
+    const heapFits = heapBytes < Math.max(heapBytesMax, liveHeapBytes * heapGrowthMax);
+    if (buffersFit && (heapFits || process.memoryUsage.rss() < residentBytesMax)) return;
     collectGarbage();
     usedBytes = bytes;
     liveHeapBytes = heapBytes;
