@@ -22,6 +22,10 @@ writeFileSync(
   join(root, 'proto', 'messages.d.ts'),
   messageTypes(join(root, 'proto', 'loglog', 'v1', 'loglog.proto'), 'loglog.v1'),
 );
+writeFileSync(
+  join(root, 'proto', 'peer-wire.d.ts'),
+  messageTypes(join(root, 'proto', 'loglog', 'peer', 'v1', 'peer.proto'), 'loglog.peer.v1'),
+);
 try {
   run('-p', '.');
   run('-p', 'server/raft'); // the pure core, compiled without Node's types: it cannot name the outside world
@@ -45,6 +49,7 @@ const constants = Object.entries(generated).map(
 writeFileSync(join(root, 'dist', 'proto', 'generated.js'), constants.join(''));
 cpSync(join(root, 'proto'), join(root, 'dist', 'proto'), {
   recursive: true,
-  filter: (path) => /(\.proto|messages\.d\.ts)$/.test(path) || statSync(path).isDirectory(),
+  filter: (path) =>
+    /(\.proto|(messages|peer-wire)\.d\.ts)$/.test(path) || statSync(path).isDirectory(),
 });
 chmodSync(join(root, 'dist', 'cli', 'main.js'), 0o755);

@@ -2,11 +2,12 @@
 import { chainBytes } from '../../proto/batch.js';
 import { peerSchema } from '../../proto/generated.js';
 import { headerBytes } from '../../proto/limits.js';
+import type * as Wire from '../../proto/peer-wire.js';
 import { bytesToHex, checkLength, hexToBytes, malformed, Schema } from '../../proto/wire.js';
 import type { Item, PeerAppend, PeerMessage } from './peer-messages.js';
 import type { ClusterKey } from '../identity/founding.js';
 import { peerVersions } from '../raft/types.js';
-import type { NodeId, PeerState, Rejection } from '../raft/types.js';
+import type { NodeId, PeerState } from '../raft/types.js';
 
 /** The first message on a connection, from either side: it shows that two nodes mean each other. */
 export interface PeerHello extends PeerState, ClusterKey {
@@ -38,54 +39,11 @@ const fieldNumbers = {
   item: { body: 2 },
 } as const;
 
-interface WireItem {
-  readonly header: Buffer;
-  readonly body?: Buffer;
-}
-
-interface WireAppend {
-  readonly prevOffset: number;
-  readonly prevTerm: number;
-  readonly prevChain: Buffer;
-  readonly commitOffset: number;
-  readonly items: readonly WireItem[];
-}
-
-interface WireRepairReply {
-  readonly id: number;
-  readonly lost: boolean;
-  readonly items: readonly WireItem[];
-}
-
-/** Messages that have the same fields on the wire, under the name of their type. */
-type PlainMessage = Exclude<
-  PeerMessage,
-  { type: 'append' | 'appendReply' | 'readIndexReply' | 'bodies' | 'repairReply' }
->;
-
-type PlainFields = {
-  readonly [Type in PlainMessage['type']]?: Omit<
-    Extract<PlainMessage, { type: Type }>,
-    'type' | 'term'
-  >;
-};
-
-/** One of the optional fields is present: the kind of the message. */
-interface WirePeerMessage extends PlainFields {
-  readonly term: number;
-  readonly hello?: PeerHello;
-  readonly append?: WireAppend;
-  readonly appendReply?: { readonly matchOffset: number; readonly rejection: Rejection | null };
-  readonly readIndexReply?: { readonly id: number; readonly ok: boolean; readonly offset: number };
-  readonly bodies?: { readonly items: readonly WireItem[] };
-  readonly repairReply?: WireRepairReply;
-}
-
 const schema = new Schema(peerSchema, 'loglog.peer.v1');
-const wireMessage = schema.message<WirePeerMessage>('PeerMessage');
-const wireAppend = schema.message<WireAppend>('Append');
-const wireRepairReply = schema.message<WireRepairReply>('RepairReply');
-const wireItem = schema.message<WireItem>('Item');
+const wireMessage = schema.message<Wire.PeerMessage>('PeerMessage');
+const wireAppend = schema.message<Wire.Append>('Append');
+const wireRepairReply = schema.message<Wire.RepairReply>('RepairReply');
+const wireItem = schema.message<Wire.Item>('Item');
 
 export function helloOf(own: PeerIdentity): PeerHello {
   const { clusterId, lineage, nodeId, clientAddress, peerAddress, state } = own;
@@ -132,7 +90,9 @@ export function mismatch(hello: PeerHello, own: PeerIdentity): string | undefine
 }
 
 export function encodePeerHello(hello: PeerHello): Buffer {
-  return wireMessage.encode({ hello });
+  return wireMessage.encode({
+    hello: { ...hello, durableOffset: hello.durableOffset ?? undefined },
+  });
 }
 
 /** Throws INVALID_ARGUMENT if the bytes are anything but a hello. */
@@ -198,7 +158,7 @@ export function decodePeerMessage(bytes: Buffer): PeerMessage {
     throw malformed('the kind of the message is missing, unknown or not allowed here');
   }
   const [type, fields] = plain;
-  return { type, term, ...fields } as PlainMessage;
+  return { type, term, ...fields } as PeerMessage;
 }
 
 function appendHead(append: PeerAppend): Buffer {
@@ -212,7 +172,7 @@ function appendHead(append: PeerAppend): Buffer {
   });
 }
 
-function appendFromWire(term: number, wire: WireAppend): PeerAppend {
+function appendFromWire(term: number, wire: Wire.Append): PeerAppend {
   const { prevChain, items, ...rest } = wire;
   return {
     type: 'append',
@@ -225,7 +185,7 @@ function appendFromWire(term: number, wire: WireAppend): PeerAppend {
   };
 }
 
-function itemFromWire({ header, ...rest }: WireItem): Item {
+function itemFromWire({ header, ...rest }: Wire.Item): Item {
   return { headerBytes: checkLength(header, headerBytes, 'a batch header'), ...rest };
 }
 
