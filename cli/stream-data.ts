@@ -101,6 +101,7 @@ export function tailSubcommand(): Command {
       '--consumer <name>',
       'resume at the position of this consumer if it has one, and save it',
     )
+    .option('-f, --follow', 'wait for new data', true)
     .option('--no-follow', 'stop at the tail')
     .action((path: string, options: TailOptions) =>
       withStreams(options, (streams) => tail(streams, path, options)),
@@ -112,10 +113,14 @@ export function withStreams(
   work: (streams: Streams) => Promise<void>,
 ): Promise<void> {
   return withClient(options, async (client) => {
-    // Loading all streams into this process is the last resort.
-    await using streams = await Streams.open(client, { replica: !(await servesStreams(client)) });
+    await using streams = await openStreams(client);
     await work(streams);
   });
+}
+
+export async function openStreams(client: Client): Promise<Streams> {
+  // Loading all streams into this process is the last resort.
+  return Streams.open(client, { replica: !(await servesStreams(client)) });
 }
 
 async function servesStreams(client: Client): Promise<boolean> {

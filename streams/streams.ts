@@ -1,6 +1,8 @@
 /** Named streams on a log: for application code, and over HTTP with the Durable Streams protocol. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { CallOptions } from '../client/call-scope.js';
+import { internal } from '../client/internal.js';
 import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
@@ -38,7 +40,7 @@ import { openGateway } from './service/open-gateway.js';
 import type { ReducersByPrefix } from './service/reducer.js';
 import { checkedReducers } from './service/reducer.js';
 import { StreamService } from './service/stream-service.js';
-import { createShards, enableShardTiering } from './shards/create-shards.js';
+import { createShards, deleteUnusedShard, enableShardTiering } from './shards/create-shards.js';
 import type { ShardDisks } from './shards/hosted-shards.js';
 import { StreamBackend } from './shards/stream-backend.js';
 import { enableTiering } from './tiering/enable.js';
@@ -125,6 +127,11 @@ const handlerOptionTypes: OptionTypes<HandlerOptions> = {
  * Examples of methods without imports continue with these `streams` and a JSON stream `orders`.
  */
 export class Streams {
+  /** For `loglog logs delete`. */
+  readonly [internal] = {
+    deleteUnusedShard: (name: string, limits: CallOptions = {}): Promise<void> =>
+      deleteUnusedShard(this.#backend.client, this.#service.perform, name, limits),
+  };
   readonly #backend: StreamBackend;
   readonly #service: StreamService;
   readonly #http: HttpContext;

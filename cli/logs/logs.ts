@@ -2,9 +2,11 @@
 import { Command, Option } from 'commander';
 import { createInterface } from 'node:readline';
 import { replicaProblems, unknownLog } from '../../client/catalogue.js';
+import { internal } from '../../client/internal.js';
 import { formatDuration, lacksUnit } from '../../common/parse/duration.js';
 import type { Client, ListLogsReply, LogInfo, LogRetention } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
+import { streamsService } from '../../streams/shards/relay-frames.js';
 import {
   examples,
   parseAge,
@@ -129,11 +131,20 @@ function deleteSubcommand(): Command {
     .addHelpText('after', examples('loglog logs delete clicks'))
     .action((name: string, options: LogsOptions & { readonly yes?: true }) =>
       withClient(options, async (client) => {
-        if (!options.yes) await confirmDeletion(await findLog(client, name, options));
-        await client.logs.delete(name, limitOf(options));
+        const log = await findLog(client, name, options);
+        if (!options.yes) await confirmDeletion(log);
+        if (log.owner === streamsService) await deleteShard(client, name, options);
+        else await client.logs.delete(name, limitOf(options));
         await printResult(options, { deleted: name }, `deleted log ${name}`);
       }),
     );
+}
+
+/** Only the streams know whether a prefix is routed to the log. */
+async function deleteShard(client: Client, name: string, options: LogsOptions): Promise<void> {
+  const { openStreams } = await import('../stream-data.js');
+  await using streams = await openStreams(client);
+  await streams[internal].deleteUnusedShard(name, limitOf(options));
 }
 
 async function confirmDeletion({ name }: LogInfo): Promise<void> {

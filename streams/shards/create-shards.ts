@@ -3,13 +3,14 @@
  * call completes one that was interrupted.
  */
 import { createHash } from 'node:crypto';
+import type { CallOptions } from '../../client/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import { shown } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ListLogsReply } from '../../proto/logs.js';
 import { logsMax, replicasPerNodeMax } from '../../proto/logs.js';
-import { accepted } from '../rejected.js';
+import { accepted, hasStatus, Rejected } from '../rejected.js';
 import type { Perform } from '../service/operations.js';
 import type { Route } from '../stream-command.js';
 import { nameBytesMax } from '../stream-limits.js';
@@ -42,9 +43,35 @@ export async function createShards(
     if (placement.logs.some((log) => log.name === name && log.state !== 'creating')) continue;
     await client[internal].createLog({ name, owner: streamsService, retention });
   }
-  accepted(await perform('record', { op: 'route', route }));
+  await addRoute(perform, route);
   if ((await perform('layout', {})).isTiered) await enableShardTiering(client);
   return [...route.logs];
+}
+
+/** A stream or another route may have taken the prefix while the logs were being created. */
+async function addRoute(perform: Perform, route: Route): Promise<void> {
+  try {
+    accepted(await perform('record', { op: 'route', route }));
+  } catch (error) {
+    if (!hasStatus(error, 409)) throw error;
+    const logs = `${route.logs[0]?.replace(/\d+$/, '')}*`;
+    const remedy = `the logs ${logs} are unused, and can be deleted with 'loglog logs delete'`;
+    throw new Rejected(409, `${error.message}; ${remedy}`);
+  }
+}
+
+/** Deletes a log that an interrupted or rejected `createShards` has left without a route. */
+export async function deleteUnusedShard(
+  client: Client,
+  perform: Perform,
+  name: string,
+  limits: CallOptions,
+): Promise<void> {
+  const { routes } = await perform('layout', {});
+  const route = routes.find(({ logs }) => logs.includes(name));
+  if (route !== undefined)
+    throw rejected(`log ${name} stores streams under '${route.prefix}' and cannot be deleted`);
+  await client[internal].deleteLog(name, streamsService, limits);
 }
 
 /** Does nothing for the client of a named log. */
@@ -95,7 +122,7 @@ async function settledPlacement(client: Client): Promise<ListLogsReply> {
   }
 }
 
-/** Shard logs cannot be deleted, so none is created unless all of them fit. */
+/** No log is created unless all of them fit. */
 function checkCapacity(placement: ListLogsReply, route: Route): void {
   const { logs, nodes, unregistered } = placement;
   const missing = route.logs.filter((name) => !logs.some((log) => log.name === name));

@@ -1,6 +1,7 @@
 /** `loglog streams list`, `append`, `tail` and `shard`. */
 import t from 'tap';
 import { messageLines } from '../../cli/stream-data.js';
+import { internal } from '../../client/internal.js';
 import { Streams } from '../../index.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
 import { fc, runs } from '../harness/seeds.js';
@@ -25,7 +26,7 @@ t.test('JSON lines keep their digits, and a consumer resumes', async (t) => {
 t.test('tail follows a stream until it is closed', async (t) => {
   t.match(await shell.run(['streams', 'append', 'notes', 'a']), { status: 1, stderr: '--create' });
   await shell.lines('streams', 'append', 'notes', '--create', 'text/plain', 'a');
-  const tail = shell.start(['streams', 'tail', 'notes']);
+  const tail = shell.start(['streams', 'tail', 'notes', '-f']);
   t.teardown(() => void tail.kill());
   const result = resultOf(tail);
   await new Printed(tail).match(/^a$/);
@@ -36,10 +37,20 @@ t.test('tail follows a stream until it is closed', async (t) => {
 
 t.test('the commands reach sharded streams through the nodes that serve them', async (t) => {
   await using streams = await Streams.open(node);
-  t.equal((await shell.lines('streams', 'shard', 'chats/', '--logs', '2')).length, 2);
+  const shards = await shell.lines('streams', 'shard', 'chats/', '--logs', '2');
+  t.equal(shards.length, 2);
   await shell.lines('streams', 'append', 'chats/1', '--create', 'text/plain', '--close', 'hi');
   t.has(await streams.inspect('chats/1'), { bytes: 3, closed: true });
   t.same(await shell.lines('streams', 'tail', 'chats/1'), ['hi']);
+
+  t.match(await shell.run(['logs', 'delete', String(shards[0]), '--yes']), {
+    status: 1,
+    stderr: "stores streams under 'chats/'",
+  });
+  await using client = node.client();
+  await client[internal].createLog({ name: 'streams-interrupted', owner: 'streams' });
+  await shell.lines('logs', 'delete', 'streams-interrupted', '--yes');
+  t.equal((await client.logs.list()).logs.length, 2);
 });
 
 t.test('any JSON message is printed as one line', async (t) => {

@@ -95,6 +95,14 @@ test('a stream that is created while its prefix is being sharded stays visible',
   await n2.create('race/1');
   t.equal(await sharding, 'STREAM_CONFLICT');
   t.ok(await n1.inspect('race/1'));
+  const unused = (await admin.logs.list()).logs.find(({ name }) => !logs.includes(name));
+  await n2[internal].deleteUnusedShard(unused?.name ?? '');
+  t.equal(await codeOf(n2[internal].deleteUnusedShard(logOf('c/1'))), 'CHANGE_REJECTED');
+  t.same(
+    (await admin.logs.list()).logs.map(({ name }) => name),
+    logs,
+    'only the log without a route can be deleted',
+  );
 });
 
 test('after a lost reply, only an append with a producer is sent again', async (t) => {
