@@ -28,6 +28,8 @@ export function readinessOf(status: KnownStatus): readonly Check[] {
       ...['leader', 'admitted'].map((name) => ({ name, problem: unknown })),
     ];
   }
+  const { joiningReplicas = 0 } = status;
+  const joining = `replicas of named logs are still rejoining (${joiningReplicas})`;
   return [
     { name: 'log' },
     { name: 'serving' },
@@ -39,6 +41,7 @@ export function readinessOf(status: KnownStatus): readonly Check[] {
         ? 'this node was removed from the cluster'
         : 'the cluster has not admitted this node yet',
     ),
+    ...(joiningReplicas > 0 ? [{ name: 'replicas', problem: joining }] : []),
   ];
 }
 

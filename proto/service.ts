@@ -271,6 +271,8 @@ export interface NodeStatus extends InLineage {
   readonly archive?: ArchiveStatus;
   /** Nodes of version 0.1.0 do not report it. */
   readonly resources?: NodeResources;
+  /** For the default log: the replicas of named logs that have not rejoined since the node started, if any. */
+  readonly joiningReplicas?: number;
 }
 
 /** Of the whole node. Counters cover all its logs since the start; the other fields are sampled every 5 seconds. */

@@ -16,12 +16,12 @@ import type { Directory } from '../identity/directory.js';
 import type { Identity } from '../identity/identity.js';
 import type { HostReport } from '../peers/host-report.js';
 import { PeerLinks } from '../peers/peer-links.js';
-import { findMember, foundedBy } from '../raft/membership.js';
+import { findMember, foundedBy, isCurrent } from '../raft/membership.js';
 import { Members } from './members.js';
 import { openStore, rejoin, warnOfStrangers } from './opening.js';
 import type { LogSettings } from '../settings/log-settings.js';
 import type { PeerMessage } from '../peers/peer-messages.js';
-import { termMax } from '../raft/types.js';
+import { firstIncarnation, termMax } from '../raft/types.js';
 import type { LogSummary, Member, NodeId } from '../raft/types.js';
 import { PeerDonors } from '../repair/donors.js';
 import type { RoleChange } from './replica.js';
@@ -144,6 +144,21 @@ export class Group {
 
   get hasFailed(): boolean {
     return this.#state === 'failed';
+  }
+
+  /** Whether this node is admitted and knows a leader. */
+  get hasJoined(): boolean {
+    const { admitted, role } = this.#parts.replica;
+    return admitted && role.leader !== null;
+  }
+
+  /** Whether the committed state includes the batch that admitted this incarnation. */
+  get hasCopiedAdmission(): boolean {
+    const { nodeId, incarnation } = this.identity;
+    const membership = this.#parts.store.committed.memberships.at(-1);
+    return membership
+      ? isCurrent(membership, nodeId, incarnation)
+      : incarnation === firstIncarnation;
   }
 
   get identity(): Identity {

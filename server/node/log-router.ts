@@ -35,6 +35,11 @@ export function createRouter(host: LogHost): LogRouter {
     relay: async (request, signal, makeRoom) =>
       relays.call(relayedLog(host, request.clusterId), request, signal, makeRoom),
     setServices: (names) => host.setServices(names),
+    async status(request, signal) {
+      const status = await unary.status(request, signal);
+      const joiningReplicas = isNamed(host, request.clusterId) ? 0 : host.joiningReplicas;
+      return joiningReplicas === 0 ? status : { ...status, joiningReplicas };
+    },
     async listLogs({ linearizable, clusterId = '' }, signal) {
       await checkCluster(host, clusterId, signal);
       return host.list(linearizable, signal);

@@ -43,9 +43,14 @@ export class ClusterReports {
       .toSorted((a, b) => b.leading.term - a.leading.term)[0];
   }
 
+  /** Of every log that has a reported replica, sorted. */
+  get keys(): readonly string[] {
+    return [...this.#replicas.keys()].toSorted();
+  }
+
   /** One per log that has a leader, sorted by key. */
   get leaders(): readonly ReportedLeader[] {
-    return [...this.#replicas.keys()].toSorted().flatMap((key) => this.leaderOf(key) ?? []);
+    return this.keys.flatMap((key) => this.leaderOf(key) ?? []);
   }
 
   addressOf(node: NodeId): { readonly address?: string } {

@@ -61,6 +61,11 @@ export class HostedReplica {
     return record.identity?.lineage === running?.group.identity.lineage ? running : undefined;
   }
 
+  /** False once the replica counts toward a quorum of its log, and if it has failed. */
+  get isJoining(): boolean {
+    return this.#failure === undefined && this.running?.group.hasJoined !== true;
+  }
+
   get report(): ReplicaReport | undefined {
     const { key, running, record } = this;
     const name = record?.name ?? this.#label?.name;

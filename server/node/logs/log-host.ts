@@ -28,6 +28,9 @@ const reportDelayMs = 5;
 /** Each upload holds up to one segment in memory. */
 const uploadsMax = 2;
 
+/** After this time since the start, a log without a leader no longer delays the node's readiness. */
+const leaderWaitMsMax = 5000;
+
 export class LogHost {
   readonly defaultLog: Group;
   readonly controller: Controller;
@@ -42,6 +45,9 @@ export class LogHost {
   #services: readonly string[] = [];
   /** From the latest linearizable read. Only this catalogue creates and removes replicas. */
   #current: Catalogue | undefined;
+  #leaderWaitEndMs = Infinity;
+  /** Set when all logs have been joined. Later elections and moves do not affect readiness. */
+  #hasJoined = false;
   #isReading = false;
   #isReportDue = false;
   #isStopping = false;
@@ -95,6 +101,7 @@ export class LogHost {
   /** Joins the cluster. The replicas on disk open in the background, and need no quorum of the default log. */
   start(clientAddress: string, found: readonly ReplicaDirectory[]): void {
     this.#clientAddress = clientAddress;
+    this.#leaderWaitEndMs = this.#context.clock.monotonicMs() + leaderWaitMsMax;
     for (const replica of found) this.#add(replica);
     this.defaultLog.start(clientAddress, {
       report: () => (this.#replicas.size + this.#services.length > 0 ? this.#ownReport : undefined),
@@ -146,6 +153,20 @@ export class LogHost {
 
   reports(): ClusterReports {
     return new ClusterReports(this.defaultLog, this.#ownReport);
+  }
+
+  /** While there are any, stopping another node may cost a named log its quorum. */
+  get joiningReplicas(): number {
+    if (this.#hasJoined) return 0;
+    const { settings, clock } = this.#context;
+    const reports = this.reports();
+    const awaitsLeaders = clock.monotonicMs() < this.#leaderWaitEndMs;
+    const held = heldBy(this.#known, settings.id).map(({ key }) => key);
+    // A node with a new disk is admitted before it has copied the catalogue.
+    const keys = this.defaultLog.hasCopiedAdmission ? held : new Set([...held, ...reports.keys]);
+    return [...keys]
+      .filter((key) => reports.leaderOf(key)?.leading.nodes.includes(settings.id) ?? awaitsLeaders)
+      .filter((key) => this.#replicas.get(key)?.isJoining ?? true).length;
   }
 
   get #ownReport(): HostReport {
@@ -210,6 +231,7 @@ export class LogHost {
     const replicas = [...this.#replicas.values()];
     for (const replica of replicas) replica.review(findRecord(current, replica.key));
     this.#replicaCount = replicas.filter(({ running }) => running !== undefined).length;
+    this.#hasJoined ||= this.defaultLog.hasJoined && this.joiningReplicas === 0;
     this.#followCatalogue();
     this.controller.review();
   }
