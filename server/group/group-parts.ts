@@ -2,7 +2,6 @@
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Metrics } from '../../common/metrics.js';
 import { noMetrics } from '../../common/metrics.js';
-import type { Semaphore } from '../../common/semaphore.js';
 import { Buckets } from '../archive/bucket.js';
 import { deleteDelayMsDefault } from '../archive/cleanup.js';
 import type { OpenStore } from '../archive/object-store.js';
@@ -11,6 +10,7 @@ import { Archiver } from './archiving/archiver.js';
 import { History } from './archiving/history.js';
 import { Assembler } from './assembler.js';
 import { BaseTransfer } from './base-transfer.js';
+import type { Budgets } from './budgets.js';
 import { Capacity } from './capacity.js';
 import { createRaft } from './create-raft.js';
 import { ClusterClock } from './cluster-clock.js';
@@ -43,7 +43,7 @@ import type { Store } from './store.js';
 import { Trimmer } from './trimmer.js';
 import { poolOptions, StagingPool } from './staging-pool.js';
 
-export interface Environment {
+export interface Environment extends Budgets {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly random: RandomSource;
@@ -54,10 +54,6 @@ export interface Environment {
   readonly archiveDeleteDelayMs?: number | undefined;
   readonly onEvent?: OnNodeEvent;
   readonly metrics?: Metrics;
-  /** The logs in this process, which share its memory budgets and disk. */
-  readonly logCount: () => number;
-  /** Limits the archive uploads of all logs in this process. */
-  readonly uploads: Semaphore;
   /** Ends the wait for a repair while the log is being opened. */
   readonly signal?: AbortSignal;
 }
@@ -106,7 +102,7 @@ export class GroupParts {
     { links, donors, members, store, repaired }: Opened,
     handlers: GroupHandlers,
   ) {
-    const { clock, random, processStatus, logCount, metrics = noMetrics } = environment;
+    const { clock, random, processStatus, logCount, coldCache, metrics = noMetrics } = environment;
     this.#logCount = logCount;
     this.#settings = settings;
     this.#clock = clock;
@@ -144,7 +140,7 @@ export class GroupParts {
     const { clusterId, lineage } = directory.identity;
     const buckets = new Buckets(environment.openStore, clusterId);
     const expectsArchive = (): boolean => this.archiver.isExpected;
-    this.history = new History({ store, clock, buckets, expectsArchive });
+    this.history = new History({ store, clock, buckets, coldCache, expectsArchive });
     this.readers = new Readers(store, this.history, clock, onFailed);
     this.scrubber = new Scrubber(store.log, store.repair, clock, { logCount, ...settings });
     const onFetched = (base: LogSummary) => this.replica.step({ type: 'baseFetched', base });

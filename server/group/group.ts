@@ -10,7 +10,7 @@
 import type { Clock, Timer } from '../../common/clock.js';
 import { noMetrics } from '../../common/metrics.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
-import { electionTicks } from './create-raft.js';
+import type { Budgets } from './budgets.js';
 import { exportFsyncs } from './group-metrics.js';
 import type { Directory } from '../identity/directory.js';
 import type { Identity } from '../identity/identity.js';
@@ -30,9 +30,6 @@ import type { Service } from './node-service.js';
 import type { Place } from '../log/scan.js';
 import type { Environment, GroupHandlers, Opened } from './group-parts.js';
 import { GroupParts } from './group-parts.js';
-
-/** Between two looks at what has expired, and two messages that tell the time. */
-const choresIntervalMs = 1000;
 
 /** How long a node that stops waits for another one to take over. */
 const handoverMsMax = 2000;
@@ -59,6 +56,7 @@ export class Group {
   readonly failed: Promise<LogLogError>;
   readonly #settings: LogSettings;
   readonly #clock: Clock;
+  readonly #timers: Pick<Budgets, 'ticks' | 'chores'>;
   readonly #directory: Directory;
   readonly #parts: GroupParts;
   readonly #onEvent: OnNodeEvent;
@@ -117,6 +115,7 @@ export class Group {
     this.#settings = settings;
     this.#onEvent = environment.onEvent ?? (() => undefined);
     this.#clock = environment.clock;
+    this.#timers = environment;
     this.#directory = directory;
     this.failed = new Promise((resolve) => (this.#reportFailure = resolve));
     this.#parts = new GroupParts(settings, directory, environment, opened, this.#handlers());
@@ -209,10 +208,10 @@ export class Group {
       state: () => this.#directory.peerState(this.#parts.store.durableOffset),
     });
     this.#dial();
-    this.#parts.replica.start(this.#settings.electionTimeoutMs / electionTicks);
+    this.#parts.replica.start(this.#timers.ticks);
     this.#parts.scrubber.start();
     this.#measure();
-    this.#doChores();
+    this.#chores = this.#timers.chores.subscribe(() => this.#doChores());
   }
 
   /** Hands leadership over, ends all calls and streams, and syncs the log. */
@@ -423,16 +422,13 @@ export class Group {
   }
 
   #doChores(): void {
-    this.#chores = this.#clock.after(choresIntervalMs, () => {
-      this.#parts.pool.expire();
-      this.#dial();
-      this.#parts.bases.expire();
-      this.#parts.archiver.tick();
-      this.#parts.retention.look();
-      this.#measure();
-      this.#host?.onTick();
-      this.#doChores();
-    });
+    this.#parts.pool.expire();
+    this.#dial();
+    this.#parts.bases.expire();
+    this.#parts.archiver.tick();
+    this.#parts.retention.look();
+    this.#measure();
+    this.#host?.onTick();
   }
 }
 

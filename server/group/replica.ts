@@ -5,6 +5,7 @@
 import type { Batch, BatchKind } from '../../proto/batch.js';
 import { buildBatch } from '../../proto/batch.js';
 import type { Clock, Timer } from '../../common/clock.js';
+import type { Metronome } from '../../common/metronome.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { HardState } from '../identity/hard-state.js';
 import type { Logger } from '../../common/logger.js';
@@ -137,11 +138,8 @@ export class Replica {
       .filter((id) => this.membership.voters.includes(id));
   }
 
-  start(tickMs: number): void {
-    this.#ticker = this.#clock.after(tickMs, () => {
-      this.step({ type: 'tick' });
-      if (this.#state !== 'stopped') this.start(tickMs);
-    });
+  start(ticks: Metronome): void {
+    this.#ticker = ticks.subscribe(() => this.step({ type: 'tick' }));
   }
 
   /** An append of a leader, of which this node has every body. */

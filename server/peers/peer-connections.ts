@@ -10,6 +10,7 @@ import { type RawData, WebSocket, WebSocketServer } from 'ws';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import type { Histogram } from '../../common/metrics.js';
+import type { Metronome } from '../../common/metronome.js';
 import { assert } from '../../proto/errors.js';
 import type { NodeCertificates } from '../identity/node-certificates.js';
 import type { NodeId } from '../raft/types.js';
@@ -29,6 +30,8 @@ export interface ConnectionOptions extends PeerIdentity {
   /** The other nodes at first, and where they listen as `host:port`. */
   readonly peers: ReadonlyMap<NodeId, string>;
   readonly clock: Clock;
+  /** Runs every `pingIntervalMs`, for the connections of all logs. */
+  readonly pings: Metronome;
   readonly random: RandomSource;
   readonly logger: Logger;
   /** Without them, the nodes trust whoever connects. */
@@ -56,7 +59,7 @@ export const rivalCloseCode = 4002;
 /** A close frame has room for 123 bytes of reason; cutting may leave one character of 3 bytes. */
 const reasonBytesMax = 120;
 
-const pingIntervalMs = 500;
+export const pingIntervalMs = 500;
 /** Intervals without a single byte after which a connection is closed: two seconds. */
 const silentIntervalsMax = 4;
 
@@ -134,9 +137,9 @@ export class PeerAcceptor {
   #accept(websocket: WebSocket, request: IncomingMessage): void {
     const { clock, logger } = this.#options;
     websocket.on('error', (error) => logger.debug({ err: error }, 'a peer connection failed'));
-    // The dialler's pings are enough, and pings are half the traffic of an idle replica.
-    const isNamedLog = this.#options.path !== undefined;
-    watchLiveness(websocket, request.socket, clock, isNamedLog ? null : undefined);
+    closeWhenSilent(websocket, request.socket, this.#options);
+    // For a named log the dialler's pings are enough, and pings are half the traffic of an idle replica.
+    if (this.#options.path === undefined) pingRegularly(websocket, this.#options);
     const timer = clock.after(handshakeMsMax, () => websocket.terminate());
     websocket.once('close', () => timer.cancel());
     websocket.once('message', (data) => {
@@ -222,30 +225,31 @@ export function remoteEnd({ remoteAddress, remotePort }: Socket): string {
 }
 
 /**
- * Pings the other side, which does the same, and closes the connection when nothing comes. It
- * counts bytes rather than messages, since a large message may take long; and intervals rather than
- * time, since a process that was paused finds its time gone and the bytes still in the socket. If
- * `onRoundTrip` is null, it only listens.
+ * Closes the connection when nothing comes; either side's pings keep it open. It counts bytes rather than
+ * messages, since a large message may take long; and intervals rather than time, since a process that was
+ * paused finds its time gone and the bytes still in the socket.
  */
-export function watchLiveness(
+export function closeWhenSilent(
   websocket: WebSocket,
   socket: Socket,
-  clock: Clock,
-  onRoundTrip: ((durationMs: number) => void) | null = () => undefined,
+  { pings }: ConnectionOptions,
 ): void {
-  let bytesRead = socket.bytesRead;
+  let bytesRead: number | undefined;
   let silentIntervals = 0;
-  const check = () => {
+  const timer = pings.subscribe(() => {
     silentIntervals = socket.bytesRead === bytesRead ? silentIntervals + 1 : 0;
     bytesRead = socket.bytesRead;
-    if (silentIntervals === silentIntervalsMax) {
-      websocket.terminate();
-      return;
-    }
-    if (onRoundTrip !== null) websocket.ping(String(clock.monotonicMs()));
-    timer = clock.after(pingIntervalMs, check);
-  };
-  let timer = clock.after(pingIntervalMs, check);
+    if (silentIntervals === silentIntervalsMax) websocket.terminate();
+  });
+  websocket.once('close', () => timer.cancel());
+}
+
+export function pingRegularly(
+  websocket: WebSocket,
+  { pings, clock }: ConnectionOptions,
+  onRoundTrip?: (durationMs: number) => void,
+): void {
+  const timer = pings.subscribe(() => websocket.ping(String(clock.monotonicMs())));
   websocket.once('close', () => timer.cancel());
   websocket.on('pong', (sent: Buffer) => {
     const durationMs = clock.monotonicMs() - Number(sent.toString('latin1'));

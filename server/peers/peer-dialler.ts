@@ -13,12 +13,13 @@ import {
 } from './peer-codec.js';
 import type { ConnectionOptions } from './peer-connections.js';
 import {
+  closeWhenSilent,
   decoded,
   handshakeMsMax,
+  pingRegularly,
   rejectedCloseCode,
   rivalCloseCode,
   unproven,
-  watchLiveness,
 } from './peer-connections.js';
 import type { PeerHandlers, PeerMessage } from './peer-messages.js';
 
@@ -135,7 +136,8 @@ export class PeerDialler {
       end('absence', statusCode === 503 ? 'it is still starting' : `HTTP status ${statusCode}`),
     );
     websocket.once('upgrade', ({ socket }) => {
-      watchLiveness(websocket, socket, clock, (durationMs) =>
+      closeWhenSilent(websocket, socket, this.#options);
+      pingRegularly(websocket, this.#options, (durationMs) =>
         roundTrips.observe(durationMs, this.#peer),
       );
       const wrong = unproven(this.#peer, socket, certificates);

@@ -2,13 +2,14 @@
 import type { ListenAddress } from '../../common/listen.js';
 import type { Histogram, Metrics } from '../../common/metrics.js';
 import { noMetrics } from '../../common/metrics.js';
+import { Metronome } from '../../common/metronome.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { ClusterAnswer } from '../identity/bootstrap.js';
 import { foundingVersion } from '../raft/types.js';
 import type { NodeId, PeerState } from '../raft/types.js';
 import type { PeerHello } from './peer-codec.js';
 import type { ConnectionOptions } from './peer-connections.js';
-import { PeerAcceptor } from './peer-connections.js';
+import { PeerAcceptor, pingIntervalMs } from './peer-connections.js';
 import { PeerDialler } from './peer-dialler.js';
 import { logsPath, PeerListener } from './peer-listener.js';
 import type { PeerHandlers, PeerMessage, PeerTransport } from './peer-messages.js';
@@ -16,7 +17,7 @@ import { isDialable } from './peer-messages.js';
 
 export interface WebSocketPeersOptions extends Omit<
   ConnectionOptions,
-  'clusterId' | 'lineage' | 'state' | 'clusterVersion' | 'roundTrips'
+  'clusterId' | 'lineage' | 'state' | 'clusterVersion' | 'roundTrips' | 'pings'
 > {
   readonly metrics?: Metrics;
   readonly listen: ListenAddress;
@@ -31,7 +32,7 @@ export class WebSocketPeers implements PeerTransport {
   /** `host:port`, as really bound. */
   readonly address: string;
   readonly #listener: PeerListener;
-  readonly #options: WebSocketPeersOptions;
+  readonly #options: WebSocketPeersOptions & Pick<ConnectionOptions, 'pings'>;
   readonly #roundTrips: Histogram;
   #acceptor: PeerAcceptor | undefined;
   readonly #diallers = new Map<NodeId, PeerDialler>();
@@ -42,7 +43,10 @@ export class WebSocketPeers implements PeerTransport {
     throw new Error('the transport has not started');
   };
 
-  private constructor(listener: PeerListener, options: WebSocketPeersOptions) {
+  private constructor(
+    listener: PeerListener,
+    options: WebSocketPeersOptions & Pick<ConnectionOptions, 'pings'>,
+  ) {
     this.address = listener.address;
     this.#listener = listener;
     this.#options = options;
@@ -71,7 +75,8 @@ export class WebSocketPeers implements PeerTransport {
         `address of ${id} in peers must be host:port, got '${address}'`,
       );
     }
-    return new WebSocketPeers(await PeerListener.listen(options), options);
+    const pings = new Metronome(options.clock, pingIntervalMs);
+    return new WebSocketPeers(await PeerListener.listen(options), { ...options, pings });
   }
 
   /** The transport of a named log, on the same port. Close it before this one. */

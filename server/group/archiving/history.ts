@@ -9,6 +9,7 @@ import type { Clock } from '../../../common/clock.js';
 import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import type { Buckets } from '../../archive/bucket.js';
 import { downloadBase } from '../../archive/bucket.js';
+import type { ColdCache } from '../../archive/cold-cache.js';
 import { ColdReader } from '../../archive/cold-reader.js';
 import type { RunSource } from '../../archive/verified-run.js';
 import { encodeBase, readBase } from '../../log/base.js';
@@ -22,6 +23,7 @@ export interface HistoryParts {
   readonly store: Store;
   readonly clock: Clock;
   readonly buckets: Buckets;
+  readonly coldCache: ColdCache;
   /** Whether anything other than the committed state indicates an archive. */
   readonly expectsArchive: () => boolean;
 }
@@ -91,7 +93,7 @@ export class History {
   }
 
   expire(): void {
-    this.#cold?.expire();
+    this.#parts.coldCache.expire();
   }
 
   stop(): void {
@@ -111,7 +113,7 @@ export class History {
   }
 
   async #coldReader(): Promise<ColdReader> {
-    const { store, clock, buckets } = this.#parts;
+    const { store, coldCache, buckets } = this.#parts;
     const { archive } = store.committed;
     if (archive === null) {
       const reason = 'this node has not yet learned whether older entries are archived or trimmed';
@@ -122,7 +124,7 @@ export class History {
       this.#cold?.bucket.store !== bucket.store ||
       this.#cold.bucket.names.lineage !== archive.lineage
     ) {
-      this.#cold = new ColdReader(bucket, clock, store.files.format.segmentBytesMax);
+      this.#cold = new ColdReader(bucket, coldCache, store.files.format.segmentBytesMax);
     }
     return this.#cold;
   }

@@ -1,8 +1,8 @@
 /** All logs of one node: the default log, and the replicas that the catalogue places here. */
-import { Semaphore } from '../../../common/semaphore.js';
-import { LogLogError } from '../../../proto/errors.js';
+import type { LogLogError } from '../../../proto/errors.js';
 import type { ListLogsReply } from '../../../proto/logs.js';
-import { logsMax } from '../../../proto/logs.js';
+import type { Budgets } from '../../group/budgets.js';
+import { createBudgets } from '../../group/budgets.js';
 import type { Environment } from '../../group/group-parts.js';
 import { Group } from '../../group/group.js';
 import type { Directory } from '../../identity/directory.js';
@@ -20,13 +20,10 @@ import { Controller } from './controller.js';
 import type { HostContext } from './hosted-replica.js';
 import { HostedReplica, isBootstrapper } from './hosted-replica.js';
 import { nextTransfer } from './leader-balance.js';
-import type { Budgets, HostEnvironment, RunningReplica } from './running-replica.js';
+import type { HostEnvironment, RunningReplica } from './running-replica.js';
 
 /** Changes within this time share one report. */
 const reportDelayMs = 5;
-
-/** Each upload holds up to one segment in memory. */
-const uploadsMax = 2;
 
 /** After this time since the start, a log without a leader no longer delays the node's readiness. */
 const leaderWaitMsMax = 5000;
@@ -58,14 +55,7 @@ export class LogHost {
     directory: Directory,
     environment: HostEnvironment & Omit<Environment, keyof Budgets>,
   ): Promise<LogHost> {
-    const budgets: Budgets = {
-      logCount: () => host.#replicaCount + 1,
-      uploads: new Semaphore(
-        uploadsMax,
-        logsMax,
-        () => new LogLogError('UNAVAILABLE', 'too many uploads are waiting'),
-      ),
-    };
+    const budgets = createBudgets(environment.clock, settings, () => host.#replicaCount + 1);
     const defaultLog = await Group.open(settings, directory, { ...environment, ...budgets });
     const host: LogHost = new LogHost(settings, defaultLog, { ...environment, ...budgets });
     return host;

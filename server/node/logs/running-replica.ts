@@ -4,6 +4,7 @@ import type { Metrics } from '../../../common/metrics.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { LogRetention } from '../../../proto/logs.js';
 import { fencedDisk } from '../../disk/fenced-disk.js';
+import type { Budgets } from '../../group/budgets.js';
 import type { Environment } from '../../group/group-parts.js';
 import { Group } from '../../group/group.js';
 import type { ClusterAnswer, Neighbours } from '../../identity/bootstrap.js';
@@ -46,9 +47,6 @@ export interface HostEnvironment extends Pick<
 > {
   readonly resourcesFor: (link: LogLink) => LogResources;
 }
-
-/** What the logs of a node share. */
-export type Budgets = Pick<Environment, 'logCount' | 'uploads'>;
 
 export interface ReplicaContext extends HostEnvironment, Budgets, MoverParts {
   /** Those of the default log. */
