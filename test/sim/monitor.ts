@@ -28,6 +28,8 @@ interface Watched {
   service: LogLogService | undefined;
   status: NodeStatus | undefined;
   trust: Trust;
+  /** Of the last status, also after its process has ended. */
+  incarnation: number | undefined;
 }
 
 /**
@@ -57,6 +59,8 @@ export class Monitor {
   readonly #emptyLog: () => DiskLog;
   readonly #leaders = new TermLeaders();
   #leaderTerm = 0;
+  /** The highest offset at which the local log of any node has begun. */
+  #removedOffset = 0;
   readonly #matching = new LogMatching();
   readonly #committed: CommittedLog;
   readonly #watches = new Set<Watch>();
@@ -75,6 +79,7 @@ export class Monitor {
       service: undefined,
       status: undefined,
       trust: 'whole',
+      incarnation: undefined,
     }));
   }
 
@@ -204,6 +209,8 @@ export class Monitor {
     this.onStatus?.(status);
     this.#checkStaging(node, status);
     if (!isSame) this.#check(watched, status, before);
+    watched.incarnation = status.incarnation;
+    this.#removedOffset = Math.max(this.#removedOffset, localOffsetOf(status));
   }
 
   #check(watched: Watched, status: NodeStatus, before: NodeStatus | undefined): void {
@@ -218,9 +225,14 @@ export class Monitor {
     this.#wake(watched.index, Math.min(status.commitOffset, status.durableOffset));
   }
 
-  /** A restarted node still has all that it ever said was durable. */
-  #checkStart({ node, log, trust }: Watched, status: NodeStatus): void {
+  /**
+   * A restarted node still has all that it ever said was durable. Corruption in a part that its peers have trimmed or
+   * evicted cannot be repaired, so the node may truncate its log there, but only as a new incarnation.
+   */
+  #checkStart({ node, log, trust, incarnation }: Watched, status: NodeStatus): void {
     if (trust === 'forgetful' || status.durableOffset >= log.end) return;
+    const isIrreparable = trust === 'corrupt' && status.durableOffset < this.#removedOffset;
+    if (isIrreparable && status.incarnation !== incarnation) return;
     this.report(`${node.id} restarts with ${status.durableOffset}, and had ${log.end}`);
   }
 

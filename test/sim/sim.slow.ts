@@ -10,10 +10,13 @@ import { explain } from './failure.js';
 /** The session request of a killed producer arrives after that of its successor. */
 const delayedSessionSeed = 659_592_223;
 
+/** A removed node has corruption in a segment that the members have evicted since. */
+const evictedCorruptionSeed = 217_475_886;
+
 /** One takes two to three seconds of a core. */
 const plans = [
   { mode: 'survive', tried: [delayedSessionSeed, ...seeds(30, 30)] },
-  { mode: 'halt', tried: seeds(15, 15) },
+  { mode: 'halt', tried: [evictedCorruptionSeed, ...seeds(15, 15)] },
 ] as const;
 
 for (const { mode, tried } of plans) {
