@@ -88,7 +88,11 @@ export class Forwarder {
   }
 
   async #choose(log: string | undefined, failed: string | undefined): Promise<string> {
-    const nodes = hostsOf(await this.#recentPlacement(), log);
+    const placement = await this.#recentPlacement();
+    // The placement may be outdated. A linearizable lookup fails at once if the permission is missing.
+    if (log !== undefined && !placement.logs.some(({ name }) => name === log))
+      await this.#client.log(log).ready({ timeoutMs: attemptMs, signal: this.#closing });
+    const nodes = hostsOf(placement, log);
     const chosen = this.#chosen.get(log);
     if (chosen !== undefined && nodes.includes(chosen)) return chosen;
     const { random } = this.#client.environment;
@@ -129,12 +133,7 @@ export function hostsOf({ logs, nodes }: ListLogsReply, log: string | undefined)
       .map(({ id }) => id);
   }
   const info = logs.find(({ name }) => name === log);
-  if (info === undefined) {
-    throw new LogLogError(
-      'UNAVAILABLE',
-      `log ${log} is not listed; check that this client has permission for it`,
-    );
-  }
+  if (info === undefined) throw new LogLogError('UNAVAILABLE', `log ${log} is not listed yet`);
   const running = info.replicas.filter((replica) => replica.running);
   return (running.length > 0 ? running : info.replicas).map(({ node }) => node);
 }

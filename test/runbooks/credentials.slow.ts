@@ -6,35 +6,10 @@ import t from 'tap';
 import { connect } from '../../index.js';
 import { audience, issuer, TestIssuer } from '../access/access-fixture.js';
 import { Printed, Shell } from '../cli/shell.js';
-import type { CertificateFiles } from '../harness/certificates.js';
 import { serialNumberAt, serialNumberIn } from '../harness/certificates.js';
 import { until } from '../harness/embedded-cluster.js';
-import { Deployment } from './deployment.js';
-
-function filesOf(site: Deployment, name: string): CertificateFiles {
-  return {
-    cert: site.path(`certs/${name}.pem`),
-    key: site.path(`certs/${name}-key.pem`),
-    ca: site.path('certs/ca.pem'),
-  };
-}
-
-function issueAll({ ids }: Deployment, flags = ''): string {
-  return `for id in ${ids.join(' ')}; do loglog certs node $id 127.0.0.1 ${flags}; done; loglog certs client app ${flags}`;
-}
-
-async function planWithTls(t: Test, count: number): Promise<Deployment> {
-  const site = await Deployment.plan(t, count);
-  await site.run(`loglog certs ca orders; ${issueAll(site)}`);
-  for (const id of site.ids) {
-    const { flags, streamsAddress: streams } = site.node(id);
-    const { cert, key, ca } = filesOf(site, id);
-    Object.assign(flags, { 'tls-cert': cert, 'tls-key': key, 'tls-ca': ca, streams });
-  }
-  const { cert, key, ca } = filesOf(site, 'app');
-  Object.assign(site.variables, { LOGLOG_TLS_CERT: cert, LOGLOG_TLS_KEY: key, LOGLOG_TLS_CA: ca });
-  return site;
-}
+import type { Deployment } from './deployment.js';
+import { filesOf, issueAll, planWithTls } from './tls-deployment.js';
 
 /** The serial numbers on the client, peer, metrics and streams ports. */
 function presentedBy(site: Deployment, id: string): Promise<string[]> {
