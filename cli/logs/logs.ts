@@ -6,7 +6,6 @@ import { internal } from '../../client/internal.js';
 import { formatDuration, lacksUnit } from '../../common/parse/duration.js';
 import type { Client, ListLogsReply, LogInfo, LogRetention } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
-import { streamsService } from '../../streams/shards/relay-frames.js';
 import {
   examples,
   parseAge,
@@ -133,7 +132,7 @@ function deleteSubcommand(): Command {
       withClient(options, async (client) => {
         const log = await findLog(client, name, options);
         if (!options.yes) await confirmDeletion(log);
-        if (log.owner === streamsService) await deleteShard(client, name, options);
+        if (log.owner === 'streams') await deleteShard(client, name, options);
         else await client.logs.delete(name, limitOf(options));
         await printResult(options, { deleted: name }, `deleted log ${name}`);
       }),
