@@ -57,7 +57,8 @@ export class MemoryObjectStore implements ObjectStore {
       const stored = this.objects.get(name);
       if (stored === undefined) return undefined;
       const { position, length } = range ?? { position: 0, length: stored.length };
-      const bytes = Buffer.from(stored.subarray(position, position + length));
+      const part = stored.subarray(position, position + length);
+      const bytes = range?.into?.subarray(0, part.copy(range.into)) ?? Buffer.from(part);
       if (bytes.length > 0 && this.#draws('corruptBody')) {
         const at = below(bytes.length, this.#random);
         bytes[at] = bytes.readUInt8(at) ^ (1 << below(8, this.#random));

@@ -13,8 +13,14 @@ const unusedMsMax = 10_000;
 /** A reader that pauses for longer loses its read-ahead to another reader. */
 const pauseMsMax = 500;
 
+/**
+ * The size of a read-ahead, and of the buffers that are reused for it. A range lives long enough to reach the old
+ * generation of the heap, so new buffers would cause a full garbage collection for every 64 MiB read.
+ */
+export const aheadRangeBytes = 4 * 2 ** 20;
+
 /** Whole batches of one segment. They are verified page by page. */
-export interface ColdRange {
+export interface ColdExtent {
   /** Identifies the log, lineage and store that the offsets refer to. */
   readonly source: object;
   readonly segment: ColdSegment;
@@ -22,9 +28,15 @@ export interface ColdRange {
   readonly to: number;
   /** Shared by adjacent ranges. `origin` is where the first of them began. */
   readonly sequence: { readonly origin: number };
+}
+
+export interface ColdRange extends ColdExtent {
+  /** Valid only between `acquire` and `release`. */
   readonly bytes: Promise<Buffer>;
+  readonly reusable: Buffer | undefined;
   isLoading: boolean;
   isRead: boolean;
+  readerCount: number;
   usedMs: number;
 }
 
@@ -46,25 +58,28 @@ export class ColdCache {
     );
   }
 
-  /** Drops the least recently read ranges first, and read-ahead last. False while downloads occupy the memory. */
-  reserve(bytes: number): boolean {
-    let excess = bytesOf(this.#ranges) + bytes - coldBytesMax;
-    const idle = this.#ranges
-      .filter(({ isLoading }) => !isLoading)
-      .sort((a, b) => Number(b.isRead) - Number(a.isRead) || a.usedMs - b.usedMs);
-    for (const range of idle) {
-      if (excess <= 0) break;
-      this.drop(range);
-      excess -= range.to - range.from;
-    }
-    return excess <= 0 || this.#ranges.length === 0;
-  }
-
-  /** Adds a download that has just started, after `reserve`. */
-  add(download: Omit<ColdRange, 'isLoading' | 'isRead' | 'usedMs'>): ColdRange {
-    const range: ColdRange = { isLoading: true, isRead: false, usedMs: 0, ...download };
+  /** Starts a download. Undefined while others occupy the memory. */
+  start(extent: ColdExtent, download: (into?: Buffer) => Promise<Buffer>): ColdRange | undefined {
+    const length = extent.to - extent.from;
+    const isReusable = length > aheadRangeBytes / 2 && length <= aheadRangeBytes;
+    const dropped = this.#reserve(isReusable ? aheadRangeBytes : length);
+    if (dropped === undefined) return undefined;
+    const spare = dropped.find(({ reusable, readerCount }) => reusable && readerCount === 0);
+    const reusable = isReusable
+      ? (spare?.reusable ?? Buffer.allocUnsafeSlow(aheadRangeBytes))
+      : undefined;
+    const bytes = download(reusable);
+    const range = {
+      bytes,
+      reusable,
+      isLoading: true,
+      isRead: false,
+      readerCount: 0,
+      usedMs: 0,
+      ...extent,
+    };
     this.#ranges.push(range);
-    range.bytes.then(
+    bytes.then(
       () => {
         range.isLoading = false;
         range.usedMs = this.#clock.monotonicMs();
@@ -74,9 +89,15 @@ export class ColdCache {
     return range;
   }
 
-  markRead(range: ColdRange): void {
+  /** Call it in the same turn as `find` or `start`. */
+  acquire(range: ColdRange): void {
+    range.readerCount += 1;
     range.isRead = true;
     range.usedMs = this.#clock.monotonicMs();
+  }
+
+  release(range: ColdRange): void {
+    range.readerCount -= 1;
   }
 
   /** Resolves when any download has succeeded or failed. */
@@ -100,6 +121,22 @@ export class ColdCache {
     this.#ranges = this.#usedWithin(unusedMsMax);
   }
 
+  /** Drops the least recently read ranges first, and read-ahead last. Returns them, if that freed enough. */
+  #reserve(bytes: number): ColdRange[] | undefined {
+    let excess = bytesOf(this.#ranges) + bytes - coldBytesMax;
+    const idle = this.#ranges
+      .filter(({ isLoading }) => !isLoading)
+      .sort((a, b) => Number(b.isRead) - Number(a.isRead) || a.usedMs - b.usedMs);
+    const dropped: ColdRange[] = [];
+    for (const range of idle) {
+      if (excess <= 0) break;
+      this.drop(range);
+      dropped.push(range);
+      excess -= bytesOf([range]);
+    }
+    return excess <= 0 || this.#ranges.length === 0 ? dropped : undefined;
+  }
+
   #usedWithin(durationMs: number): ColdRange[] {
     const oldestMs = this.#clock.monotonicMs() - durationMs;
     return this.#ranges.filter(({ isLoading, usedMs }) => isLoading || usedMs > oldestMs);
@@ -107,5 +144,5 @@ export class ColdCache {
 }
 
 function bytesOf(ranges: readonly ColdRange[]): number {
-  return ranges.reduce((sum, { from, to }) => sum + to - from, 0);
+  return ranges.reduce((sum, { from, to, reusable }) => sum + (reusable?.length ?? to - from), 0);
 }

@@ -12,11 +12,10 @@ import { findBatch } from '../log/segment-index.js';
 import type { Bucket } from './bucket.js';
 import { download, retryIfCorrupt } from './bucket.js';
 import type { ColdCache, ColdRange } from './cold-cache.js';
-import { aheadBytesMax } from './cold-cache.js';
+import { aheadBytesMax, aheadRangeBytes } from './cold-cache.js';
 import type { ColdSegment } from './cold-segments.js';
 import { ColdSegments, inArchive } from './cold-segments.js';
 
-const aheadRangeBytes = 4 * 2 ** 20;
 const aheadRangesMax = 8;
 
 /** Read-ahead starts after this many consecutive bytes. */
@@ -39,29 +38,43 @@ export class ColdReader {
   /** Like `Log.read`. Everything before `below` must be archived. Throws UNAVAILABLE and DATA_CORRUPT. */
   read(offset: number, limit: number, below: number): Promise<Page> {
     return retryIfCorrupt(async () => {
-      const range = this.#cache.find(this, offset) ?? (await this.#fetch(offset, limit));
-      const isFirstRead = !range.isRead;
-      this.#cache.markRead(range);
-      // The reader that needs those bytes requests them again, and gets the error.
-      if (isFirstRead && limit >= sequentialLimitMin)
-        this.#readAhead(range, below).catch(() => undefined);
-      const bytes = await range.bytes;
+      const range = await this.#acquire(offset, limit, below);
       try {
-        return await pageOf(range, bytes, offset, limit, below);
-      } catch (error) {
-        this.#cache.drop(range);
-        this.#segments.forget();
-        throw inArchive(this.bucket, asLogLogError(error));
+        return await this.#verifiedPage(range, offset, limit, below);
+      } finally {
+        this.#cache.release(range);
       }
     });
   }
 
-  async #fetch(offset: number, limit: number): Promise<ColdRange> {
-    const segment = await this.#segments.find(offset);
-    for (;;) {
-      const range = this.#cache.find(this, offset) ?? this.#start(segment, offset, limit);
-      if (range !== undefined) return range;
-      await this.#cache.downloadEnded();
+  async #acquire(offset: number, limit: number, below: number): Promise<ColdRange> {
+    let range = this.#cache.find(this, offset);
+    while (range === undefined) {
+      const segment = await this.#segments.find(offset);
+      range = this.#cache.find(this, offset) ?? this.#start(segment, offset, limit);
+      if (range === undefined) await this.#cache.downloadEnded();
+    }
+    const isFirstRead = !range.isRead;
+    this.#cache.acquire(range);
+    // The reader that needs those bytes requests them again, and gets the error.
+    if (isFirstRead && limit >= sequentialLimitMin)
+      this.#readAhead(range, below).catch(() => undefined);
+    return range;
+  }
+
+  async #verifiedPage(
+    range: ColdRange,
+    offset: number,
+    limit: number,
+    below: number,
+  ): Promise<Page> {
+    const bytes = await range.bytes;
+    try {
+      return await pageOf(range, bytes, offset, limit, below);
+    } catch (error) {
+      this.#cache.drop(range);
+      this.#segments.forget();
+      throw inArchive(this.bucket, asLogLogError(error));
     }
   }
 
@@ -86,14 +99,14 @@ export class ColdReader {
     const wantedEnd = offset + limit >= end ? end : index.startBefore(offset + limit);
     const to = Math.max(wantedEnd, index.startAfter(offset) ?? end);
     const sequence = this.#cache.find(this, from - 1)?.sequence ?? { origin: from };
-    if (!this.#cache.reserve(to - from)) return undefined;
     const position = positionOf(segment.offset, from);
-    const bytes = download(this.bucket, name, { position, length: to - from });
-    return this.#cache.add({ source: this, segment, from, to, sequence, bytes });
+    return this.#cache.start({ source: this, segment, from, to, sequence }, (into) =>
+      download(this.bucket, name, { position, length: to - from, into }),
+    );
   }
 }
 
-/** The page is a copy, so that a slow client does not keep the whole range in memory. */
+/** The page is a copy, because the memory of the range is reused. */
 async function pageOf(
   { segment, from, to }: ColdRange,
   bytes: Buffer,

@@ -10,6 +10,8 @@ export interface ByteRange {
   readonly position: number;
   /** At least 1. */
   readonly length: number;
+  /** Memory for the result, of at least `length` bytes. After a failure, the store may still write to it. */
+  readonly into?: Buffer | undefined;
 }
 
 /**

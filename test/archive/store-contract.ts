@@ -19,6 +19,9 @@ export async function testContract(t: Test, store: ObjectStore): Promise<void> {
   t.equal(String(await store.get('a-b/copy')), 'hello world');
   t.equal(String(await store.get('a/empty')), '');
   t.same([await range(4, 3), await range(6, 100), await range(20, 1)], ['o w', 'world', '']);
+  const into = Buffer.alloc(8, '.');
+  t.equal(String(await store.get('a/log/1', { position: 6, length: 7, into })), 'world');
+  t.equal(String(into), 'world...');
   t.same(await names(''), ['a-b/copy 11', 'a/empty 0', 'a/log/1 11']);
   t.same(await names('a/'), ['a/empty 0', 'a/log/1 11']);
   t.same(await names('a/l'), ['a/log/1 11']);

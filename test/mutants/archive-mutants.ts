@@ -36,6 +36,11 @@ export const archiveMutations: readonly Mutation[] = [
     'committed.archive !== null',
     'History',
   ]),
+  breaks(archived, 'reuse-while-read', 'downloads into a range that is being read', [
+    'reusable && readerCount === 0',
+    'reusable',
+    'ColdCache',
+  ]),
   breaks(archived, 'parent-not-copied', 'starts a lineage without its evicted part', [
     'if (target.firstMissing(from, to) === undefined) return;',
     'return;',

@@ -84,13 +84,18 @@ export const areas: readonly Area[] = [
     name: 'archive',
     mutations: archiveMutations,
     isCore: false,
-    tests: ['archive/eviction.test.js', 'archive/uploading.test.js'],
+    tests: ['archive/eviction.test.js', 'archive/uploading.test.js', 'archive/cold-cache.test.js'],
   },
   {
     name: 'named-logs',
     mutations: namedLogMutations,
     isCore: false,
-    tests: ['logs/disasters.test.js', 'logs/catalogue.test.js', 'logs/moves.test.js'],
+    tests: [
+      'logs/disasters.test.js',
+      'logs/catalogue.test.js',
+      'logs/moves.test.js',
+      'logs/readiness.test.js',
+    ],
   },
   {
     name: 'uploads',

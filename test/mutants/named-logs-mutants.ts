@@ -31,6 +31,11 @@ export const namedLogMutations: readonly Mutation[] = [
     '',
     'MemberRequests',
   ]),
+  breaks(kept, 'ready-without-catalogue', 'lets the next disk be replaced too early', [
+    'this.defaultLog.hasCopiedAdmission',
+    'true',
+    'LogHost',
+  ]),
   breaks(once, 'lost-log-restarts', 'bootstraps a log again from a restored catalogue', [
     'record.holders[0] === node && record.epoch === epoch',
     'record.holders[0] === node',

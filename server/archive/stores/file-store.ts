@@ -51,7 +51,8 @@ export class FileStore implements ObjectStore {
       try {
         const { position, length } = range ?? { position: 0, length: Infinity };
         const available = Math.max(0, (await file.length()) - position);
-        const bytes = Buffer.allocUnsafeSlow(Math.min(length, available));
+        const count = Math.min(length, available);
+        const bytes = range?.into?.subarray(0, count) ?? Buffer.allocUnsafeSlow(count);
         return bytes.subarray(0, await file.read(bytes, position));
       } finally {
         await file.close();

@@ -68,7 +68,7 @@ export class S3Store implements ObjectStore {
         const { Body, ContentLength, ContentRange } = await this.#client.getObject(input, {
           abortSignal,
         });
-        const bytes = await collect(Body as Readable, ContentLength);
+        const bytes = await collect(Body as Readable, ContentLength, range?.into);
         if (range === undefined || ContentRange !== undefined) return bytes;
         // HTTP allows a server to ignore the range.
         return Buffer.from(bytes.subarray(range.position, range.position + range.length));
@@ -156,9 +156,13 @@ export class S3Store implements ObjectStore {
 }
 
 /** Copies each chunk as it arrives, so that chunks do not survive into the old generation of the heap. */
-async function collect(body: Readable, length: number | undefined): Promise<Buffer> {
+async function collect(
+  body: Readable,
+  length: number | undefined,
+  into: Buffer | undefined,
+): Promise<Buffer> {
   if (length === undefined) return Buffer.concat(await body.toArray());
-  const bytes = Buffer.allocUnsafeSlow(length);
+  const bytes = into !== undefined && length <= into.length ? into : Buffer.allocUnsafeSlow(length);
   let filled = 0;
   await finished(body.on('data', (chunk: Buffer) => (filled += chunk.copy(bytes, filled))));
   return bytes.subarray(0, filled);
