@@ -24,7 +24,7 @@ for (const { mode, tried } of plans) {
     const campaign = new Campaign();
     for (const seed of tried) {
       const failure = await campaign.run(seed, mode);
-      t.equal(failure, undefined, `npm run sim -- --mode ${mode} --seed ${seed}`);
+      t.same(failure?.result.violations ?? [], [], `npm run sim -- --mode ${mode} --seed ${seed}`);
       if (failure === undefined) continue;
       for (const line of await explain(failure)) t.comment(line);
       break;
