@@ -63,11 +63,22 @@ export async function measureSpread(
       cell((own, three) => busiest(own, 'cores') / busiest(three, 'cores')),
       cell((own) => busiest(own, 'diskBytes') / 1e6),
       cell((own, three) => busiest(own, 'diskBytes') / busiest(three, 'diskBytes')),
+      cell((own) => busiest(own, 'networkBytes') / 1e6),
+      cell((own, three) => busiest(own, 'networkBytes') / busiest(three, 'networkBytes')),
       cell((own) => own.reduce((sum, { cores }) => sum + cores, 0)),
     ];
   };
   return table([
-    [`\`${load}\``, 'CPU, cores', '÷ 3 nodes', 'disk, MB/s', '÷ 3 nodes', 'CPU of all nodes'],
+    [
+      `\`${load}\``,
+      'CPU, cores',
+      '÷ 3 nodes',
+      'disk, MB/s',
+      '÷ 3 nodes',
+      'network, MB/s',
+      '÷ 3 nodes',
+      'CPU of all nodes',
+    ],
     ...sizes.map(row),
   ]);
 }
