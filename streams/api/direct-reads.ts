@@ -2,6 +2,7 @@
 import { checkOptions } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import { asArray } from '../json-messages.js';
+import { hasStatus, Rejected } from '../rejected.js';
 import type { Follower } from '../service/followers.js';
 import type { ListedStream } from '../service/lookup-operations.js';
 import type { StreamPage } from '../service/read-operations.js';
@@ -45,11 +46,21 @@ export async function* read<Message>(
       if (!isUpToDate) await service.nextTurn();
     }
   } catch (error) {
-    throw callError(error, path);
+    throw callError(hasStatus(error, 410) ? await withRemedy(service, path, error) : error, path);
   } finally {
     signal?.removeEventListener('abort', stop);
     stop();
   }
+}
+
+/** A stream with a saved state is resumed from that state, not from its start. */
+async function withRemedy(service: StreamService, path: string, gone: Rejected): Promise<Rejected> {
+  const input = await service.perform('reducerInput', { path }).catch(() => undefined);
+  if (input?.saved === undefined) return gone;
+  return new Rejected(
+    410,
+    'the data at this offset was trimmed; call state() and continue at its nextOffset',
+  );
 }
 
 /** A live reader outlasts outages of any length. */

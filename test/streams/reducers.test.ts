@@ -39,6 +39,10 @@ t.test(
     const b = await open({ reducers });
     t.same([await stateOf(b, 'sum/s'), await stateOf(b, 'sum/f')], [31, 15]);
 
+    await t.rejects(b.read('sum/s', { from: one }).next(), {
+      code: 'OFFSET_TRIMMED',
+      message: /call state\(\)/,
+    });
     const gone = await request(b, `sum/s?offset=${one}&live=sse`);
     t.same([gone.status, gone.headers.get('link')], [410, '<?view=state>; rel="state"']);
     t.same(await (await request(b, 'sum/s?view=state')).json(), {
