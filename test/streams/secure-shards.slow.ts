@@ -1,4 +1,5 @@
 /** Sharded streams on real processes with mTLS and an access file. Two of the five nodes must forward every request. */
+import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import t from 'tap';
 import { connect, Streams } from '../../index.js';
@@ -65,7 +66,10 @@ t.test('a gateway without a node needs the permission for the shards', async (t)
 
 t.test('a forwarded live read outlasts a renewal and the loss of a replica', async (t) => {
   await using admin = await connectAs('app');
-  const [{ nodes = [], leader = '' } = {}] = (await admin.logs.list()).logs;
+  const [shard] = (await admin.logs.list()).logs;
+  assert.ok(shard);
+  const { nodes } = shard;
+  const replica = shard.leader ?? String(nodes[0]);
   const [writing = '', reading = ''] = site.ids.filter((id) => !nodes.includes(id));
   const write = await aliceAt(writing);
   await write('PUT', 'chats/alice/live', text);
@@ -82,9 +86,9 @@ t.test('a forwarded live read outlasts a renewal and the loss of a replica', asy
   await append('a');
   await site.run(issueAll(site));
   await append('b');
-  await site.process(leader).kill();
+  await site.process(replica).kill();
   await append('c');
-  await site.start(leader);
+  await site.start(replica);
   await append('d', { 'stream-closed': 'true' });
   const data = [...(await events.body).matchAll(/^event: data\n(?:id:.*\n)?data:(.*)$/gm)];
   t.equal(data.map(([, each]) => each).join(''), 'abcd');
