@@ -112,9 +112,12 @@ export class ClusterView {
     return isCurrent && this.#nodes.some((node) => node.id === id);
   }
 
-  /** Whether an error that is otherwise final only means that another node must be asked. */
-  isMisrouted(_error: LogLogError): boolean {
-    return false;
+  /**
+   * Whether an error that is otherwise final only means that another node must be asked. A member's address may lead
+   * to another cluster; if it is also a seed, the next refresh breaks the view.
+   */
+  isMisrouted({ code }: LogLogError): boolean {
+    return code === 'WRONG_CLUSTER' && this.#broken === undefined;
   }
 
   /** Whether the log has left some of these nodes. If so, the view has learned its current members. */
