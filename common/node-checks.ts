@@ -29,7 +29,7 @@ export function readinessOf(status: KnownStatus): readonly Check[] {
     ];
   }
   const { joiningReplicas = 0 } = status;
-  const joining = `replicas of named logs are still rejoining (${joiningReplicas})`;
+  const joining = 'replicas of named logs are still rejoining';
   return [
     { name: 'log' },
     { name: 'serving' },

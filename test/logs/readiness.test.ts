@@ -41,7 +41,7 @@ t.test('a log without a quorum delays readiness only briefly, and never ends it'
   site.crash('n1');
   await site.start('n1');
   await site.pass(3000);
-  t.match((await checksOf(site, 'n1')).at(-1), { name: 'replicas', problem: 'rejoining (1)' });
+  t.match((await checksOf(site, 'n1')).at(-1), { name: 'replicas', problem: 'rejoining' });
   await site.pass(3000);
   t.ok(isPassed(await checksOf(site, 'n1')));
 });

@@ -18,7 +18,7 @@ export const deletionDelayMs = 3_600_000;
 const fullDiskRetryMs = 4000;
 
 const lostState =
-  'replica has lost its state; unless the log has a quorum without it, recover or restore the log';
+  'replica has lost its state; unless the log has a quorum without it, recover or restore the log and adopt that copy';
 
 export interface HostContext extends ReplicaContext {
   /** The cluster's time. */
