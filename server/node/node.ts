@@ -25,13 +25,12 @@ import { systemDisk, systemDiskWith } from '../disk/system-disk.js';
 import type { NodeOptions, NodeSettings } from '../settings/options.js';
 import { archiveOff, resolveOptions } from '../settings/options.js';
 import type { PeerTransport } from '../peers/peer-messages.js';
-import type { NodeId } from '../raft/types.js';
 import { GrpcServer } from '../api/grpc-server.js';
 import type { ClusterAnswer } from '../identity/bootstrap.js';
-import { askAddresses, askPeers } from '../identity/discovery.js';
 import { checkNodeCertificate } from '../identity/node-certificates.js';
 import type { Monitoring } from './monitoring.js';
 import { startMonitoring } from './monitoring.js';
+import { clusterDiscovery, othersOf } from './neighbours.js';
 import type { Security } from './security.js';
 import { openSecurity } from './security.js';
 import type { WebSocketPeersOptions } from '../peers/peer-transport.js';
@@ -190,7 +189,7 @@ async function startNode(
     clock: systemClock,
     neighbours: {
       announce: (answer) => (cluster = answer),
-      ask: () => askCluster(settings, security),
+      ask: clusterDiscovery(settings, peers, nodeCertificates),
     },
   });
   open.push(directory.hardState);
@@ -316,19 +315,6 @@ async function listenToPeers(
     inflightBytesMax: settings.peerInflightBytesMax,
     messageBytesMax: peerMessageBytesMax,
   });
-}
-
-function askCluster(
-  settings: NodeSettings,
-  { nodeCertificates }: Security,
-): ReturnType<typeof askPeers> {
-  return settings.join.length > 0
-    ? askAddresses(settings.join, systemClock, nodeCertificates)
-    : askPeers(othersOf(settings), systemClock, nodeCertificates);
-}
-
-function othersOf({ peers, id }: NodeSettings): ReadonlyMap<NodeId, string> {
-  return new Map([...peers].filter(([other]) => other !== id));
 }
 
 /** In reverse order, and all of them even if one fails. */

@@ -48,7 +48,7 @@ export interface ConnectionOptions extends PeerIdentity {
 export const handshakeMsMax = 2_000;
 
 /** A hello is all that a dialling node sends. */
-const helloBytesMax = 4096;
+export const helloBytesMax = 4096;
 
 /** The WebSocket close code of a rejected hello; the reason says why. */
 export const rejectedCloseCode = 4001;

@@ -25,7 +25,7 @@ import type { PeerHandlers, PeerMessage } from './peer-messages.js';
 
 /** Short, because followers of a leader that was killed wait for this dial to be refused. */
 const redialMsMin = 20;
-const redialMsMax = 1_000;
+export const redialMsMax = 1_000;
 
 /** Restarting takes a node some seconds; a longer absence is worth a warning. */
 const absenceMsMax = 10_000;

@@ -16,6 +16,8 @@ export interface ListenerOptions extends Pick<ConnectionOptions, 'certificates' 
   readonly cluster: () => ClusterAnswer | undefined;
 }
 
+type Acceptor = Pick<PeerAcceptor, 'upgrade' | 'isPeer'>;
+
 /** Followed by the key of a named log. Every other path belongs to the default log. */
 export const logsPath = '/logs/';
 
@@ -38,7 +40,7 @@ export class PeerListener {
   /** By the other end, oldest first. */
   readonly #sockets = new Map<string, Socket>();
   /** By path; that of the default log is empty. */
-  readonly #acceptors = new Map<string, PeerAcceptor>();
+  readonly #acceptors = new Map<string, Acceptor>();
 
   /** Throws ADDRESS_IN_USE or CONFIG_INVALID. */
   static async listen(options: ListenerOptions): Promise<PeerListener> {
@@ -60,7 +62,7 @@ export class PeerListener {
     this.#http.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head));
   }
 
-  attach(path: string, acceptor: PeerAcceptor): void {
+  attach(path: string, acceptor: Acceptor): void {
     this.#acceptors.set(path, acceptor);
   }
 

@@ -7,10 +7,11 @@ import { assert, LogLogError } from '../../proto/errors.js';
 import type { ClusterAnswer } from '../identity/bootstrap.js';
 import { foundingVersion } from '../raft/types.js';
 import type { NodeId, PeerState } from '../raft/types.js';
+import { PeerCallers } from './peer-callers.js';
 import type { PeerHello } from './peer-codec.js';
 import type { ConnectionOptions } from './peer-connections.js';
 import { PeerAcceptor, pingIntervalMs } from './peer-connections.js';
-import { PeerDialler } from './peer-dialler.js';
+import { PeerDialler, redialMsMax } from './peer-dialler.js';
 import { logsPath, PeerListener } from './peer-listener.js';
 import type { PeerHandlers, PeerMessage, PeerTransport } from './peer-messages.js';
 import { isDialable } from './peer-messages.js';
@@ -27,6 +28,9 @@ export interface WebSocketPeersOptions extends Omit<
 
 /** Nodes that are dialled only because they have dialled this one. */
 const guestsMax = 16;
+
+/** Every running member dials a missing node at least once in this time. */
+const callerWaitMs = 2 * redialMsMax;
 
 export class WebSocketPeers implements PeerTransport {
   /** `host:port`, as really bound. */
@@ -87,6 +91,16 @@ export class WebSocketPeers implements PeerTransport {
     },
   ): WebSocketPeers {
     return new WebSocketPeers(this.#listener, { ...this.#options, ...own, path: logsPath + key });
+  }
+
+  /** Before `start`: resolves with the peer addresses of the nodes that expect a member at this port. */
+  async awaitCallers(): Promise<string[]> {
+    const callers = new PeerCallers();
+    this.#listener.attach('', callers);
+    await new Promise<void>((resolve) => this.#options.clock.after(callerWaitMs, resolve));
+    this.#listener.detach('');
+    callers.close();
+    return [...callers.addresses];
   }
 
   start(handlers: PeerHandlers, state: () => PeerState): void {

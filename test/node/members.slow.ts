@@ -1,4 +1,5 @@
 /** Members that change while a cluster works: real nodes, and a client that goes on appending. */
+import { rm } from 'node:fs/promises';
 import t from 'tap';
 import { freeBasePort } from '../../cli/local-cluster.js';
 import type { Client } from '../../index.js';
@@ -65,6 +66,39 @@ t.test('a cluster grows from one node to three', async (t) => {
   await cluster.stopNode('n1');
   await client.append('with two of three');
   t.same(await entriesOf(client, 'n2'), ['alone', 'with two of three']);
+});
+
+t.test('the first node of a grown cluster loses its disk', async (t) => {
+  const peers = { n1: `127.0.0.1:${await freeBasePort(1)}` };
+  const cluster = await EmbeddedCluster.start(t, 1);
+  await cluster.stopNode('n1');
+  await cluster.startNode('n1', { peers });
+  const admin = await cluster.client();
+  for (const id of ['n2', 'n3']) {
+    await admin.changeMembers({ type: 'add', id, address: await cluster.joinNode(id) });
+  }
+  await admin.changeMembers({ type: 'voters', voters: ['n1', 'n2', 'n3'] });
+  await admin.append('kept');
+  const restartEmpty = async (clusterName: string) => {
+    await cluster.stopNode('n1');
+    await rm(cluster.optionsOf('n1').directory, { recursive: true });
+    return cluster.startNode('n1', { clusterName, peers });
+  };
+  const { clusterId } = cluster.node('n2');
+
+  await using client = cluster.node('n2').client();
+  await client.ready();
+  t.not(
+    (await restartEmpty('other')).clusterId,
+    clusterId,
+    'another cluster may reuse the address',
+  );
+  await t.rejects(client.readPage({ offset: 0, limit: 1, node: 'n1', timeoutMs: 1500 }), {
+    code: 'DEADLINE',
+  });
+
+  t.equal((await restartEmpty('test')).clusterId, clusterId, 'it rejoins with its usual options');
+  t.same(await entriesOf(client, 'n1'), ['kept']);
 });
 
 t.test('a new node joins a cluster that has removed old entries', async (t) => {
