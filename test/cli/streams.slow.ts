@@ -44,7 +44,7 @@ t.test('the commands reach sharded streams through the nodes that serve them', a
   t.same(await shell.lines('streams', 'tail', 'chats/1'), ['hi']);
 
   t.match(await shell.run(['logs', 'delete', String(shards[0]), '--yes']), {
-    status: 1,
+    status: 6,
     stderr: "stores streams under 'chats/'",
   });
   await using client = node.client();

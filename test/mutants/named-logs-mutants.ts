@@ -32,8 +32,8 @@ export const namedLogMutations: readonly Mutation[] = [
     'MemberRequests',
   ]),
   breaks(kept, 'ready-without-catalogue', 'lets the next disk be replaced too early', [
-    'this.defaultLog.hasCopiedAdmission',
-    'true',
+    'new Set([...held, ...reports.keys])',
+    'held',
     'LogHost',
   ]),
   breaks(once, 'lost-log-restarts', 'bootstraps a log again from a restored catalogue', [
