@@ -6,6 +6,8 @@ import {
   fileHeaderBytes,
   positionOf,
   Preallocation,
+  roundUpToBlock,
+  sectorBytes,
   segmentName,
 } from '../../server/log/segment.js';
 import {
@@ -63,6 +65,23 @@ t.test('a start reads every batch from the beginning or from a checkpoint', asyn
     t.equal(log.durableOffset, batches.endOffset);
     await log.close();
   }
+});
+
+t.test('a start leaves the pattern in the rest of the last block', async (t) => {
+  const { disk, batches } = await someLog(2, 300);
+  const end = positionOf(0, batches.endOffset);
+  const pattern = Buffer.concat(new Preallocation(clusterId, 0).parts(end, roundUpToBlock(end)));
+  // A torn write has reached only the last sector of the block.
+  await write(
+    disk,
+    pathOf(0),
+    Buffer.alloc(sectorBytes, 'torn'),
+    roundUpToBlock(end) - sectorBytes,
+  );
+  await (await openLog(disk, options)).log.close();
+  const rest = Buffer.alloc(pattern.length);
+  await (await disk.open(pathOf(0), 'read')).read(rest, end);
+  t.ok(rest.equals(pattern));
 });
 
 t.test('a checkpoint that does not match the log stops the start', async (t) => {
