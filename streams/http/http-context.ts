@@ -41,10 +41,9 @@ export function accessOf(
   return request instanceof FetchRequest ? { ...access, fetchRequest: request.original } : access;
 }
 
-/** Throws 403 if the access is denied. */
+/** Throws 403 if the access is denied. Every falsy result denies, such as `undefined` from an optional chain. */
 export async function demand(context: HttpContext, access: StreamAccess): Promise<Permission> {
   const permission = await context.authorize(access);
-  if (permission === false)
-    throw new Rejected(403, `permission denied for action '${access.action}'`);
+  if (!permission) throw new Rejected(403, `permission denied for action '${access.action}'`);
   return permission;
 }

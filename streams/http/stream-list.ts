@@ -34,7 +34,7 @@ async function allowedPrefixes(
   const allowed: string[] = [];
   for (const each of prefixes) {
     const permission = each === path || (await context.authorize(accessOf(request, 'list', each)));
-    if (permission !== false) allowed.push(each);
+    if (permission) allowed.push(each);
   }
   return allowed;
 }
