@@ -15,6 +15,9 @@ const concurrentStreamsMax = 1000;
 /** Megabytes of unsent responses above which a connection refuses new requests. One event can exceed the default, 10. */
 const sessionMegabytesMax = 128;
 
+/** An idle connection stays open this much longer than announced. Node.js 22.19 throws if it is not set. */
+const keepAliveGraceMs = 1000;
+
 export function createHttpServer(
   options: ServerOptions,
   onRequest: RequestListener,
@@ -49,6 +52,9 @@ export function createHttp2Server(
     'close' in session ? session.close() : session.destroy(),
   );
   renewCertificates(server, certificates);
-  // Node.js reads this property for HTTP/1.1 connections, but has no option for it here.
-  return Object.assign(server, { keepAliveTimeout: idleMsMax });
+  // Node.js reads these properties for HTTP/1.1 connections, but has no options for them here.
+  return Object.assign(server, {
+    keepAliveTimeout: idleMsMax,
+    keepAliveTimeoutBuffer: keepAliveGraceMs,
+  });
 }

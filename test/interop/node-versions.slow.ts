@@ -1,7 +1,12 @@
 /** A smoke test of the packed package on every supported release line of Node.js. */
+import { once } from 'node:events';
 import { readdir } from 'node:fs/promises';
+import type { IncomingMessage } from 'node:http';
+import { Agent, get } from 'node:https';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import t from 'tap';
+import { readCertificates } from '../../common/certificates.js';
 import { Printed, resultOf } from '../cli/shell.js';
 import { runExample } from '../examples/run-example.js';
 import { TestAuthority } from '../harness/certificates.js';
@@ -57,6 +62,19 @@ for (const version of nodeVersions) {
       (await body) === `${' token'.repeat(300_000)} end`,
       'serves the stream over HTTP/2 after a restart',
     );
+
+    const agent = new Agent({ keepAlive: true, ...readCertificates(tls) });
+    t.teardown(() => agent.destroy());
+    for (const reused of [false, true]) {
+      const request = get(`${url}missing`, { agent });
+      const [response] = (await once(request, 'response')) as [IncomingMessage];
+      await text(response);
+      t.same(
+        [response.httpVersion, response.statusCode, request.reusedSocket],
+        ['1.1', 404, reused],
+        'serves HTTP/1.1 with keep-alive',
+      );
+    }
 
     if (!version.startsWith('24.')) return;
     // `npm test` skips these where Node.js has no SQLite.

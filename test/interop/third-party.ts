@@ -12,7 +12,7 @@ export const fastifyPackages = [
   '@fastify/helmet@13.2.0',
 ];
 
-export const nodeVersions = ['20.15.1', '22.23.3', '24.21.0', '26.10.0'];
+export const nodeVersions = ['20.15.1', '22.19.0', '22.23.3', '24.21.0', '26.10.0'];
 
 export const programsDirectory = join(repositoryRoot, 'test', 'interop', 'programs');
 
