@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { AlignedMemory } from './aligned-memory.js';
 import type { Disk, DiskFile, WriteUnit } from './disk.js';
 import { blockBytes } from './disk.js';
+import { spaceOf } from '../../common/file-system-space.js';
 import { lockDirectory } from './system-lock.js';
 import { attempt, codeOf, unlessMissing } from './system-errors.js';
 
@@ -59,11 +60,7 @@ const names: Omit<Disk, 'open' | 'list' | 'syncDirectory' | 'removeTree'> = {
   },
 
   async freeBytes(directory) {
-    const { bavail, bsize } = await attempt(
-      `stat the file system of ${directory}`,
-      statfs(directory),
-    );
-    return bavail * bsize;
+    return (await attempt(`stat the file system of ${directory}`, spaceOf(directory))).freeBytes;
   },
 
   lock: lockDirectory,

@@ -1,10 +1,10 @@
 /** Disk space, certificate expiry and latency for the status of a node, which is available without `--http`. */
 import { X509Certificate } from 'node:crypto';
-import { statfs } from 'node:fs/promises';
 import type { Certificates } from '../../common/certificates.js';
 import type { LiveFiles } from '../../common/live-files.js';
 import type { Metrics } from '../../common/metrics.js';
 import type { NodeResources } from '../../proto/service.js';
+import { spaceOf } from '../../common/file-system-space.js';
 
 const refreshMs = 5000;
 
@@ -57,13 +57,13 @@ export class ResourceMonitor {
   }
 
   async refresh(): Promise<void> {
-    const disk = await statfs(this.#directory).catch(() => undefined);
+    const disk = await spaceOf(this.#directory).catch(() => undefined);
     this.#certificates?.refresh();
     const cert = this.#certificates?.content.cert;
     this.#sampled = {
       ...(disk && {
-        diskFreeBytes: safe(disk.bavail * disk.bsize),
-        diskTotalBytes: safe(disk.blocks * disk.bsize),
+        diskFreeBytes: safe(disk.freeBytes),
+        diskTotalBytes: safe(disk.totalBytes),
       }),
       ...(cert && { certificateExpiryMs: safe(Date.parse(new X509Certificate(cert).validTo)) }),
     };

@@ -1,0 +1,21 @@
+import { statfs } from 'node:fs/promises';
+import t from 'tap';
+import { askUnitBytes, spaceIn } from '../../common/file-system-space.js';
+
+const counts = { blocks: 1000, bavail: 10 };
+const inUnits = (bytes: number) => ({ freeBytes: 10 * bytes, totalBytes: 1000 * bytes });
+const notAsked = () => Promise.reject(new Error('the unit is known'));
+
+t.test('blocks are counted in units of frsize', async (t) => {
+  const large = { ...counts, bsize: 2 ** 20 };
+  t.same(await spaceIn(large, async () => 4096), inUnits(4096), 'Docker Desktop');
+  t.same(await spaceIn(large, async () => 2 ** 20), inUnits(2 ** 20), 'NFS');
+  t.same(await spaceIn(large, async () => undefined), inUnits(2 ** 20), 'without stat');
+  t.same(await spaceIn({ ...large, frsize: 4096 }, notAsked), inUnits(4096));
+  t.same(await spaceIn({ ...counts, bsize: 4096 }, notAsked), inUnits(4096), 'ext4');
+});
+
+t.test('stat reports the unit', { skip: process.platform !== 'linux' }, async (t) => {
+  t.equal(await askUnitBytes('/proc'), (await statfs('/proc')).bsize);
+  t.equal(await askUnitBytes('/proc/missing'), undefined);
+});
