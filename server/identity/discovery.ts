@@ -16,8 +16,8 @@ export const discoveryPath = '/cluster';
 
 /** `nodesMax` nodes and a name take less than a thousand. */
 const replyBytesMax = 4096;
-/** Until the whole reply has arrived. */
-const replyMsMax = 1_000;
+/** Until the whole reply has arrived, unless the caller allows more. */
+export const replyMsDefault = 1_000;
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -79,10 +79,11 @@ export async function askPeers(
   peers: ReadonlyMap<NodeId, string>,
   clock: Clock,
   certificates?: NodeCertificates,
+  timeoutMs: number = replyMsDefault,
 ): Promise<ReadonlyMap<NodeId, ClusterAnswer | string>> {
   const ask = async (address: string): Promise<ClusterAnswer | string> => {
     try {
-      return decodeAnswer(await request(address, clock, certificates));
+      return decodeAnswer(await request(address, clock, timeoutMs, certificates));
     } catch (error) {
       return error instanceof Error ? error.message : String(error);
     }
@@ -96,9 +97,10 @@ export async function askAddresses(
   addresses: readonly string[],
   clock: Clock,
   certificates?: NodeCertificates,
+  timeoutMs?: number,
 ): Promise<ReadonlyMap<NodeId, ClusterAnswer | string>> {
   const named = new Map(addresses.map((address) => [address, address]));
-  const answers = await askPeers(named, clock, certificates);
+  const answers = await askPeers(named, clock, certificates, timeoutMs);
   return new Map(
     [...answers].map(([address, answer]) => [
       typeof answer === 'string' ? address : answer.nodeId,
@@ -108,15 +110,20 @@ export async function askAddresses(
 }
 
 /** Rejects without a connection, on a timeout, for another status, and for too long a reply. */
-function request(address: string, clock: Clock, certificates?: NodeCertificates): Promise<string> {
+function request(
+  address: string,
+  clock: Clock,
+  timeoutMs: number,
+  certificates?: NodeCertificates,
+): Promise<string> {
   return new Promise((resolve, reject) => {
     const place = `${address}${discoveryPath}`;
     const sent =
       certificates === undefined
         ? get(`http://${place}`, { agent: false })
         : getSecurely(`https://${place}`, { agent: certificates.agent() });
-    const timer = clock.after(replyMsMax, () =>
-      sent.destroy(new Error(`no reply within ${replyMsMax} ms`)),
+    const timer = clock.after(timeoutMs, () =>
+      sent.destroy(new Error(`no reply within ${timeoutMs} ms`)),
     );
     sent.on('error', reject);
     sent.once('close', () => {

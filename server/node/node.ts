@@ -312,6 +312,7 @@ async function listenToPeers(
     clock: systemClock,
     random: systemRandom,
     logger: settings.logger,
+    electionTimeoutMs: settings.electionTimeoutMs,
     inflightBytesMax: settings.peerInflightBytesMax,
     messageBytesMax: peerMessageBytesMax,
   });

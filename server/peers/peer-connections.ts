@@ -14,6 +14,7 @@ import type { Metronome } from '../../common/metronome.js';
 import { assert } from '../../proto/errors.js';
 import type { NodeCertificates } from '../identity/node-certificates.js';
 import type { NodeId } from '../raft/types.js';
+import { HandshakeTimeout } from './handshake-timeout.js';
 import type { PeerHello, PeerIdentity } from './peer-codec.js';
 import {
   decodePeerHello,
@@ -40,12 +41,18 @@ export interface ConnectionOptions extends PeerIdentity {
   readonly inflightBytesMax: number;
   /** The largest message, encoded. */
   readonly messageBytesMax: number;
+  /** Links time out after twice this, or after two seconds if that is longer. */
+  readonly electionTimeoutMs?: number;
   /** How long a ping to a peer and its answer take. */
   readonly roundTrips: Histogram;
 }
 
-/** Until both hellos have arrived. */
-export const handshakeMsMax = 2_000;
+const linkTimeoutMsMin = 2_000;
+
+/** How long a connection may be silent, and how long the first attempt at a handshake may take. */
+export function linkTimeoutMs({ electionTimeoutMs = 0 }: ConnectionOptions): number {
+  return Math.max(linkTimeoutMsMin, 2 * electionTimeoutMs);
+}
 
 /** A hello is all that a dialling node sends. */
 export const helloBytesMax = 4096;
@@ -60,8 +67,6 @@ export const rivalCloseCode = 4002;
 const reasonBytesMax = 120;
 
 export const pingIntervalMs = 500;
-/** Intervals without a single byte after which a connection is closed: two seconds. */
-const silentIntervalsMax = 4;
 
 /** Tells where another process runs as the node that says hello; null if there is none. */
 type FindRival = (hello: PeerHello, onFound: (address: string | null) => void) => void;
@@ -77,6 +82,9 @@ export class PeerAcceptor {
     maxPayload: helloBytesMax,
   });
   readonly #connections = new Map<NodeId, WebSocket>();
+  /** Of the nodes in `#connections`. */
+  readonly #hellos = new Map<NodeId, PeerHello>();
+  readonly #timeout: HandshakeTimeout;
   /** The other ends of connections with a hello that was accepted. */
   readonly #peerEnds = new Set<string>();
   /** Of all messages that were given to a connection. */
@@ -91,6 +99,12 @@ export class PeerAcceptor {
     this.#options = options;
     this.#handlers = handlers;
     this.#findRival = findRival;
+    this.#timeout = new HandshakeTimeout(linkTimeoutMs(options));
+  }
+
+  /** The hello of each node that is connected. */
+  get hellos(): ReadonlyMap<NodeId, PeerHello> {
+    return this.#hellos;
   }
 
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
@@ -123,6 +137,11 @@ export class PeerAcceptor {
     websocket.send(bytes);
   }
 
+  hangUp(nodeId: NodeId): void {
+    this.#hellos.delete(nodeId);
+    this.#connections.get(nodeId)?.terminate();
+  }
+
   /** Closes every connection; the other nodes dial again. */
   disconnect(): void {
     for (const websocket of this.#server.clients) websocket.terminate();
@@ -130,6 +149,7 @@ export class PeerAcceptor {
 
   close(): void {
     this.#connections.clear();
+    this.#hellos.clear();
     this.disconnect();
     this.#server.close();
   }
@@ -137,10 +157,13 @@ export class PeerAcceptor {
   #accept(websocket: WebSocket, request: IncomingMessage): void {
     const { clock, logger } = this.#options;
     websocket.on('error', (error) => logger.debug({ err: error }, 'a peer connection failed'));
-    closeWhenSilent(websocket, request.socket, this.#options);
     // For a named log the dialler's pings are enough, and pings are half the traffic of an idle replica.
     if (this.#options.path === undefined) pingRegularly(websocket, this.#options);
-    const timer = clock.after(handshakeMsMax, () => websocket.terminate());
+    const startMs = clock.monotonicMs();
+    const timer = clock.after(this.#timeout.ms, () => {
+      this.#timeout.expired();
+      websocket.terminate();
+    });
     websocket.once('close', () => timer.cancel());
     websocket.once('message', (data) => {
       const hello = this.#checkedHello(data, request.socket);
@@ -153,6 +176,8 @@ export class PeerAcceptor {
         if (websocket.readyState !== WebSocket.OPEN) return;
         timer.cancel();
         if (rivalAddress === null) {
+          this.#timeout.completed(clock.monotonicMs() - startMs);
+          closeWhenSilent(websocket, request.socket, this.#options);
           const end = remoteEnd(request.socket);
           this.#peerEnds.add(end);
           websocket.once('close', () => this.#peerEnds.delete(end));
@@ -196,6 +221,7 @@ export class PeerAcceptor {
     }
     websocket.send(encodePeerHello(helloOf(this.#options)));
     this.#connections.set(nodeId, websocket);
+    this.#hellos.set(nodeId, hello);
     websocket.once('close', () => this.#drop(nodeId, websocket));
     if (clientAddress !== '') this.#handlers.onAddress(nodeId, clientAddress);
     this.#handlers.onLink(nodeId, incarnation);
@@ -204,6 +230,7 @@ export class PeerAcceptor {
   #drop(nodeId: NodeId, websocket: WebSocket): void {
     if (this.#connections.get(nodeId) !== websocket) return;
     this.#connections.delete(nodeId);
+    this.#hellos.delete(nodeId);
     this.#handlers.onLink(nodeId, null);
   }
 }
@@ -232,8 +259,10 @@ export function remoteEnd({ remoteAddress, remotePort }: Socket): string {
 export function closeWhenSilent(
   websocket: WebSocket,
   socket: Socket,
-  { pings }: ConnectionOptions,
+  options: ConnectionOptions,
 ): void {
+  const { pings } = options;
+  const silentIntervalsMax = Math.ceil(linkTimeoutMs(options) / pingIntervalMs);
   let bytesRead: number | undefined;
   let silentIntervals = 0;
   const timer = pings.subscribe(() => {

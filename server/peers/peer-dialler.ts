@@ -1,7 +1,9 @@
 /** The connection that a node dials to another one: that node's messages arrive on it. */
+import type { Socket } from 'node:net';
 import { type RawData, WebSocket } from 'ws';
 import type { Timer } from '../../common/clock.js';
 import type { NodeId } from '../raft/types.js';
+import { HandshakeTimeout } from './handshake-timeout.js';
 import type { PeerHello } from './peer-codec.js';
 import {
   agreedVersion,
@@ -15,7 +17,7 @@ import type { ConnectionOptions } from './peer-connections.js';
 import {
   closeWhenSilent,
   decoded,
-  handshakeMsMax,
+  linkTimeoutMs,
   pingRegularly,
   rejectedCloseCode,
   rivalCloseCode,
@@ -41,6 +43,7 @@ export class PeerDialler {
   readonly #peer: NodeId;
   readonly #options: ConnectionOptions;
   readonly #handlers: PeerHandlers;
+  readonly #timeout: HandshakeTimeout;
   #websocket: WebSocket | undefined;
   /** The number of the process at the other end; null before its hello. */
   #process: number | null = null;
@@ -58,6 +61,7 @@ export class PeerDialler {
     this.address = address;
     this.#options = options;
     this.#handlers = handlers;
+    this.#timeout = new HandshakeTimeout(linkTimeoutMs(options));
     this.#absentSinceMs = options.clock.monotonicMs();
     this.#dial();
   }
@@ -110,13 +114,8 @@ export class PeerDialler {
   }
 
   #dial(): void {
-    const { clock, messageBytesMax, certificates, roundTrips, path = '' } = this.#options;
-    const scheme = certificates === undefined ? 'ws' : 'wss';
-    const websocket = new WebSocket(`${scheme}://${this.address}${path}`, {
-      perMessageDeflate: false,
-      maxPayload: messageBytesMax,
-      agent: certificates?.agent(),
-    });
+    const { clock, certificates, roundTrips } = this.#options;
+    const { websocket, isReached } = this.#open();
     this.#websocket = websocket;
     this.#process = null;
     let hello: PeerHello | undefined;
@@ -125,9 +124,13 @@ export class PeerDialler {
       problem ??= { type, reason };
       websocket.terminate();
     };
-    const timer = clock.after(handshakeMsMax, () =>
-      end('absence', `no hello within ${handshakeMsMax} ms`),
-    );
+    const startMs = clock.monotonicMs();
+    const timeoutMs = this.#timeout.ms;
+    const timer = clock.after(timeoutMs, () => {
+      // Waiting longer for a host that does not answer at all would only delay the next attempt.
+      if (isReached()) this.#timeout.expired();
+      end('absence', `no hello within ${timeoutMs} ms`);
+    });
     websocket.on('error', (error) => {
       problem ??= { type: isOfCertificate(error) ? 'rejection' : 'absence', reason: error.message };
       if (isRefusal(error) && !this.#closed) this.#handlers.onGone(this.#peer);
@@ -136,7 +139,7 @@ export class PeerDialler {
       end('absence', statusCode === 503 ? 'it is still starting' : `HTTP status ${statusCode}`),
     );
     websocket.once('upgrade', ({ socket }) => {
-      closeWhenSilent(websocket, socket, this.#options);
+      websocket.once('message', () => closeWhenSilent(websocket, socket, this.#options));
       pingRegularly(websocket, this.#options, (durationMs) =>
         roundTrips.observe(durationMs, this.#peer),
       );
@@ -157,6 +160,7 @@ export class PeerDialler {
         return;
       }
       hello = first;
+      this.#timeout.completed(clock.monotonicMs() - startMs);
       timer.cancel();
     });
     websocket.once('close', (code, reason) => {
@@ -172,6 +176,22 @@ export class PeerDialler {
       this.#report(problem ?? { type: 'absence', reason: 'the connection was closed' });
       this.#redialLater();
     });
+  }
+
+  /** `isReached` tells whether the peer's host has accepted the TCP connection. */
+  #open(): { websocket: WebSocket; isReached: () => boolean } {
+    const { messageBytesMax, certificates, path = '' } = this.#options;
+    const scheme = certificates === undefined ? 'ws' : 'wss';
+    let socket: Socket | undefined;
+    const websocket = new WebSocket(`${scheme}://${this.address}${path}`, {
+      perMessageDeflate: false,
+      maxPayload: messageBytesMax,
+      agent: certificates?.agent(),
+      finishRequest(request) {
+        request.once('socket', (assigned) => (socket = assigned)).end();
+      },
+    });
+    return { websocket, isReached: () => socket?.connecting === false };
   }
 
   /** The answer to this node's hello, or what is wrong with it. */

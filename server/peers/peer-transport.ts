@@ -134,7 +134,11 @@ export class WebSocketPeers implements PeerTransport {
   follow(addresses: ReadonlyMap<NodeId, string>, version: number): void {
     this.#clusterVersion = version;
     for (const id of [...this.#diallers.keys()]) {
-      if (!addresses.has(id) && !this.#guests.has(id)) this.#drop(id);
+      if (addresses.has(id) || this.#guests.has(id)) continue;
+      this.#drop(id);
+      // A replica that catches up passes through old memberships, which may not list its leader. A node that still
+      // needs this one dials again, and is dialled back.
+      if (isDialable(this.#acceptor?.hellos.get(id)?.peerAddress ?? '')) this.#acceptor?.hangUp(id);
     }
     for (const [id, address] of addresses) {
       // An older leader may have committed such an address. The peer is dialled back when it connects.
@@ -144,6 +148,8 @@ export class WebSocketPeers implements PeerTransport {
       this.#drop(id);
       this.#diallers.set(id, this.#dial(id, address));
     }
+    // A caller loses its dialler if it is dropped during its handshake, or replaces its own connection.
+    for (const hello of this.#acceptor?.hellos.values() ?? []) this.#dialBack(hello);
   }
 
   /**
