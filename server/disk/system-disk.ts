@@ -12,6 +12,7 @@ import { lockDirectory } from './system-lock.js';
 import { attempt, codeOf, unlessMissing } from './system-errors.js';
 
 const onLinux = process.platform === 'linux';
+const onWindows = process.platform === 'win32';
 
 /**
  * On Linux a write with O_DSYNC is durable when it returns. Elsewhere the flag is missing or stops
@@ -212,9 +213,11 @@ function withoutFirst(parts: readonly Buffer[], count: number): readonly Buffer[
 }
 
 async function syncDirectory(directory: string, options: SystemDiskOptions): Promise<void> {
+  // Windows flushes only handles that are open for writing.
+  const flags = onWindows ? constants.O_RDWR : constants.O_RDONLY;
   const handle = await attempt(
     `open ${directory}`,
-    withDescriptor(options, () => open(directory, constants.O_RDONLY)),
+    withDescriptor(options, () => open(directory, flags)),
   );
   try {
     await attempt(`sync ${directory}`, handle.sync());
