@@ -27,7 +27,8 @@ export function toDiskError(operation: string, error: unknown): DiskError {
   return new DiskError(code, `cannot ${operation}: ${code}`, error);
 }
 
+/** Not `instanceof Error`: under Jest, errors of Node.js belong to another realm. */
 export function codeOf(error: unknown): string {
-  const code = error instanceof Error && 'code' in error ? error.code : undefined;
+  const code = (error as { code?: unknown } | undefined)?.code;
   return typeof code === 'string' ? code : 'UNKNOWN';
 }

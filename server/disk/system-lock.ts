@@ -1,24 +1,26 @@
 /**
- * Locks a data directory twice. A kernel lock on the file `lock` excludes every process that shares the volume,
- * but needs a native addon. The second lock needs none, and is the only one that release 0.1.0 takes.
+ * Locks a data directory twice. The volume lock excludes every process that shares the volume: it is a kernel lock on
+ * the file `lock`, or a socket file where the native addon or file system support is missing. The second lock is the
+ * only one that release 0.1.0 takes.
  */
 import {
   closeSync,
   constants,
+  existsSync,
   fchownSync,
   fstatSync,
   openSync,
   statSync,
   unlinkSync,
 } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import { readFile, realpath, rm, rmdir, stat, statfs, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import type { Server } from 'node:net';
 import { connect, createServer } from 'node:net';
 import { dirname, resolve } from 'node:path';
-import lockfile from 'proper-lockfile';
 import { LogLogError } from '../../proto/errors.js';
 import type { DirectoryLock } from './disk.js';
+import { createSocketFile, hasOtherSocket } from './socket-file-lock.js';
 import { attempt, codeOf, toDiskError } from './system-errors.js';
 
 const lockAnswerMsMax = 1000;
@@ -28,22 +30,70 @@ const unwritable: ReadonlySet<string> = new Set(['EROFS', 'EACCES', 'EPERM', 'EN
 
 type TryLock = (descriptor: number, options: { readonly shared: boolean }) => boolean;
 
+/** Linux `f_type` of NFS, CIFS, SMB2, CephFS, FUSE and 9P. A socket there does not reach other machines. */
+const networkFileSystems: ReadonlySet<number> = new Set([
+  0x6969, 0xff534d42, 0xfe534d42, 0xc36400, 0x65735546, 0x1021997,
+]);
+
+const otherContainer = 'another process, possibly in another container';
+
 /** Throws DIRECTORY_IN_USE or DiskError. */
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
-  const portable = await (process.platform === 'linux' ? lockBySocket : lockByFile)(directory);
+  const held: DirectoryLock[] = [];
+  const release = async (): Promise<void> => {
+    for (const lock of held.splice(0).reverse()) await lock.release();
+  };
   try {
-    const kernel = lockInKernel(directory);
-    return { ...kernel, release: () => kernel.release().then(() => portable.release()) };
+    if (process.platform === 'linux') held.push(await lockBySocket(directory));
+    const volume = await lockVolume(directory);
+    held.push(volume);
+    if (process.platform !== 'linux')
+      held.push(await lockByFile(directory, volume.limitation === undefined));
+    return { ...volume, release };
   } catch (error) {
-    await portable.release();
+    await release();
     throw error instanceof LogLogError ? error : toDiskError(`lock ${directory}`, error);
   }
 }
 
-/** The file is removed on release, so that tools that only read leave the directory as they found it. */
-function lockInKernel(directory: string): DirectoryLock {
+/** Each kind of holder takes its own lock before it looks for the other kind, so one of two sees the other. */
+async function lockVolume(directory: string): Promise<DirectoryLock> {
   const tryLock = loadTryLock();
-  if (tryLock === undefined) return withoutKernelLock('fs-native-extensions cannot be loaded');
+  const kernel =
+    tryLock === undefined
+      ? withoutKernelLock('fs-native-extensions cannot be loaded')
+      : lockInKernel(directory, tryLock);
+  const { limitation } = kernel;
+  const socket =
+    limitation === undefined || process.platform === 'win32'
+      ? undefined
+      : await createSocketFile(directory).catch(() => undefined);
+  const lock = socket ?? kernel;
+  try {
+    if (await hasOtherSocket(directory, socket)) throw inUse(directory, otherContainer);
+    if (tryLock === undefined) checkNoLockFile(directory);
+    if (socket === undefined) return kernel;
+    const isShared = networkFileSystems.has((await statfs(directory)).type);
+    return { ...(isShared && kernel), release: () => socket.release() };
+  } catch (error) {
+    await lock.release();
+    throw error;
+  }
+}
+
+/** Without the addon, a held lock cannot be told from the file that a crash leaves. */
+function checkNoLockFile(directory: string): void {
+  const path = resolve(directory, 'lock');
+  if (!existsSync(path)) return;
+  throw new LogLogError(
+    'DIRECTORY_IN_USE',
+    `data directory ${directory} may be in use: its lock cannot be tested without the package ` +
+      `fs-native-extensions; install that, or delete ${path} if no other process uses the directory`,
+  );
+}
+
+/** The file is removed on release, so that tools that only read leave the directory as they found it. */
+function lockInKernel(directory: string, tryLock: TryLock): DirectoryLock {
   const path = resolve(directory, 'lock');
   for (;;) {
     const file = openLockFile(path);
@@ -66,7 +116,7 @@ function lockInKernel(directory: string): DirectoryLock {
       return { release: () => (released ??= unlock(path, file)) };
     }
     closeSync(descriptor);
-    if (!isLocked) throw inUse(directory, 'another process, possibly in another container');
+    if (!isLocked) throw inUse(directory, otherContainer);
   }
 }
 
@@ -120,8 +170,8 @@ function isAt(path: string, descriptor: number): boolean {
 /** Not imported, because a bundler cannot include native code. In a CommonJS bundle `import.meta` is empty. */
 function loadTryLock(): TryLock | undefined {
   try {
-    const load = createRequire(import.meta.url ?? __filename);
-    return (load('fs-native-extensions') as { tryLock: TryLock }).tryLock;
+    const require = createRequire(import.meta.url ?? __filename);
+    return (require('fs-native-extensions') as { tryLock: TryLock }).tryLock;
   } catch {
     return undefined;
   }
@@ -182,16 +232,34 @@ function listen(server: Server, path: string): Promise<void> {
 }
 
 /**
- * Locks by a directory `<directory>.lock` whose timestamp is renewed while the process lives. The lock of a
- * killed process expires after ten seconds. A process that loses its lock ends with an uncaught error.
+ * Locks by a directory `<directory>.lock` whose timestamp is renewed while the process lives. The lock of a killed
+ * process expires after ten seconds. To avoid that wait, a holder of the volume lock records which directory it has
+ * created: the next holder of the volume lock knows that its owner is dead.
  */
-async function lockByFile(directory: string): Promise<DirectoryLock> {
-  try {
-    return { release: await lockfile.lock(directory) };
-  } catch (error) {
-    if (codeOf(error) !== 'ELOCKED') throw toDiskError(`lock ${directory}`, error);
-    throw inUse(directory, 'another process');
-  }
+async function lockByFile(directory: string, hasVolumeLock: boolean): Promise<DirectoryLock> {
+  // Loading it installs signal handlers and patches `fs`.
+  const { default: lockfile } = await import('proper-lockfile');
+  const sibling = `${await realpath(directory)}.lock`;
+  const record = resolve(directory, 'lock.sibling');
+  const identity = (): Promise<string> =>
+    stat(sibling, { bigint: true }).then(
+      ({ ino, birthtimeNs }) => `${ino} ${birthtimeNs}`,
+      () => 'missing',
+    );
+  const recorded = await readFile(record, 'utf8').catch(() => undefined);
+  if (hasVolumeLock && recorded === (await identity())) await rmdir(sibling).catch(() => undefined);
+  // By default, a process that loses this lock ends with an uncaught error.
+  const options = hasVolumeLock ? { onCompromised: () => undefined } : {};
+  const unlockSibling = await lockfile.lock(directory, options).catch((error: unknown) => {
+    throw codeOf(error) === 'ELOCKED' ? inUse(directory, 'another process') : error;
+  });
+  // Without the record, the next start only has to wait.
+  if (hasVolumeLock) await writeFile(record, await identity()).catch(() => undefined);
+  return {
+    async release() {
+      await Promise.allSettled([rm(record), unlockSibling()]);
+    },
+  };
 }
 
 function inUse(directory: string, holder: string): LogLogError {
