@@ -102,16 +102,24 @@ export class Scope {
     if (signal.aborted) return this.abort(error());
     const onAbort = () => this.abort(error());
     // Ten thousand readers under one signal are no leak: each removes its listener when it ends.
-    setMaxListeners(0, signal);
+    allowManyListeners(signal);
     signal.addEventListener('abort', onAbort, { once: true });
     this.#unfollow ??= [];
     this.#unfollow.push(() => signal.removeEventListener('abort', onAbort));
   }
 }
 
+function allowManyListeners(signal: AbortSignal): void {
+  try {
+    setMaxListeners(0, signal);
+  } catch {
+    // The signal of another implementation, such as jsdom, has no limit.
+  }
+}
+
 /** DEADLINE for `AbortSignal.timeout()`, which nobody aborted on purpose. */
 function abortedBy({ reason }: AbortSignal, what: string): LogLogError {
-  const isTimeout = reason instanceof DOMException && reason.name === 'TimeoutError';
+  const isTimeout = (reason as { name?: unknown } | null)?.name === 'TimeoutError';
   return isTimeout
     ? new LogLogError('DEADLINE', `${what} timed out (AbortSignal.timeout)`, { cause: reason })
     : new LogLogError('CANCELLED', `${what} was cancelled by its signal`, { cause: reason });

@@ -87,6 +87,8 @@ export interface Checkpoint {
   readonly version: number;
   /** JSON text. */
   readonly state: string;
+  /** What `state` cannot express (exact-state.ts). Release 0.2.0 stores and ignores it. */
+  readonly exact?: string | undefined;
 }
 
 export interface CheckpointCommand {

@@ -28,7 +28,7 @@ import { invalid } from './api/call-arguments.js';
 import { callError } from './api/call-errors.js';
 import * as calls from './api/direct-calls.js';
 import { list, read } from './api/direct-reads.js';
-import type { StreamSource } from './api/stream-pipe.js';
+import type { StreamSource } from './api/pipe-source.js';
 import { pipe } from './api/stream-pipe.js';
 import type { HttpContext, Permission, StreamAccess } from './http/http-context.js';
 import type { Mount, RequestHandler } from './http/http.js';
@@ -295,6 +295,7 @@ export class Streams {
   /**
    * Appends the items of `source` in order, and closes the stream unless `close` is false. If the source throws, its
    * earlier items are stored and the stream stays open. With `expect`, any other append makes the pipe fail.
+   * A pipe that fails, or whose `signal` is aborted, closes its source.
    *
    * ```js
    * async function* tokens() {
@@ -460,7 +461,7 @@ export class Streams {
    * ```
    */
   async close(): Promise<void> {
-    this.#service.followers.close();
+    this.#service.close();
     await this.#backend.close();
   }
 

@@ -1,4 +1,5 @@
 /** The options and results of direct calls, and the checks of their arguments. */
+import { types } from 'node:util';
 import type { OptionTypes } from '../../common/option-types.js';
 import { optionTypes, shown } from '../../common/option-types.js';
 import { isPlainName, normalizedName } from '../../common/stream-names.js';
@@ -26,14 +27,19 @@ export interface StreamForkOptions extends StreamLifetime {
   readonly at?: string | undefined;
 }
 
-export interface StreamPipeOptions {
+interface StreamWriteOptions {
   /** Appends only if the stream ends at this offset. */
   readonly expect?: string | undefined;
   /** Closes the stream afterwards. */
   readonly close?: boolean | undefined;
 }
 
-export interface StreamAppendOptions extends StreamPipeOptions {
+export interface StreamPipeOptions extends StreamWriteOptions {
+  /** Aborting it closes the source and rejects the pipe. The stream stays open. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface StreamAppendOptions extends StreamWriteOptions {
   /** Deduplicates retries. Sequences count from 0 in each epoch, and a higher epoch fences lower ones. */
   readonly producer?: ProducerRequest | undefined;
 }
@@ -43,7 +49,7 @@ export interface StreamReadOptions {
   readonly from?: string | undefined;
   /** Waits for new data until the stream is closed. */
   readonly follow?: boolean | undefined;
-  /** Aborting it ends the loop. */
+  /** Aborting it ends the loop. Without `follow`, an expired `AbortSignal.timeout` throws DEADLINE. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -123,7 +129,7 @@ const lifetimeTypes: OptionTypes<StreamLifetime> = {
   },
   expiresAt: {
     what: 'a valid Date',
-    accepts: (value) => value instanceof Date && value.getTime() >= 0,
+    accepts: (value) => types.isDate(value) && value.getTime() >= 0,
   },
 };
 
@@ -139,13 +145,18 @@ export const createTypes: OptionTypes<StreamCreateOptions> = {
 
 export const forkTypes: OptionTypes<StreamForkOptions> = { at: offset, ...lifetimeTypes };
 
-export const pipeTypes: OptionTypes<StreamPipeOptions> = {
+const writeTypes: OptionTypes<StreamWriteOptions> = {
   expect: offset,
   close: optionTypes.flag,
 };
 
+export const pipeTypes: OptionTypes<StreamPipeOptions> = {
+  ...writeTypes,
+  signal: optionTypes.signal,
+};
+
 export const appendTypes: OptionTypes<StreamAppendOptions> = {
-  ...pipeTypes,
+  ...writeTypes,
   producer: {
     what: `{ id, epoch, sequence } with an id of 1 to ${nameBytesMax} bytes and non-negative integers`,
     accepts(value) {
@@ -190,25 +201,59 @@ export function checkConsumerName(name: string): void {
 }
 
 export function isRaw(content: StreamContent): content is string | Uint8Array {
-  return typeof content === 'string' || content instanceof Uint8Array;
+  return typeof content === 'string' || types.isUint8Array(content);
 }
 
 /** A copy, so the caller may reuse its buffer. */
 export function bodyOf(content: StreamContent): Buffer {
+  if (typeof content === 'string') checkWellFormed(content);
   const body = Buffer.from(isRaw(content) ? content : jsonOf(content));
   if (body.length <= appendBytesMax) return body;
   const message = `the append has ${body.length} bytes, and the limit is ${appendBytesMax}; split it`;
   throw new LogLogError('ENTRY_TOO_LARGE', message, { limit: appendBytesMax });
 }
 
+/** UTF-8 would replace half of a surrogate pair with U+FFFD. */
+export function checkWellFormed(text: string): void {
+  if (text.isWellFormed()) return;
+  throw invalid(
+    'stream data contains half of a surrogate pair; split text between characters, or use pipe, which joins the halves',
+  );
+}
+
+function kindOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice('[object '.length, -1);
+}
+
+/** JSON would turn a Promise, a Map or an ArrayBuffer into {}, and drop a function or a symbol. */
+const jsonKinds: ReadonlySet<string> = new Set([
+  'Object',
+  'Array',
+  'String',
+  'Number',
+  'Boolean',
+  'Null',
+  'Undefined',
+]);
+
+/** A replacer, so `value` is the result of `toJSON`. */
+function checkedValue(key: string, value: unknown): unknown {
+  if (typeof value === 'string' || typeof value === 'number' || jsonKinds.has(kindOf(value)))
+    return value;
+  throw new TypeError(
+    `property ${shown(key)} has the type ${kindOf(value)}; await it, or convert it to a JSON value`,
+  );
+}
+
 function jsonOf(content: object): string {
-  // JSON would turn a Promise, a Map or an ArrayBuffer into {}.
-  const kind = Object.prototype.toString.call(content).slice('[object '.length, -1);
+  const kind = kindOf(content);
   if (kind !== 'Object' && kind !== 'Array') {
     throw invalid(`stream data must be a string, a Uint8Array, an object or an array, got ${kind}`);
   }
   try {
-    return JSON.stringify(content);
+    const text: string | undefined = JSON.stringify(content, checkedValue);
+    if (text === undefined) throw new TypeError('toJSON returned undefined');
+    return text;
   } catch (error) {
     throw invalid(`stream data cannot be encoded as JSON: ${String(error)}`);
   }

@@ -92,20 +92,21 @@ async function submitCreate(
   return { created: reply.status === 201, nextOffset: tailOffset(reply) };
 }
 
-export function append(
+export async function append(
   service: StreamService,
   name: string,
   content: StreamContent,
   options: StreamAppendOptions,
 ): Promise<StreamAppended> {
-  return onStream(service, name, async (path) => {
-    checkOptions('append', options, appendTypes);
-    const { expect, producer, close = false } = options;
-    if (expect !== undefined && producer !== undefined)
-      throw invalid('use expect or producer, not both');
-    const body = bodyOf(content);
-    if (body.length === 0 && !close)
-      throw new LogLogError('EMPTY_APPEND', 'an append to a stream requires at least one byte');
+  checkOptions('append', options, appendTypes);
+  const { expect, producer, close = false } = options;
+  if (expect !== undefined && producer !== undefined)
+    throw invalid('use expect or producer, not both');
+  // Before the first await, after which the caller may change the content.
+  const body = bodyOf(content);
+  if (body.length === 0 && !close)
+    throw new LogLogError('EMPTY_APPEND', 'an append to a stream requires at least one byte');
+  return await onStream(service, name, async (path) => {
     const command: AppendCommand = {
       op: 'append',
       path,

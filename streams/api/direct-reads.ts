@@ -1,11 +1,12 @@
 /** The direct calls that return an async iterable. */
+import { Scope, untilAborted } from '../../client/call-scope.js';
 import { checkOptions } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import { asArray } from '../json-messages.js';
 import { hasStatus, Rejected } from '../rejected.js';
 import type { Follower } from '../service/followers.js';
 import type { ListedStream } from '../service/lookup-operations.js';
-import type { StreamPage } from '../service/read-operations.js';
+import type { Place, StreamPage } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import { listedMax } from '../stream-limits.js';
 import { pageBytesMax } from '../stream-page.js';
@@ -25,19 +26,23 @@ export async function* read<Message>(
   const { from = '-1', follow = false, signal } = options;
   let path = checkedPath(name);
   let follower: Follower | undefined;
+  const scope = new Scope(service.clock, 'read', { signal });
   const stop = (): void => follower?.stop();
-  signal?.addEventListener('abort', stop);
-  try {
+  scope.onAbort(stop);
+  const locate = async (): Promise<Place> => {
     path = await service.resolve(path);
-    const start = await service.perform('locate', { path, offset: from, isRead: true });
-    if (signal?.aborted) return;
+    return service.perform('locate', { path, offset: from, isRead: true });
+  };
+  try {
+    const start = await (signal === undefined ? locate() : untilAborted(locate(), scope.signal));
+    if (scope.reason !== undefined) throw scope.reason;
     follower = service.followers.open(path, start, pageBytesMax);
     for (let isUpToDate = false; ;) {
       // A read that is up to date before the tail has an incomplete character left.
       const page: StreamPage | undefined = await (follow
         ? nextLive(service, follower)
         : follower.next(isUpToDate ? 'last' : 'now'));
-      if (page === undefined) return;
+      if (page === undefined) throw scope.reason;
       if (page.bytes.length > 0) yield chunkOf(page);
       const { stream, position } = page;
       if (follow ? stream.isClosed && position === stream.tail : position >= start.stream.tail)
@@ -46,9 +51,11 @@ export async function* read<Message>(
       if (!isUpToDate) await service.nextTurn();
     }
   } catch (error) {
+    // A timeout must not make a partial read look complete.
+    if (error === scope.reason && (follow || scope.reason?.code !== 'DEADLINE')) return;
     throw callError(hasStatus(error, 410) ? await withRemedy(service, path, error) : error, path);
   } finally {
-    signal?.removeEventListener('abort', stop);
+    scope.end();
     stop();
   }
 }

@@ -1,42 +1,71 @@
 /** Appends the items of an iterable in order. Items that arrive during one append are combined into the next. */
-import { deferred } from '../../client/call-scope.js';
-import { checkOptions, shown } from '../../common/option-types.js';
+import { deferred, Scope } from '../../client/call-scope.js';
+import { checkOptions } from '../../common/option-types.js';
+import { withOutcome } from '../../proto/errors.js';
 import { asArray, jsonDepthMax, messagesIn, withoutByteOrderMark } from '../json-messages.js';
 import { accepted, Rejected, tailOffset } from '../rejected.js';
 import type { Place } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import { isJson } from '../stream-record.js';
 import type { StreamContent, StreamPipeOptions, StreamPosition } from './call-arguments.js';
-import { bodyOf, invalid, isRaw, pipeTypes } from './call-arguments.js';
+import { bodyOf, checkWellFormed, isRaw, pipeTypes } from './call-arguments.js';
 import { onStream } from './direct-calls.js';
+import type { OpenSource, StreamSource } from './pipe-source.js';
+import { openSource } from './pipe-source.js';
 
 /** The source is paused while this much is waiting. */
 const batchBytesMax = 256 * 2 ** 10;
 
-export type StreamSource = AsyncIterable<StreamContent> | Iterable<StreamContent>;
+const noBytes: Buffer = Buffer.alloc(0);
 
-export function pipe(
+export async function pipe(
   service: StreamService,
   name: string,
-  source: StreamSource,
+  given: StreamSource,
   options: StreamPipeOptions,
 ): Promise<StreamPosition> {
-  return onStream(service, name, async (path) => {
+  const source = openSource(given);
+  let scope: Scope | undefined;
+  try {
     checkOptions('pipe', options, pipeTypes);
-    if (
-      isRaw(source) ||
-      !(Symbol.asyncIterator in Object(source) || Symbol.iterator in Object(source))
-    ) {
-      throw invalid(`the source of pipe must be an iterable of items, got ${shown(source)}`);
-    }
-    const start = await service.perform('locate', { path, offset: 'now', isRead: false });
-    return new Pipe(service, path, start, options.expect).run(source, options.close ?? true);
+    scope = new Scope(service.clock, 'pipe', { signal: options.signal }, service.closing);
+    return await pipeWithin(scope, service, name, source, options);
+  } catch (error) {
+    source.close(error);
+    throw error;
+  } finally {
+    scope?.end();
+  }
+}
+
+/** Rejects as soon as the scope is aborted, whether the source or the cluster is stalled. */
+function pipeWithin(
+  scope: Scope,
+  service: StreamService,
+  name: string,
+  source: OpenSource,
+  { expect, close = true }: StreamPipeOptions,
+): Promise<StreamPosition> {
+  return new Promise((resolve, reject) => {
+    if (scope.reason !== undefined) throw scope.reason;
+    let running: Pipe | undefined;
+    scope.onAbort((reason) => {
+      running?.fail(reason);
+      reject(running === undefined ? reason : withOutcome(reason, 'unknown'));
+    });
+    onStream(service, name, async (path) => {
+      const start = await service.perform('locate', { path, offset: 'now', isRead: false });
+      if (scope.reason !== undefined) throw scope.reason;
+      running = new Pipe(service, path, start, expect);
+      return running.run(source, close);
+    }).then(resolve, reject);
   });
 }
 
 class Pipe {
   readonly #service: StreamService;
   readonly #path: string;
+  readonly #streamId: number;
   readonly #contentType: string;
   /** Makes retries exact. A conditional pipe has none, and expects the end of its previous append. */
   readonly #producer: string | undefined;
@@ -44,6 +73,8 @@ class Pipe {
   #hasFailed = false;
   #sequence = 0;
   #nextOffset: string;
+  /** The first half of a surrogate pair, whose second half the next item should have. */
+  #halfCharacter = '';
   #batch: Buffer[] = [];
   #batchBytes = 0;
   #sending: Promise<void> | undefined;
@@ -51,23 +82,33 @@ class Pipe {
   constructor(service: StreamService, path: string, start: Place, expect: string | undefined) {
     this.#service = service;
     this.#path = path;
+    this.#streamId = start.stream.id;
     this.#contentType = start.stream.contentType;
     this.#producer =
       expect === undefined ? `pipe-${service.random.bytes(12).toString('hex')}` : undefined;
     this.#nextOffset = expect ?? start.offset;
   }
 
-  async run(source: StreamSource, closes: boolean): Promise<StreamPosition> {
+  async run(source: OpenSource, closes: boolean): Promise<StreamPosition> {
+    // Sequence 0 has no data. A stream that is created later at this path expects 0, and so rejects all of the data.
+    if (this.#producer !== undefined) this.#sending = this.#send(this.#append(noBytes, false));
     // A failed append is reported at once, even while the source is idle.
     await Promise.race([this.#failed.promise, this.#read(source)]);
-    if (closes) await this.#append(Buffer.alloc(0), true);
+    if (this.#hasFailed) await this.#failed.promise;
+    if (closes) await this.#append(noBytes, true);
     return { nextOffset: this.#nextOffset };
   }
 
-  async #read(source: StreamSource): Promise<void> {
+  /** No append begins after this. */
+  fail(error: Error): void {
+    this.#hasFailed = true;
+    this.#failed.reject(error);
+  }
+
+  async #read(source: OpenSource): Promise<void> {
     try {
-      for await (const item of source) {
-        const bytes = this.#encode(item);
+      for (let step = await source.next(); !step.done; step = await source.next()) {
+        const bytes = this.#encode(step.value);
         if (this.#batchBytes + bytes.length > batchBytesMax) await this.#sending;
         if (this.#hasFailed) return;
         if (bytes.length === 0) continue;
@@ -75,30 +116,42 @@ class Pipe {
         this.#batchBytes += bytes.length;
         this.#sending ??= this.#send();
       }
+      checkWellFormed(this.#halfCharacter);
     } finally {
       await this.#sending;
     }
   }
 
   #encode(item: StreamContent): Buffer {
-    const body = bodyOf(item);
+    const body = bodyOf(this.#wholeCharacters(item));
     if (body.length > 0 && isJson(this.#contentType))
       return messagesIn(withoutByteOrderMark(body), jsonDepthMax);
     if (isRaw(item)) return body;
     throw new Rejected(409, `objects require a JSON stream, but this one is ${this.#contentType}`);
   }
 
-  async #send(): Promise<void> {
+  #wholeCharacters(item: StreamContent): StreamContent {
+    if (typeof item !== 'string') {
+      checkWellFormed(this.#halfCharacter);
+      return item;
+    }
+    const text = this.#halfCharacter + item;
+    const end = /[\ud800-\udbff]/.test(text.slice(-1)) ? text.length - 1 : text.length;
+    this.#halfCharacter = text.slice(end);
+    return text.slice(0, end);
+  }
+
+  async #send(earlier?: Promise<void>): Promise<void> {
     try {
-      while (this.#batch.length > 0) {
+      if (earlier !== undefined) await earlier;
+      while (this.#batch.length > 0 && !this.#hasFailed) {
         const bytes = Buffer.concat(this.#batch.splice(0));
         this.#batchBytes = 0;
         await this.#append(isJson(this.#contentType) ? asArray(bytes) : bytes, false);
       }
       this.#sending = undefined;
     } catch (error) {
-      this.#hasFailed = true;
-      this.#failed.reject(error as Error);
+      this.fail(error as Error);
     }
   }
 
@@ -112,6 +165,14 @@ class Pipe {
       { op: 'append', path: this.#path, contentType: this.#contentType, closes, ...guard },
       body,
     );
+    if (
+      reply.producer?.expected === 0 ||
+      (reply.status < 300 && reply.stream?.id !== this.#streamId)
+    )
+      throw new Rejected(
+        409,
+        'the stream was deleted and created again during the pipe, or has forgotten this producer',
+      );
     this.#nextOffset = tailOffset(accepted(reply));
   }
 }

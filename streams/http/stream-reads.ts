@@ -7,6 +7,7 @@ import { pageBytesMax } from '../stream-page.js';
 import { isJson, isOffsetOf } from '../stream-record.js';
 import { cacheHeaders, isNotModified, prefersGzip } from './caching.js';
 import { catchUpBody, pageBody, pieceBytes } from './catch-up-body.js';
+import { FetchRequest } from './fetch-adapter.js';
 import type { HttpContext, Permission, StreamAccess } from './http-context.js';
 import { header } from './request-headers.js';
 import type { Answer, Headers, Responder } from './responses.js';
@@ -109,7 +110,9 @@ async function catchUp(given: ReadRequest, offset: string): Promise<Answer> {
     body: catchUpBody(service, path, range),
     isUpToDate: to === stream.tail,
     isReusable: to < stream.tail || stream.isClosed,
-    isGzip: isCompressible && prefersGzip(given.request),
+    // Hosts of the Fetch API compress responses themselves, and Next.js drops Content-Encoding.
+    isGzip:
+      isCompressible && !(given.request instanceof FetchRequest) && prefersGzip(given.request),
   });
 }
 

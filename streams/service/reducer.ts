@@ -3,7 +3,9 @@ import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { canonicalName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
+import type { Checkpoint } from '../stream-command.js';
 import { textBytesMax } from '../stream-limits.js';
+import { decodeExact, encodeExact } from './exact-state.js';
 
 /** Folds the messages of a JSON stream into a state, which must be a JSON value. */
 export interface Reducer<State = unknown, Message = unknown> {
@@ -57,6 +59,17 @@ export function checkedReducers(given: ReducersByPrefix): Map<string, Reducer | 
     reducers.set(canonicalName(prefix), reducer);
   }
   return reducers;
+}
+
+/** A state in the form in which it is cached and saved. */
+export type SavedState = Pick<Checkpoint, 'state' | 'exact'>;
+
+export function saveState(state: unknown): SavedState {
+  return { state: encodeState(state), exact: encodeExact(state) };
+}
+
+export function loadState({ state, exact }: SavedState): unknown {
+  return exact === undefined ? JSON.parse(state) : decodeExact(exact);
 }
 
 /** Throws for values that JSON would change silently, such as a Map, a Date or NaN. */

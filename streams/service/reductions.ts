@@ -11,8 +11,8 @@ import { accepted, hasStatus, Rejected } from '../rejected.js';
 import { isJson, padded } from '../stream-record.js';
 import type { ReducerInput } from './lookup-operations.js';
 import type { Perform } from './operations.js';
-import type { Reducer } from './reducer.js';
-import { encodeState } from './reducer.js';
+import type { Reducer, SavedState } from './reducer.js';
+import { encodeState, loadState, saveState } from './reducer.js';
 
 const cacheBytesMax = 16 * 2 ** 20;
 
@@ -35,9 +35,8 @@ interface Reduction extends ReducerInput {
   readonly reducer: Reducer;
 }
 
-interface Progress {
+interface Progress extends SavedState {
   readonly position: number;
-  readonly state: string;
 }
 
 export class Reductions {
@@ -45,7 +44,7 @@ export class Reductions {
   readonly #clock: Clock;
   readonly #reducers: ReadonlyMap<string, Reducer | null>;
   readonly #prefixes: readonly string[];
-  /** The last state of each stream, after its padded position. */
+  /** The last state of each stream: its padded position, its JSON, a line feed and its exact form, if any. */
   readonly #cache = new ValueCache(cacheBytesMax, () => false);
 
   constructor(perform: Perform, clock: Clock, reducers: ReadonlyMap<string, Reducer | null>) {
@@ -75,7 +74,7 @@ export class Reductions {
       if (!isJson(stream.contentType))
         throw failed(path, `reducers require application/json, but it is ${stream.contentType}`);
       if (prefix !== undefined && reducer) {
-        const state = await this.#reduce({ ...input, path, prefix, reducer }, stream.tail);
+        const { state } = await this.#reduce({ ...input, path, prefix, reducer }, stream.tail);
         return { state, nextOffset, version: reducer.version };
       }
       if (saved === undefined)
@@ -101,8 +100,8 @@ export class Reductions {
           path,
           `this gateway lacks the reducer for '${prefix}'; trim through one that has it`,
         );
-      const state = await this.#reduce({ ...input, path, prefix, reducer }, position);
-      const checkpoint = { position, prefix, version: reducer.version, state };
+      const { state, exact } = await this.#reduce({ ...input, path, prefix, reducer }, position);
+      const checkpoint = { position, prefix, version: reducer.version, state, exact };
       accepted(
         await this.#perform('record', { op: 'checkpoint', path, id: stream.id, checkpoint }),
       );
@@ -134,15 +133,15 @@ export class Reductions {
     throw new Rejected(503, 'the stream is trimmed faster than its state can be computed; retry');
   }
 
-  async #reduce(reduction: Reduction, to: number): Promise<string> {
+  async #reduce(reduction: Reduction, to: number): Promise<SavedState> {
     const { path, reducer, stream, lineage } = reduction;
     const key = `${lineage} ${stream.id} ${path}`;
     const cached = this.#cached(key);
     const isUsable =
       cached !== undefined && cached.position >= stream.start && cached.position <= to;
     const start = isUsable ? cached : startOf(reduction);
-    if (start.position === to) return start.state;
-    let state: unknown = JSON.parse(start.state);
+    if (start.position === to) return start;
+    let state = loadState(start);
     const request = { path, id: stream.id, tail: to, previous: '', bytesMax: turnBytesMax };
     for (let from = start.position; from < to;) {
       if (from > start.position) await new Promise<void>((resolve) => this.#clock.soon(resolve));
@@ -153,17 +152,18 @@ export class Reductions {
       });
       from = position;
     }
-    const text = guarded(path, () => encodeState(state));
-    if (to > (cached?.position ?? 0)) this.#cache.set(key, padded(to) + text);
-    return text;
+    const saved = guarded(path, () => saveState(state));
+    if (to > (cached?.position ?? 0))
+      this.#cache.set(key, `${padded(to)}${saved.state}\n${saved.exact ?? ''}`);
+    return saved;
   }
 
   #cached(key: string): Progress | undefined {
     const text = this.#cache.get(key)?.toString();
+    if (text === undefined) return undefined;
     const { length } = padded(0);
-    return text === undefined
-      ? undefined
-      : { position: Number(text.slice(0, length)), state: text.slice(length) };
+    const [state = '', exact] = text.slice(length).split('\n');
+    return { position: Number(text.slice(0, length)), state, exact: exact || undefined };
   }
 }
 
@@ -176,10 +176,10 @@ function startOf({ path, prefix, reducer, stream, saved }: Reduction): Progress 
   if (saved.version > reducer.version)
     throw new Rejected(503, `cannot reduce the stream: ${versions}; retry on an upgraded gateway`);
   if (reducer.migrate === undefined) throw failed(path, `${versions}; add migrate to the reducer`);
-  const migrate = (): unknown => reducer.migrate?.(JSON.parse(saved.state), saved.version);
+  const migrate = (): unknown => reducer.migrate?.(loadState(saved), saved.version);
   return {
     position: saved.position,
-    state: guarded(path, () => encodeState(synchronous(migrate()))),
+    ...guarded(path, () => saveState(synchronous(migrate()))),
   };
 }
 

@@ -1,6 +1,8 @@
 /** What the HTTP handlers and the direct calls are built on: the operations, and the steps that combine several. */
+import { Scope } from '../../client/call-scope.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import { isPlainName } from '../../common/stream-names.js';
+import { LogLogError } from '../../proto/errors.js';
 import type { Reply } from '../rejected.js';
 import { Rejected } from '../rejected.js';
 import type { AppendCommand } from '../stream-command.js';
@@ -15,6 +17,7 @@ export class StreamService {
   readonly random: RandomSource;
   readonly followers: Followers;
   readonly reductions: Reductions;
+  readonly #scope: Scope;
 
   constructor(
     perform: Perform,
@@ -26,6 +29,18 @@ export class StreamService {
     this.random = random;
     this.followers = new Followers(perform, clock);
     this.reductions = new Reductions(perform, clock, reducers);
+    this.#scope = new Scope(clock, 'the streams', {});
+  }
+
+  /** Aborted when the streams are closed. */
+  get closing(): AbortSignal {
+    return this.#scope.signal;
+  }
+
+  /** Ends live readers and pipes. */
+  close(): void {
+    this.followers.close();
+    this.#scope.abort(new LogLogError('CLOSED', 'the streams are closed'));
   }
 
   /** The path under which the stream with this name is stored, or would be. */

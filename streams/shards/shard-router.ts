@@ -3,6 +3,7 @@ import { hasStatus, Rejected } from '../rejected.js';
 import { logsUnder, misdirected, shardOf } from '../routes.js';
 import type { ListRequest, StreamList } from '../service/lookup-operations.js';
 import type { Operation, Perform, RequestOf, ResultOf } from '../service/operations.js';
+import { isWrite } from '../service/operations.js';
 import type { Route } from '../stream-command.js';
 import type { Forwarder } from './forwarder.js';
 
@@ -11,9 +12,11 @@ export class ShardRouter {
   routes: readonly Route[] = [];
   readonly #root: Perform;
   readonly #forwarder: Forwarder;
+  #hasRoutes: boolean;
 
-  /** `root` runs operations on the default log. */
-  constructor(root: Perform, forwarder: Forwarder) {
+  /** `root` runs operations on the default log. With `hasRoutes`, the caller keeps `routes` current. */
+  constructor(root: Perform, forwarder: Forwarder, hasRoutes: boolean) {
+    this.#hasRoutes = hasRoutes;
     this.#root = root;
     this.#forwarder = forwarder;
   }
@@ -26,6 +29,8 @@ export class ShardRouter {
     if (name === 'list') return (await this.#list(request as ListRequest)) as ResultOf<Name>;
     if (name === 'spellings')
       return (await this.#spellings(request as RequestOf<'spellings'>)) as ResultOf<Name>;
+    // A misdirected write is rejected only after its payload has been stored in the default log.
+    if (!this.#hasRoutes && isWrite(name)) await this.refresh();
     for (;;) {
       const log = this.#logOf(name, request);
       if (log !== undefined) return await this.#forwarder.perform(log, name, request, signal);
@@ -42,6 +47,7 @@ export class ShardRouter {
   async refresh(): Promise<readonly Route[]> {
     const { routes } = await this.#root('layout', {});
     this.routes = routes;
+    this.#hasRoutes = true;
     return routes;
   }
 

@@ -46,6 +46,7 @@ export class StreamBackend {
     this.router = new ShardRouter(
       local ?? ((name, request, signal) => forwarder.perform(undefined, name, request, signal)),
       forwarder,
+      root !== undefined,
     );
     if (root === undefined) return;
     if ('client' in log && internal in log) {
