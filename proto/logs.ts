@@ -54,6 +54,8 @@ export interface LogHost {
   readonly reachable: boolean;
   /** The services that run on the node; see `LogInfo.owner`. */
   readonly services: readonly string[];
+  /** How many bytes of another replica the node can store, after reserves and moves in progress. Absent if unknown. */
+  readonly availableBytes?: number;
 }
 
 /** A replica that the catalogue does not list: it was restored or recovered, or the catalogue was. */
@@ -136,4 +138,15 @@ export function checkLogName(name: unknown): asserts name is string {
     'a log name must be 1 to 63 lower-case letters, digits, dots, dashes or underscores, and start ' +
       `with a letter or digit, got ${shown}`,
   );
+}
+
+/** What a node has yet to copy of a log, according to the replica that is furthest ahead. */
+export function missingBytes(
+  replicas: readonly Pick<ReplicaInfo, 'node' | 'firstOffset' | 'commitOffset'>[],
+  id: string,
+): number {
+  const [source] = replicas.toSorted((a, b) => b.commitOffset - a.commitOffset);
+  const { firstOffset = 0, commitOffset = 0 } = source ?? {};
+  const copied = replicas.find(({ node }) => node === id)?.commitOffset ?? 0;
+  return commitOffset - Math.max(firstOffset, copied);
 }

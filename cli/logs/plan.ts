@@ -1,7 +1,7 @@
 /** Plans the moves of `loglog logs rebalance` and `drain`. Load is the number of replicas on a node. */
 import { LogLogError } from '../../proto/errors.js';
 import type { ListLogsReply, LogHost, LogInfo } from '../../proto/logs.js';
-import { replicasPerNodeMax } from '../../proto/logs.js';
+import { missingBytes, replicasPerNodeMax } from '../../proto/logs.js';
 
 /** `from` equals `to` for a move that is in progress already. */
 export interface Move {
@@ -69,7 +69,7 @@ function drainProblem(layout: Layout, log: LogInfo, to: readonly string[]): stri
   }
   if (to.length === nodes.length) return undefined;
   const service = owner === undefined ? '' : ` that runs ${owner}`;
-  return `needs another reachable node${service}; start or add one (a node holds at most ${replicasPerNodeMax} replicas)`;
+  return `needs another reachable node${service}; start or add one (a node holds at most ${replicasPerNodeMax} replicas, and needs disk space for each)`;
 }
 
 /** Adds two replicas, because their number is odd. Returns whether it has. */
@@ -113,6 +113,8 @@ class Layout {
   readonly #excluded: readonly string[];
   readonly #moved = new Map<LogInfo, readonly string[]>();
   readonly #loads = new Map<string, number>();
+  /** What the planned moves copy to each node. */
+  readonly #incomingBytes = new Map<string, number>();
 
   constructor({ logs, nodes }: Cluster, excluded: readonly string[]) {
     this.#reachable = nodes.filter(({ reachable }) => reachable);
@@ -137,6 +139,7 @@ class Layout {
     const taken = [...this.nodesOf(log), ...this.#excluded];
     return this.#reachable
       .filter(({ services }) => log.owner === undefined || services.includes(log.owner))
+      .filter((node) => this.#hasSpace(node, log))
       .map(({ id }) => id)
       .filter((id) => !taken.includes(id) && this.loadOf(id) < replicasPerNodeMax)
       .toSorted((a, b) => this.loadOf(a) - this.loadOf(b));
@@ -145,9 +148,19 @@ class Layout {
   move(log: LogInfo, nodes: readonly string[]): void {
     const to = nodes.toSorted();
     this.moves.push({ name: log.name, from: this.nodesOf(log), to });
+    for (const id of to.filter((each) => !this.nodesOf(log).includes(each))) {
+      this.#incomingBytes.set(
+        id,
+        (this.#incomingBytes.get(id) ?? 0) + missingBytes(log.replicas, id),
+      );
+    }
     this.#count(log, -1);
     this.#moved.set(log, to);
     this.#count(log, 1);
+  }
+
+  #hasSpace({ id, availableBytes = Infinity }: LogHost, log: LogInfo): boolean {
+    return missingBytes(log.replicas, id) + (this.#incomingBytes.get(id) ?? 0) < availableBytes;
   }
 
   #count(log: LogInfo, change: number): void {

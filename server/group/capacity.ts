@@ -38,9 +38,13 @@ export class Capacity {
 
   /** What this node tells its peers. */
   get report(): NodeReport {
-    const { offsetLimit } = this.quota;
+    const { offsetLimit, freeBytes } = this.quota;
     const { firstOffset } = this.#parts.store.log;
-    return { firstOffset, ...(Number.isSafeInteger(offsetLimit) && { offsetLimit }) };
+    return {
+      firstOffset,
+      ...(Number.isSafeInteger(offsetLimit) && { offsetLimit }),
+      ...(Number.isSafeInteger(freeBytes) && { freeBytes }),
+    };
   }
 
   /** `report` is null when the peer has disconnected. */

@@ -27,6 +27,11 @@ export function reservedBytes(segmentBytesMax: number): number {
   );
 }
 
+/** How many bytes of a log fit into this much disk space. */
+export function fittingBytes(diskBytes: number, segmentBytesMax: number): number {
+  return Math.floor(diskBytes * (segmentBytesMax / (segmentBytesMax + segmentOverheadBytes)));
+}
+
 export interface DiskQuotaParts {
   readonly id: NodeId;
   readonly store: Store;
@@ -40,6 +45,8 @@ export interface DiskQuotaParts {
 
 export class DiskQuota {
   readonly #parts: DiskQuotaParts;
+  /** As last measured; Infinity while it is unknown. */
+  freeBytes = Infinity;
   #ownLimit = Infinity;
   #quorumLimit = Infinity;
   /** The last rejection: where the entries ended then, and where the batch would have ended. */
@@ -62,6 +69,15 @@ export class DiskQuota {
     return wanted > this.#quorumLimit ? quorumIsFull : null;
   }
 
+  /** Why appends could stop if the nodes that do not vote yet did; undefined if all of them have space. */
+  checkVoters(voters: readonly NodeId[]): string | undefined {
+    const { store, reports, membership } = this.#parts;
+    const full = voters
+      .filter((id) => !membership().voters.includes(id))
+      .find((id) => (reports.get(id)?.offsetLimit ?? Infinity) < store.endOffset);
+    return full === undefined ? undefined : `${full} lacks disk space for the log`;
+  }
+
   /** Returns the error for a batch of this size if a quorum cannot store it. */
   check(bytes: number): LogLogError | undefined {
     const { endOffset, tip, log } = this.#parts.store;
@@ -79,10 +95,9 @@ export class DiskQuota {
     const { store, room, logCount } = this.#parts;
     const { segmentBytesMax } = store.files.format;
     const { durableOffset } = store;
-    const usable =
-      ((await room.freeBytes()) ?? Infinity) / logCount() - reservedBytes(segmentBytesMax);
-    const share = segmentBytesMax / (segmentBytesMax + segmentOverheadBytes);
-    this.#ownLimit = Math.max(0, durableOffset + Math.floor(usable * share));
+    this.freeBytes = (await room.freeBytes()) ?? Infinity;
+    const usable = this.freeBytes / logCount() - reservedBytes(segmentBytesMax);
+    this.#ownLimit = Math.max(0, durableOffset + fittingBytes(usable, segmentBytesMax));
     this.review();
   }
 

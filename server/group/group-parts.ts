@@ -189,7 +189,14 @@ export class GroupParts {
       history,
       bases,
       onStaged: () => this.assembler.staged(),
-      memberRequests: new MemberRequests(replica, members, store, this.#clock, dial),
+      memberRequests: new MemberRequests(
+        replica,
+        members,
+        store,
+        this.capacity.quota,
+        this.#clock,
+        dial,
+      ),
     });
   }
 

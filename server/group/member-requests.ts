@@ -4,6 +4,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { heldBy } from '../log/catalogue.js';
 import { isDialable } from '../peers/peer-messages.js';
 import type { ChangeState, MemberChange } from '../raft/types.js';
+import type { DiskQuota } from './disk-quota.js';
 import type { Members } from './members.js';
 import type { Replica } from './replica.js';
 import type { Store } from './store.js';
@@ -18,14 +19,23 @@ export class MemberRequests {
   readonly #replica: Replica;
   readonly #members: Members;
   readonly #store: Store;
+  readonly #quota: DiskQuota;
   readonly #clock: Clock;
   /** Dials the nodes that `members` names now. */
   readonly #dial: () => void;
 
-  constructor(replica: Replica, members: Members, store: Store, clock: Clock, dial: () => void) {
+  constructor(
+    replica: Replica,
+    members: Members,
+    store: Store,
+    quota: DiskQuota,
+    clock: Clock,
+    dial: () => void,
+  ) {
     this.#replica = replica;
     this.#members = members;
     this.#store = store;
+    this.#quota = quota;
     this.#clock = clock;
     this.#dial = dial;
   }
@@ -47,7 +57,10 @@ export class MemberRequests {
     while (!signal.aborted) {
       const term = this.#replica.leadingTerm;
       if (term === null) throw this.#members.notLeader();
-      const state = this.#checkDrained(change) ?? (await this.#replica.changeMembers(change));
+      const state =
+        this.#checkDrained(change) ??
+        this.#checkSpace(change) ??
+        (await this.#replica.changeMembers(change));
       if (state.type === 'done') {
         // Without a message to the others, a leader may not know yet that there is a later one, which
         // has changed the members since.
@@ -62,6 +75,12 @@ export class MemberRequests {
       await new Promise<void>((resolve) => this.#clock.after(pollMs, resolve));
     }
     throw new LogLogError('CANCELLED', 'the wait for the change was cancelled');
+  }
+
+  #checkSpace(change: MemberChange): ChangeState | undefined {
+    if (change.type !== 'voters' && change.type !== 'replace') return undefined;
+    const reason = this.#quota.checkVoters(change.type === 'voters' ? change.voters : [change.by]);
+    return reason === undefined ? undefined : { type: 'unready', reason };
   }
 
   /** Rejects a change that would remove a node with replicas of named logs. */

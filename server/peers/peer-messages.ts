@@ -101,6 +101,8 @@ export interface NodeReport {
   readonly firstOffset?: number;
   /** The offset up to which the sender can store appends and keep its reserved disk space. */
   readonly offsetLimit?: number;
+  /** The free space on the sender's disk. */
+  readonly freeBytes?: number;
   /** The sender's `archive` option. */
   readonly archive?: string;
   /** Set if the sender's log records an archive. */

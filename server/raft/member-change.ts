@@ -183,7 +183,10 @@ function unreadiness(core: Core, leader: Leader, wanted: Membership) {
     if (previousVoters.includes(id)) continue;
     if (!isHeard(id)) return `${id} does not respond`;
     const { matchOffset } = progressOf(leader.peers, id);
-    const missingBytes = leader.committed.earlierOffset - matchOffset;
+    // A burst within the last election timeout may be more than the node can store, so it must also have all that
+    // precedes its own addition.
+    const neededOffset = Math.max(leader.committed.earlierOffset, membershipOf(core.state.log).end);
+    const missingBytes = neededOffset - matchOffset;
     if (missingBytes > 0) return `${id} is ${sizeOf(missingBytes)} behind`;
   }
   const isReachable = isQuorum({ ...wanted, previousVoters: [] }, isHeard);
@@ -196,7 +199,7 @@ function isHeardPeer(core: Core, leader: Leader, id: NodeId): boolean {
   return core.state.tick - peer.replyTick < core.options.electionTicks;
 }
 
-function sizeOf(bytes: number): string {
+export function sizeOf(bytes: number): string {
   const units = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB'];
   const step = Math.min(Math.floor(Math.log2(bytes) / 10), units.length - 1);
   return `${Number((bytes / 1024 ** step).toFixed(1))} ${units[step]}`;

@@ -113,4 +113,13 @@ export const memberMutations: readonly Mutation[] = [
     'added',
     'withMember',
   ]),
+  breaks(
+    'learners only receive',
+    'voter-after-burst',
+    'promotes a learner that lacks a recent burst',
+    [
+      'Math.max(leader.committed.earlierOffset, membershipOf(core.state.log).end)',
+      'leader.committed.earlierOffset',
+    ],
+  ),
 ];

@@ -95,6 +95,7 @@ export const areas: readonly Area[] = [
       'logs/catalogue.test.js',
       'logs/moves.test.js',
       'logs/readiness.test.js',
+      'logs/full-targets.test.js',
     ],
   },
   {

@@ -3,6 +3,7 @@ import { breaks } from './mutation.js';
 import type { Mutation } from './mutation.js';
 
 const kept = 'a replica is removed only when it is not needed';
+const fits = 'a move fits its target';
 const once = 'a log starts only once';
 
 export const namedLogMutations: readonly Mutation[] = [
@@ -27,8 +28,8 @@ export const namedLogMutations: readonly Mutation[] = [
     'HostedReplica',
   ]),
   breaks(kept, 'undrained-removed', 'removes a node that holds replicas', [
-    'this.#checkDrained(change) ??',
-    '',
+    'this.#checkDrained(change) ?? this.#checkSpace(change) ??',
+    'this.#checkSpace(change) ??',
     'MemberRequests',
   ]),
   breaks(kept, 'ready-without-catalogue', 'lets the next disk be replaced too early', [
@@ -50,5 +51,30 @@ export const namedLogMutations: readonly Mutation[] = [
     "state !== 'creating' && identity !== null",
     'identity !== null',
     'ClusterReports',
+  ]),
+  breaks(fits, 'move-without-space', 'accepts a move to a node that cannot store the log', [
+    'context.reports.shortage(context.catalogue, id, key)',
+    'undefined',
+    'move',
+  ]),
+  breaks(fits, 'move-on-old-sizes', 'decides a move with the size before the last burst', [
+    'nodes.some(isTight)',
+    'false',
+    'Controller',
+  ]),
+  breaks(fits, 'moves-share-space', 'promises the same space to two moves', [
+    'fittingBytes(usable, this.#segmentBytesMax) - incomingBytes',
+    'fittingBytes(usable, this.#segmentBytesMax)',
+    'ClusterReports',
+  ]),
+  breaks(fits, 'copy-without-space', 'fills a disk that other logs use', [
+    'reports().shortage(catalogue.local, change.id, this.#key)',
+    'undefined',
+    'Mover',
+  ]),
+  breaks(fits, 'voter-without-space', 'makes a node with a full disk a voter', [
+    'capacity.quota.checkVoters(change.voters)',
+    'undefined',
+    'Mover',
   ]),
 ];

@@ -74,6 +74,7 @@ export const rules = {
   'the archive stays restorable': 'an object is deleted only when no restore needs it',
   'a replica is removed only when it is not needed':
     'its log has confirmed the move, or was deleted',
+  'a move fits its target': 'a node copies a log and votes only if it has the disk space',
   'a log starts only once': 'a named log that may have entries is never bootstrapped again',
   'reads are committed': 'and on this disk, and verified',
   'waiters wake': 'readers, tails, and those who ask for the end',

@@ -101,6 +101,7 @@ export const trimmingMutations: readonly Mutation[] = [
   breaks('a full disk passes', 'quota-of-leader-only', 'ignores the disks of the followers', [
     'reports.get(voter)?.offsetLimit ?? Infinity',
     'Infinity',
+    'review',
   ]),
   breaks('a full disk passes', 'reserve-kept', 'cannot save a base on a full disk', [
     'this.#reserving = null; await releaseReserve(disk, directory);',

@@ -124,6 +124,15 @@ t.test('a replaced disk is admitted again while voters change', async (t) => {
   complete(network, vote('ade'));
 });
 
+t.test('a learner that lacks a recent burst does not become a voter', async (t) => {
+  const network = ledByA('d');
+  complete(network, add('d'));
+  network.node('d').disk.held = true;
+  network.propose('a', [2000, 3000]);
+  complete(network, { type: 'add', id: 'd', address: 'd:2' });
+  t.match(request(network, replace('c', 'd')), { type: 'unready', reason: /^d is .* behind$/ });
+});
+
 t.test('an operator is told what is missing', async (t) => {
   const network = ledByA('def');
   const rejects = (change: MemberChange, reason: RegExp) =>

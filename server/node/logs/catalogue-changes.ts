@@ -157,6 +157,11 @@ function move({ key, nodes }: ChangeOf<'move'>, context: ChangeContext): LogReco
   const placement = new Placement(context.catalogue, context.nodes, record.owner);
   const target = placement.check(nodes, record.holders);
   if (target.join() === record.target.join()) return [];
+  // Holders are exempt, so that a move can always be reversed.
+  for (const id of target.filter((each) => !record.holders.includes(each))) {
+    const shortage = context.reports.shortage(context.catalogue, id, key);
+    if (shortage !== undefined) throw rejected(`cannot move log ${record.name}: ${shortage}`);
+  }
   // The target of an unfinished move may vote already, so it remains a holder.
   const holders = union(record.holders, target);
   const replicaCount =
@@ -201,7 +206,9 @@ function adopt({ key, replaces }: ChangeOf<'adopt'>, context: ChangeContext): Lo
   }
   const source = savedRecord(leading) ?? previous;
   const { replicaCount = replicaCountDefault, retention = {}, owner } = source ?? {};
-  const available = union(leading.nodes, new Placement(others, context.nodes, owner).candidates);
+  const { candidates } = new Placement(others, context.nodes, owner);
+  const hasSpace = (id: NodeId): boolean => reports.shortage(others, id, key) === undefined;
+  const available = union(leading.nodes, candidates.filter(hasSpace));
   const target = available.slice(0, fitting(replicaCount, available.length)).toSorted();
   const record: LogRecord = {
     key,

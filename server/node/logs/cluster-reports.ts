@@ -1,9 +1,12 @@
 /** The state of all named logs, as the reachable nodes last reported it. It is advisory and may be stale. */
 import type { ListLogsReply, LogHost, LogInfo, ReplicaInfo } from '../../../proto/logs.js';
+import { missingBytes } from '../../../proto/logs.js';
+import { fittingBytes, reservedBytes } from '../../group/disk-quota.js';
 import type { Group } from '../../group/group.js';
 import type { Catalogue, LiveRecord } from '../../log/catalogue.js';
-import { findRecord, isLive } from '../../log/catalogue.js';
+import { findRecord, heldBy, isLive } from '../../log/catalogue.js';
 import type { HostReport, LeaderReport, ReplicaReport } from '../../peers/host-report.js';
+import { sizeOf } from '../../raft/member-change.js';
 import type { NodeId } from '../../raft/types.js';
 
 export interface ReportedReplica extends ReplicaReport {
@@ -16,9 +19,12 @@ export class ClusterReports {
   /** The members of the default log. */
   readonly nodes: readonly LogHost[];
   readonly #replicas = new Map<string, ReportedReplica[]>();
+  readonly #freeBytes = new Map<NodeId, number>();
+  readonly #segmentBytesMax: number;
 
   constructor({ control, identity }: Group, own: HostReport) {
     const { reports } = control.capacity;
+    this.#segmentBytesMax = identity.segmentBytesMax;
     this.nodes = control.members.addresses.map(({ id, address }) => {
       const isOwn = id === identity.nodeId;
       const { services = [], replicas = [] } = (isOwn ? own : reports.get(id)?.host) ?? {};
@@ -28,6 +34,8 @@ export class ClusterReports {
           { node: id, ...replica },
         ]);
       }
+      const { freeBytes } = (isOwn ? control.capacity.report : reports.get(id)) ?? {};
+      if (freeBytes !== undefined) this.#freeBytes.set(id, freeBytes);
       const reachable = isOwn || reports.has(id);
       return { id, reachable, services, ...(address !== undefined && { address }) };
     });
@@ -53,6 +61,35 @@ export class ClusterReports {
     return this.keys.flatMap((key) => this.leaderOf(key) ?? []);
   }
 
+  /**
+   * How many bytes of a log the node can still store; undefined if it has not reported its free space. Every log on
+   * the node keeps its reserve, and other logs that are moving there come first.
+   */
+  availableBytes(catalogue: Catalogue, node: NodeId, key?: string): number | undefined {
+    const freeBytes = this.#freeBytes.get(node);
+    if (freeBytes === undefined) return undefined;
+    const others = heldBy(catalogue, node).filter((record) => record.key !== key);
+    const incomingBytes = others
+      .filter(({ state, target }) => state === 'moving' && target.includes(node))
+      .reduce((sum, record) => sum + this.missingBytes(record.key, node), 0);
+    // Besides the others, there are the default log and this one.
+    const usable = freeBytes - (others.length + 2) * reservedBytes(this.#segmentBytesMax);
+    return Math.max(0, fittingBytes(usable, this.#segmentBytesMax) - incomingBytes);
+  }
+
+  missingBytes(key: string, node: NodeId): number {
+    return missingBytes(this.replicasOf(key), node);
+  }
+
+  /** Why the node cannot take a replica of the log; undefined if it can, or has not reported its free space. */
+  shortage(catalogue: Catalogue, node: NodeId, key: string): string | undefined {
+    const available = this.availableBytes(catalogue, node, key) ?? Infinity;
+    const missing = this.missingBytes(key, node);
+    if (missing < available) return undefined;
+    const sizes = `it has ${shownSize(available)} beyond its reserves, and needs ${shownSize(missing)}`;
+    return `${node} lacks disk space for the log: ${sizes}; add disk space, trim the log or choose another node`;
+  }
+
   addressOf(node: NodeId): { readonly address?: string } {
     const address = this.nodes.find(({ id }) => id === node)?.address;
     return address === undefined ? {} : { address };
@@ -64,7 +101,10 @@ export class ClusterReports {
         .filter(isLive)
         .map((record) => this.describe(record))
         .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
-      nodes: this.nodes,
+      nodes: this.nodes.map((node) => {
+        const availableBytes = this.availableBytes(catalogue, node.id);
+        return availableBytes === undefined ? node : { ...node, availableBytes };
+      }),
       unregistered: [...this.#replicas.values()]
         .flat()
         .filter(({ key }) => findRecord(catalogue, key) === undefined)
@@ -103,4 +143,8 @@ export class ClusterReports {
       ...(problem !== undefined && { problem }),
     };
   }
+}
+
+function shownSize(bytes: number): string {
+  return bytes === 0 ? '0 bytes' : sizeOf(bytes);
 }

@@ -1,4 +1,5 @@
 /** Writes the catalogue while this node leads the default log. It keeps no state, so any leader can continue. */
+import type { Clock } from '../../../common/clock.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { ChangeLogsReply, LogChange } from '../../../proto/logs.js';
 import type { Group } from '../../group/group.js';
@@ -9,8 +10,15 @@ import type { ChangeContext } from './catalogue-changes.js';
 import { decideChange, decideProgress, findByName } from './catalogue-changes.js';
 import type { ClusterReports } from './cluster-reports.js';
 
+/** More than a log can grow between two reports. */
+const growthBytesMax = 2 ** 31;
+
+/** Nodes report every second. */
+const reportWaitMs = 1200;
+
 export interface ControllerParts extends Pick<ChangeContext, 'hasArchive' | 'drawKey'> {
   readonly defaultLog: Group;
+  readonly clock: Clock;
   readonly reports: () => ClusterReports;
 }
 
@@ -27,6 +35,7 @@ export class Controller {
     if (orderer.problem !== undefined) throw orderer.problem;
     if (change.type === 'adopt') this.#checkNotDefaultLog(change.key);
     if (replica.membership.version < logsVersion) await this.#finalize(change, signal);
+    if (change.type === 'move') await this.#awaitSizes(change.key, change.nodes);
     await orderer.changeCatalogue((tip) => decideChange(change, this.#context(tip)));
     if (change.type === 'delete') return {};
     const { catalogue } = store.committed;
@@ -47,6 +56,21 @@ export class Controller {
     const records = decideProgress(this.#context(catalogue));
     // Reports are repeated every second, also to the next leader.
     if (records.length > 0) control.orderer.changeCatalogue(() => records).catch(() => undefined);
+  }
+
+  /**
+   * Waits for the next reports if space is tight, so that a log that has just grown is refused at once. With outdated
+   * reports the move would be accepted, and its leader would hold it back (mover.ts).
+   */
+  async #awaitSizes(key: string, nodes: readonly string[]): Promise<void> {
+    const { defaultLog, clock } = this.#parts;
+    const { catalogue } = defaultLog.control.store.tip;
+    const reports = this.#parts.reports();
+    const isTight = (id: string): boolean =>
+      findRecord(catalogue, key)?.holders.includes(id) === false &&
+      (reports.availableBytes(catalogue, id, key) ?? Infinity) <
+        reports.missingBytes(key, id) + growthBytesMax;
+    if (nodes.some(isTight)) await new Promise<void>((done) => clock.after(reportWaitMs, done));
   }
 
   /** Requests select a log by its id, which a restore preserves. */

@@ -72,6 +72,7 @@ export class LogHost {
     this.defaultLog = defaultLog;
     this.controller = new Controller({
       defaultLog,
+      clock: environment.clock,
       reports: () => this.reports(),
       hasArchive: settings.archive !== undefined && settings.archive !== archiveOff,
       drawKey: () => drawLogKey(environment.random),
@@ -81,6 +82,7 @@ export class LogHost {
       settings: { ...settings, segmentBytesMax: defaultLog.identity.segmentBytesMax },
       catalogue: new CatalogueReader(defaultLog),
       addresses: this.#addresses,
+      reports: () => this.reports(),
       clientAddress: () => this.#clientAddress,
       nowMs: () => defaultLog.control.clusterClock.nowMs(),
       onChange: () => this.#changed(),

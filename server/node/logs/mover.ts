@@ -9,8 +9,9 @@ import type { Clock } from '../../../common/clock.js';
 import type { Group } from '../../group/group.js';
 import type { LogRecord } from '../../log/catalogue.js';
 import { findRecord, isLive, isSettled, logsVersion } from '../../log/catalogue.js';
-import type { MemberChange, NodeId } from '../../raft/types.js';
+import type { ChangeState, MemberChange, NodeId } from '../../raft/types.js';
 import type { CatalogueReader } from './catalogue-reader.js';
+import type { ClusterReports } from './cluster-reports.js';
 
 const pendingPollMs = 10;
 const blockedPollMs = 100;
@@ -20,6 +21,7 @@ export interface MoverParts {
   readonly catalogue: CatalogueReader;
   /** The peer addresses of all nodes. */
   readonly addresses: ReadonlyMap<NodeId, string>;
+  readonly reports: () => ClusterReports;
   readonly onChange: () => void;
 }
 
@@ -71,8 +73,13 @@ export class Mover {
     const record = findRecord((await this.#parts.catalogue.tryCurrent()) ?? [], this.#key);
     if (!this.#isDue(record) || replica.leadingTerm !== term) return false;
     const change = this.#nextChange(record.target);
-    if (change.type === 'add') this.#group.expect(change);
-    const state = await replica.changeMembers(change);
+    // A new log is empty, and starts even if a minority of its nodes is full.
+    const obstacle = record.state === 'creating' ? undefined : this.#obstacleTo(change);
+    if (change.type === 'add' && obstacle === undefined) this.#group.expect(change);
+    const state: ChangeState =
+      obstacle === undefined
+        ? await replica.changeMembers(change)
+        : { type: 'unready', reason: obstacle };
     this.problem = 'reason' in state ? state.reason : undefined;
     if (change.type !== 'voters' || state.type !== 'done') return true;
     const readOffset = await replica.readIndex().catch(() => undefined);
@@ -80,6 +87,19 @@ export class Mover {
     this.confirmedRevision = record.revision;
     this.#parts.onChange();
     return true;
+  }
+
+  /** A copy must not fill a disk that other logs use, and a voter without space would stop appends and the move. */
+  #obstacleTo(change: MemberChange): string | undefined {
+    const { catalogue, reports } = this.#parts;
+    const { replica, capacity } = this.#group.control;
+    if (change.type === 'add') return reports().shortage(catalogue.local, change.id, this.#key);
+    if (change.type !== 'voters') return undefined;
+    const { voters, previousVoters } = replica.membership;
+    if (previousVoters.length > 0 && voters.join() !== change.voters.join()) {
+      return `the previous move must complete first, which needs a majority of ${voters.join(', ')}`;
+    }
+    return capacity.quota.checkVoters(change.voters);
   }
 
   #nextChange(target: readonly NodeId[]): MemberChange {
