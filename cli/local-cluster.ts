@@ -7,6 +7,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Client, ClusterStatus } from '../index.js';
+import { parseProviderVariable } from '../common/parse/provider-variables.js';
 import { connect } from '../client/connect.js';
 import { assert, LogLogError } from '../proto/errors.js';
 import type { LogLevel } from './command-options.js';
@@ -194,7 +195,9 @@ export class NodeProcess extends Subprocess {
 
 /** The command line says all that these nodes are told. Variables are for `loglog serve` alone. */
 function withoutSettings(variables: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  const kept = Object.entries(variables).filter(([name]) => !name.startsWith('LOGLOG_'));
+  const kept = Object.entries(variables).filter(
+    ([name]) => !name.startsWith('LOGLOG_') || parseProviderVariable(name) !== undefined,
+  );
   return Object.fromEntries(kept);
 }
 

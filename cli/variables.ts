@@ -1,5 +1,6 @@
 /** The LOGLOG_* environment variables: their names, and warnings about misspelled ones. */
 import { Command, CommanderError } from 'commander';
+import { parseProviderVariable } from '../common/parse/provider-variables.js';
 
 const prefix = 'LOGLOG_';
 
@@ -41,6 +42,7 @@ export function unknownVariables(
   const known = new Set(settings.map(variableName));
   return Object.keys(variables)
     .filter((name) => name.startsWith(prefix) && !known.has(name) && !kubernetesVariable.test(name))
+    .filter((name) => parseProviderVariable(name) === undefined)
     .map((name) => {
       const setting = name.slice(prefix.length).toLowerCase().replaceAll('_', '-');
       const similar = similarNames(setting, settings);

@@ -7,6 +7,8 @@ import t from 'tap';
 import { parseArchiveUrl } from '../../common/parse/archive-url.js';
 import { LogLogError } from '../../proto/errors.js';
 import { openStore } from '../../server/archive/stores/open-store.js';
+import { explain, failureOf, isPermanent } from '../../server/archive/stores/s3-errors.js';
+import { providerOf } from '../../server/archive/stores/s3-providers.js';
 import { s3Settings } from '../../server/archive/stores/s3-settings.js';
 import { MemoryObjectStore } from '../../testing/memory-object-store.js';
 import { seededRandom } from '../../testing/seeded-random.js';
@@ -96,4 +98,57 @@ t.test('AWS variables select the endpoint, region, addressing and keys', async (
   });
   t.throws(() => s3Settings({ AWS_ACCESS_KEY_ID: 'a' }), /set both/);
   t.throws(() => s3Settings({ AWS_ENDPOINT_URL: '127.0.0.1:8333' }), /must be an http/);
+});
+
+t.test(
+  'a URL uses the provider with the longest matching URL, and only its variables',
+  async (t) => {
+    const variables = {
+      AWS_ACCESS_KEY_ID: 'default',
+      AWS_SECRET_ACCESS_KEY: 'hidden',
+      AWS_ENDPOINT_URL: 'http://127.0.0.1:1',
+      LOGLOG_S3_A_URL: 's3://bucket/',
+      LOGLOG_S3_B2_URL: 'S3://bucket/new\n',
+      LOGLOG_S3_B2_ENDPOINT_URL: 'http://127.0.0.1:2',
+      LOGLOG_S3_UNSET_URL: '',
+    };
+    t.same(
+      ['bucket/new/logs/a', 'bucket/new', 'bucket/newer', 'bucket2'].map((path) =>
+        providerOf(`s3://${path}`, variables),
+      ),
+      ['B2', 'B2', 'A', undefined],
+    );
+    t.throws(() => s3Settings(variables, 'B2'), /requires .* LOGLOG_S3_B2_ACCESS_KEY_ID/);
+    t.throws(() => s3Settings({ ...variables, LOGLOG_S3_A_PROFILE: 'a' }, 'A'), /A_ENDPOINT_URL/);
+    for (const mistake of [
+      { LOGLOG_S3_C_SECRET_ACCESS_KEY: 'hidden' },
+      { LOGLOG_S3_C_URL: 'https://key:hidden@host/bucket' },
+      { LOGLOG_S3_C_URL: 's3://key:hidden@bucket' },
+      { LOGLOG_S3_C_URL: 's3://bucket' },
+    ]) {
+      t.throws(() => providerOf('s3://bucket', { ...variables, ...mistake }), {
+        code: 'CONFIG_INVALID',
+        message: /^(?!.*hidden).*LOGLOG_S3_C_URL must/,
+      });
+    }
+  },
+);
+
+t.test('errors of KMS and offline storage classes name their own remedy', async (t) => {
+  for (const [name, httpStatusCode, message, remedy] of [
+    ['InvalidObjectState', 403, '', /offline storage class/],
+    [
+      'AccessDenied',
+      403,
+      'hidden may not perform kms:Decrypt',
+      /grant kms:GenerateDataKey and kms:Decrypt/,
+    ],
+    ['KMS.DisabledException', 400, '', /KMS key is enabled/],
+    ['ExpiredToken', 400, '', /renew the credentials/],
+  ] as const) {
+    const failure = failureOf({ name, message, $metadata: { httpStatusCode } });
+    t.match(explain('get', failure, undefined), remedy);
+    t.notMatch(explain('get', failure, undefined), /hidden|s3:GetObject/);
+    t.ok(isPermanent(failure));
+  }
 });

@@ -13,6 +13,7 @@ export type S3Fault =
   | 'hang'
   | 'lostReply'
   | 'cutReply'
+  | 'stalledReply'
   | 'corruptUpload'
   | 'corruptDownload'
   | 'webPage';
@@ -69,6 +70,7 @@ export class S3Proxy {
     const isObject = method === 'GET' && reply.headers.etag !== undefined;
     if (fault === 'corruptDownload' && isObject) flipBit(body);
     response.writeHead(reply.statusCode ?? 502, reply.headers);
+    if (fault === 'stalledReply') return response.write(body.subarray(0, body.length >> 1));
     if (fault !== 'cutReply') return response.end(body);
     return response.write(body.subarray(0, body.length >> 1), () => response.destroy());
   }

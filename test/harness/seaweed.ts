@@ -50,7 +50,7 @@ export function s3Variables(endpoint: string, user: S3User = 'node'): Record<str
 export function useEndpoint(endpoint: string, user?: S3User): void {
   const variables = s3Variables(endpoint, user);
   for (const name of Object.keys(process.env))
-    if (name.startsWith('AWS_')) delete process.env[name];
+    if (/^(AWS|LOGLOG_S3)_/.test(name)) delete process.env[name];
   Object.assign(process.env, variables);
 }
 
@@ -129,8 +129,9 @@ function bucketPolicy(): object {
   const policy = JSON.parse(readText('deploy/archive-policy.json')) as {
     readonly Statement: readonly { readonly Action: readonly string[] }[];
   };
+  const ofBucket = policy.Statement.filter(({ Action }) => Action[0]?.startsWith('s3:'));
   const Statement = restrictedUsers.flatMap((user) =>
-    policy.Statement.map((statement) => ({
+    ofBucket.map((statement) => ({
       ...statement,
       Principal: `arn:aws:iam::000000000000:user/${user}`,
       Action: statement.Action.filter((action) => action.replace('s3:', 'without') !== user),

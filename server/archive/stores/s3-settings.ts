@@ -1,34 +1,26 @@
 /** The configuration of the S3 client. The SDK resolves whatever is left unset here. */
 import type { S3ClientConfig } from '@aws-sdk/client-s3';
 import { parseBoolean } from '../../../common/parse/boolean.js';
+import type { ProviderSetting } from '../../../common/parse/provider-variables.js';
+import { providerVariable } from '../../../common/parse/provider-variables.js';
 import { LogLogError } from '../../../proto/errors.js';
-
-export type Variables = Readonly<Record<string, string | undefined>>;
+import type { Variables } from './s3-providers.js';
+import { readVariable } from './s3-providers.js';
 
 const connectTimeoutMs = 10_000;
 
 /** A request fails when its connection carries no data for this long. */
-const idleTimeoutMs = 30_000;
+export const idleTimeoutMs = 30_000;
 
 /** Signatures need a region even if the store has none. */
 const customEndpointRegion = 'us-east-1';
 
 const ignore = (): void => undefined;
 
-/** Throws CONFIG_INVALID. */
-export function s3Settings(variables: Variables): S3ClientConfig {
-  const endpoint = endpointOf(variables);
-  const credentials = credentialsOf(variables);
-  const hasDefaultRegion = endpoint !== undefined && read(variables, 'AWS_PROFILE') === undefined;
-  const region =
-    read(variables, 'AWS_REGION') ??
-    read(variables, 'AWS_DEFAULT_REGION') ??
-    (hasDefaultRegion ? customEndpointRegion : undefined);
+/** `provider` selects its variables in place of the AWS_* ones. Throws CONFIG_INVALID. */
+export function s3Settings(variables: Variables, provider?: string): S3ClientConfig {
   return {
-    ...(endpoint !== undefined && { endpoint }),
-    ...(credentials !== undefined && { credentials }),
-    ...(region !== undefined && { region }),
-    forcePathStyle: flagOf(variables, 'AWS_S3_FORCE_PATH_STYLE') ?? endpoint !== undefined,
+    ...(provider === undefined ? defaultAccess(variables) : providerAccess(variables, provider)),
     // Many S3-compatible stores reject the SDK's trailing checksums. Uploads carry Content-MD5.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
@@ -40,39 +32,74 @@ export function s3Settings(variables: Variables): S3ClientConfig {
   };
 }
 
-/** Values from secret files often end with a newline. An empty variable counts as unset. */
-function read(variables: Variables, name: string): string | undefined {
-  return variables[name]?.trim() || undefined;
+function defaultAccess(variables: Variables): S3ClientConfig {
+  const endpoint =
+    flagOf(variables, 'AWS_IGNORE_CONFIGURED_ENDPOINT_URLS') === true
+      ? undefined
+      : (endpointOf(variables, 'AWS_ENDPOINT_URL_S3') ?? endpointOf(variables, 'AWS_ENDPOINT_URL'));
+  const credentials = credentialsOf(variables, (setting) => `AWS_${setting}`);
+  const hasDefaultRegion =
+    endpoint !== undefined && readVariable(variables, 'AWS_PROFILE') === undefined;
+  const region =
+    readVariable(variables, 'AWS_REGION') ??
+    readVariable(variables, 'AWS_DEFAULT_REGION') ??
+    (hasDefaultRegion ? customEndpointRegion : undefined);
+  return {
+    ...(endpoint !== undefined && { endpoint }),
+    ...(credentials !== undefined && { credentials }),
+    ...(region !== undefined && { region }),
+    forcePathStyle: flagOf(variables, 'AWS_S3_FORCE_PATH_STYLE') ?? endpoint !== undefined,
+  };
+}
+
+/** Leaves nothing for the SDK to resolve, which would send the key of one provider to another. */
+function providerAccess(variables: Variables, provider: string): S3ClientConfig {
+  const nameOf = (setting: ProviderSetting): string => providerVariable(provider, setting);
+  const endpoint = endpointOf(variables, nameOf('ENDPOINT_URL'));
+  const credentials = credentialsOf(variables, nameOf);
+  const profile = readVariable(variables, nameOf('PROFILE'));
+  const identity =
+    credentials === undefined ? profile !== undefined && { profile } : { credentials };
+  if (endpoint === undefined || identity === false) {
+    throw new LogLogError(
+      'CONFIG_INVALID',
+      `${nameOf('URL')} requires ${nameOf('ENDPOINT_URL')}, and ${nameOf('ACCESS_KEY_ID')} or ${nameOf('PROFILE')}`,
+    );
+  }
+  return {
+    endpoint,
+    ...identity,
+    region: readVariable(variables, nameOf('REGION')) ?? customEndpointRegion,
+    forcePathStyle: flagOf(variables, nameOf('FORCE_PATH_STYLE')) ?? true,
+  };
 }
 
 function flagOf(variables: Variables, name: string): boolean | undefined {
-  const text = read(variables, name);
+  const text = readVariable(variables, name);
   if (text === undefined) return undefined;
   const flag = parseBoolean(text);
   if (flag === undefined) throw new LogLogError('CONFIG_INVALID', `${name} must be true or false`);
   return flag;
 }
 
-function endpointOf(variables: Variables): string | undefined {
-  if (flagOf(variables, 'AWS_IGNORE_CONFIGURED_ENDPOINT_URLS') === true) return undefined;
-  for (const name of ['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL']) {
-    const text = read(variables, name);
-    if (text === undefined) continue;
-    if (/^https?:\/\/[^@]+$/i.test(text) && URL.canParse(text)) return text;
-    const reason = `${name} must be an http:// or https:// URL without credentials`;
-    throw new LogLogError('CONFIG_INVALID', reason);
-  }
-  return undefined;
+function endpointOf(variables: Variables, name: string): string | undefined {
+  const text = readVariable(variables, name);
+  if (text === undefined || (/^https?:\/\/[^@]+$/i.test(text) && URL.canParse(text))) return text;
+  const reason = `${name} must be an http:// or https:// URL without credentials`;
+  throw new LogLogError('CONFIG_INVALID', reason);
 }
 
-/** Keys in the environment take precedence over AWS_PROFILE, as in the AWS CLI. */
-function credentialsOf(variables: Variables): S3ClientConfig['credentials'] {
-  const accessKeyId = read(variables, 'AWS_ACCESS_KEY_ID');
-  const secretAccessKey = read(variables, 'AWS_SECRET_ACCESS_KEY');
-  const sessionToken = read(variables, 'AWS_SESSION_TOKEN');
+/** Keys in the environment take precedence over a profile, as in the AWS CLI. */
+function credentialsOf(
+  variables: Variables,
+  nameOf: (setting: ProviderSetting) => string,
+): S3ClientConfig['credentials'] {
+  const accessKeyId = readVariable(variables, nameOf('ACCESS_KEY_ID'));
+  const secretAccessKey = readVariable(variables, nameOf('SECRET_ACCESS_KEY'));
+  const sessionToken = readVariable(variables, nameOf('SESSION_TOKEN'));
   if (accessKeyId === undefined && secretAccessKey === undefined) return undefined;
   if (accessKeyId === undefined || secretAccessKey === undefined) {
-    const reason = 'set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither';
+    const reason = `set both ${nameOf('ACCESS_KEY_ID')} and ${nameOf('SECRET_ACCESS_KEY')}, or neither`;
     throw new LogLogError('CONFIG_INVALID', reason);
   }
   return { accessKeyId, secretAccessKey, ...(sessionToken !== undefined && { sessionToken }) };

@@ -4,14 +4,25 @@ import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import type { Clock } from '../../../common/clock.js';
 import type { ArchiveLocation } from '../../../common/parse/archive-url.js';
 import { systemClock } from '../../../common/system.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { ByteRange, ObjectStore, StoredObject, StoreOperation } from '../object-store.js';
 import { byName, missingObject, storeFailure, storeRefusal } from '../object-store.js';
 import { runStoreCall } from '../store-call.js';
-import { explain, failureOf, isTransient } from './s3-errors.js';
-import type { Variables } from './s3-settings.js';
+import { timeIdleBodies } from './s3-body.js';
+import {
+  explain,
+  failureOf,
+  isPermanent,
+  isRejection,
+  isTransient,
+  noCredentials,
+  variableOf,
+} from './s3-errors.js';
+import type { Variables } from './s3-providers.js';
+import { providerOf } from './s3-providers.js';
 import { s3Settings } from './s3-settings.js';
 
 type S3Location = Extract<ArchiveLocation, { scheme: 's3' }>;
@@ -26,22 +37,44 @@ const sliceBytes = 128 * 1024;
 
 const turnMsMax = 10;
 
+/** Loading credentials can run a program or call a token service. */
+const reloadIntervalMsMin = 1000;
+
+/** The start of the peer range in package.json. */
+const oldestSdk = '3.901.0';
+
+interface S3Parts {
+  readonly sdk: typeof Sdk;
+  readonly settings: Sdk.S3ClientConfig;
+  /** Undefined if the AWS_* variables apply. */
+  readonly provider: string | undefined;
+  readonly clock: Clock;
+}
+
 export class S3Store implements ObjectStore {
   readonly url: string;
   readonly #location: S3Location;
-  readonly #client: Sdk.S3;
+  readonly #parts: S3Parts;
+  #client: Sdk.S3;
+  #reloadedMs = -Infinity;
+  #hasSucceeded = false;
 
   /** Throws CONFIG_INVALID. */
-  static async open(location: S3Location, variables: Variables): Promise<S3Store> {
-    const settings = s3Settings(variables);
-    const { S3 } = await loadSdk();
-    return new S3Store(location, new S3(settings));
+  static async open(
+    location: S3Location,
+    variables: Variables,
+    clock: Clock = systemClock,
+  ): Promise<S3Store> {
+    const provider = providerOf(location.url, variables);
+    const settings = s3Settings(variables, provider);
+    return new S3Store(location, { sdk: await loadSdk(), settings, provider, clock });
   }
 
-  private constructor(location: S3Location, client: Sdk.S3) {
+  private constructor(location: S3Location, parts: S3Parts) {
     this.url = location.url;
     this.#location = location;
-    this.#client = client;
+    this.#parts = parts;
+    this.#client = newClient(parts);
   }
 
   async put(name: string, parts: readonly Buffer[], signal?: AbortSignal): Promise<void> {
@@ -52,9 +85,9 @@ export class S3Store implements ObjectStore {
       ContentMD5: hash.digest('base64'),
       ContentLength: parts.reduce((sum, { length }) => sum + length, 0),
     };
-    await this.#request('put', name, signal, (abortSignal) =>
+    await this.#request('put', name, signal, (client, abortSignal) =>
       // The SDK would hash a buffer for the signature, in one turn. It does not hash a stream.
-      this.#client.putObject({ ...input, Body: Readable.from(slicesOf(parts)) }, { abortSignal }),
+      client.putObject({ ...input, Body: Readable.from(slicesOf(parts)) }, { abortSignal }),
     );
   }
 
@@ -63,9 +96,9 @@ export class S3Store implements ObjectStore {
       ...this.#address(name),
       Range: range && `bytes=${range.position}-${range.position + range.length - 1}`,
     };
-    return this.#request('get', name, signal, async (abortSignal) => {
+    return this.#request('get', name, signal, async (client, abortSignal) => {
       try {
-        const { Body, ContentLength, ContentRange } = await this.#client.getObject(input, {
+        const { Body, ContentLength, ContentRange } = await client.getObject(input, {
           abortSignal,
         });
         const bytes = await collect(Body as Readable, ContentLength, range?.into);
@@ -86,15 +119,16 @@ export class S3Store implements ObjectStore {
     const objects: StoredObject[] = [];
     for (let token: string | undefined; ;) {
       const input = { Bucket, Prefix, ContinuationToken: token };
-      const page = await this.#request('list', prefix, signal, (abortSignal) =>
-        this.#client.listObjectsV2(input, { abortSignal }),
+      const page = await this.#request('list', prefix, signal, (client, abortSignal) =>
+        client.listObjectsV2(input, { abortSignal }),
       );
       for (const { Key = '', Size: size = 0 } of page.Contents ?? []) {
         objects.push({ name: Key.slice(this.#location.prefix.length), size });
       }
       if (page.IsTruncated === false) return objects.sort(byName);
       if (!page.NextContinuationToken || page.NextContinuationToken === token) {
-        const reason = 'the reply is not a complete S3 listing; check AWS_ENDPOINT_URL';
+        const endpoint = variableOf(this.#parts.provider, 'ENDPOINT_URL');
+        const reason = `the reply is not a complete S3 listing; check ${endpoint}`;
         throw storeFailure('list', `${this.url}/${prefix}`, reason);
       }
       token = page.NextContinuationToken;
@@ -105,8 +139,8 @@ export class S3Store implements ObjectStore {
     const { Bucket, Key } = this.#address(from);
     const CopySource = [Bucket, ...Key.split('/')].map(encodeURIComponent).join('/');
     try {
-      await this.#request('copy', from, signal, (abortSignal) =>
-        this.#client.copyObject({ ...this.#address(to), CopySource }, { abortSignal }),
+      await this.#request('copy', from, signal, (client, abortSignal) =>
+        client.copyObject({ ...this.#address(to), CopySource }, { abortSignal }),
       );
     } catch (error) {
       // Stores differ in the error that they return for a missing source.
@@ -116,8 +150,8 @@ export class S3Store implements ObjectStore {
   }
 
   async delete(name: string, signal?: AbortSignal): Promise<void> {
-    await this.#request('delete', name, signal, (abortSignal) =>
-      this.#client.deleteObject(this.#address(name), { abortSignal }).catch((error: unknown) => {
+    await this.#request('delete', name, signal, (client, abortSignal) =>
+      client.deleteObject(this.#address(name), { abortSignal }).catch((error: unknown) => {
         if (failureOf(error).code !== 'NoSuchKey') throw error;
       }),
     );
@@ -135,24 +169,60 @@ export class S3Store implements ObjectStore {
     operation: StoreOperation,
     name: string,
     signal: AbortSignal | undefined,
-    send: (signal: AbortSignal) => Promise<T>,
+    send: (client: Sdk.S3, signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const url = `${this.url}/${name}`;
-    return runStoreCall(systemClock, { operation, url, timeoutMs, signal }, async (aborted) => {
-      for (let attempt = 0; ; attempt++) {
+    const { clock, provider } = this.#parts;
+    return runStoreCall(clock, { operation, url, timeoutMs, signal }, async (aborted) => {
+      let hasReloaded = false;
+      for (let retries = 0; ;) {
+        const client = this.#client;
         try {
-          return await send(aborted);
+          const result = await send(client, aborted);
+          this.#hasSucceeded = true;
+          return result;
         } catch (error) {
           const failure = failureOf(error);
-          const reason = explain(operation, failure);
-          if (failure.status === 403) throw storeRefusal(operation, url, reason);
-          const delayMs = isTransient(failure) ? retryDelaysMs[attempt] : undefined;
+          if (isRejection(failure) && !hasReloaded && this.#reloadCredentials(client)) {
+            hasReloaded = true;
+            continue;
+          }
+          const reason = explain(operation, failure, provider);
+          // A source of credentials that has worked before is probably having an outage.
+          const isSourceDown = failure.code === noCredentials && this.#hasSucceeded;
+          if (isPermanent(failure) && !isSourceDown) throw storeRefusal(operation, url, reason);
+          const delayMs = isTransient(failure) ? retryDelaysMs[retries++] : undefined;
           if (delayMs === undefined) throw storeFailure(operation, url, reason);
           await sleep(delayMs, undefined, { signal: aborted });
         }
       }
     });
   }
+
+  /** Returns whether there is a newer client than `rejected`. A client keeps credentials until they expire. */
+  #reloadCredentials(rejected: Sdk.S3): boolean {
+    if (this.#client !== rejected) return true;
+    const { settings, clock } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    if (settings.credentials !== undefined || nowMs - this.#reloadedMs < reloadIntervalMsMin)
+      return false;
+    this.#reloadedMs = nowMs;
+    // The clients share their connections, so requests in progress continue and `close` ends them all.
+    const { requestHandler } = rejected.config;
+    this.#client = newClient({ ...this.#parts, settings: { ...settings, requestHandler } });
+    return true;
+  }
+}
+
+function newClient({ sdk, settings, clock }: S3Parts): Sdk.S3 {
+  // The client passes this on to its credential providers, which otherwise read each file once per process.
+  const uncached = { ...settings, ignoreCache: true };
+  const client = new sdk.S3(uncached);
+  // Early releases take the options of the handler for the handler itself.
+  if (!('handle' in client.config.requestHandler))
+    throw sdkError(`version ${oldestSdk} or later of the AWS SDK`);
+  timeIdleBodies(client, clock);
+  return client;
 }
 
 /** Copies each chunk as it arrives, so that chunks do not survive into the old generation of the heap. */
@@ -191,13 +261,17 @@ async function loadSdk(): Promise<typeof Sdk> {
   try {
     return await import('@aws-sdk/client-s3');
   } catch (cause) {
-    // Later releases of the SDK and its dependencies require Node.js 22.
-    const before = process.versions.node.startsWith('20.') ? ' --before=2027-01-01' : '';
-    throw new LogLogError(
-      'CONFIG_INVALID',
-      `an s3:// archive requires the AWS SDK; run 'npm install${before} @aws-sdk/client-s3', ` +
-        'with --global if LogLog is installed globally',
-      { cause },
-    );
+    throw sdkError('the AWS SDK', cause);
   }
+}
+
+function sdkError(requirement: string, cause?: unknown): LogLogError {
+  // AWS has announced that releases of the SDK after this date require Node.js 22.
+  const before = process.versions.node.startsWith('20.') ? ' --before=2027-01-01' : '';
+  return new LogLogError(
+    'CONFIG_INVALID',
+    `an s3:// archive requires ${requirement}; run 'npm install${before} @aws-sdk/client-s3@latest', ` +
+      'with --global if LogLog is installed globally',
+    { cause },
+  );
 }
