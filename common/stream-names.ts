@@ -55,3 +55,8 @@ function canonicalUnit(unit: string): string {
   if (unreserved.test(character)) return character;
   return bytes.toString('hex').toUpperCase().replace(/../g, '%$&');
 }
+
+/** Whether `streams shard` could have given a log this name. */
+export function isShardName(log: string): boolean {
+  return /^streams-[0-9a-f]{8}-\d{2,}$/.test(log);
+}

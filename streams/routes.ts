@@ -20,6 +20,12 @@ export interface Shard {
   readonly key: string;
 }
 
+/** The logs of a route. Restoring a lost route depends on this function, so it must never change. */
+export function shardNames(prefix: string, count: number): string[] {
+  const hash = createHash('sha256').update(`${count} ${prefix}`).digest('hex').slice(0, 8);
+  return Array.from({ length: count }, (_, i) => `streams-${hash}-${String(i).padStart(2, '0')}`);
+}
+
 export function routesIn(store: KeyValues): readonly Route[] {
   return store.get<Route[]>(routesKey) ?? [];
 }

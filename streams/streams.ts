@@ -42,7 +42,9 @@ import { checkedReducers } from './service/reducer.js';
 import { StreamService } from './service/stream-service.js';
 import { createShards, deleteUnusedShard, enableShardTiering } from './shards/create-shards.js';
 import type { ShardDisks } from './shards/hosted-shards.js';
+import { restoreRoutes } from './shards/restore-routes.js';
 import { StreamBackend } from './shards/stream-backend.js';
+import type { Route } from './stream-command.js';
 import { enableTiering } from './tiering/enable.js';
 
 export interface StreamsOptions {
@@ -127,10 +129,12 @@ const handlerOptionTypes: OptionTypes<HandlerOptions> = {
  * Examples of methods without imports continue with these `streams` and a JSON stream `orders`.
  */
 export class Streams {
-  /** For `loglog logs delete`. */
+  /** For `loglog logs delete` and `loglog logs adopt`. */
   readonly [internal] = {
     deleteUnusedShard: (name: string, limits: CallOptions = {}): Promise<void> =>
       deleteUnusedShard(this.#backend.client, this.#service.perform, name, limits),
+    restoreRoutes: (): Promise<Route[]> =>
+      restoreRoutes(this.#backend.client, this.#service.perform),
   };
   readonly #backend: StreamBackend;
   readonly #service: StreamService;

@@ -1,6 +1,8 @@
 /** The subcommands of `loglog logs` that copy replicas: `move`, `rebalance`, `drain` and `adopt`. */
 import type { Command } from 'commander';
 import { replicaProblems } from '../../client/catalogue.js';
+import { internal } from '../../client/internal.js';
+import { isShardName } from '../../common/stream-names.js';
 import type { Client, ListLogsReply, LogInfo, MoveLogOptions } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { UnregisteredReplica } from '../../proto/logs.js';
@@ -91,15 +93,49 @@ export function adoptSubcommand(): Command {
       if ((wanted === undefined) === (options.all === undefined)) {
         throw new LogLogError('CONFIG_INVALID', 'give either a log name or --all');
       }
-      return withClient(options, async ({ logs }) => {
-        const { replace = false } = options;
-        for (const { name, key } of adoptable(await logs.list(limitOf(options)), wanted, replace)) {
-          const adopt = (call: MoveLogOptions): Promise<LogInfo> =>
-            logs.adopt(key, { ...call, replace });
-          await printPlacement(options, await showingProgress(name, options, adopt));
-        }
-      });
+      return withClient(options, (client) => adoptSelected(client, wanted, options));
     });
+}
+
+/** Routes come last and need no unregistered replica, so an interrupted command can be repeated. */
+async function adoptSelected(
+  client: Client,
+  wanted: string | undefined,
+  options: AdoptOptions,
+): Promise<void> {
+  const { logs } = client;
+  const { replace = false } = options;
+  const list = await logs.list(limitOf(options));
+  const copies = adoptable(list, wanted, replace);
+  for (const { name, key } of copies) {
+    const adopt = (call: MoveLogOptions): Promise<LogInfo> => logs.adopt(key, { ...call, replace });
+    await printPlacement(options, await showingProgress(name, options, adopt));
+  }
+  const selected = [
+    ...copies,
+    ...list.logs.filter(({ name }) => [undefined, name].includes(wanted)),
+  ];
+  const routes = selected.some(({ name }) => isShardName(name))
+    ? await restoreRoutes(client, options)
+    : 0;
+  if (copies.length + routes > 0) return;
+  const what = wanted === undefined ? '' : ` of ${wanted}`;
+  throw new LogLogError(
+    'UNKNOWN_LOG',
+    `no running node has an unregistered replica${what}; see 'loglog logs list'`,
+  );
+}
+
+/** Returns how many were missing. */
+async function restoreRoutes(client: Client, options: AdoptOptions): Promise<number> {
+  const { openStreams } = await import('../stream-data.js');
+  await using streams = await openStreams(client);
+  const routes = await streams[internal].restoreRoutes();
+  for (const route of routes) {
+    const line = `restored the route of prefix '${route.prefix}'`;
+    await printResult(options, route, line);
+  }
+  return routes.length;
 }
 
 /** Throws unless all selected replicas can be adopted. */
@@ -110,13 +146,6 @@ function adoptable(
 ): UnregisteredReplica[] {
   const selected = unregistered.filter(({ name, key }) => [undefined, name, key].includes(wanted));
   const copies = [...new Map(selected.map((replica) => [replica.key, replica])).values()];
-  if (copies.length === 0) {
-    const what = wanted === undefined ? '' : ` of ${wanted}`;
-    throw new LogLogError(
-      'UNKNOWN_LOG',
-      `no running node has an unregistered replica${what}; see 'loglog logs list'`,
-    );
-  }
   for (const { name } of copies) {
     const rivals = copies
       .filter((copy) => copy.name === name)

@@ -2,7 +2,6 @@
  * Creates the logs of a prefix, and then its route. The names of the logs follow from the arguments, so repeating the
  * call completes one that was interrupted.
  */
-import { createHash } from 'node:crypto';
 import type { CallOptions } from '../../client/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
@@ -11,12 +10,14 @@ import { LogLogError } from '../../proto/errors.js';
 import type { ListLogsReply } from '../../proto/logs.js';
 import { logsMax, replicasPerNodeMax } from '../../proto/logs.js';
 import { accepted, hasStatus, Rejected } from '../rejected.js';
+import { shardNames } from '../routes.js';
 import type { Perform } from '../service/operations.js';
 import type { Route } from '../stream-command.js';
 import { nameBytesMax } from '../stream-limits.js';
 import { enableTiering } from '../tiering/enable.js';
 import { hostsOf } from './forwarder.js';
 import { streamsService } from './relay-frames.js';
+import { anyStreamIn } from './unrouted-shard.js';
 
 /** Streams do not depend on it: a log is never trimmed past its last snapshot. */
 const retention = { retainBytes: 256 * 2 ** 20 };
@@ -71,6 +72,15 @@ export async function deleteUnusedShard(
   const route = routes.find(({ logs }) => logs.includes(name));
   if (route !== undefined)
     throw rejected(`log ${name} stores streams under '${route.prefix}' and cannot be deleted`);
+  // After a restore of the default log, a shard can have streams and no route.
+  const { logs } = await client.logs.list(limits);
+  const isServed = logs.some(
+    (log) => log.name === name && log.state !== 'creating' && log.leader !== undefined,
+  );
+  if (isServed && (await anyStreamIn(client, name)) !== undefined)
+    throw rejected(
+      `log ${name} stores streams and cannot be deleted; restore its route with 'loglog logs adopt --all'`,
+    );
   await client[internal].deleteLog(name, streamsService, limits);
 }
 
@@ -101,11 +111,7 @@ function routeFor(prefix: string, count: number): Route {
       'INVALID_ARGUMENT',
       `a cluster has at most ${logsMax} logs, got ${count}`,
     );
-  const hash = createHash('sha256').update(`${count} ${prefix}`).digest('hex').slice(0, 8);
-  return {
-    prefix,
-    logs: Array.from({ length: count }, (_, i) => `streams-${hash}-${String(i).padStart(2, '0')}`),
-  };
+  return { prefix, logs: shardNames(prefix, count) };
 }
 
 async function settledPlacement(client: Client): Promise<ListLogsReply> {

@@ -58,4 +58,9 @@ export const streamMutations: readonly Mutation[] = [
     'continues from the state of another reducer version',
     ['saved.version === reducer.version', 'true', 'startOf'],
   ),
+  breaks('shards are invisible', 'unrouted-shard-deleted', 'deletes a shard whose route was lost', [
+    'isServed && (await anyStreamIn(client, name)) !== undefined',
+    'false',
+    'deleteUnusedShard',
+  ]),
 ];

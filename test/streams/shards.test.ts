@@ -3,7 +3,8 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { internal } from '../../client/internal.js';
 import type { Reducer } from '../../index.js';
-import { shardOf } from '../../streams/routes.js';
+import { Streams } from '../../index.js';
+import { shardNames, shardOf } from '../../streams/routes.js';
 import { decodeFrames, encodeFrame } from '../../streams/shards/relay-frames.js';
 import { ShardedCluster } from './sharded-cluster.js';
 import { all, codeOf, json, messagesOf, request, text, textOf } from './simulated-streams.js';
@@ -179,6 +180,22 @@ test('a move fails no write, and live readers miss nothing', async (t) => {
     gateways.map(() => String(written)),
   );
   t.same([before.length, await sharded.hostsOf(log)], [3, target]);
+});
+
+test('a shard that has streams but no route is kept, and its route is restored', async (t) => {
+  const names = shardNames('lost/x/', 2);
+  for (const name of names) await admin[internal].createLog({ name, owner: 'streams' });
+  const path = 'lost/x/1/a';
+  const log = shardOf([{ prefix: 'lost/x/', logs: names }], path)?.log ?? '';
+  t.same(await n1[internal].restoreRoutes(), [], 'empty shards get no route');
+  const direct = await Streams.open(admin.log(log));
+  await direct.create(path, json);
+  await direct.append(path, [1]);
+  await direct.close();
+  await t.rejects(n1[internal].deleteUnusedShard(log), /stores streams and cannot be deleted/);
+  t.same(await n1[internal].restoreRoutes(), [{ prefix: 'lost/x/', logs: names }]);
+  t.same(await (await request(n2, path)).json(), [1]);
+  t.same(await n1[internal].restoreRoutes(), []);
 });
 
 test('a shard works while the default log has no quorum', async (t) => {
