@@ -6,7 +6,7 @@ import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { batchBytesMax } from '../proto/limits.js';
 import type { LogLogService } from '../proto/service.js';
 import type { CopiedLog } from '../server/index.js';
-import { LogCopy, logLocation, systemDisk } from '../server/index.js';
+import { LogCopy, logLocation, logsInCatalogue, systemDisk } from '../server/index.js';
 import type { ClusterOptions, JsonOption } from './command-options.js';
 import {
   callTimeoutMs,
@@ -20,7 +20,6 @@ import {
 import type { LogSelection } from './log-selection.js';
 import { allOption, listEvenWithoutQuorum, LogFailures, warnOfOmitted } from './log-selection.js';
 import { printLines, startProgress } from './output.js';
-import { namesIn } from './stored-logs.js';
 
 type BackupOptions = ClusterOptions & JsonOption & LogSelection;
 
@@ -100,7 +99,8 @@ export async function backUp(
   const from = copy.endOffset;
   try {
     await copyUpTo(end, copy, client, timeoutMs);
-    return { from, end: copy.endOffset, logs: namesIn(copy.state.catalogue) };
+    const logs = logsInCatalogue(copy.state.catalogue).map(({ name }) => name);
+    return { from, end: copy.endOffset, logs };
   } catch (error) {
     const isTrimmed = error instanceof LogLogError && error.code === 'OFFSET_TRIMMED';
     // The log was trimmed before its first page was read: the backup begins with the new base.

@@ -47,18 +47,22 @@ export class LogFailures {
     try {
       await work();
     } catch (error) {
-      const subject = log === undefined ? 'the default log' : `log ${log}`;
-      warn(`skipping ${subject}: ${describeError(error).message}`);
-      this.#failures.set(subject, error);
+      this.add(log, error);
     }
   }
 
+  add(log: string | undefined, error: unknown): void {
+    const subject = log === undefined ? 'the default log' : `log ${log}`;
+    warn(`skipping ${subject}: ${describeError(error).message}`);
+    this.#failures.set(subject, error);
+  }
+
   /** Throws with the code of the first failure, if there was one. */
-  check(verb: string): void {
+  check(verb: string, remedy = 'see the warnings above'): void {
     const [cause] = this.#failures.values();
     if (this.#failures.size === 0) return;
     if (!(cause instanceof LogLogError)) throw cause;
-    const message = `could not ${verb} ${[...this.#failures.keys()].join(', ')}; see the warnings above`;
+    const message = `could not ${verb} ${[...this.#failures.keys()].join(', ')}; ${remedy}`;
     throw new LogLogError(cause.code, message, { cause });
   }
 }

@@ -139,9 +139,12 @@ export class Output {
   }
 }
 
+/** Shared, because each `Output` adds a listener to its stream. */
+let lineOutput: Output | undefined;
+
 /** Prints lines and waits until they have left the process. */
 export async function printLines(...lines: readonly string[]): Promise<void> {
-  const output = new Output();
+  const output = (lineOutput ??= new Output());
   for (const line of lines) await output.line(line);
   await output.flush();
 }

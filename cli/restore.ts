@@ -3,27 +3,19 @@ import { Command } from 'commander';
 import { access } from 'node:fs/promises';
 import { isUrl } from '../common/parse/archive-url.js';
 import { parseTimeOrAge } from '../common/parse/time.js';
-import { systemClock, systemRandom } from '../common/system.js';
 import { LogLogError } from '../proto/errors.js';
 import type {
-  Catalogue,
-  Restored,
-  RestoreOptions,
+  RestoreObserver,
   RestorePoint,
-  StoredLog,
+  RestoreRequest,
+  RestoreResult,
 } from '../server/index.js';
 import {
-  checkReplicaOwners,
-  checkReplicaTarget,
-  loadManifest,
-  restoreArchive,
-  restoreBackup,
-  restoreReplica,
-  selectLog,
+  restoreAll,
+  restoreDefaultLog,
+  restoreNamedLog,
   storedReplicas,
   systemDisk,
-  whileLocked,
-  withStore,
 } from '../server/index.js';
 import type { JsonOption } from './command-options.js';
 import { examples, jsonOption, logOption, parseOffset } from './command-options.js';
@@ -31,7 +23,7 @@ import type { LogSelection } from './log-selection.js';
 import { adoptionAdvice, allOption, LogFailures, warnOfOmitted } from './log-selection.js';
 import { printLines, warn, withProgress } from './output.js';
 import { parsePath } from './paths.js';
-import { logsIn, namesIn } from './stored-logs.js';
+import { sourceEnvironment } from './stored-logs.js';
 
 interface RestoreCommandOptions extends JsonOption, LogSelection {
   readonly data: string;
@@ -39,12 +31,8 @@ interface RestoreCommandOptions extends JsonOption, LogSelection {
   readonly clusterName: string;
   readonly lineage?: number;
   readonly from?: number;
-  readonly until?: RestorePoint;
+  readonly until?: { readonly point: RestorePoint; readonly text: string };
 }
-
-type RestoreResult = Restored | Pick<Restored, 'endOffset'>;
-
-const environment = { disk: systemDisk, clock: systemClock, random: systemRandom };
 
 export function restoreCommand(): Command {
   return new Command('restore')
@@ -65,7 +53,7 @@ export function restoreCommand(): Command {
     .option(
       '--until <offset|time>',
       'restore an archive up to an offset, an ISO 8601 time or an age such as 10m',
-      parseRestorePoint,
+      (text) => ({ point: parseRestorePoint(text), text }),
     )
     .option(
       '--from <offset>',
@@ -85,9 +73,8 @@ export function restoreCommand(): Command {
     )
     .action(async (source: string, options: RestoreCommandOptions) => {
       checkFlags(source, options);
-      await checkReplicaOwners(systemDisk, options.data, options);
-      if (options.log === undefined) await restoreCluster(source, options);
-      else await restoreOneLog(source, options.log, options);
+      if (!isUrl(source)) await access(source);
+      await restoreSelected(source, options);
     });
 }
 
@@ -96,99 +83,57 @@ function checkFlags(source: string, options: RestoreCommandOptions): void {
     if (options[flag] === undefined || isUrl(source)) continue;
     throw new LogLogError('CONFIG_INVALID', `--${flag} requires an archive URL (s3:// or file://)`);
   }
-  if (options.all && (options.from ?? options.until?.offset) !== undefined) {
+  if (options.all && (options.from ?? options.until?.point.offset) !== undefined) {
     const reason =
       'an offset belongs to one log; with --all, omit --from and give --until as a time';
     throw new LogLogError('CONFIG_INVALID', reason);
   }
 }
 
-async function restoreCluster(source: string, options: RestoreCommandOptions): Promise<void> {
-  const { data, id, clusterName, json, all } = options;
+async function restoreSelected(source: string, options: RestoreCommandOptions): Promise<void> {
+  const { log, all, json, until, ...target } = options;
+  const request: RestoreRequest = {
+    ...target,
+    source,
+    ...(until && { until: until.point, untilText: until.text }),
+  };
   const failures = new LogFailures();
-  const restored = await restoreLog(source, data, {
-    ...options,
-    async beforeCompletion(catalogue) {
-      if (all) await restoreNamedLogs(source, catalogue, options, failures);
-      else warnOfOmitted(namesIn(catalogue), 'were not restored');
+  const observer: RestoreObserver = {
+    track: (work) => withProgress('restoring', work),
+    onWarning: warn,
+    onFailure: ({ log, error }) => failures.add(log, error),
+    onRestored({ name, location }, restored) {
+      const lines = [
+        `restored log ${name} up to offset ${restored.endOffset}`,
+        ...archiveLines(location, restored),
+      ];
+      return printLines(...(json ? [JSON.stringify({ log: name, ...restored })] : lines));
     },
-  });
+  };
+  if (log !== undefined) {
+    await restoreNamedLog(sourceEnvironment, request, log, observer);
+    if (!json) await printLines(adoptionAdvice(log));
+    return;
+  }
+  const outcome = await (all ? restoreAll : restoreDefaultLog)(
+    sourceEnvironment,
+    request,
+    observer,
+  );
+  const { restored } = outcome;
+  if (!all) warnOfOmitted(outcome.omitted, 'were not restored');
   const isPending =
-    all && (await storedReplicas(systemDisk, data)).some((log) => !log.isRegistered);
+    all && (await storedReplicas(systemDisk, target.data)).some((each) => !each.isRegistered);
   const lines = [
-    `${id} is the only member of ${clusterName}; restored up to offset ${restored.endOffset}`,
+    `${target.id} is the only member of ${target.clusterName}; restored up to offset ${restored.endOffset}`,
     ...archiveLines(source, restored),
     ...(isPending ? [adoptionAdvice('--all')] : []),
   ];
   await printLines(...(json ? [JSON.stringify(restored)] : lines));
-  failures.check('restore');
-}
-
-/** The source also keeps deleted logs and abandoned lineages. The restored catalogue tells them apart. */
-async function restoreNamedLogs(
-  source: string,
-  catalogue: Catalogue,
-  { lineage: _, ...options }: RestoreCommandOptions,
-  failures: LogFailures,
-): Promise<void> {
-  const stored = await logsIn(source);
-  const present = await storedReplicas(systemDisk, options.data);
-  const recordOf = (name: string): Catalogue[number] | undefined =>
-    catalogue.findLast((record) => record.name === name);
-  const later = stored
-    .map(({ name }) => name)
-    .filter((name) => options.until === undefined && recordOf(name)?.state !== 'deleted');
-  for (const name of new Set([...namesIn(catalogue), ...later])) {
-    await failures.attempt(name, async () => {
-      const kept = present.find((replica) => replica.name === name);
-      // An interrupted run may have used another source or --until.
-      if (kept?.isRegistered === false) {
-        const reason = `${kept.location} has a copy from an earlier restore; adopt it, or remove that directory and restore with --log ${name}`;
-        throw new LogLogError('DIRECTORY_NOT_EMPTY', reason);
-      }
-      if (kept !== undefined) return warn(`keeping the copy of log ${name} in ${kept.location}`);
-      const log = selectLog(stored, name, source);
-      const identity = recordOf(name)?.identity;
-      if (identity && !isUrl(source)) await checkBackupOf(identity.clusterId, log);
-      await restoreNamedLog(log, { ...options, ...(identity && { lineage: identity.lineage }) });
-    });
-  }
-}
-
-async function checkBackupOf(id: string, { name, location }: StoredLog): Promise<void> {
-  const { clusterId = id } = (await loadManifest(systemDisk, location)) ?? {};
-  if (clusterId === id) return;
-  const reason = `${location} has another log of that name; to restore it anyway, use --log ${name}`;
-  throw new LogLogError('WRONG_CLUSTER', reason);
-}
-
-async function restoreOneLog(
-  source: string,
-  name: string,
-  options: RestoreCommandOptions,
-): Promise<void> {
-  const { data, json } = options;
-  const log = selectLog(await logsIn(source), name, source);
-  await systemDisk.makeDirectory(data);
-  await whileLocked(systemDisk, data, async () => {
-    await checkReplicaTarget(systemDisk, data, name, options);
-    await restoreNamedLog(log, options);
-  });
-  if (!json) await printLines(adoptionAdvice(name));
-}
-
-async function restoreNamedLog(
-  { name, location }: StoredLog,
-  options: RestoreCommandOptions,
-): Promise<void> {
-  const restored = await restoreReplica(environment, options.data, name, (directory) =>
-    restoreLog(location, directory, options),
+  failures.check(
+    'restore',
+    'see the warnings above, and repeat the command before starting the node',
   );
-  const lines = [
-    `restored log ${name} up to offset ${restored.endOffset}`,
-    ...archiveLines(location, restored),
-  ];
-  await printLines(...(options.json ? [JSON.stringify({ log: name, ...restored })] : lines));
 }
 
 /** A number is always an offset, never a Unix time or an age in seconds. */
@@ -201,22 +146,6 @@ export function parseRestorePoint(input: string): RestorePoint {
     'CONFIG_INVALID',
     `invalid --until '${text}': use an offset, an age (10m) or an ISO 8601 time (2026-01-31T12:00Z)`,
   );
-}
-
-async function restoreLog(
-  source: string,
-  directory: string,
-  options: RestoreOptions,
-): Promise<RestoreResult> {
-  if (isUrl(source)) {
-    return withStore(source, (store) =>
-      withProgress('restoring', (onProgress) =>
-        restoreArchive(environment, store, directory, { ...options, onProgress }),
-      ),
-    );
-  }
-  await access(source);
-  return { endOffset: await restoreBackup(environment, source, directory, options) };
 }
 
 function archiveLines(url: string, restored: RestoreResult): string[] {

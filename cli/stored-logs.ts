@@ -1,20 +1,22 @@
-/** Finds the named logs for the commands that work on directories and archives. */
+/** The real disk, clock and object stores for the commands that work on directories and archives. */
 import { access } from 'node:fs/promises';
 import { isUrl } from '../common/parse/archive-url.js';
-import type { Catalogue, StoredLog } from '../server/index.js';
-import { isLive, logsInArchive, logsInDirectory, systemDisk, withStore } from '../server/index.js';
+import { systemClock, systemRandom } from '../common/system.js';
+import type { RandomSource } from '../common/clock.js';
+import type { SourceEnvironment, StoredLog } from '../server/index.js';
+import { openStore, storedLogs, systemDisk } from '../server/index.js';
+import { warn } from './output.js';
+
+export const sourceEnvironment: SourceEnvironment & { readonly random: RandomSource } = {
+  disk: systemDisk,
+  clock: systemClock,
+  random: systemRandom,
+  openStore,
+  onRetry: ({ message }, delayMs) => warn(`retrying in ${delayMs / 1000} s: ${message}`),
+};
 
 /** `source` is a data directory, a backup or an archive URL. */
-export async function logsIn(source: string, signal?: AbortSignal): Promise<StoredLog[]> {
-  if (isUrl(source)) return withStore(source, (store) => logsInArchive(store, signal));
-  await access(source);
-  return logsInDirectory(systemDisk, source);
-}
-
-/** The logs that can have entries. */
-export function namesIn(catalogue: Catalogue): string[] {
-  return catalogue
-    .filter((record) => isLive(record) && record.state !== 'creating')
-    .map(({ name }) => name)
-    .toSorted();
+export async function logsIn(source: string): Promise<StoredLog[]> {
+  if (!isUrl(source)) await access(source);
+  return storedLogs(sourceEnvironment, source);
 }

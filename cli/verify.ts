@@ -3,18 +3,16 @@ import { Command } from 'commander';
 import { access } from 'node:fs/promises';
 import { isUrl } from '../common/parse/archive-url.js';
 import { printable } from '../common/printable.js';
-import { systemClock } from '../common/system.js';
 import type { VerifyReport } from '../index.js';
 import { verifyDirectory } from '../index.js';
 import { LogLogError } from '../proto/errors.js';
-import type { StoredLog } from '../server/index.js';
+import type { VerifiedLog, VerifyOptions } from '../server/index.js';
 import {
   checkMigrated,
-  selectLog,
   systemDisk,
-  verifyArchive,
-  whileLocked,
-  withStore,
+  verifyAll,
+  verifyDefaultLog,
+  verifyNamedLog,
 } from '../server/index.js';
 import type { JsonOption } from './command-options.js';
 import {
@@ -27,8 +25,8 @@ import {
 } from './command-options.js';
 import type { LogSelection } from './log-selection.js';
 import { allOption, LogFailures, warnOfOmitted } from './log-selection.js';
-import { printLines, withProgress } from './output.js';
-import { logsIn } from './stored-logs.js';
+import { describeError, printLines, warn, withProgress } from './output.js';
+import { sourceEnvironment } from './stored-logs.js';
 
 interface VerifyCommandOptions extends JsonOption, LogSelection {
   readonly lineage?: number;
@@ -40,12 +38,12 @@ export function verifyCommand(): Command {
     .summary('check a data directory, a backup or an archive')
     .description(
       'Verify all segments and checksums in a backup, an archive or the data directory of a ' +
-        'stopped node. The data is not modified.',
+        'stopped node. Named logs are checked only with --all or --log. The data is not modified.',
     )
     .argument('<source>', 'data directory, backup, or archive URL')
     .option('--lineage <number>', 'verify only this lineage of an archive', parseOffset)
     .addOption(logOption())
-    .addOption(allOption().conflicts('lineage'))
+    .addOption(allOption())
     .addOption(jsonOption())
     .addOption(timeoutOption('the whole command'))
     .addHelpText(
@@ -59,60 +57,64 @@ export function verifyCommand(): Command {
 
 async function verifySelected(
   source: string,
-  options: VerifyCommandOptions,
+  { log, all, lineage, json }: VerifyCommandOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  const { log, all, lineage, json } = options;
-  const verify = async (location: string, name?: string): Promise<void> => {
-    const reports = await verifySource(location, lineage, signal);
-    const title = name === undefined ? location : `${location} (log ${name})`;
-    await printLines(
-      ...reports.flatMap((report) =>
-        json ? JSON.stringify({ log: name, ...report }) : reportLines(title, report),
-      ),
-    );
-    const count = reports.flatMap(({ problems }) => problems).length;
-    if (count > 0) {
-      const problems = count === 1 ? '1 problem' : `${count} problems`;
-      throw new LogLogError('DATA_CORRUPT', `${problems} found in ${location}`);
-    }
-  };
-  const verifyNamed = ({ name, location }: StoredLog): Promise<void> =>
-    isUrl(source)
-      ? verify(location, name)
-      : whileLocked(systemDisk, source, () => verify(location, name));
-  if (log === undefined && !all) await verify(source);
-  const logs = await logsIn(source, signal);
-  if (log !== undefined) return verifyNamed(selectLog(logs, log, source));
-  if (!all) {
-    return warnOfOmitted(
-      logs.map(({ name }) => name),
-      'were not verified',
-    );
+  if (!isUrl(source)) {
+    if (lineage !== undefined)
+      throw new LogLogError(
+        'CONFIG_INVALID',
+        '--lineage requires an archive URL (s3:// or file://)',
+      );
+    await access(source);
   }
-  const failures = new LogFailures();
-  await failures.attempt(undefined, () => verify(source));
-  for (const each of logs) await failures.attempt(each.name, () => verifyNamed(each));
-  failures.check('verify');
+  const environment = { ...sourceEnvironment, signal };
+  const options: VerifyOptions = { lineage, track: (work) => withProgress('verifying', work) };
+  if (all) {
+    const failures = new LogFailures();
+    for await (const verified of verifyAll(environment, source, options)) {
+      await printLines(...(json ? jsonLines(verified) : textLines(verified)));
+      if (verified.error !== undefined) failures.add(verified.log, verified.error);
+      if (verified.unchecked.length > 0)
+        warn(`named logs on other nodes were not verified: ${verified.unchecked.join(', ')}`);
+    }
+    return failures.check('verify');
+  }
+  const verified =
+    log === undefined
+      ? await verifyDefaultLog(environment, source, options)
+      : await verifyNamedLog(environment, source, log, options);
+  await printLines(...(json ? jsonLines(verified) : textLines(verified)));
+  warnOfOmitted(verified.unchecked, 'were not verified');
+  if (verified.error !== undefined) throw verified.error;
 }
 
-async function verifySource(
-  source: string,
-  lineage: number | undefined,
-  signal: AbortSignal,
-): Promise<VerifyReport[]> {
-  if (isUrl(source)) {
-    return withStore(source, (store) =>
-      withProgress('verifying', (onProgress) =>
-        verifyArchive({ store, clock: systemClock, signal }, lineage, onProgress),
-      ),
-    );
+/** A log that is missing or could not be read also gets a line, so that not every line is `ok`. */
+function jsonLines({ log, location, reports, unchecked, error }: VerifiedLog): string[] {
+  const lines: object[] = reports.map((report) => ({
+    log,
+    ...report,
+    ...(unchecked.length > 0 && { uncheckedLogs: unchecked }),
+  }));
+  if (error !== undefined && reports.every(({ ok }) => ok)) {
+    const problem = { file: location, offset: 0, reason: describeError(error).message };
+    lines.push({ log, ok: false, problems: [problem], notes: [] });
   }
-  if (lineage !== undefined) {
-    throw new LogLogError('CONFIG_INVALID', '--lineage requires an archive URL (s3:// or file://)');
-  }
-  await access(source);
-  return [await verifyWithProgress(source, signal)];
+  return lines.map((line) => JSON.stringify(line));
+}
+
+function textLines({ log, location, reports, unchecked, error }: VerifiedLog): string[] {
+  const title = log === undefined ? location : `${location} (log ${log})`;
+  const verdict =
+    unchecked.length === 0
+      ? 'no problems found'
+      : `no problems found in the default log; named logs were not checked: ${unchecked.join(', ')}`;
+  const lines = reports.flatMap((report) => [
+    ...reportLines(title, report),
+    ...(report.ok ? [verdict] : []),
+  ]);
+  if (error === undefined || reports.some(({ ok }) => !ok)) return lines;
+  return [...lines, printable(`problem: ${title}: ${describeError(error).message}`)];
 }
 
 export async function verifyWithProgress(
@@ -134,7 +136,6 @@ function reportLines(source: string, report: VerifyReport): string[] {
     `end ${endOffset}, chain ${chain}`,
     ...report.notes.map((note) => `note: ${note}`),
     ...problemLines(report),
-    ...(report.ok ? ['no problems found'] : []),
   ];
 }
 

@@ -1,12 +1,49 @@
 /** Backup, restore and recover for a simulated cluster, with the code behind the real commands. */
 import { batchBytesMax } from '../proto/limits.js';
+import type { ObjectStore } from '../server/archive/object-store.js';
+import { byName } from '../server/archive/object-store.js';
 import { LogCopy, restoreBackup } from '../server/offline/backup.js';
 import { recoverNode } from '../server/offline/lineage.js';
+import type { RestoreEnvironment } from '../server/offline/restore-logs.js';
 import { MemoryDisk } from './memory-disk.js';
 import type { SimulatedCluster, SimulatedNode } from './simulated-cluster.js';
 import { clusterName, directory } from './simulated-cluster.js';
 
 const backupDirectory = '/backup';
+
+/** For `restoreAll`, `verifyAll` and their relatives. */
+export function offlineEnvironment(
+  cluster: SimulatedCluster,
+  disk: MemoryDisk,
+): RestoreEnvironment {
+  const { clock, random } = cluster;
+  return { disk, clock, random, openStore: async (url) => withNestedStores(cluster, url) };
+}
+
+/** In a real bucket, a listing includes the archives of named logs. */
+function withNestedStores(cluster: SimulatedCluster, url: string): ObjectStore {
+  const store = cluster.objectStore(url);
+  return {
+    url,
+    put: (...request) => store.put(...request),
+    get: (...request) => store.get(...request),
+    copy: (...request) => store.copy(...request),
+    delete: (...request) => store.delete(...request),
+    close: () => undefined,
+    async list(prefix, signal) {
+      const own = await store.list(prefix, signal);
+      const nested = [...cluster.objectStores.values()]
+        .filter((other) => other.url.startsWith(`${url}/`))
+        .flatMap((other) =>
+          [...other.objects].map(([name, { length }]) => ({
+            name: `${other.url.slice(url.length + 1)}/${name}`,
+            size: length,
+          })),
+        );
+      return [...own, ...nested.filter(({ name }) => name.startsWith(prefix))].sort(byName);
+    },
+  };
+}
 
 /** Returns a new disk with a backup of the node's log. The cluster must be idle. */
 export async function backUp(

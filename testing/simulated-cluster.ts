@@ -274,7 +274,8 @@ export class SimulatedCluster {
   readonly founders: readonly SimulatedNode[];
   readonly trace: TraceHash | null;
   readonly #options: ClusterOptions;
-  readonly #objectStores = new Map<string, MemoryObjectStore>();
+  /** By URL. Each named log has its own. */
+  readonly objectStores = new Map<string, MemoryObjectStore>();
 
   constructor(options: ClusterOptions = {}) {
     const { seed = 1, size = 3, spares = 0, trace = null } = options;
@@ -325,9 +326,8 @@ export class SimulatedCluster {
 
   /** The store that all nodes reach at this URL. */
   objectStore(url: string): MemoryObjectStore {
-    const store =
-      this.#objectStores.get(url) ?? new MemoryObjectStore(this.clock, this.random, url);
-    this.#objectStores.set(url, store);
+    const store = this.objectStores.get(url) ?? new MemoryObjectStore(this.clock, this.random, url);
+    this.objectStores.set(url, store);
     return store;
   }
 

@@ -9,6 +9,7 @@ import type { ObjectStore } from '../archive/object-store.js';
 import { checkName } from '../settings/options.js';
 import { isProtected } from '../log/cursors.js';
 import type { LogState } from '../log/log-state.js';
+import type { ArchiveSource } from './archive-source.js';
 import { ArchiveGap, downloadAfter } from './archived-batches.js';
 import { chooseLineage } from './archived-lineages.js';
 import type { ArchivedBase, ArchivedLog } from './archived-log.js';
@@ -26,9 +27,11 @@ export interface RestorePoint {
   readonly timeMs?: number;
 }
 
-export interface RestoreOptions extends RestoreTarget {
+export interface RestoreOptions extends RestoreTarget<Restored> {
   /** Required if the archive contains several lineages. */
   readonly lineage?: number;
+  /** Tells apart logs that had the same name. */
+  readonly clusterId?: string;
   /** Gives up the log before the first base at or after this offset. */
   readonly from?: number;
   readonly until?: RestorePoint;
@@ -48,7 +51,7 @@ export interface Restored {
 
 /** Throws DATA_CORRUPT for a gap or a corrupt object; the message says how to restore the rest. */
 export async function restoreArchive(
-  environment: LineageEnvironment,
+  environment: LineageEnvironment & Pick<ArchiveSource, 'onRetry'>,
   store: ObjectStore,
   directory: string,
   options: RestoreOptions,
@@ -56,7 +59,7 @@ export async function restoreArchive(
   const { id, clusterName } = options;
   checkName('id (--id)', id);
   checkName('clusterName (--cluster-name)', clusterName);
-  const log = await chooseLineage({ store, clock: environment.clock }, options.lineage);
+  const log = await chooseLineage({ ...environment, store }, options.lineage, options.clusterId);
   const manifest = await log.manifest();
   await log.refresh();
   const base = await chooseBase(log, options);
@@ -75,22 +78,33 @@ export async function restoreArchive(
     const start = await coldStart(log, state, localOffset, options);
     const { lineage } = log.names;
     const archive = { url: store.url, lineage, start, evict: null };
-    await options.beforeCompletion?.(state.catalogue);
+    const firstOffset = Math.max(start, state.trim?.offset ?? 0);
+    const restored = { firstOffset, localOffset, endOffset, lastTimeMs, sourceLineage: lineage };
+    await options.beforeCompletion?.(state, restored);
     await beginRestoredLineage(
       environment,
       directory,
       { ...manifest, clusterName, nodeId: id },
       archive,
     );
-    const firstOffset = Math.max(start, state.trim?.offset ?? 0);
-    return { firstOffset, localOffset, endOffset, lastTimeMs, sourceLineage: lineage };
+    return restored;
   });
+}
+
+/** The state at the end of a lineage. Throws DATA_CORRUPT. */
+export async function latestState(log: ArchivedLog): Promise<LogState> {
+  const { state } = await chooseBase(log, {});
+  for (const { end } = log; state.endOffset < end;) {
+    const { batches } = await downloadAfter(log, state.place);
+    for (const { header, body } of batches) state.apply(header, body);
+  }
+  return state;
 }
 
 /** The newest intact base that is not after the restore point. Time never decreases along the log. */
 async function chooseBase(
   log: ArchivedLog,
-  { from = 0, until = {} }: RestoreOptions,
+  { from = 0, until = {} }: Pick<RestoreOptions, 'from' | 'until'>,
 ): Promise<ArchivedBase> {
   const { end, url } = log;
   const { offset = end, timeMs = Infinity } = until;

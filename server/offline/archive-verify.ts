@@ -1,23 +1,34 @@
 /** Downloads and checks every object that a restore or a reader can need. It writes nothing. */
 import { LogLogError } from '../../proto/errors.js';
 import type { BackupManifest } from '../log/backup-manifest.js';
+import type { Catalogue } from '../log/catalogue.js';
 import type { LogState } from '../log/log-state.js';
 import type { Place } from '../log/scan.js';
 import { decodeSegmentHeader, fileHeaderBytes, foreignness, misplacement } from '../log/segment.js';
 import { SegmentIndex } from '../log/segment-index.js';
+import type { ArchiveSource } from './archive-source.js';
 import type { Download } from './archived-batches.js';
 import { ArchiveGap, downloadAfter, downloadFrom } from './archived-batches.js';
 import { findLineages } from './archived-lineages.js';
-import type { ArchivedLog, ArchiveSource, OffsetRange, Piece } from './archived-log.js';
+import type { ArchivedLog, OffsetRange, Piece } from './archived-log.js';
 import { BadObject, missingReason } from './archived-log.js';
-import type { OnProgress, Problem, VerifyReport } from './verify-directory.js';
+import type { Examined, OnProgress, Problem, VerifyReport } from './verify-directory.js';
 
 /** One report for each restorable lineage, or for the one given. The cluster may be running. */
 export async function verifyArchive(
   source: ArchiveSource,
   lineage?: number,
-  onProgress: OnProgress = () => undefined,
+  onProgress?: OnProgress,
 ): Promise<VerifyReport[]> {
+  return (await examineArchive(source, lineage, onProgress)).map(({ report }) => report);
+}
+
+/** As `verifyArchive`, with the catalogue of each lineage. */
+export async function examineArchive(
+  source: ArchiveSource,
+  lineage?: number,
+  onProgress: OnProgress = () => undefined,
+): Promise<Examined[]> {
   const found = await findLineages(source, lineage);
   const logs = found.filter(({ hasManifest }) => hasManifest);
   const notes = found
@@ -30,9 +41,13 @@ export async function verifyArchive(
   let doneBytes = 0;
   const onBytes = (count: number): void =>
     onProgress(Math.min((doneBytes += count), totalBytes), totalBytes);
-  const reports: VerifyReport[] = [];
-  for (const log of logs) reports.push(await new ArchiveVerification(log, onBytes).run(notes));
-  return reports;
+  const examined: Examined[] = [];
+  for (const log of logs) {
+    const verification = new ArchiveVerification(log, onBytes);
+    const report = await verification.run(notes);
+    examined.push({ report, catalogue: verification.catalogue });
+  }
+  return examined;
 }
 
 class ArchiveVerification {
@@ -52,6 +67,11 @@ class ArchiveVerification {
   constructor(log: ArchivedLog, onBytes: (count: number) => void) {
     this.#log = log;
     this.#onBytes = onBytes;
+  }
+
+  /** After `run`: the last one that could be read. */
+  get catalogue(): Catalogue {
+    return this.#state?.catalogue ?? [];
   }
 
   async run(notes: readonly string[]): Promise<VerifyReport> {

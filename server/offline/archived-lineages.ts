@@ -3,13 +3,14 @@ import { LogLogError } from '../../proto/errors.js';
 import type { ArchivedLineage } from '../archive/object-names.js';
 import { ObjectNames } from '../archive/object-names.js';
 import { lastHeader } from './archived-batches.js';
-import type { ArchiveSource } from './archived-log.js';
+import type { ArchiveSource } from './archive-source.js';
 import { ArchivedLog, BadObject } from './archived-log.js';
 
 /** All lineages, or only the one given. Throws unless at least one of them is restorable. */
 export async function findLineages(
   source: ArchiveSource,
   lineage: number | undefined,
+  clusterId?: string,
 ): Promise<ArchivedLog[]> {
   const { url } = source.store;
   const all = await ArchivedLog.list(source);
@@ -17,7 +18,9 @@ export async function findLineages(
     const reason = `${url} contains no archive; use the URL that the nodes had as --archive`;
     throw new LogLogError('INVALID_ARGUMENT', reason);
   }
-  const wanted = all.filter(({ names }) => lineage === undefined || names.lineage === lineage);
+  const wanted = all
+    .filter(({ names }) => lineage === undefined || names.lineage === lineage)
+    .filter(({ names }) => clusterId === undefined || names.clusterId === clusterId);
   if (wanted.length === 0) throw await choiceError(`${url} has no lineage ${lineage}`, all);
   if (wanted.some(({ hasManifest }) => hasManifest)) return wanted;
   throw new LogLogError(
@@ -31,8 +34,9 @@ export async function findLineages(
 export async function chooseLineage(
   source: ArchiveSource,
   lineage: number | undefined,
+  clusterId?: string,
 ): Promise<ArchivedLog> {
-  const logs = await findLineages(source, lineage);
+  const logs = await findLineages(source, lineage, clusterId);
   const [only] = logs;
   if (only !== undefined && logs.length === 1) return only;
   throw await choiceError(`${source.store.url} contains ${logs.length} lineages`, logs);
@@ -53,7 +57,10 @@ export async function archiveEndIfAhead(
   return isAhead ? log.end : undefined;
 }
 
-async function choiceError(problem: string, logs: readonly ArchivedLog[]): Promise<LogLogError> {
+export async function choiceError(
+  problem: string,
+  logs: readonly ArchivedLog[],
+): Promise<LogLogError> {
   const choices: string[] = [];
   for (const log of logs) choices.push(`${log.names.lineage} (${await describe(log)})`);
   return new LogLogError('CONFIG_INVALID', `${problem}; set --lineage to ${choices.join(' or ')}`);

@@ -1,27 +1,18 @@
 /** One lineage in an archive, as restore and verify see it. Its cluster may still be writing to it. */
-import type { Clock } from '../../common/clock.js';
 import { genesisChain } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import { ObjectNames } from '../archive/object-names.js';
 import type { ByteRange, ObjectStore, StoredObject } from '../archive/object-store.js';
-import { isOutage } from '../archive/object-store.js';
 import type { BackupManifest } from '../log/backup-manifest.js';
 import { decodeManifest } from '../log/backup-manifest.js';
 import { decodeBase } from '../log/base.js';
 import { LogState } from '../log/log-state.js';
 import { offsetAt } from '../log/segment.js';
+import type { ArchiveSource } from './archive-source.js';
+import { getObject, listObjects } from './archive-source.js';
 
 /** Bytes can be corrupted in transit, so an object counts as corrupt only after this many downloads. */
 const downloadsMax = 3;
-
-/** A short outage must not fail a long restore. */
-const retryDelaysMs = [1000, 2000, 4000, 8000, 16_000] as const;
-
-export interface ArchiveSource {
-  readonly store: ObjectStore;
-  readonly clock: Clock;
-  readonly signal?: AbortSignal;
-}
 
 export interface OffsetRange {
   readonly offset: number;
@@ -68,7 +59,7 @@ export class ArchivedLog {
 
   /** All lineages in the store, also those without a manifest. */
   static async list(source: ArchiveSource): Promise<ArchivedLog[]> {
-    const objects = await source.store.list('', source.signal);
+    const objects = await listObjects(source, '');
     const logs = new Map<string, ArchivedLog>();
     for (const { name } of objects) {
       const names = ObjectNames.of(name);
@@ -87,8 +78,7 @@ export class ArchivedLog {
 
   /** A single listing can miss both a new segment and the tails that it replaces. */
   async refresh(): Promise<void> {
-    const { store, signal } = this.#source;
-    this.#adopt(await this.#retrying(() => store.list(this.names.prefix, signal)));
+    this.#adopt(await listObjects(this.#source, this.names.prefix));
   }
 
   /** The parts of the range that no segment holds. */
@@ -128,9 +118,9 @@ export class ArchivedLog {
     range: ByteRange | undefined,
     decode: (bytes: Buffer) => T,
   ): Promise<T> {
-    const { store, signal } = this.#source;
+    const { store } = this.#source;
     for (let download = 1; ; download++) {
-      const bytes = await this.#retrying(() => store.get(name, range, signal));
+      const bytes = await getObject(this.#source, name, range);
       if (bytes === undefined) throw new BadObject(store, name, missingReason);
       try {
         return decode(bytes);
@@ -139,32 +129,6 @@ export class ArchivedLog {
         if (download === downloadsMax) throw new BadObject(store, name, error.message);
       }
     }
-  }
-
-  async #retrying<T>(request: () => Promise<T>): Promise<T> {
-    for (const delayMs of retryDelaysMs) {
-      try {
-        return await request();
-      } catch (error) {
-        if (!isOutage(error)) throw error;
-      }
-      await this.#pause(delayMs);
-    }
-    return request();
-  }
-
-  /** Ends early if the signal is aborted. */
-  #pause(delayMs: number): Promise<void> {
-    const { clock, signal } = this.#source;
-    return new Promise((resolve) => {
-      const finish = (): void => {
-        timer.cancel();
-        signal?.removeEventListener('abort', finish);
-        resolve();
-      };
-      const timer = clock.after(delayMs, finish);
-      signal?.addEventListener('abort', finish);
-    });
   }
 
   #adopt(objects: readonly StoredObject[]): void {

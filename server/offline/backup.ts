@@ -160,7 +160,7 @@ export async function restoreBackup(
   environment: LineageEnvironment,
   backup: string,
   directory: string,
-  { id, clusterName, beforeCompletion }: RestoreTarget,
+  { id, clusterName, beforeCompletion }: RestoreTarget<{ readonly endOffset: number }>,
 ): Promise<number> {
   const { disk } = environment;
   checkName('id (--id)', id);
@@ -184,7 +184,7 @@ export async function restoreBackup(
     }
     const { clusterId, segmentBytesMax } = source;
     const cluster = { clusterId, segmentBytesMax, clusterName, nodeId: id };
-    await beforeCompletion?.(copy.state.catalogue);
+    await beforeCompletion?.(copy.state, { endOffset });
     await beginRestoredLineage(environment, directory, cluster);
     return endOffset;
   });

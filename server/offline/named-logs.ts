@@ -2,7 +2,6 @@
 import { join } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
 import { isLogName } from '../../proto/logs.js';
-import type { ObjectStore } from '../archive/object-store.js';
 import type { Disk } from '../disk/disk.js';
 import { checkEmpty } from '../identity/directory.js';
 import { loadIdentity } from '../identity/identity.js';
@@ -13,7 +12,10 @@ import {
   replicasIn,
   saveLabel,
 } from '../identity/replica-label.js';
+import type { Catalogue, LogRecord } from '../log/catalogue.js';
 import { isLive } from '../log/catalogue.js';
+import type { ArchiveSource } from './archive-source.js';
+import { listObjects } from './archive-source.js';
 import type { LineageEnvironment, Recovered } from './lineage.js';
 import { checkOwner, ownIdentity, recoverNode } from './lineage.js';
 import { OfflineLog } from './offline-log.js';
@@ -34,6 +36,13 @@ export interface StoredLog {
 export interface NodeNames {
   readonly id: string;
   readonly clusterName: string;
+}
+
+/** The logs that can have entries, sorted by name. */
+export function logsInCatalogue(catalogue: Catalogue): LogRecord[] {
+  return catalogue
+    .filter((record) => isLive(record) && record.state !== 'creating')
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /** Backups and archives keep a named log below the location of the default log. */
@@ -63,15 +72,12 @@ export async function logsInDirectory(disk: Disk, directory: string): Promise<St
   return [...(await storedReplicas(disk, directory)), ...others];
 }
 
-export async function logsInArchive(
-  store: ObjectStore,
-  signal?: AbortSignal,
-): Promise<StoredLog[]> {
-  const objects = await store.list(`${replicasDirectoryName}/`, signal);
+export async function logsInArchive(source: ArchiveSource): Promise<StoredLog[]> {
+  const objects = await listObjects(source, `${replicasDirectoryName}/`);
   const names = new Set(objects.map(({ name }) => name.split('/')[1] ?? ''));
   return [...names]
     .filter(isLogName)
-    .map((name) => ({ name, location: logLocation(store.url, name) }));
+    .map((name) => ({ name, location: logLocation(source.store.url, name) }));
 }
 
 /** `wanted` is a name or a key. Throws UNKNOWN_LOG, and CONFIG_INVALID if it is ambiguous. */

@@ -8,14 +8,14 @@ import { createSlots } from '../disk/slot-file.js';
 import { checkEmpty } from '../identity/directory.js';
 import { hasIdentityOf, restoringIdentity } from '../identity/migration-state.js';
 import { replicasDirectoryName } from '../identity/replica-label.js';
-import type { Catalogue } from '../log/catalogue.js';
+import type { LogState } from '../log/log-state.js';
 import { segmentsIn } from '../log/segment.js';
 
-export interface RestoreTarget {
+export interface RestoreTarget<Result = unknown> {
   readonly id: string;
   readonly clusterName: string;
   /** Restores named logs. It runs under the lock, before a node can start on the directory. */
-  readonly beforeCompletion?: (catalogue: Catalogue) => Promise<void>;
+  readonly beforeCompletion?: (state: LogState, result: Result) => Promise<void>;
 }
 
 const restoredFile = /^(base-(\d{16}-[ab]|install)|checkpoint-\d{16}|hard-state|truncation)$/;

@@ -10,6 +10,8 @@ import { LogLogError } from '../../proto/errors.js';
 import { loadManifest } from '../log/backup-manifest.js';
 import { loadBase } from '../log/base.js';
 import { LogState } from '../log/log-state.js';
+import type { Catalogue } from '../log/catalogue.js';
+import { withRecords } from '../log/catalogue.js';
 import { loadCheckpoint } from '../log/checkpoint.js';
 import type { Disk } from '../disk/disk.js';
 import {
@@ -77,6 +79,12 @@ export interface VerifyReport {
   readonly notes: readonly string[];
 }
 
+export interface Examined {
+  readonly report: VerifyReport;
+  /** May be outdated if the report has problems. */
+  readonly catalogue: Catalogue;
+}
+
 export type OnProgress = (doneBytes: number, totalBytes: number) => void;
 
 /**
@@ -87,18 +95,31 @@ export type OnProgress = (doneBytes: number, totalBytes: number) => void;
 export async function verifyDirectory(
   disk: Disk,
   directory: string,
-  onProgress: OnProgress = () => {},
+  onProgress?: OnProgress,
   signal?: AbortSignal,
 ): Promise<VerifyReport> {
+  return (await examineDirectory(disk, directory, onProgress, signal)).report;
+}
+
+/** As `verifyDirectory`, with the catalogue. */
+export async function examineDirectory(
+  disk: Disk,
+  directory: string,
+  onProgress: OnProgress = () => {},
+  signal?: AbortSignal,
+): Promise<Examined> {
   const lock = await disk.lock(directory);
   try {
-    return await new Verification(disk, directory, onProgress, signal).run();
+    const verification = new Verification(disk, directory, onProgress, signal);
+    const report = await verification.run();
+    return { report, catalogue: verification.catalogue };
   } finally {
     await lock.release();
   }
 }
 
 class Verification {
+  catalogue: Catalogue = [];
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #segmentDirectory: string;
@@ -137,6 +158,7 @@ class Verification {
       TruncationRecord.peek(this.#disk, this.#directory),
     );
     const base = await this.#checked('base', loadBase(this.#disk, this.#directory));
+    this.catalogue = base?.catalogue ?? [];
     const bases = await this.#bases(truncation ?? null, base?.endOffset ?? 0);
     if (cluster !== undefined) {
       const origin = base?.place ?? LogState.empty(genesisChain(cluster.clusterId)).place;
@@ -145,6 +167,8 @@ class Verification {
     const checkpoint = await loadCheckpoint(this.#disk, this.#directory);
     const committedOffset = Math.max(checkpoint?.offset ?? 0, base?.endOffset ?? 0);
     if (cluster !== undefined) this.#checkEnd(committedOffset);
+    if (backup !== undefined && this.#endOffset === 0 && this.#problems.length === 0)
+      this.#addProblem('log', 0, 'the backup is empty; back up the log again');
     return {
       ok: this.#problems.length === 0,
       clusterId: cluster?.clusterId ?? null,
@@ -289,8 +313,8 @@ class Verification {
     const { chain, term } = header;
     const start =
       wrong === undefined && from ? from : { offset: baseOffset, chain, term, timeMs: 0 };
-    const scanned = await scanBatches(window, format.segmentBytesMax, start, (batch) =>
-      this.#count(batch),
+    const scanned = await scanBatches(window, format.segmentBytesMax, start, (batch, body) =>
+      this.#count(batch, body),
     );
     return this.#endOfSegment(name, window, preallocation, scanned, nextBase);
   }
@@ -322,7 +346,7 @@ class Verification {
     return place;
   }
 
-  #count(header: BatchHeader): void {
+  #count(header: BatchHeader, body: Buffer): void {
     if (this.#signal?.aborted) {
       throw new LogLogError('CANCELLED', 'the verification was cancelled', {
         cause: this.#signal.reason,
@@ -331,6 +355,7 @@ class Verification {
     this.#bytes += batchEnd(header) - header.offset;
     this.#batches += 1;
     if (header.kind === 'data') this.#entries += header.entryCount;
+    if (header.kind === 'logs') this.catalogue = withRecords(this.catalogue, body);
     this.#endOffset = batchEnd(header);
     this.#chain = header.chain;
     this.#lastTerm = header.term;

@@ -3,9 +3,13 @@ import assert from 'node:assert/strict';
 import t from 'tap';
 import { HardState } from '../../server/identity/hard-state.js';
 import { loadIdentity } from '../../server/identity/identity.js';
+import { storedReplicas } from '../../server/offline/named-logs.js';
+import { restoreAll } from '../../server/offline/restore-logs.js';
 import { verifyDirectory } from '../../server/offline/verify-directory.js';
+import { offlineEnvironment } from '../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import { atEveryCrash } from '../disk/crash-points.js';
+import { ArchivedLogs, request } from './archived-logs.js';
 import { BuiltArchive } from './built-archive.js';
 import { directory, restore } from './restore-built.js';
 
@@ -26,4 +30,26 @@ t.test('after a power cut, the restore is complete or can be repeated', async (t
     },
   );
   t.ok(crashes > 50, `${crashes} crash points`);
+});
+
+t.test('after a power cut, a restore of all logs is complete or resumes', async (t) => {
+  const logs = await ArchivedLogs.start();
+  const { cluster } = logs.site;
+  logs.site.crash('n1');
+  const { data } = request;
+  let crashes = 0;
+  for (let isCut = true; isCut; crashes++) {
+    const cut = new MemoryDisk();
+    cut.cutPowerAt(crashes + 1);
+    const restoring = restoreAll(offlineEnvironment(cluster, cut), request);
+    await cluster.clock.run(Promise.race([restoring, cut.powerCut]));
+    isCut = cut.operations > crashes;
+    const disk = cut.crash(crashes);
+    const identity = await loadIdentity(disk, data).catch(() => undefined);
+    if (identity === undefined || (await disk.list(data)).includes('restore.unfinished'))
+      assert.deepEqual(await logs.restore(disk), []);
+    assert.equal((await storedReplicas(disk, data)).length, 2);
+    assert.deepEqual(await logs.verify(data, disk), { default: 'ok', a: 'ok', b: 'ok' });
+  }
+  t.ok(crashes > 100, `${crashes} crash points`);
 });

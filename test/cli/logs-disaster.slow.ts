@@ -149,7 +149,12 @@ t.test(
       await errorsOf(restoreTo(cluster, partial, '--all')),
       /error: UNKNOWN_LOG could not restore log a;/,
     );
-    await offline.output(restoreTo(cluster, backup, '--log', 'a'));
+    const verified = await offline.run(['verify', partial, '--all']);
+    t.not(verified.status, 0);
+    t.match(verified.stdout.toString(), /problem: .* log a is in the catalogue, but missing/);
+    t.match((await offline.lines('verify', partial)).at(-1), /named logs were not checked: a, b/);
+    await cp(join(backup, 'logs', 'a'), join(partial, 'logs', 'a'), { recursive: true });
+    t.match((await offline.lines(...restoreTo(cluster, partial, '--all')))[0], /^restored log a /);
     await offline.output(restoreTo(cluster, backup, '--log', 'gone'));
     const client = await startAndAdopt(cluster, () => clientOf(t, cluster), 3, '--all');
     t.same(await contents(client), { '': '0', a: 'a', b: 'b', gone: 'gone' });

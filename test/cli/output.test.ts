@@ -7,6 +7,7 @@ import {
   formatTable,
   Output,
   startProgress,
+  printLines,
 } from '../../cli/output.js';
 import { readable } from '../../cli/serve.js';
 import type { ErrorCode } from '../../proto/errors.js';
@@ -178,4 +179,10 @@ t.test('a log line has time, level, node, message and fields, but no stack', asy
     readable(JSON.stringify({ ...record, term: 2, leader: null, err })),
     '03:04:05.678 info n1 role term=2 leader=null err=EIO: broken\n',
   );
+});
+
+t.test('printing many results adds one listener to stdout', async (t) => {
+  const before = process.stdout.listenerCount('error');
+  for (let count = 0; count < 15; count++) await printLines();
+  t.ok(process.stdout.listenerCount('error') <= before + 1);
 });

@@ -8,6 +8,7 @@ import { memberMutations } from './members-mutants.js';
 import type { Mutation } from './mutation.js';
 import { raftMutations } from './raft-mutants.js';
 import { repairMutations } from './repair-mutants.js';
+import { restoreMutations } from './restore-mutants.js';
 import { serverMutations } from './server-mutants.js';
 import { streamMutations } from './stream-mutants.js';
 import { tieringMutations } from './tiering-mutants.js';
@@ -85,6 +86,12 @@ export const areas: readonly Area[] = [
     mutations: archiveMutations,
     isCore: false,
     tests: ['archive/eviction.test.js', 'archive/uploading.test.js', 'archive/cold-cache.test.js'],
+  },
+  {
+    name: 'restore',
+    mutations: restoreMutations,
+    isCore: false,
+    tests: ['archive/all-logs.test.js'],
   },
   {
     name: 'named-logs',

@@ -1,0 +1,316 @@
+/** `loglog restore` for the default log, one named log or all logs of an archive or a backup. */
+import { isUrl, parseArchiveUrl } from '../../common/parse/archive-url.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { Disk } from '../disk/disk.js';
+import { HardState } from '../identity/hard-state.js';
+import { hasIdentityOf, restoringIdentity } from '../identity/migration-state.js';
+import { loadIdentity } from '../identity/identity.js';
+import { loadManifest } from '../log/backup-manifest.js';
+import type { Catalogue, LogIdentity } from '../log/catalogue.js';
+import type { LogState } from '../log/log-state.js';
+import type { RestoreOptions } from './archive-restore.js';
+import { latestState, restoreArchive } from './archive-restore.js';
+import { chooseLineage } from './archived-lineages.js';
+import { restoreBackup } from './backup.js';
+import type { LineageEnvironment } from './lineage.js';
+import type { LogFailure, SourceEnvironment, Track } from './log-sources.js';
+import { missingLog, otherLog, storedLogs, untracked, withArchive } from './log-sources.js';
+import { lineageToRestore } from './named-lineages.js';
+import type { StoredLog } from './named-logs.js';
+import {
+  checkReplicaOwners,
+  checkReplicaTarget,
+  logsInCatalogue,
+  restoreReplica,
+  selectLog,
+  storedReplicas,
+  whileLocked,
+} from './named-logs.js';
+import type { RestoreProgress, RestoreResult } from './restore-progress.js';
+import { loadProgress, removeProgress, saveProgress } from './restore-progress.js';
+
+export type { RestoreResult };
+
+export type RestoreEnvironment = SourceEnvironment & LineageEnvironment;
+
+type LogOptions = Pick<
+  RestoreOptions,
+  'id' | 'clusterName' | 'clusterId' | 'lineage' | 'from' | 'until'
+>;
+
+export interface RestoreRequest extends Omit<LogOptions, 'clusterId'> {
+  /** An archive URL or the directory of a backup. */
+  readonly source: string;
+  readonly data: string;
+  /** `until` as it was typed. */
+  readonly untilText?: string;
+}
+
+export interface RestoreObserver {
+  readonly track?: Track;
+  /** For named logs only. */
+  readonly onRestored?: (log: StoredLog, restored: RestoreResult) => Promise<void>;
+  readonly onFailure?: (failure: LogFailure) => void;
+  readonly onWarning?: (message: string) => void;
+}
+
+export interface RestoreOutcome {
+  /** Of the default log. */
+  readonly restored: RestoreResult;
+  /** The named logs that were not restored. */
+  readonly omitted: readonly string[];
+}
+
+export async function restoreDefaultLog(
+  environment: RestoreEnvironment,
+  request: RestoreRequest,
+  observer: RestoreObserver = {},
+): Promise<RestoreOutcome> {
+  const { source, data } = request;
+  await checkReplicaOwners(environment.disk, data, request);
+  let omitted: readonly string[] = [];
+  const restored = await restoreLog(environment, source, data, observer, {
+    ...request,
+    async beforeCompletion({ catalogue }) {
+      omitted = logsInCatalogue(catalogue).map(({ name }) => name);
+      await removeProgress(environment.disk, data);
+    },
+  });
+  return { restored, omitted };
+}
+
+/** Adds an unregistered replica to the directory of a stopped node. */
+export async function restoreNamedLog(
+  environment: RestoreEnvironment,
+  request: RestoreRequest,
+  name: string,
+  observer: RestoreObserver = {},
+): Promise<void> {
+  const { disk } = environment;
+  const { source, data } = request;
+  await checkReplicaOwners(disk, data, request);
+  const log = selectLog(await storedLogs(environment, source), name, source);
+  await disk.makeDirectory(data);
+  await whileLocked(disk, data, async () => {
+    await checkReplicaTarget(disk, data, name, request);
+    await addReplica(environment, log, data, observer, request);
+  });
+}
+
+/**
+ * Restores the default log and every log in its catalogue. A named log that fails is omitted, and a node can start
+ * without it. Until one does, the same request resumes, whether it failed or was interrupted.
+ */
+export async function restoreAll(
+  environment: RestoreEnvironment,
+  given: RestoreRequest,
+  observer: RestoreObserver = {},
+): Promise<RestoreOutcome> {
+  const { disk } = environment;
+  const { source, data } = given;
+  await checkReplicaOwners(disk, data, given);
+  const command = commandOf(given);
+  const earlier = await loadProgress(disk, data);
+  if (earlier !== undefined && earlier.command !== command) {
+    const reason = `${data} has an unfinished 'loglog restore ${earlier.command}'; repeat that command, or use an empty directory`;
+    throw new LogLogError('DIRECTORY_NOT_EMPTY', reason);
+  }
+  const untilMs = earlier?.untilMs ?? given.until?.timeMs ?? null;
+  const request = untilMs === null ? given : { ...given, until: { timeMs: untilMs } };
+  const restoreRest = (progress: RestoreProgress): Promise<string[]> =>
+    new NamedLogsRestore(environment, request, progress, observer).run();
+  let outcome: RestoreOutcome;
+  if (earlier !== undefined && (await isDefaultLogComplete(disk, data))) {
+    outcome = await whileLocked(disk, data, async () => {
+      await checkNeverStarted(disk, data, earlier);
+      return { restored: earlier.restored, omitted: await restoreRest(earlier) };
+    });
+  } else {
+    let omitted: readonly string[] = [];
+    const restored = await restoreLog(environment, source, data, observer, {
+      ...request,
+      async beforeCompletion({ catalogue, lastTerm }, restored) {
+        const earlierKeys = earlier?.earlierKeys ?? (await unregisteredKeys(disk, data));
+        const progress = { command, untilMs, earlierKeys, restored, lastTerm, catalogue };
+        await saveProgress(disk, data, progress);
+        omitted = await restoreRest(progress);
+      },
+    });
+    outcome = { restored, omitted };
+  }
+  if (outcome.omitted.length === 0) await removeProgress(disk, data);
+  return outcome;
+}
+
+/** The canonical form of a URL contains no secret. */
+function commandOf({ source, lineage, until, untilText }: RestoreRequest): string {
+  const time = until?.timeMs === undefined ? undefined : new Date(until.timeMs).toISOString();
+  return [
+    isUrl(source) ? parseArchiveUrl(source).url : source.replace(/(?<=.)\/+$/, ''),
+    '--all',
+    ...(lineage === undefined ? [] : ['--lineage', lineage]),
+    ...(time === undefined ? [] : ['--until', untilText ?? time]),
+  ].join(' ');
+}
+
+async function isDefaultLogComplete(disk: Disk, data: string): Promise<boolean> {
+  if (!(await disk.list(data)).includes('identity')) return false;
+  if (await hasIdentityOf(disk, data, restoringIdentity)) return false;
+  return (await loadIdentity(disk, data)) !== undefined;
+}
+
+/**
+ * Once the node has run, a log that it lacks may have moved to other nodes, and adopting an old copy would replace it.
+ * A restore ends in the term after the last restored one, and the node's first election raises that.
+ */
+async function checkNeverStarted(
+  disk: Disk,
+  data: string,
+  { lastTerm }: RestoreProgress,
+): Promise<void> {
+  if ((await HardState.peek(disk, data)).term === lastTerm + 1) return;
+  const reason = `a node has run in ${data} since it was restored; restore each missing log with --log NAME`;
+  throw new LogLogError('DIRECTORY_NOT_EMPTY', reason);
+}
+
+async function unregisteredKeys(disk: Disk, data: string): Promise<string[]> {
+  const replicas = await storedReplicas(disk, data);
+  return replicas.flatMap(({ key, isRegistered }) =>
+    key === undefined || isRegistered ? [] : [key],
+  );
+}
+
+/** The named logs of `restoreAll`. The caller holds the lock on the data directory. */
+class NamedLogsRestore {
+  readonly #environment: RestoreEnvironment;
+  readonly #request: RestoreRequest;
+  readonly #progress: RestoreProgress;
+  readonly #observer: RestoreObserver;
+  #laterCatalogue: Catalogue | undefined;
+
+  constructor(
+    environment: RestoreEnvironment,
+    request: RestoreRequest,
+    progress: RestoreProgress,
+    observer: RestoreObserver,
+  ) {
+    this.#environment = environment;
+    this.#request = request;
+    this.#progress = progress;
+    this.#observer = observer;
+  }
+
+  /** Returns the logs that failed. */
+  async run(): Promise<string[]> {
+    const { source, data, until } = this.#request;
+    const { catalogue } = this.#progress;
+    const stored = await storedLogs(this.#environment, source);
+    const present = await storedReplicas(this.#environment.disk, data);
+    const required = logsInCatalogue(catalogue);
+    // Logs are archived independently, so one can be newer than the archived catalogue.
+    const later = stored.filter(
+      ({ name }) =>
+        until === undefined &&
+        catalogue.findLast((each) => each.name === name)?.state !== 'deleted',
+    );
+    const failed: string[] = [];
+    for (const name of new Set([...required, ...later].map((log) => log.name))) {
+      try {
+        if (this.#keeps(present.filter((replica) => replica.name === name))) continue;
+        const record = catalogue.findLast((each) => each.name === name);
+        if (record !== undefined && !stored.some((log) => log.name === name))
+          throw missingLog(source, record);
+        await this.#restore(selectLog(stored, name, source), record?.identity ?? null);
+      } catch (error) {
+        failed.push(name);
+        this.#observer.onFailure?.({ log: name, error });
+      }
+    }
+    return failed;
+  }
+
+  /** Whether the directory has the log already. No replica is ever overwritten. */
+  #keeps(copies: readonly StoredLog[]): boolean {
+    const unknown = copies.find(({ key = '' }) => this.#progress.earlierKeys.includes(key));
+    if (unknown !== undefined) {
+      const reason = `${unknown.location} has a copy from an earlier restore; adopt it, or remove that directory and repeat the command`;
+      throw new LogLogError('DIRECTORY_NOT_EMPTY', reason);
+    }
+    const [kept] = copies;
+    if (kept !== undefined)
+      this.#observer.onWarning?.(`keeping the copy of log ${kept.name} in ${kept.location}`);
+    return kept !== undefined;
+  }
+
+  async #restore(log: StoredLog, identity: LogIdentity | null): Promise<void> {
+    const { id, clusterName, data, until } = this.#request;
+    const selection = identity === null ? {} : await this.#select(log, identity);
+    const options = { id, clusterName, ...(until && { until }), ...selection };
+    await addReplica(this.#environment, log, data, this.#observer, options);
+  }
+
+  /** The source also keeps deleted logs and abandoned lineages. The catalogue tells them apart. */
+  async #select(
+    log: StoredLog,
+    identity: LogIdentity,
+  ): Promise<Pick<LogOptions, 'clusterId' | 'lineage'>> {
+    const { name, location } = log;
+    const { clusterId } = identity;
+    if (!isUrl(location)) {
+      const manifest = await loadManifest(this.#environment.disk, location);
+      if (manifest !== undefined && manifest.clusterId !== clusterId) throw otherLog(log);
+      return {};
+    }
+    const lineage = await withArchive(this.#environment, location, (archive) =>
+      lineageToRestore(archive, name, identity, () => this.#readLaterCatalogue()),
+    );
+    if (lineage !== identity.lineage) {
+      this.#observer.onWarning?.(
+        `lineage ${identity.lineage} of log ${name} is no longer archived; restoring its successor ${lineage}`,
+      );
+    }
+    return { clusterId, lineage };
+  }
+
+  async #readLaterCatalogue(): Promise<Catalogue> {
+    const { source, until } = this.#request;
+    const { restored, catalogue } = this.#progress;
+    if (until === undefined || !('sourceLineage' in restored)) return catalogue;
+    this.#laterCatalogue ??= await withArchive(this.#environment, source, async (archive) => {
+      const log = await chooseLineage(archive, restored.sourceLineage);
+      return (await latestState(log)).catalogue;
+    });
+    return this.#laterCatalogue;
+  }
+}
+
+async function addReplica(
+  environment: RestoreEnvironment,
+  log: StoredLog,
+  data: string,
+  observer: RestoreObserver,
+  options: LogOptions,
+): Promise<void> {
+  const restored = await restoreReplica(environment, data, log.name, (directory) =>
+    restoreLog(environment, log.location, directory, observer, options),
+  );
+  await observer.onRestored?.(log, restored);
+}
+
+async function restoreLog(
+  environment: RestoreEnvironment,
+  source: string,
+  directory: string,
+  { track = untracked }: RestoreObserver,
+  options: LogOptions & {
+    readonly beforeCompletion?: (state: LogState, restored: RestoreResult) => Promise<void>;
+  },
+): Promise<RestoreResult> {
+  if (!isUrl(source))
+    return { endOffset: await restoreBackup(environment, source, directory, options) };
+  return withArchive(environment, source, ({ store }) =>
+    track((onProgress) =>
+      restoreArchive(environment, store, directory, { ...options, onProgress }),
+    ),
+  );
+}

@@ -1,0 +1,177 @@
+/** `loglog verify` for the default log, one named log or all logs of an archive, a backup or a stopped node. */
+import { isUrl } from '../../common/parse/archive-url.js';
+import { LogLogError } from '../../proto/errors.js';
+import { checkMigrated } from '../identity/migration-state.js';
+import type { LogRecord } from '../log/catalogue.js';
+import { examineArchive } from './archive-verify.js';
+import type { SourceEnvironment, Track } from './log-sources.js';
+import { missingLog, otherLog, storedLogs, untracked, withArchive } from './log-sources.js';
+import type { StoredLog } from './named-logs.js';
+import { logLocation, logsInCatalogue, selectLog, whileLocked } from './named-logs.js';
+import type { Examined, VerifyReport } from './verify-directory.js';
+import { examineDirectory } from './verify-directory.js';
+
+export interface VerifyOptions {
+  /** With `verifyAll`, a lineage of the default log. */
+  readonly lineage?: number | undefined;
+  readonly track?: Track;
+}
+
+export interface VerifiedLog {
+  /** Undefined for the default log. */
+  readonly log: string | undefined;
+  readonly location: string;
+  /** One per lineage. None if the log is missing or could not be read. */
+  readonly reports: readonly VerifyReport[];
+  /** The named logs that the command leaves out. Empty for a named log. */
+  readonly unchecked: readonly string[];
+  /** Undefined only if the log was checked and is intact. */
+  readonly error: Error | undefined;
+}
+
+export async function verifyDefaultLog(
+  environment: SourceEnvironment,
+  source: string,
+  options: VerifyOptions = {},
+): Promise<VerifiedLog> {
+  const examined = await examine(environment, source, options);
+  const listed = examined.flatMap(({ catalogue }) => logsInCatalogue(catalogue));
+  const unchecked = namesOf([...listed, ...(await storedLogs(environment, source))]);
+  return { ...resultOf(undefined, source, examined), unchecked };
+}
+
+/** `wanted` is a name or a key. */
+export async function verifyNamedLog(
+  environment: SourceEnvironment,
+  source: string,
+  wanted: string,
+  options: VerifyOptions = {},
+): Promise<VerifiedLog> {
+  const log = selectLog(await storedLogs(environment, source), wanted, source);
+  return verifyStored(environment, source, log, options);
+}
+
+/** Yields the default log, and then each log that its catalogue lists or the source has. One failure skips no other log. */
+export async function* verifyAll(
+  environment: SourceEnvironment,
+  source: string,
+  options: VerifyOptions = {},
+): AsyncGenerator<VerifiedLog> {
+  let examined: Examined[] = [];
+  const root = await orFailed(environment, undefined, source, async () => {
+    examined = await examine(environment, source, options);
+    return resultOf(undefined, source, examined);
+  });
+  // After the default log, so that a running cluster has had the most time to archive a new log.
+  const stored = await storedLogs(environment, source);
+  const required = examined.flatMap(requiredLogs);
+  const names = namesOf([...required, ...stored]);
+  const listed = namesOf(examined.flatMap(({ catalogue }) => logsInCatalogue(catalogue)));
+  yield { ...root, unchecked: listed.filter((name) => !names.includes(name)) };
+  const named = { ...options, lineage: undefined };
+  for (const name of names) {
+    const records = required.filter((record) => record.name === name);
+    const copies = stored.filter((log) => log.name === name);
+    const [record] = records;
+    if (copies.length === 0 && record !== undefined)
+      yield failed(name, logLocation(source, name), missingLog(source, record));
+    for (const log of copies) {
+      yield await orFailed(environment, name, log.location, async () => {
+        const verified = await verifyStored(environment, source, log, named);
+        return { ...verified, error: verified.error ?? mismatch(log, records, verified.reports) };
+      });
+    }
+  }
+}
+
+/** A node has only the logs that are placed on it. */
+function requiredLogs({ report: { nodeId }, catalogue }: Examined): LogRecord[] {
+  return logsInCatalogue(catalogue).filter(
+    ({ state, target }) => nodeId === null || (state === 'ready' && target.includes(nodeId)),
+  );
+}
+
+/** An intact copy of a deleted log or an abandoned lineage does not stand in for the log in the catalogue. */
+function mismatch(
+  log: StoredLog,
+  records: readonly LogRecord[],
+  reports: readonly VerifyReport[],
+): LogLogError | undefined {
+  // A node can have a restored replica that is about to replace the one in its catalogue.
+  if (log.key !== undefined) return undefined;
+  for (const { identity } of records) {
+    if (identity === null) continue;
+    const same = reports.filter(({ clusterId }) => clusterId === identity.clusterId);
+    if (same.length === 0) return otherLog(log);
+    // A backup has no lineage.
+    if (same.some(({ lineage }) => lineage === null || lineage === identity.lineage)) continue;
+    return new LogLogError(
+      'DATA_CORRUPT',
+      `the catalogue lists lineage ${identity.lineage} of log ${log.name}, which is missing from ${log.location}; ` +
+        'if an earlier lineage of the default log lists it, select the current one with --lineage',
+    );
+  }
+  return undefined;
+}
+
+async function verifyStored(
+  environment: SourceEnvironment,
+  source: string,
+  { name, location }: StoredLog,
+  options: VerifyOptions,
+): Promise<VerifiedLog> {
+  const work = (): Promise<Examined[]> => examine(environment, location, options);
+  const examined = await (isUrl(source) ? work() : whileLocked(environment.disk, source, work));
+  return resultOf(name, location, examined);
+}
+
+async function examine(
+  environment: SourceEnvironment,
+  location: string,
+  { lineage, track = untracked }: VerifyOptions,
+): Promise<Examined[]> {
+  if (isUrl(location)) {
+    return withArchive(environment, location, (archive) =>
+      track((onProgress) => examineArchive(archive, lineage, onProgress)),
+    );
+  }
+  const { disk, signal } = environment;
+  await checkMigrated(disk, location);
+  return [await track((onProgress) => examineDirectory(disk, location, onProgress, signal))];
+}
+
+function resultOf(
+  log: string | undefined,
+  location: string,
+  examined: readonly Examined[],
+): VerifiedLog {
+  const reports = examined.map(({ report }) => report);
+  const count = reports.flatMap(({ problems }) => problems).length;
+  const problems = count === 1 ? '1 problem' : `${count} problems`;
+  const error =
+    count === 0 ? undefined : new LogLogError('DATA_CORRUPT', `${problems} found in ${location}`);
+  return { log, location, reports, unchecked: [], error };
+}
+
+/** Only a cancellation ends the whole command. */
+async function orFailed(
+  { signal }: SourceEnvironment,
+  log: string | undefined,
+  location: string,
+  work: () => Promise<VerifiedLog>,
+): Promise<VerifiedLog> {
+  try {
+    return await work();
+  } catch (error) {
+    if (signal?.aborted === true || !(error instanceof Error)) throw error;
+    return failed(log, location, error);
+  }
+}
+
+function failed(log: string | undefined, location: string, error: Error): VerifiedLog {
+  return { log, location, reports: [], unchecked: [], error };
+}
+
+function namesOf(logs: readonly { readonly name: string }[]): string[] {
+  return [...new Set(logs.map(({ name }) => name))].toSorted();
+}
