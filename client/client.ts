@@ -30,6 +30,7 @@ import { sharedTransport } from './shared-transport.js';
 import type { Appended } from './outgoing-batch.js';
 import type { PageOptions } from './pages.js';
 import { pageOptionTypes, readPage } from './pages.js';
+import { tombstoneOffset } from '../proto/protective-cursors.js';
 import { Cursor, readCursors } from './cursor.js';
 import type { ReadOptions } from './reader.js';
 import { Reader } from './reader.js';
@@ -285,9 +286,10 @@ export class Client {
    */
   async cursors(options: CallOptions = {}): Promise<readonly CursorPosition[]> {
     checkOptions('cursors', options, callOptionTypes);
-    return this.#within('reading the cursors', options, (signal) =>
+    const cursors = await this.#within('reading the cursors', options, (signal) =>
       readCursors(this.#cluster, signal),
     );
+    return cursors.filter(({ offset }) => offset !== tombstoneOffset);
   }
 
   /**

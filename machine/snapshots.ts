@@ -13,8 +13,10 @@ import { deferred, reasonOf, sleep, untilAborted } from '../client/call-scope.js
 import type { Client } from '../client/client.js';
 import type { Cursor } from '../client/cursor.js';
 import type { Timer } from '../common/clock.js';
+import { tombstoneOf } from '../proto/protective-cursors.js';
 import type { Entry } from '../proto/entries.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
+import { lineagesDiffer } from '../proto/service.js';
 import type { CommandCodec, Sent } from './command.js';
 import type { StateStore } from './state-store.js';
 
@@ -63,6 +65,12 @@ interface CopyId {
 interface Copy extends CopyId {
   readonly offset: number;
   readonly end: number;
+}
+
+interface Scanned extends Restored {
+  readonly copy: Copy | undefined;
+  /** Whether the machine has written anything to that part of the log. */
+  readonly hasEntries: boolean;
 }
 
 interface Writing extends CopyId {
@@ -125,7 +133,8 @@ export class Snapshots<State> {
   async restore(signal: AbortSignal, lineage?: number): Promise<Restored> {
     // A copy that is being written here would go on with the restored state.
     this.#writing = null;
-    let from = (await this.#cursor.position({ signal })) ?? (await this.#begin(signal));
+    let from =
+      (await this.#cursor.position({ signal })) ?? (await this.#begin({ signal, lineage }));
     let trimmed: LogLogError | undefined;
     for (;;) {
       try {
@@ -150,11 +159,48 @@ export class Snapshots<State> {
     return (await this.#scan(from, reading)).skipped;
   }
 
-  /** Nobody has opened this machine before: the log is kept from here on. */
-  async #begin(signal: AbortSignal): Promise<number> {
+  /** The machine has no cursor, because it is new or the cursor was removed. The log is kept from here on. */
+  async #begin(reading: Reading): Promise<number> {
+    const { signal } = reading;
     const firstOffset = await this.#firstOffset({ signal });
+    if (firstOffset > 0 && (await this.#lacksHistory(firstOffset, reading))) {
+      // Another replica may have opened the new machine meanwhile, and written to it.
+      const position = await this.#cursor.position({ signal });
+      if (position !== undefined) return position;
+      const name = JSON.stringify(this.#cursor.name);
+      const message =
+        `cursor ${name} was removed, and the log, which starts at offset ${firstOffset}, has no snapshot of the ` +
+        'machine; call snapshot() on a replica that still has the state, or restore a backup; to start again ' +
+        `without the earlier state, call client.cursor(${name}).save(${firstOffset})`;
+      throw new LogLogError('OFFSET_TRIMMED', message, { firstOffset });
+    }
     await this.#cursor.save(firstOffset, { signal });
     return firstOffset;
+  }
+
+  /** Whether the machine has existed before, and the log has no snapshot of it. Release 0.2.0 leaves no tombstone. */
+  async #lacksHistory(firstOffset: number, reading: Reading): Promise<boolean> {
+    const { copy, hasEntries } = await this.#scanRemainder(firstOffset, reading);
+    if (copy !== undefined) return false;
+    const { applied, metadata } = this.#store;
+    // A restore may have gone back to before the machine's first start.
+    const hasState =
+      applied > 0 && applied < firstOffset && !lineagesDiffer(metadata?.lineage, reading.lineage);
+    const tombstone = this.#client.cursor(tombstoneOf(this.#cursor.name));
+    return (
+      hasEntries || hasState || (await tombstone.position({ signal: reading.signal })) !== undefined
+    );
+  }
+
+  /** No cursor holds the log yet, so retention may overtake the scan. */
+  async #scanRemainder(from: number, reading: Reading): Promise<Scanned> {
+    try {
+      return await this.#scan(from, reading);
+    } catch (error) {
+      const { code, firstOffset = from } = asLogLogError(error);
+      if (code !== 'OFFSET_TRIMMED' || firstOffset <= from) throw error;
+      return this.#scanRemainder(firstOffset, reading);
+    }
   }
 
   async #firstOffset(options: CallOptions): Promise<number> {
@@ -167,17 +213,19 @@ export class Snapshots<State> {
    * The cursor usually is at one, but not always: two machines that are
    * opened for the first time may both save where the log begins, and one of them late.
    */
-  async #scan(from: number, reading: Reading): Promise<Restored & { copy: Copy | undefined }> {
+  async #scan(from: number, reading: Reading): Promise<Scanned> {
     const { signal } = reading;
     const begun: Copy[] = [];
     const skipped = new Set<number>();
     let copy: Copy | undefined;
     let version = 1;
+    let hasEntries = false;
     // Without `follow`, reading may end earlier while there is no leader.
     const { end: to } = await this.#client.end({ signal });
     const entries = this.#client.read({ from, to, follow: true, ...reading });
     for await (const { data, offset, end } of entries) {
       const sent = this.#codec.decode(data);
+      hasEntries ||= sent !== undefined;
       if (sent?.kind === 'skip') skipped.add(Number(sent.data));
       if (copy !== undefined) continue;
       if (sent?.kind === 'begin') {
@@ -189,7 +237,7 @@ export class Snapshots<State> {
     }
     // An aborted loop just ends. Taking that for a log without snapshots would begin with an empty state.
     if (signal.aborted) throw reasonOf(signal);
-    return { copy, version, skipped };
+    return { copy, version, skipped, hasEntries };
   }
 
   /** An entry of the machine that is no command. The state is that before it. */

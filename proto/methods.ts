@@ -88,7 +88,7 @@ export const unaryMethods: {
     reply: changeMembersReply,
   }),
   saveCursor: unary('SaveCursor', {
-    right: 'read',
+    right: 'read', // and `append` or `admin`, to change a cursor that protects replicated state
     outcome: 'unknown',
     request: messageWithOptional('SaveCursorRequest', ['clusterId']),
     reply: message('SaveCursorResponse'),

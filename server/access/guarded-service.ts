@@ -1,5 +1,6 @@
 /** A node's service for one client: each call needs its right, and stays within the client's limits. */
 import type { Caller } from '../../common/caller.js';
+import { isProtected, isTombstoneName, tombstoneOf } from '../../proto/protective-cursors.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
 import type { LogNames } from '../../proto/logs.js';
 import type { NodeApi, ReplyOf, RequestOf, UnaryApi, UnaryName } from '../../proto/methods.js';
@@ -11,6 +12,7 @@ import type {
   MakeRoom,
   Page,
   ReadRequest,
+  SaveCursorRequest,
   TailHandlers,
   TailRequest,
   TailStream,
@@ -58,6 +60,7 @@ class GuardedService {
       relay: (request, signal, makeRoom) => this.#relay(request, signal, makeRoom),
       append: (request, signal) => this.#append(request, signal),
       read: (request, signal, makeRoom) => this.#read(request, signal, makeRoom),
+      saveCursor: (request, signal) => this.#saveCursor(request, signal),
       tail: (request, handlers) => this.#tail(request, handlers),
       write: (hello, handlers) =>
         this.#upload('write', hello, handlers, (own) => this.#service.write(hello, own)),
@@ -83,6 +86,31 @@ class GuardedService {
     const { rules } = this.#demand('read', request);
     usage.transferred(page.batches.length, rules.limits);
     return page;
+  }
+
+  /**
+   * A reader must not release entries that replicated state needs. It may still be the first to open a machine, and
+   * then creates the cursor at the start of the log.
+   */
+  async #saveCursor(
+    request: SaveCursorRequest,
+    signal: AbortSignal,
+  ): Promise<ReplyOf<'saveCursor'>> {
+    const { rights } = this.#demand('saveCursor', request).rules;
+    const { name, offset = Infinity, ...log } = request;
+    const isGuarded = isProtected(name) || isTombstoneName(name);
+    if (!isGuarded || rights.has('append') || rights.has('admin')) {
+      return this.#service.saveCursor(request, signal);
+    }
+    const { cursors } = await this.#service.readCursors(log, signal);
+    const { firstOffset } = await this.#service.status(log, signal);
+    const saved = cursors.filter((cursor) => [name, tombstoneOf(name)].includes(cursor.name));
+    const offsetMax = Math.min(firstOffset, ...saved.map((cursor) => cursor.offset));
+    if (offset > offsetMax || isTombstoneName(name)) {
+      const call = 'move or remove the cursors of state machines and streams';
+      this.#visitor.demand(call, 'append', this.#logOf('saveCursor', request));
+    }
+    return saved.length > 0 ? {} : this.#service.saveCursor(request, signal);
   }
 
   #tail(request: TailRequest, handlers: TailHandlers): TailStream {

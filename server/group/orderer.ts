@@ -6,6 +6,7 @@ import type { Batch, KeyHash } from '../../proto/batch.js';
 import { batchEnd, noKey, sumsOf } from '../../proto/batch.js';
 import { encodeEntries } from '../../proto/entries.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
+import { tombstoneOf, tombstoneOffset } from '../../proto/protective-cursors.js';
 import { cursorsMax, headerBytes } from '../../proto/limits.js';
 import type { WriteHello } from '../../proto/service.js';
 import type { Producer, ProducerBatch } from '../log/producers.js';
@@ -18,7 +19,7 @@ import type { ArchiveState } from '../log/archive-state.js';
 import { archiveBody } from '../log/archive-state.js';
 import type { Catalogue, LogRecord } from '../log/catalogue.js';
 import { catalogueBody } from '../log/catalogue.js';
-import { cursorBody } from '../log/cursors.js';
+import { cursorBody, machineCursors } from '../log/cursors.js';
 import type { Trim } from '../log/trim.js';
 import { trimBody } from '../log/trim.js';
 import type { Members } from './members.js';
@@ -182,9 +183,16 @@ export class Orderer {
       throw new LogLogError('OFFSET_BEYOND_END', reason, { end });
     }
     if (offset !== undefined && !cursors.has(name) && cursors.size >= cursorsMax) {
-      await this.#confirm();
-      const reason = `the log has ${cursorsMax} cursors; remove unused ones`;
-      throw new LogLogError('RESOURCE_EXHAUSTED', reason, { retry: 'no', limit: cursorsMax });
+      const [oldest] = [...cursors].find(([, position]) => position === tombstoneOffset) ?? [];
+      if (oldest === undefined) {
+        await this.#confirm();
+        const reason = `the log has ${cursorsMax} cursors; remove unused ones`;
+        throw new LogLogError('RESOURCE_EXHAUSTED', reason, { retry: 'no', limit: cursorsMax });
+      }
+      this.#replica.proposeOwn('cursor', cursorBody(oldest, undefined));
+    }
+    if (offset === undefined && cursors.has(name) && machineCursors.test(name)) {
+      this.#replica.proposeOwn('cursor', cursorBody(tombstoneOf(name), tombstoneOffset));
     }
     await this.#commitOwn('cursor', cursorBody(name, offset));
   }

@@ -2,21 +2,13 @@
 import { checkEntries, encodeEntries } from '../../proto/entries.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import { entryLengthBytes } from '../../proto/limits.js';
+import { referenceCursors } from '../../proto/protective-cursors.js';
 import { asCount, asList, asText } from '../disk/json-file.js';
 
 /** Offsets by name, in the order in which the names came into the log. */
 export type Cursors = ReadonlyMap<string, number>;
 
-/** Cursors of replicated state. Retention keeps what they have not read, or the state would be lost. */
-export const machineCursors = /^machine\//;
-
-/** The cursor of tiered streams, which refer to entries of the log. It prevents every trim, but no eviction. */
-export const referenceCursors = /^archive\/streams$/;
-
-/** Whether automatic trims must never pass this cursor. */
-export function isProtected(name: string): boolean {
-  return machineCursors.test(name) || referenceCursors.test(name);
-}
+export { isProtected, machineCursors, referenceCursors } from '../../proto/protective-cursors.js';
 
 /** Throws CONDITION_FAILED if entries before `offset` are still referenced. */
 export function checkUnreferenced(cursors: Cursors, offset: number): void {

@@ -46,4 +46,15 @@ export const accessMutations: readonly Mutation[] = [
     'alternativeNames.replace(/"(?:[^"\\\\]|\\\\.)*"/g, \'""\').split(\', \')',
     "alternativeNames.split(', ')",
   ]),
+  breaks('rights are asked for', 'reader-moves-cursors', 'lets a reader release replicated state', [
+    'isProtected(name) || isTombstoneName(name)',
+    'false',
+    'GuardedService',
+  ]),
+  breaks(
+    'rights are asked for',
+    'reader-advances-cursors',
+    'lets a reader start a cursor anywhere',
+    ['offset > offsetMax ||', 'offset === Infinity ||', 'GuardedService'],
+  ),
 ];

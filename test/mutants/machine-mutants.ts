@@ -39,7 +39,11 @@ export const machineMutations: readonly Mutation[] = [
     'state outlives its commands',
     'copy-not-completed',
     'begins with a copy that was never completed',
-    ['return { copy, version, skipped };', 'return { copy: begun[0], version, skipped };', '#scan'],
+    [
+      'return { copy, version, skipped, hasEntries };',
+      'return { copy: begun[0], version, skipped, hasEntries };',
+      '#scan',
+    ],
   ),
   breaks(
     'state outlives its commands',
@@ -92,4 +96,14 @@ export const machineMutations: readonly Mutation[] = [
     'opens a LevelDB store that has lost a write',
     ['if (another !== undefined) throw corrupt', 'if (false) throw corrupt', 'checkedMarker'],
   ),
+  breaks('state outlives its commands', 'lost-machine-reopens', 'opens empty after a loss', [
+    'firstOffset > 0 && (await this.#lacksHistory(firstOffset, reading))',
+    'false',
+    'Snapshots',
+  ]),
+  breaks('state outlives its commands', 'no-tombstone', 'forgets that a machine has existed', [
+    'offset === undefined && cursors.has(name) && machineCursors.test(name)',
+    'false',
+    'Orderer',
+  ]),
 ];
