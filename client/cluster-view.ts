@@ -49,6 +49,8 @@ interface Place {
 }
 
 const statusTimeoutMs = 1000;
+/** Further requests to a slow address that is not a member's. They keep the process of an unclosed client alive. */
+const lateRetriesMax = 5;
 /** Shorter than other waits, because appends wait for the answer. */
 export const pollBackoffMsMax = 250;
 
@@ -62,6 +64,10 @@ export class ClusterView {
   readonly #polls = new Set<string>();
   /** Addresses whose first status request has not ended. */
   readonly #firstPolls = new Set<string>();
+  /** The caller's addresses whose first status request has not ended. */
+  readonly #unheard: Set<string>;
+  /** Whether an admitted node with a leader has answered. */
+  #hasServingNode = false;
   /** Whether the first replies have shown who the members are. */
   #isInformed = false;
   readonly #failures = new Map<string, LogLogError>();
@@ -84,6 +90,7 @@ export class ClusterView {
     this.environment = environment;
     this.#logger = environment.logger ?? quiet;
     this.#seeds = seeds;
+    this.#unheard = new Set(seeds);
     this.#clusterId = clusterId;
     this.#closing = new Scope(environment.clock, 'the client', {});
   }
@@ -159,6 +166,7 @@ export class ClusterView {
   /**
    * Resolves once a node has answered; keeps asking until then. A removed or empty node has an outdated member
    * list, so after a reply that is not from an admitted node with a leader, the other addresses get one attempt.
+   * So do addresses that the reply does not list, because they may belong to a second cluster.
    */
   async ready(signal: AbortSignal): Promise<void> {
     const backoff = new Backoff(this.environment.random, pollBackoffMsMax);
@@ -314,7 +322,7 @@ export class ClusterView {
     this.#changed();
   }
 
-  async #poll(address: string): Promise<void> {
+  async #poll(address: string, retries = 0): Promise<void> {
     if (this.#polls.has(address)) return;
     this.#polls.add(address);
     if (!this.#connections.has(address)) this.#firstPolls.add(address);
@@ -331,11 +339,34 @@ export class ClusterView {
       scope.end();
       this.#polls.delete(address);
       this.#firstPolls.delete(address);
-      if (!this.#isInformed && this.#nodes.length > 0 && this.#firstPolls.size === 0) {
-        this.#isInformed = true;
-        this.#changed();
-      }
+      if (this.#unheard.delete(address)) retries = lateRetriesMax;
+      this.#reviewFirstReplies();
     }
+    // A second cluster that answers late still fails the calls from then on.
+    const isLate = this.#failures.get(address)?.code === 'DEADLINE' && !this.closing.aborted;
+    if (isLate && retries > 0 && this.#nodes.length > 0 && !this.#isListed(address))
+      void this.#poll(address, retries - 1);
+  }
+
+  #isListed(address: string): boolean {
+    return this.#nodes.some((node) => node.address === address);
+  }
+
+  #reviewFirstReplies(): void {
+    if (this.#isInformed || this.#nodes.length === 0) return;
+    const isListed = (seed: string): boolean => this.#isListed(seed);
+    const isCertain = this.#hasServingNode && [...this.#unheard].every(isListed);
+    if (!isCertain && this.#firstPolls.size > 0) return;
+    this.#isInformed = true;
+    const silent = this.#seeds.filter((seed) => this.#failures.has(seed) && !isListed(seed));
+    if (silent.length > 0 && this.#nodes.length < this.#seeds.length && !this.#broken) {
+      const fields = { addresses: silent, members: this.#nodes.map(({ id }) => id) };
+      this.#logger.warn(
+        fields,
+        'some addresses do not respond, and are not members of this cluster',
+      );
+    }
+    this.#changed();
   }
 
   #learn(address: string, status: NodeStatus): void {
@@ -361,7 +392,7 @@ export class ClusterView {
       this.#logger.info({ node: status.nodeId, address }, 'connected to a node');
     }
     this.#reports.set(status.nodeId, status);
-    this.#isInformed ||= status.admitted && status.leader.leader !== undefined;
+    this.#hasServingNode ||= status.admitted && status.leader.leader !== undefined;
     this.#dropConnections();
     this.noteLeader(status.leader);
     this.onStatus(status);
@@ -375,6 +406,13 @@ export class ClusterView {
       if (leader.leader === undefined) {
         const message = `node at ${address} has no leader and belongs to lineage ${lineage}, not ${this.#lineage}`;
         throw new LogLogError('UNAVAILABLE', message);
+      }
+      // The first requests are concurrent, so both lineages have a leader now.
+      if (this.#hasServingNode && this.#unheard.has(address)) {
+        const message =
+          `node at ${address} serves lineage ${lineage} of the cluster, and another address serves lineage ` +
+          `${this.#lineage}; stop the nodes that were left out of the restore or recovery`;
+        throw new LogLogError('WRONG_CLUSTER', message);
       }
       this.#nodesOffset = 0;
       this.#leader = { term: 0 };

@@ -214,6 +214,11 @@ export class Group {
     this.#chores = this.#timers.chores.subscribe(() => this.#doChores());
   }
 
+  /** Stops serving at once, and resolves `failed` with this reason. */
+  fail(reason: LogLogError): void {
+    this.#fail(reason);
+  }
+
   /** Hands leadership over, ends all calls and streams, and syncs the log. */
   async stop(): Promise<void> {
     if (this.#state === 'stopped') return;

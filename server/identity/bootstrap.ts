@@ -14,7 +14,10 @@ import { clusterKeyOf } from './identity.js';
 /** What a node tells others that ask which cluster this is. */
 export type ClusterAnswer = ClusterDefinition &
   Standing &
-  Pick<Identity, 'nodeId' | 'bootstrapVersion'>;
+  Pick<Identity, 'nodeId' | 'bootstrapVersion'> & {
+    /** From a node whose log is open. Release 0.2.0 does not send it. */
+    readonly currentMembers?: readonly NodeId[];
+  };
 
 /** The other nodes of the cluster, for a node that is no member yet. */
 export interface Neighbours {
@@ -107,7 +110,7 @@ function membershipOf(
     return { cluster, as: 'founder' };
   }
   const member = answers.get(step.member) as ClusterAnswer & { readonly phase: 'member' };
-  const { phase: _phase, nodeId: _nodeId, ...cluster } = member;
+  const { phase: _phase, nodeId: _nodeId, currentMembers: _current, ...cluster } = member;
   return { cluster, as: step.as };
 }
 

@@ -14,7 +14,7 @@ import type { NodeCertificates } from './node-certificates.js';
 
 export const discoveryPath = '/cluster';
 
-/** `nodesMax` nodes and a name take less than a thousand. */
+/** The largest cluster takes less than two thousand. */
 const replyBytesMax = 4096;
 /** Until the whole reply has arrived, unless the caller allows more. */
 export const replyMsDefault = 1_000;
@@ -30,7 +30,8 @@ export function decodeAnswer(text: string): ClusterAnswer {
   const value = parsed(text);
   if (typeof value !== 'object' || value === null) throw malformed('not an object');
   const fields = value as Fields;
-  const { nodeId, clusterName, members, segmentBytesMax, bootstrapVersion } = fields;
+  const { nodeId, clusterName, members, segmentBytesMax, bootstrapVersion, currentMembers } =
+    fields;
   if (!isName(nodeId)) throw malformed('nodeId is not a name');
   if (!isName(clusterName)) throw malformed('clusterName is not a name');
   if (!Array.isArray(members) || !members.every(isName)) {
@@ -52,6 +53,7 @@ export function decodeAnswer(text: string): ClusterAnswer {
     segmentBytesMax,
     ...standingOf(fields),
     ...(isCount(bootstrapVersion) && { bootstrapVersion }),
+    ...(Array.isArray(currentMembers) && currentMembers.every(isName) && { currentMembers }),
   };
 }
 

@@ -12,6 +12,8 @@ import { checkDistinctPorts } from '../settings/distinct-ports.js';
 import { openStore, withStore } from '../archive/stores/open-store.js';
 import { guard } from '../access/guarded-service.js';
 import { isolated, isolatedLogger } from './application-callbacks.js';
+import { checkUnclaimed } from '../identity/claim.js';
+import { ClaimWatch } from './claim-watch.js';
 import { checkDirectory, openDirectory } from '../identity/directory.js';
 import { recoverReplicas } from '../identity/replica-label.js';
 import type { LogRouter } from './log-router.js';
@@ -26,11 +28,10 @@ import type { NodeOptions, NodeSettings } from '../settings/options.js';
 import { archiveOff, resolveOptions } from '../settings/options.js';
 import type { PeerTransport } from '../peers/peer-messages.js';
 import { GrpcServer } from '../api/grpc-server.js';
-import type { ClusterAnswer } from '../identity/bootstrap.js';
 import { checkNodeCertificate } from '../identity/node-certificates.js';
 import type { Monitoring } from './monitoring.js';
 import { startMonitoring } from './monitoring.js';
-import { clusterDiscovery, othersOf } from './neighbours.js';
+import { clusterDiscovery, othersOf, patientDiscovery } from './neighbours.js';
 import type { Security } from './security.js';
 import { openSecurity } from './security.js';
 import type { WebSocketPeersOptions } from '../peers/peer-transport.js';
@@ -143,6 +144,7 @@ export async function checkNode(options: NodeOptions, streams?: string): Promise
     '--streams': streams === undefined ? undefined : splitAddress(streams),
   });
   accessSync(existingPart(resolve(settings.directory)), constants.R_OK | constants.W_OK);
+  await checkUnclaimed(systemDisk, settings);
   await checkDirectory(systemDisk, settings);
   const { access, certificates } = await openSecurity(settings);
   access.close();
@@ -166,6 +168,7 @@ async function startNode(
   onEvent: OnNodeEvent = () => undefined,
 ): Promise<ServerNode> {
   open.push(await lockData(settings));
+  await checkUnclaimed(systemDisk, settings);
   const security = await openSecurity(settings);
   const { access, nodeCertificates } = security;
   open.push({ close: async () => access.close() });
@@ -174,11 +177,12 @@ async function startNode(
   open.push(monitoring);
   // Peers tell it to clients. It is known once the node listens.
   let address = '';
-  let cluster: ClusterAnswer | undefined;
+  const claims = new ClaimWatch(settings, patientDiscovery(nodeCertificates));
   const peers = await listenToPeers(settings, {
     certificates: nodeCertificates,
     clientAddress: () => address,
-    cluster: () => cluster,
+    cluster: () => claims.answer,
+    onForeignCaller: (hello) => void claims.onForeignCaller(hello),
     metrics: observer.metrics,
   });
   open.push(peers ?? noPeers);
@@ -188,7 +192,7 @@ async function startNode(
     random: systemRandom,
     clock: systemClock,
     neighbours: {
-      announce: (answer) => (cluster = answer),
+      announce: (answer) => claims.announce(answer),
       ask: clusterDiscovery(settings, peers, nodeCertificates),
     },
   });
@@ -206,6 +210,7 @@ async function startNode(
     resourcesFor: (link) => logResources(link, peers, monitoring),
   });
   open.push({ close: () => host.stop() });
+  claims.start(host.defaultLog, disk);
   const service = createRouter(host);
   const server = await serveClients(settings, security, service);
   if (server !== undefined) {
@@ -300,7 +305,10 @@ function nodeDisk({ logger }: NodeSettings): Disk {
 
 async function listenToPeers(
   settings: NodeSettings,
-  own: Pick<WebSocketPeersOptions, 'clientAddress' | 'cluster' | 'certificates' | 'metrics'>,
+  own: Pick<
+    WebSocketPeersOptions,
+    'clientAddress' | 'cluster' | 'certificates' | 'metrics' | 'onForeignCaller'
+  >,
 ): Promise<WebSocketPeers | undefined> {
   if (settings.peerListen === undefined) return undefined;
   return WebSocketPeers.listen({

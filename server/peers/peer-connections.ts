@@ -41,6 +41,8 @@ export interface ConnectionOptions extends PeerIdentity {
   readonly inflightBytesMax: number;
   /** The largest message, encoded. */
   readonly messageBytesMax: number;
+  /** Gets the hello of an authenticated node that has another cluster ID. */
+  readonly onForeignCaller?: (hello: PeerHello) => void;
   /** Links time out after twice this, or after two seconds if that is longer. */
   readonly electionTimeoutMs?: number;
   /** How long a ping to a peer and its answer take. */
@@ -195,8 +197,11 @@ export class PeerAcceptor {
     const { nodeId } = this.#options;
     const hello = decoded(data, decodePeerHello);
     if (typeof hello === 'string') return hello;
-    const problem =
-      mismatch(hello, this.#options) ?? unproven(hello.nodeId, socket, this.#options.certificates);
+    const { certificates, clusterId, path, onForeignCaller } = this.#options;
+    const doubt = unproven(hello.nodeId, socket, certificates);
+    const isForeign = path === undefined && hello.clusterId !== clusterId;
+    if (isForeign && doubt === undefined) onForeignCaller?.(hello);
+    const problem = mismatch(hello, this.#options) ?? doubt;
     if (problem !== undefined) return problem;
     if (hello.nodeId === nodeId) return `node ${nodeId} dialled itself; check --peers`;
     return hello;

@@ -102,4 +102,14 @@ export const clientMutations: readonly Mutation[] = [
     'const leaderSilenceMsMax = 2200;',
     'leaderSilenceMsMax',
   ]),
+  breaks('one name is one cluster', 'fastest-cluster', 'chooses the cluster that answers first', [
+    '[...this.#unheard].every(isListed)',
+    'true',
+    'ClusterView',
+  ]),
+  breaks('one name is one cluster', 'fastest-lineage', 'chooses between two serving lineages', [
+    'this.#hasServingNode && this.#unheard.has(address)',
+    'false',
+    'ClusterView',
+  ]),
 ];

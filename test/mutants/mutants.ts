@@ -2,6 +2,7 @@
 import { accessMutations } from './access-mutants.js';
 import { clientMutations } from './client-mutants.js';
 import { incarnationMutations } from './incarnations-mutants.js';
+import { linkMutations } from './links-mutants.js';
 import { logMutations } from './log-mutants.js';
 import { machineMutations } from './machine-mutants.js';
 import { memberMutations } from './members-mutants.js';
@@ -38,6 +39,17 @@ export const areas: readonly Area[] = [
     mutations: incarnationMutations,
     isCore: true,
     tests: ['identity', 'raft', 'peers', 'repair', 'group'],
+  },
+  {
+    name: 'links',
+    mutations: linkMutations,
+    isCore: false,
+    tests: [
+      'identity/claim.test.js',
+      'peers/old-memberships.test.js',
+      'node/second-cluster.slow.js',
+      'peers/slow-links.slow.js',
+    ],
   },
   { name: 'members', mutations: memberMutations, isCore: true, tests: ['raft', 'group'] },
   {

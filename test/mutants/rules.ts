@@ -37,6 +37,9 @@ export const rules = {
   'incarnations end': 'the leader forgets the old one, and an older copy is one that ended',
   'incarnations are durable first': 'before the promises of the old one are forgotten',
   'a cluster begins once': 'an empty directory never counts as a node that lost nothing',
+  'one name is one cluster':
+    'a second one stops when it is claimed, and no client picks between two',
+  'slow links only delay': 'nodes that can reach each other connect, and stay connected',
   'acknowledged is committed': 'a client hears of its batch when a quorum has it',
   'retries are exact': 'the same batch is ordered once, and other bytes are no retry',
   'producers are in order': 'no gap, no fenced epoch, nobody who was forgotten',

@@ -1,0 +1,58 @@
+/** Addresses that lead to more than one cluster. */
+import t from 'tap';
+import { ClusterView } from '../../client/cluster-view.js';
+import { quiet } from '../../common/logger.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { NodeApi } from '../../proto/methods.js';
+import type { NodeStatus } from '../../proto/service.js';
+import { FakeCluster } from './fake-cluster.js';
+
+const { signal } = new AbortController();
+
+/** n1 answers at once, as a cluster of its own. n2 and n3 answer after `delayMs`. */
+function connecting(alone: Partial<NodeStatus>, delayMs: number) {
+  const fake = new FakeCluster(3);
+  const status = async (address: string): Promise<NodeStatus> => {
+    const reply = {
+      lineage: 1,
+      ...(await fake.transport.open(address).service.status({}, signal)),
+    };
+    if (reply.nodeId === 'n1') return { ...reply, nodes: reply.nodes.slice(0, 1), ...alone };
+    await new Promise<void>((resolve) => fake.clock.after(delayMs, resolve));
+    return reply;
+  };
+  const open = (address: string) => {
+    const service = { status: () => status(address) } as Partial<NodeApi> as NodeApi;
+    return { service, close: () => undefined };
+  };
+  const warnings: string[] = [];
+  const logger = { ...quiet, warn: (_: object, message: string) => void warnings.push(message) };
+  const seeds = fake.nodes.map(({ address }) => address);
+  const view = new ClusterView({ ...fake.environment, transport: { open }, logger }, seeds);
+  const ready = view.ready(signal).finally(() => view.close(new LogLogError('CLOSED', 'done')));
+  return { ready: fake.clock.run(ready), warnings, clock: fake.clock };
+}
+
+t.test('the fastest of two clusters is not chosen', async (t) => {
+  const { ready } = connecting({ clusterId: 'second' }, 500);
+  await t.rejects(ready, { code: 'WRONG_CLUSTER', message: /belongs to cluster c1, not second/ });
+});
+
+t.test('neither is the fastest of two lineages that both have a leader', async (t) => {
+  const { ready } = connecting({ lineage: 2 }, 500);
+  await t.rejects(ready, { code: 'WRONG_CLUSTER', message: /serves lineage 1 .* lineage 2/ });
+});
+
+t.test('silent addresses that are not members are reported', async (t) => {
+  const { ready, warnings } = connecting({}, 60_000);
+  await ready;
+  t.strictSame(warnings, ['some addresses do not respond, and are not members of this cluster']);
+});
+
+t.test('silent members do not delay the client', async (t) => {
+  const nodes = ['n1', 'n2', 'n3'].map((id) => ({ id, address: `${id}:7600`, votes: true }));
+  const { ready, warnings, clock } = connecting({ nodes }, 60_000);
+  await ready;
+  t.ok(clock.monotonicMs() < 1000, 'in virtual time');
+  t.strictSame(warnings, []);
+});
