@@ -85,10 +85,12 @@ export class S3Store implements ObjectStore {
       ContentMD5: hash.digest('base64'),
       ContentLength: parts.reduce((sum, { length }) => sum + length, 0),
     };
-    await this.#request('put', name, signal, (client, abortSignal) =>
+    await this.#request('put', name, signal, (client, abortSignal) => {
       // The SDK would hash a buffer for the signature, in one turn. It does not hash a stream.
-      client.putObject({ ...input, Body: Readable.from(slicesOf(parts)) }, { abortSignal }),
-    );
+      // For an empty stream, some releases wait for a 100 Continue that never comes, and leak the socket.
+      const body = input.ContentLength > 0 && { Body: Readable.from(slicesOf(parts)) };
+      return client.putObject({ ...input, ...body }, { abortSignal });
+    });
   }
 
   get(name: string, range?: ByteRange, signal?: AbortSignal): Promise<Buffer | undefined> {
