@@ -47,14 +47,11 @@ export function storedLogs(environment: SourceEnvironment, source: string): Prom
     : logsInDirectory(environment.disk, source);
 }
 
-export function missingLog(source: string, { name }: LogRecord): LogLogError {
+export function missingLogReason(source: string, { name }: LogRecord): string {
   const remedy = isUrl(source)
     ? `if the cluster is running, check 'loglog status --log ${name}'; otherwise use another copy`
     : "use another copy, or run 'loglog backup' with --all";
-  return new LogLogError(
-    'UNKNOWN_LOG',
-    `log ${name} is in the catalogue, but missing from ${source}; ${remedy}`,
-  );
+  return `log ${name} is in the catalogue, but missing from ${source}; ${remedy}`;
 }
 
 /** The source has a copy of the name, but not of the log that the catalogue lists. */

@@ -14,7 +14,7 @@ import { chooseLineage } from './archived-lineages.js';
 import { restoreBackup } from './backup.js';
 import type { LineageEnvironment } from './lineage.js';
 import type { LogFailure, SourceEnvironment, Track } from './log-sources.js';
-import { missingLog, otherLog, storedLogs, untracked, withArchive } from './log-sources.js';
+import { missingLogReason, otherLog, storedLogs, untracked, withArchive } from './log-sources.js';
 import { lineageToRestore } from './named-lineages.js';
 import type { StoredLog } from './named-logs.js';
 import {
@@ -219,7 +219,7 @@ class NamedLogsRestore {
         if (this.#keeps(present.filter((replica) => replica.name === name))) continue;
         const record = catalogue.findLast((each) => each.name === name);
         if (record !== undefined && !stored.some((log) => log.name === name))
-          throw missingLog(source, record);
+          throw new LogLogError('UNKNOWN_LOG', missingLogReason(source, record));
         await this.#restore(selectLog(stored, name, source), record?.identity ?? null);
       } catch (error) {
         failed.push(name);

@@ -5,7 +5,7 @@ import { checkMigrated } from '../identity/migration-state.js';
 import type { LogRecord } from '../log/catalogue.js';
 import { examineArchive } from './archive-verify.js';
 import type { SourceEnvironment, Track } from './log-sources.js';
-import { missingLog, otherLog, storedLogs, untracked, withArchive } from './log-sources.js';
+import { missingLogReason, otherLog, storedLogs, untracked, withArchive } from './log-sources.js';
 import type { StoredLog } from './named-logs.js';
 import { logLocation, logsInCatalogue, selectLog, whileLocked } from './named-logs.js';
 import type { Examined, VerifyReport } from './verify-directory.js';
@@ -73,8 +73,10 @@ export async function* verifyAll(
     const records = required.filter((record) => record.name === name);
     const copies = stored.filter((log) => log.name === name);
     const [record] = records;
-    if (copies.length === 0 && record !== undefined)
-      yield failed(name, logLocation(source, name), missingLog(source, record));
+    if (copies.length === 0 && record !== undefined) {
+      const missing = new LogLogError('DATA_CORRUPT', missingLogReason(source, record));
+      yield failed(name, logLocation(source, name), missing);
+    }
     for (const log of copies) {
       yield await orFailed(environment, name, log.location, async () => {
         const verified = await verifyStored(environment, source, log, named);

@@ -37,7 +37,7 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
       await site.logged('n1', cause);
       for (const [command, expected] of [
         [check, 2],
-        [restore, 3],
+        [restore, 2],
         ['loglog status', 0],
       ] as const) {
         const { status, stdout, stderr } = await site.attempt(command);

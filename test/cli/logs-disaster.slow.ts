@@ -150,7 +150,7 @@ t.test(
       /error: UNKNOWN_LOG could not restore log a;/,
     );
     const verified = await offline.run(['verify', partial, '--all']);
-    t.not(verified.status, 0);
+    t.equal(verified.status, 1);
     t.match(verified.stdout.toString(), /problem: .* log a is in the catalogue, but missing/);
     t.match((await offline.lines('verify', partial)).at(-1), /named logs were not checked: a, b/);
     await cp(join(backup, 'logs', 'a'), join(partial, 'logs', 'a'), { recursive: true });
