@@ -273,6 +273,8 @@ export interface NodeStatus extends InLineage {
   readonly resources?: NodeResources;
   /** For the default log: the replicas of named logs that have not rejoined since the node started, if any. */
   readonly joiningReplicas?: number;
+  /** From the leader of the default log, if the retention options of the voters differ. */
+  readonly retentionProblem?: string;
 }
 
 /** Of the whole node. Counters cover all its logs since the start; the other fields are sampled every 5 seconds. */

@@ -33,6 +33,11 @@ export function parseArchiveUrl(text: string): ArchiveLocation {
   return location;
 }
 
+/** The archive of a named log within that of its cluster. */
+export function namedLogArchive(clusterUrl: string, name: string): string {
+  return `${clusterUrl}/logs/${name}`;
+}
+
 /** As in the AWS CLI, the prefix is literal and not percent-encoded. */
 function parseS3(text: string): ArchiveLocation {
   const [bucket = '', ...parts] = text.slice('s3://'.length).split('/');

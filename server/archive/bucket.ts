@@ -8,7 +8,10 @@ import type { ByteRange, ObjectStore, OpenStore } from './object-store.js';
 import { missingObject } from './object-store.js';
 
 /** A download may be corrupted in transit, while the object is intact. */
-const downloadAttemptsMax = 3;
+export const downloadAttemptsMax = 3;
+
+/** Small requests that one task has in flight. */
+const requestsMax = 8;
 
 export type BucketAddress = Pick<ArchiveState, 'url' | 'lineage'>;
 
@@ -78,4 +81,33 @@ export async function retryIfCorrupt<T>(downloadAndVerify: () => Promise<T>): Pr
       if (!isCorrupt || attempt === downloadAttemptsMax) throw error;
     }
   }
+}
+
+/** Keeps the order. After a failure no further item is started, and those in progress are awaited. */
+export async function mapConcurrently<Item, Result>(
+  items: readonly Item[],
+  work: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  const queue = items.entries();
+  const failures: unknown[] = [];
+  const runWorker = async (): Promise<void> => {
+    for (const [i, item] of queue) {
+      if (failures.length > 0) return;
+      results[i] = await work(item);
+    }
+  };
+  await Promise.all(
+    Array.from({ length: requestsMax }, () =>
+      runWorker().catch((error: unknown) => failures.push(error)),
+    ),
+  );
+  if (failures.length > 0) throw failures[0];
+  return results;
+}
+
+/** Adds the location to an error of `corrupt`, which would otherwise suggest a local file. */
+export function inArchive({ store, names }: Bucket, { code, message }: LogLogError): LogLogError {
+  const remedy = `check the archive with 'loglog verify ${store.url}'`;
+  return new LogLogError(code, `${store.url}/${names.prefix}log/${message}; ${remedy}`);
 }

@@ -56,7 +56,7 @@ export class Cleanup {
 /** Bases come first, so that the oldest remaining base is always followed by its segments. */
 function objectsBefore(inventory: Inventory, before: number): StoredObject[] {
   if (before === 0) return [];
-  return (['base', 'tail', 'segment', 'index'] as const)
+  return (['base', 'tail', 'segment', 'index', 'link'] as const)
     .flatMap((type) => inventory.all(type))
     .filter(({ offset }) => offset < before);
 }

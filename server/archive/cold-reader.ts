@@ -2,6 +2,7 @@
  * Reads pages from archived segments. A random read downloads little more than its page. A sequential reader
  * gets concurrent downloads ahead of it, which hide the latency of the store.
  */
+import type { BatchHeader } from '../../proto/batch.js';
 import { batchEnd } from '../../proto/batch.js';
 import { asLogLogError } from '../../proto/errors.js';
 import type { Page } from '../log/recent.js';
@@ -9,12 +10,16 @@ import { emptyPage } from '../log/recent.js';
 import { wholeBatches } from '../log/scan.js';
 import { offsetAt, positionOf } from '../log/segment.js';
 import { findBatch } from '../log/segment-index.js';
+import { chainAt } from './archived-index.js';
 import type { Bucket } from './bucket.js';
-import { download, retryIfCorrupt } from './bucket.js';
-import type { ColdCache, ColdRange } from './cold-cache.js';
+import { download, inArchive, retryIfCorrupt } from './bucket.js';
+import type { ColdCache, ColdExtent, ColdRange } from './cold-cache.js';
 import { aheadBytesMax, aheadRangeBytes } from './cold-cache.js';
 import type { ColdSegment } from './cold-segments.js';
-import { ColdSegments, inArchive } from './cold-segments.js';
+import { ColdSegments } from './cold-segments.js';
+import { shorten } from './object-names.js';
+import type { Anchor } from './segment-chain.js';
+import { confirmSegment } from './segment-chain.js';
 
 const aheadRangesMax = 8;
 
@@ -29,10 +34,11 @@ export class ColdReader {
   readonly #cache: ColdCache;
   readonly #segments: ColdSegments;
 
-  constructor(bucket: Bucket, cache: ColdCache, segmentBytesMax: number) {
+  /** `origin` returns the start of the local part. */
+  constructor(bucket: Bucket, cache: ColdCache, segmentBytesMax: number, origin: () => Anchor) {
     this.bucket = bucket;
     this.#cache = cache;
-    this.#segments = new ColdSegments(bucket, segmentBytesMax);
+    this.#segments = new ColdSegments(bucket, segmentBytesMax, origin);
   }
 
   /** Like `Log.read`. Everything before `below` must be archived. Throws UNAVAILABLE and DATA_CORRUPT. */
@@ -94,16 +100,44 @@ export class ColdReader {
 
   /** Starts a download between two entries of the index. Undefined while others occupy the memory. */
   #start(segment: ColdSegment, offset: number, limit: number): ColdRange | undefined {
-    const { index, end, name } = segment;
+    const { index, end } = segment;
     const from = index.startBefore(offset);
     const wantedEnd = offset + limit >= end ? end : index.startBefore(offset + limit);
     const to = Math.max(wantedEnd, index.startAfter(offset) ?? end);
     const sequence = this.#cache.find(this, from - 1)?.sequence ?? { origin: from };
-    const position = positionOf(segment.offset, from);
-    return this.#cache.start({ source: this, segment, from, to, sequence }, (into) =>
-      download(this.bucket, name, { position, length: to - from, into }),
-    );
+    const extent = { source: this, segment, from, to, sequence };
+    return this.#cache.start(extent, (into) => this.#download(extent, into));
   }
+
+  /** An object can be replaced at any time, so every range is checked against the hash chain. */
+  async #download({ segment, from, to }: ColdExtent, into: Buffer | undefined): Promise<Buffer> {
+    const { bucket } = this;
+    const range = { position: positionOf(segment.offset, from), length: to - from, into };
+    const chain = chainAt(segment, to);
+    const [bytes] = await Promise.all([
+      download(bucket, segment.name, range),
+      chain === undefined && confirmSegment(bucket, segment),
+    ]);
+    const last = await headerIn(segment, from, bytes, to - 1).catch(() => undefined);
+    // If the segment is this log's nevertheless, the range is damaged, which only some of its pages may be.
+    if (chain !== undefined && shorten(last?.chain ?? '') !== chain)
+      await confirmSegment(bucket, segment);
+    return bytes;
+  }
+}
+
+/** The header of the batch that holds `offset`, in `bytes` that were downloaded from `from`. Throws DATA_CORRUPT. */
+function headerIn(
+  { offset: baseOffset, index }: ColdSegment,
+  from: number,
+  bytes: Buffer,
+  offset: number,
+): Promise<BatchHeader> {
+  const bytesAt = async (position: number, count: number): Promise<Buffer> => {
+    const at = offsetAt(baseOffset, position) - from;
+    return bytes.subarray(at, at + count);
+  };
+  return findBatch({ baseOffset, bytesAt }, index, offset);
 }
 
 /** The page is a copy, because the memory of the range is reused. */
@@ -115,13 +149,11 @@ async function pageOf(
   below: number,
 ): Promise<Page> {
   const baseOffset = segment.offset;
-  const view = (at: number, count: number): Buffer => bytes.subarray(at - from, at - from + count);
-  const bytesAt = async (position: number, count: number): Promise<Buffer> =>
-    view(offsetAt(baseOffset, position), count);
-  const first = await findBatch({ baseOffset, bytesAt }, segment.index, offset);
+  const first = await headerIn(segment, from, bytes, offset);
   if (batchEnd(first) > below) return emptyPage(first.offset);
   const count = Math.min(below, to, Math.max(batchEnd(first), first.offset + limit)) - first.offset;
-  const page = wholeBatches(view(first.offset, count), baseOffset, first.offset, count);
+  const view = bytes.subarray(first.offset - from, first.offset - from + count);
+  const page = wholeBatches(view, baseOffset, first.offset, count);
   const copy = Buffer.allocUnsafeSlow(page.bytes.length);
   copy.set(page.bytes);
   return { ...page, bytes: copy };

@@ -1,130 +1,122 @@
-/** Finds the archived segment that holds an offset, and caches its index. */
-import { batchEnd, decodeHeader } from '../../proto/batch.js';
-import { LogLogError } from '../../proto/errors.js';
-import { batchBytesMax, headerBytes } from '../../proto/limits.js';
-import { corrupt, offsetAt, positionOf } from '../log/segment.js';
-import { scanChunkBytes } from '../log/segment-files.js';
-import { SegmentIndex } from '../log/segment-index.js';
+/** Finds the segment of this log's history that holds an evicted offset, and caches its index. */
+import { batchBytesMax } from '../../proto/limits.js';
+import type { ChainedIndex } from './archived-index.js';
+import { downloadChainedIndex } from './archived-index.js';
 import type { Bucket } from './bucket.js';
-import { download } from './bucket.js';
+import { extentOf } from './inventory.js';
+import type { ArchiveObject, SegmentLink } from './object-names.js';
+import { digits } from './object-names.js';
+import type { Anchor, ChainListing } from './segment-chain.js';
+import { linksBefore, startOf } from './segment-chain.js';
 
-/** Cached indexes cover this much of the log, which takes 2 MiB. */
+/** Cached indexes cover this much of the log, which takes 6 MiB. */
 const indexedBytesMax = 16 * 2 ** 30;
 const indexesMax = 1024;
 
-/** Cached listings, each of up to about a thousand segments. */
-const listingsMax = 16;
+/** Cached links take about 400 bytes each, and cover 4 TiB of a log with the default segment size. */
+const linksMax = 65_536;
 
-interface Extent {
-  readonly offset: number;
-  readonly end: number;
-}
-
-export interface ColdSegment extends Extent {
+export interface ColdSegment extends SegmentLink, ChainedIndex {
   readonly name: string;
-  readonly index: SegmentIndex;
 }
 
 export class ColdSegments {
   readonly #bucket: Bucket;
   readonly #segmentBytesMax: number;
-  /** By name prefix. */
-  readonly #listings = new Map<string, readonly Extent[]>();
-  readonly #indexes = new Map<number, Promise<SegmentIndex>>();
+  readonly #origin: () => Anchor;
+  /** Ascending. Each was reached from the start of the local part; there may be gaps between them. */
+  #links: SegmentLink[] = [];
+  /** The steps back that are in progress, by the offset at which they start. */
+  readonly #steps = new Map<number, Promise<void>>();
+  readonly #indexes = new Map<number, Promise<ChainedIndex>>();
+  readonly #listing: ChainListing = {
+    links: async (end) =>
+      (await this.#list('link', end, end)).filter((object) => object.type === 'link'),
+    segments: async (end) => {
+      const lowest = Math.max(0, end - Math.max(this.#segmentBytesMax, batchBytesMax));
+      return (await this.#list('log', lowest, end - 1)).flatMap((object) =>
+        object.type === 'segment' ? [extentOf(object.offset, object.size)] : [],
+      );
+    },
+  };
 
-  constructor(bucket: Bucket, segmentBytesMax: number) {
+  constructor(bucket: Bucket, segmentBytesMax: number, origin: () => Anchor) {
     this.#bucket = bucket;
     this.#segmentBytesMax = segmentBytesMax;
+    this.#origin = origin;
   }
 
-  /** Throws DATA_CORRUPT if the archive has no such segment. */
+  /** `offset` is before the local part. Throws DATA_CORRUPT if the hash chain does not lead there. */
   async find(offset: number): Promise<ColdSegment> {
-    const extent = await this.#extentWith(offset);
-    const loading = this.#indexes.get(extent.offset) ?? this.#loadIndex(extent);
+    const link = await this.#linkWith(offset);
+    const loading = this.#indexes.get(link.offset) ?? downloadChainedIndex(this.#bucket, link);
     const countMax = Math.min(indexesMax, indexedBytesMax / this.#segmentBytesMax);
-    remember(this.#indexes, extent.offset, loading, countMax);
+    remember(this.#indexes, link.offset, loading, countMax);
     try {
-      return { ...extent, name: this.#bucket.names.segment(extent.offset), index: await loading };
+      return { ...link, name: this.#bucket.names.segment(link.offset), ...(await loading) };
     } catch (error) {
-      this.#indexes.delete(extent.offset);
+      this.#indexes.delete(link.offset);
       throw error;
     }
   }
 
-  /** Discards the caches after corruption, which an operator may repair by replacing an object. */
+  /** Discards the indexes after corruption, which an operator may repair by replacing an object. */
   forget(): void {
-    this.#listings.clear();
     this.#indexes.clear();
   }
 
-  async #extentWith(offset: number): Promise<Extent> {
-    const { store, names, signal } = this.#bucket;
-    const holds = (extent: Extent): boolean => extent.offset <= offset && offset < extent.end;
-    const prefixes = this.#prefixesFor(offset);
-    const cached = prefixes.flatMap((prefix) => this.#listings.get(prefix) ?? []).find(holds);
-    if (cached !== undefined) return cached;
-    for (const prefix of prefixes) {
-      const extents = (await store.list(prefix, signal)).flatMap(({ name, size }) => {
-        const object = names.parse(name);
-        if (object?.type !== 'segment') return [];
-        return [{ offset: object.offset, end: offsetAt(object.offset, size) }];
-      });
-      remember(this.#listings, prefix, extents, listingsMax);
-      const found = extents.find(holds);
-      if (found !== undefined) return found;
+  async #linkWith(offset: number): Promise<SegmentLink> {
+    for (;;) {
+      const next = this.#links[this.#countEndedBy(offset)];
+      if (next !== undefined && next.offset <= offset) return next;
+      const anchor = next === undefined ? this.#origin() : startOf(next);
+      const step =
+        this.#steps.get(anchor.offset) ??
+        this.#stepBack(anchor, offset).finally(() => this.#steps.delete(anchor.offset));
+      this.#steps.set(anchor.offset, step);
+      await step;
     }
-    throw new LogLogError(
-      'DATA_CORRUPT',
-      `the segment with offset ${offset} is missing from ${store.url}/${names.prefix}; check the ` +
-        `archive with 'loglog verify ${store.url}'`,
-    );
   }
 
-  /** Names have a fixed width, so omitting their last digits lists the neighbours of an offset. */
-  #prefixesFor(offset: number): string[] {
+  async #stepBack(anchor: Anchor, from: number): Promise<void> {
+    const found = await linksBefore(this.#bucket, this.#listing, anchor, from);
+    // Every second link stays, so that the next walk is short.
+    if (this.#links.length > linksMax) this.#links = this.#links.filter((_, i) => i % 2 === 0);
+    for (const link of found) {
+      const at = this.#countEndedBy(link.offset);
+      if (this.#links[at]?.offset !== link.offset) this.#links.splice(at, 0, link);
+    }
+  }
+
+  #countEndedBy(offset: number): number {
+    let low = 0;
+    for (let high = this.#links.length; low < high;) {
+      const middle = (low + high) >> 1;
+      if ((this.#links[middle]?.end ?? Infinity) <= offset) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Names have a fixed width, so omitting their last digits lists up to a thousand neighbours of an offset. */
+  async #list(
+    directory: 'link' | 'log',
+    lowest: number,
+    highest: number,
+  ): Promise<(ArchiveObject & { readonly size: number })[]> {
+    const { store, names, signal } = this.#bucket;
     const omitted = String(this.#segmentBytesMax).length + 2;
     const step = 10 ** omitted;
-    const lowest = Math.max(0, offset - Math.max(this.#segmentBytesMax, batchBytesMax));
-    const prefixes: string[] = [];
-    for (let start = offset - (offset % step); start + step > lowest; start -= step) {
-      const name = this.#bucket.names.segment(start);
-      prefixes.push(name.slice(0, name.lastIndexOf('.') - omitted));
+    const objects = [];
+    for (let start = lowest - (lowest % step); start <= highest; start += step) {
+      const prefix = `${names.prefix}${directory}/${digits(start).slice(0, -omitted)}`;
+      for (const { name, size } of await store.list(prefix, signal)) {
+        const object = names.parse(name);
+        if (object !== undefined) objects.push({ size, ...object });
+      }
     }
-    return prefixes;
+    return objects;
   }
-
-  async #loadIndex(extent: Extent): Promise<SegmentIndex> {
-    const { store, names, signal } = this.#bucket;
-    const bytes = await store.get(names.index(extent.offset), undefined, signal);
-    const saved = bytes && SegmentIndex.decode(bytes, extent.offset, extent.end);
-    return saved ?? this.#rebuildIndex(extent);
-  }
-
-  /** As on disk, the index is a cache: without it the segment is still readable. */
-  async #rebuildIndex({ offset: baseOffset, end }: Extent): Promise<SegmentIndex> {
-    const name = this.#bucket.names.segment(baseOffset);
-    const index = new SegmentIndex(baseOffset);
-    for (let offset = baseOffset; offset < end;) {
-      const from = offset;
-      const range = { position: positionOf(baseOffset, from), length: scanChunkBytes };
-      const bytes = await download(this.#bucket, name, range);
-      do {
-        const decoded = decodeHeader(bytes, offset - from);
-        if (!decoded.ok || decoded.header.offset !== offset) {
-          throw inArchive(this.#bucket, corrupt(baseOffset, offset, 'the batch header is invalid'));
-        }
-        index.add(offset);
-        offset = batchEnd(decoded.header);
-      } while (offset - from + headerBytes <= bytes.length);
-    }
-    return index;
-  }
-}
-
-/** Adds the location to an error of `corrupt`, which would otherwise suggest a local file. */
-export function inArchive({ store, names }: Bucket, { code, message }: LogLogError): LogLogError {
-  const remedy = `check the archive with 'loglog verify ${store.url}'`;
-  return new LogLogError(code, `${store.url}/${names.prefix}log/${message}; ${remedy}`);
 }
 
 /** Makes the key the newest of the map, and drops the oldest beyond `countMax`. */

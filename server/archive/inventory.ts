@@ -1,7 +1,7 @@
 /** The objects that a leader knows to exist: one listing, and its own writes since. */
 import { fileHeaderBytes, offsetAt } from '../log/segment.js';
 import type { Bucket } from './bucket.js';
-import type { ArchiveObject } from './object-names.js';
+import type { ArchiveObject, Extent, SegmentLink } from './object-names.js';
 import type { StoredObject } from './object-store.js';
 
 type ObjectType = ArchiveObject['type'];
@@ -12,11 +12,19 @@ export type KnownObject<Type extends ObjectType> = StoredObject &
 export class Inventory {
   readonly bucket: Bucket;
   readonly #objects = new Map<string, StoredObject & ArchiveObject>();
+  /** Objects that were written here or compared with the log, and those that failed a comparison. */
+  readonly #trust = new Map<string, 'proven' | 'suspect'>();
 
-  static async list(bucket: Bucket): Promise<Inventory> {
+  /** What an earlier listing of this bucket established about an object still holds, unless its size has changed. */
+  static async list(bucket: Bucket, previous?: Inventory): Promise<Inventory> {
     const inventory = new Inventory(bucket);
     const { store, names, signal } = bucket;
     for (const { name, size } of await store.list(names.prefix, signal)) inventory.#add(name, size);
+    if (previous === undefined) return inventory;
+    for (const [name, trust] of previous.#trust) {
+      const size = inventory.sizeOf(name);
+      if (size !== undefined && size === previous.sizeOf(name)) inventory.#trust.set(name, trust);
+    }
     return inventory;
   }
 
@@ -30,6 +38,29 @@ export class Inventory {
 
   has(name: string): boolean {
     return this.#objects.has(name);
+  }
+
+  trustIn(name: string): 'proven' | 'suspect' | undefined {
+    return this.#trust.get(name);
+  }
+
+  mark(name: string, trust: 'proven' | 'suspect'): void {
+    this.#trust.set(name, trust);
+  }
+
+  /** Whether the store has exactly the known objects under `prefix`. If not, another writer has been there. */
+  async isCurrent(prefix: string): Promise<boolean> {
+    const { store, names, signal } = this.bucket;
+    const listed = (await store.list(prefix, signal)).filter(({ name }) => names.parse(name));
+    const known = [...this.#objects.keys()].filter((name) => name.startsWith(prefix));
+    return (
+      listed.length === known.length && listed.every(({ name, size }) => this.sizeOf(name) === size)
+    );
+  }
+
+  /** Ascending. */
+  segments(): Extent[] {
+    return this.all('segment').map(({ offset, size }) => extentOf(offset, size));
   }
 
   /** Sorted by offset. */
@@ -63,11 +94,19 @@ export class Inventory {
       name,
       parts.reduce((sum, { length }) => sum + length, 0),
     );
+    this.mark(name, 'proven');
+  }
+
+  /** Adds a link without content, unless it exists. Call it only when the store holds that segment. */
+  async putLink(link: SegmentLink): Promise<void> {
+    const name = this.bucket.names.link(link);
+    if (!this.has(name)) await this.put(name, []);
   }
 
   async delete(name: string): Promise<void> {
     await this.bucket.store.delete(name, this.bucket.signal);
     this.#objects.delete(name);
+    this.#trust.delete(name);
   }
 
   /** `from` is an object of another lineage in the same store. */
@@ -80,4 +119,9 @@ export class Inventory {
     const object = this.bucket.names.parse(name);
     if (object !== undefined) this.#objects.set(name, { name, size, ...object });
   }
+}
+
+/** No segment is empty, so one that was truncated to nothing still has to be read and fail. */
+export function extentOf(offset: number, size: number): Extent {
+  return { offset, end: Math.max(offset + 1, offsetAt(offset, size)) };
 }

@@ -34,6 +34,15 @@ export interface ObjectStore {
   copy(from: string, to: string, signal?: AbortSignal): Promise<void>;
   /** Succeeds if the object does not exist. */
   delete(name: string, signal?: AbortSignal): Promise<void>;
+  /**
+   * Set if the objects of a lineage are in a directory, which disappears with its mount. `put` and `copy` never
+   * create that directory, so that nothing is written to an empty mount point.
+   */
+  readonly directories?: {
+    create(prefix: string, signal?: AbortSignal): Promise<void>;
+    /** Throws UNAVAILABLE if the directory is missing. */
+    check(prefix: string, signal?: AbortSignal): Promise<void>;
+  };
   /** Releases connections. Use signals to abort calls in progress. */
   close(): void;
 }

@@ -9,7 +9,10 @@ import { misfit, placeAfter } from '../log/scan.js';
 import type { SegmentFormat } from '../log/segment.js';
 import { corrupt, encodeSegmentHeader, fitsSegment } from '../log/segment.js';
 import { SegmentIndex } from '../log/segment-index.js';
+import { encodeLink } from './archived-index.js';
 import type { Inventory } from './inventory.js';
+import type { ShortChain } from './object-names.js';
+import { shorten } from './object-names.js';
 
 /** Hashing this much delays an append by well under a millisecond. */
 const pageBytes = 256 * 1024;
@@ -23,8 +26,12 @@ export interface RunSource {
 export interface Run {
   readonly start: Place;
   readonly end: Place;
+  /** Where the last batch starts. */
+  readonly lastOffset: number;
   readonly parts: readonly Buffer[];
   readonly index: SegmentIndex;
+  /** The chain value before each entry of the index. */
+  readonly chains: readonly ShortChain[];
 }
 
 /** From `start` to the end of the segment at `baseOffset`, or to `below`. Throws DATA_CORRUPT. */
@@ -37,7 +44,9 @@ export async function readRun(
 ): Promise<Run> {
   const index = new SegmentIndex(baseOffset);
   const parts: Buffer[] = [];
+  const chains: ShortChain[] = [];
   let end = start;
+  let lastOffset = start.offset;
   while (end.offset < below) {
     const page = await read(end.offset, pageBytes, below);
     assert(page.next > end.offset, 'a run ends between two batches');
@@ -48,26 +57,31 @@ export async function readRun(
         ? misfit(header, headerBytes, end, baseOffset, segmentBytesMax)
         : 'body digest does not match';
       if (reason !== undefined) throw corrupt(baseOffset, end.offset, reason);
-      index.add(header.offset);
+      if (index.add(header.offset)) chains.push(shorten(end.chain));
       onBatch?.(header, body);
+      lastOffset = header.offset;
       end = placeAfter(header);
     }
     if (end.offset > page.offset) parts.push(page.bytes.subarray(0, end.offset - page.offset));
     if (end.offset < page.next) break;
     await new Promise<void>((resolve) => clock.soon(resolve));
   }
-  return { start, end, parts, index };
+  return { start, end, lastOffset, parts, index, chains };
 }
 
-/** Uploads a run that is a complete segment. The index goes first, so that every segment has one. */
+/** Uploads a run that is a complete segment. The index goes first, so that every segment has one; its link goes last. */
 export async function putSegment(
   inventory: Inventory,
   format: SegmentFormat,
-  { start, end, parts, index }: Run,
+  { start, end, lastOffset, parts, index, chains }: Run,
 ): Promise<void> {
   const { names } = inventory.bucket;
   const { offset: baseOffset, chain, term } = start;
   const header = encodeSegmentHeader({ ...format, baseOffset, chain, term });
-  await inventory.put(names.index(baseOffset), [index.encode(end.offset)]);
+  const encoded = index.encode(end.offset);
+  await inventory.put(names.index(baseOffset), [encoded]);
   await inventory.put(names.segment(baseOffset), [header, ...parts]);
+  const ends = { startChain: shorten(chain), endChain: shorten(end.chain) };
+  const link = names.link({ offset: baseOffset, end: end.offset, lastOffset, ...ends });
+  await inventory.put(link, encodeLink(encoded, chains));
 }

@@ -5,7 +5,10 @@ import { noMetrics } from '../../common/metrics.js';
 import { Buckets } from '../archive/bucket.js';
 import { deleteDelayMsDefault } from '../archive/cleanup.js';
 import type { OpenStore } from '../archive/object-store.js';
+import type { Identity } from '../identity/identity.js';
 import { finalizesAutomatically } from '../identity/identity.js';
+import type { ArchivePolicy, PolicySource } from './archiving/archive-policy.js';
+import { ClusterPolicy, InheritedPolicy } from './archiving/archive-policy.js';
 import { Archiver } from './archiving/archiver.js';
 import { History } from './archiving/history.js';
 import { Assembler } from './assembler.js';
@@ -34,6 +37,7 @@ import type { PeerDonors } from '../repair/donors.js';
 import type { ReplicaHandlers } from './replica.js';
 import { Replica } from './replica.js';
 import { Retention } from './retention.js';
+import { RetentionLimits } from './retention-limits.js';
 import { Scrubber } from '../repair/scrubber.js';
 import type { OnNodeEvent } from './node-event.js';
 import type { ProcessStatus, ServiceParts } from './node-service.js';
@@ -52,6 +56,8 @@ export interface Environment extends Budgets {
   readonly openStore: OpenStore;
   /** How long trimmed objects stay in the archive; a day by default. */
   readonly archiveDeleteDelayMs?: number | undefined;
+  /** Set for a named log. */
+  readonly policySource?: PolicySource;
   readonly onEvent?: OnNodeEvent;
   readonly metrics?: Metrics;
   /** Ends the wait for a repair while the log is being opened. */
@@ -91,6 +97,7 @@ export class GroupParts {
   readonly capacity: Capacity;
   readonly history: History;
   readonly archiver: Archiver;
+  readonly limits: RetentionLimits;
   readonly #settings: LogSettings;
   readonly #clock: Clock;
   readonly #logCount: () => number;
@@ -148,6 +155,7 @@ export class GroupParts {
     this.bases = bases;
     const common = { clock, store, orderer: this.orderer, logger: settings.logger, onFailed };
     this.trimmer = new Trimmer({ ...common, lineage, bases, onTrimmed });
+    this.limits = this.#createLimits();
     this.archiver = this.#createArchiver(directory, buckets, environment);
     this.retention = this.#createRetention(() => leastMatched(raft.state), onFailed);
     this.service = this.#createService(
@@ -188,6 +196,7 @@ export class GroupParts {
       archiver,
       history,
       bases,
+      limits: this.limits,
       onStaged: () => this.assembler.staged(),
       memberRequests: new MemberRequests(
         replica,
@@ -204,6 +213,8 @@ export class GroupParts {
     const { store, history, members, replica, orderer, trimmer } = this;
     return new Archiver({
       settings: this.#settings,
+      policy: this.#createPolicy(identity, environment),
+      limits: this.limits,
       identity,
       isNewCluster: finalizesAutomatically(identity),
       uploads: environment.uploads,
@@ -218,6 +229,20 @@ export class GroupParts {
       replica,
       orderer,
       trimmer,
+    });
+  }
+
+  #createPolicy(identity: Identity, { policySource }: Environment): ArchivePolicy {
+    const { store, members, capacity } = this;
+    const parts = { settings: this.#settings, identity, store, members, reports: capacity.reports };
+    return policySource ? new InheritedPolicy(parts, policySource) : new ClusterPolicy(parts);
+  }
+
+  #createLimits(): RetentionLimits {
+    return new RetentionLimits({
+      settings: this.#settings,
+      voters: () => this.replica.membership.voters,
+      reports: this.capacity.reports,
     });
   }
 
@@ -238,8 +263,7 @@ export class GroupParts {
       store: this.store,
       logCount: this.#logCount,
       membership: () => this.replica.membership,
-      // Eviction waits for the archive, and appends must not.
-      isDeferred: () => this.retention.isDeferred || this.archiver.isEnabled,
+      isDeferred: () => this.retention.isDeferred,
       onResume: () => this.orderer.resume(),
     });
   }
@@ -247,6 +271,7 @@ export class GroupParts {
   #createRetention(matched: () => number, onFailed: GroupHandlers['onFailed']): Retention {
     return new Retention({
       settings: this.#settings,
+      limits: this.limits,
       clock: this.#clock,
       nowMs: () => this.clusterClock.nowMs(),
       store: this.store,

@@ -37,7 +37,7 @@ const handoverMsMax = 2000;
 /** The parts with which a node manages its logs. */
 export type GroupControl = Pick<
   GroupParts,
-  'store' | 'replica' | 'orderer' | 'members' | 'capacity' | 'clusterClock'
+  'store' | 'replica' | 'orderer' | 'members' | 'capacity' | 'clusterClock' | 'archiver'
 >;
 
 /** Connects the default log to the node's named logs. */
@@ -328,6 +328,7 @@ export class Group {
       ...this.#parts.clusterClock.message,
       ...this.#parts.capacity.report,
       ...this.#parts.archiver.report,
+      ...(this.#settings.name === undefined && { limits: this.#parts.limits.report }),
       ...(host !== undefined && { host }),
       ...(notMember && { notMember }),
     });

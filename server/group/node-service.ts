@@ -48,6 +48,7 @@ import type { History } from './archiving/history.js';
 import type { Readers } from './readers.js';
 import { waitMsMax } from './readers.js';
 import type { Replica } from './replica.js';
+import type { RetentionLimits } from './retention-limits.js';
 import type { Store } from './store.js';
 import { StageSession } from './stage-session.js';
 import type { StagingPool } from './staging-pool.js';
@@ -73,6 +74,7 @@ export interface ServiceParts {
   readonly pool: StagingPool;
   readonly readers: Readers;
   readonly archiver: Pick<Archiver, 'trim' | 'status'>;
+  readonly limits: Pick<RetentionLimits, 'dispute'>;
   readonly history: History;
   readonly memberRequests: MemberRequests;
   readonly bases: Pick<BaseTransfer, 'read'>;
@@ -172,6 +174,7 @@ export class Service implements LogLogService {
     const { store, members, replica, pool, orderer, history, archiver } = this.#parts;
     const { status: archive } = archiver;
     const { role, term } = replica.role;
+    const retentionProblem = role === 'leader' ? this.#parts.limits.dispute : undefined;
     const { clusterId, lineage, nodeId, incarnation } = this.#identity;
     return {
       versions: protocolVersions,
@@ -195,6 +198,7 @@ export class Service implements LogLogService {
       repairs: this.#repairs,
       ...this.#parts.processStatus(),
       ...(archive !== undefined && { archive }),
+      ...(retentionProblem !== undefined && { retentionProblem }),
       ...(members.isRemoved && { removed: true }),
       ...(orderer.stalled !== null && { stalled: orderer.stalled }),
     };

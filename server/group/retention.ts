@@ -12,6 +12,7 @@ import { isProtected, machineCursors } from '../log/cursors.js';
 import { apartMsMax } from './cluster-clock.js';
 import { reservedBytes } from './disk-quota.js';
 import type { Orderer } from './orderer.js';
+import type { RetentionLimits } from './retention-limits.js';
 import { SegmentAges } from './segment-ages.js';
 import type { Store } from './store.js';
 import type { Trimmer } from './trimmer.js';
@@ -30,6 +31,7 @@ const waitMsMax = 600_000;
 
 export interface RetentionParts {
   readonly settings: Pick<LogSettings, 'retainBytes' | 'retainAgeMs' | 'retainFreeBytes'>;
+  readonly limits: Pick<RetentionLimits, 'confirmed'>;
   readonly clock: Clock;
   /** By the clocks of the cluster, like the time of an entry. */
   readonly nowMs: () => number;
@@ -71,9 +73,17 @@ export class Retention {
     this.#ages = new SegmentAges(parts.store.files, parts.settings.retainAgeMs);
   }
 
-  /** Whether entries that are due are being kept: for a cursor or a node, or because a trim has failed. */
+  /** Whether entries that are due are being kept: for a cursor, a node or the archive, or because a trim has failed. */
   get isDeferred(): boolean {
-    return this.#isDeferred;
+    const { settings, archiver } = this.#parts;
+    const isRestricted = archiver.removableOffset < Infinity;
+    return this.#isDeferred || isRestricted || this.#limit('retainBytes') > settings.retainBytes;
+  }
+
+  /** Eviction loses nothing, so the leader's own options suffice for it. */
+  #limit(name: keyof RetentionParts['settings']): number {
+    const { settings, limits, archiver } = this.#parts;
+    return archiver.isEnabled ? settings[name] : limits.confirmed(name);
   }
 
   #defer(): void {
@@ -114,9 +124,10 @@ export class Retention {
   async #trimIfDue(): Promise<void> {
     const { clock, orderer, trimmer, archiver, logger } = this.#parts;
     try {
+      const evicts = archiver.isEnabled;
       const due = await this.#allowed();
-      if (due === undefined) return;
-      if (archiver.isEnabled) return await archiver.evict(due.before);
+      if (due === undefined || evicts !== archiver.isEnabled) return;
+      if (evicts) return await archiver.evict(due.before);
       const { firstOffset } = await trimmer.trim(due.before);
       logger.info({ firstOffset, reason: due.reason }, 'removed old entries');
       const cursors = this.#cursorsBefore(firstOffset).map(([name]) => name);
@@ -179,9 +190,8 @@ export class Retention {
   }
 
   #tooLong(factor: number): Due | undefined {
-    const { settings, store } = this.#parts;
-    const { firstOffset, endOffset } = store.log;
-    const { retainBytes } = settings;
+    const { firstOffset, endOffset } = this.#parts.store.log;
+    const retainBytes = this.#limit('retainBytes');
     const length = endOffset - firstOffset;
     if (length <= factor * retainBytes) return undefined;
     const reason = `the log has ${length} bytes, and retainBytes is ${retainBytes}`;
@@ -190,8 +200,8 @@ export class Retention {
 
   /** Looks at the last batch of each segment: a later one may have begun long after it. */
   async #tooOld(factor: number): Promise<Due | undefined> {
-    const { settings, nowMs } = this.#parts;
-    const { retainAgeMs } = settings;
+    const { nowMs } = this.#parts;
+    const retainAgeMs = this.#limit('retainAgeMs');
     if (retainAgeMs === Infinity) return undefined;
     const oldestMs = nowMs() - factor * retainAgeMs;
     await this.#observeAges();
@@ -207,8 +217,8 @@ export class Retention {
   }
 
   async #tooLittleRoom(): Promise<Due | undefined> {
-    const { settings, store } = this.#parts;
-    const { retainFreeBytes } = settings;
+    const { store } = this.#parts;
+    const retainFreeBytes = this.#limit('retainFreeBytes');
     if (retainFreeBytes === 0) return undefined;
     const freeBytes = await store.files.disk.freeBytes(store.files.directory);
     // Appends stop at the reserved space, so a lower threshold would never be reached.

@@ -19,7 +19,8 @@ import { batchEnd, decodeHeader } from '../../proto/batch.js';
 import { headerBytes } from '../../proto/limits.js';
 import type { SegmentWindow } from './segment-files.js';
 
-const stepBytes = 64 * 1024;
+/** Every batch starts less than this after the preceding entry of the index. */
+export const indexStepBytes = 64 * 1024;
 const magic = 'LLix';
 const formatVersion = 1;
 const startsAt = 24;
@@ -36,25 +37,27 @@ export class SegmentIndex {
     this.#starts = starts;
   }
 
-  /** Must be called for every batch, in order. */
-  add(offset: number): void {
-    if (offset - (this.#starts.at(-1) ?? this.baseOffset) >= stepBytes) this.#starts.push(offset);
+  /** Must be called for every batch, in order. Returns whether the batch became an entry. */
+  add(offset: number): boolean {
+    const isEntry = offset - (this.#starts.at(-1) ?? this.baseOffset) >= indexStepBytes;
+    if (isEntry) this.#starts.push(offset);
+    return isEntry;
   }
 
   /** Removes the batches from `offset` on. */
   cut(offset: number): void {
-    this.#starts.length = this.#countUpTo(offset - 1);
+    this.#starts.length = this.countUpTo(offset - 1);
   }
 
   /** The last known start of a batch at `offset` or before. */
   startBefore(offset: number): number {
     assert(offset >= this.baseOffset, 'the offset lies in the segment');
-    return this.#starts[this.#countUpTo(offset) - 1] ?? this.baseOffset;
+    return this.#starts[this.countUpTo(offset) - 1] ?? this.baseOffset;
   }
 
   /** The first known start of a batch after `offset`. */
   startAfter(offset: number): number | undefined {
-    return this.#starts[this.#countUpTo(offset)];
+    return this.#starts[this.countUpTo(offset)];
   }
 
   encode(endOffset: number): Buffer {
@@ -89,7 +92,8 @@ export class SegmentIndex {
     return new SegmentIndex(baseOffset, starts);
   }
 
-  #countUpTo(offset: number): number {
+  /** The number of entries at `offset` or before. */
+  countUpTo(offset: number): number {
     let low = 0;
     let high = this.#starts.length;
     while (low < high) {

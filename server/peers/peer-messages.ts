@@ -108,6 +108,16 @@ export interface NodeReport {
   /** Set if the sender's log records an archive. */
   readonly hasArchive?: boolean;
   readonly host?: HostReport;
+  /** The sender's retention options, on the links of the default log. Releases before 0.3.0 do not send them. */
+  readonly limits?: ReportedLimits;
+}
+
+/** An absent limit is not set. */
+export interface ReportedLimits {
+  readonly retainBytes?: number;
+  readonly retainAgeMs?: number;
+  readonly retainFreeBytes?: number;
+  readonly archiveRetainAgeMs?: number;
 }
 
 /** Sent to every connected peer once per second, and after each trim. */

@@ -45,6 +45,8 @@ t.test('a look-up downloads one range, and a scan reads ahead', async (t) => {
   await site.append(50, 250_000);
   const node = site.cluster.node('n1');
   const { calls } = site.store;
+  // The eviction has read the segments back.
+  calls.get = 0;
   for (const offset of site.offsets.slice(0, 8)) await site.run(readAt(node, offset, 1));
   await site.pass(15_000);
   t.equal(calls.get, 1 + 8);

@@ -85,10 +85,10 @@ for (const fault of ['outage', 'hang'] as const) {
     t.ok(site.cluster.clock.monotonicMs() - startMs < 1000, 'appends do not wait, in virtual time');
     await site.pass(40_000);
     const { lagMs = 0, ...status } = await site.status();
-    t.match(status, { localOffset: 0, problem: /^cannot put s3:/ });
+    t.match(status, { localOffset: 0, problem: /^cannot list s3:/ });
     t.ok(lagMs >= 40_000);
     await t.rejects(site.run(site.client.trim(status.commitOffset, { timeoutMs: 1000 })), {
-      message: /until they are archived: cannot put/,
+      message: /until they are archived: cannot list/,
     });
     site.store.faults = {};
     await site.pass(40_000);
@@ -123,16 +123,6 @@ t.test('a cluster of this release needs no finalization, even after a restart', 
   await site.restart(evicting);
   const { problem, lagBytes } = await site.status();
   t.strictSame([problem, lagBytes], [undefined, 0]);
-});
-
-t.test('a leader without the option serves the archive and removes nothing', async (t) => {
-  const site = await ArchivedCluster.start(evicting);
-  await site.append(15);
-  const { localOffset } = await site.status();
-  await site.restart({ retainBytes });
-  await site.append(15);
-  t.match(await site.status(), { localOffset, problem: /is not set on n1/ });
-  t.strictSame(await site.read(), site.offsets);
 });
 
 t.test('the archive moves only when all members agree', async (t) => {
@@ -193,6 +183,9 @@ t.test('a backup includes the evicted entries, and its restore keeps them on dis
   await restore(site.cluster, node, await backUp(site.cluster, node));
   site.store.objects.clear();
   await site.restart({});
+  t.strictSame(await site.read(), site.offsetsFrom(firstOffset));
+  t.match(await site.status(), { url, problem: /restored or recovered .* to a URL or to off/ });
+  await site.restart({ archive: 'off' });
   t.strictSame(await site.read(), site.offsetsFrom(firstOffset));
   t.equal((await site.status()).url, undefined);
 });

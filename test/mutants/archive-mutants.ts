@@ -4,12 +4,13 @@ import type { Mutation } from './mutation.js';
 
 const committed = 'uploads are committed';
 const archived = 'eviction loses nothing';
+const policy = 'policy belongs to the cluster';
 const restorable = 'the archive stays restorable';
 
 export const archiveMutations: readonly Mutation[] = [
   breaks(committed, 'upload-uncommitted', 'uploads batches before their commit', [
-    'start, this.#local.readableOffset);',
-    'start, this.#local.log.endOffset);',
+    'from, this.#local.readableOffset);',
+    'from, this.#local.log.endOffset);',
     'Uploader',
   ]),
   breaks(committed, 'segment-sealed-early', 'uploads a segment that can still grow', [
@@ -18,13 +19,49 @@ export const archiveMutations: readonly Mutation[] = [
     'Uploader',
   ]),
   breaks(archived, 'trim-unarchived', 'removes segments that are not uploaded', [
-    'if (uploader !== undefined && offset <= uploader.segmentsEnd)',
-    'if (uploader !== undefined)',
+    'uploader !== undefined && offset <= uploader.segmentsEnd &&',
+    'uploader !== undefined &&',
     'UploadSession',
   ]),
   breaks(archived, 'evict-unarchived', 'evicts segments that the store does not have', [
-    'if (stored?.name === name && stored.size === inventory.sizeOf(name))',
-    'if (true)',
+    'await this.#confirmStored(inventory, offset);',
+    '',
+    'ArchiveRemoval',
+  ]),
+  breaks(archived, 'archive-trusted-by-name', 'continues an archive of another history', [
+    'await auditLocalPart(inventory, local, localOffset);',
+    '',
+    'UploadSession',
+  ]),
+  breaks(archived, 'cold-range-unconfirmed', 'returns entries of another history', [
+    'await confirmSegment(bucket, segment);',
+    ';',
+    'ColdReader',
+  ]),
+  breaks(archived, 'move-overwrites-history', 'moves the archive over another history', [
+    'await checkNoOtherHistory(target, part); const isSameStore',
+    'const isSameStore',
+    'copyMissing',
+  ]),
+  breaks(policy, 'archive-by-own-flag', 'trims a named log on a node without the option', [
+    'recorded?.url ?? this.#within(this.#source.policy.expectedUrl)',
+    'recorded?.url ?? this.#parts.settings.archive',
+    'InheritedPolicy',
+  ]),
+  breaks(policy, 'evict-in-dispute', 'evicts while a node proposes another location', [
+    'isChanging || policy.dispute !== undefined ||',
+    'isChanging ||',
+    'UploadSession',
+  ]),
+  breaks(policy, 'trim-before-policy', 'trims a named log before reading the policy', [
+    'this.#context.policy.isKnown ? Infinity : 0',
+    'Infinity',
+    'Archiver',
+  ]),
+  breaks(policy, 'retention-by-own-flag', "deletes entries by one node's options", [
+    'settings.name !== undefined || own === unlimited[name]',
+    'true',
+    'RetentionLimits',
   ]),
   breaks(archived, 'evict-for-parent', 'obeys the evictions of another lineage', [
     'archive?.lineage === lineage ? archive.evict : null',
@@ -42,8 +79,9 @@ export const archiveMutations: readonly Mutation[] = [
     'ColdCache',
   ]),
   breaks(archived, 'parent-not-copied', 'starts a lineage without its evicted part', [
-    'if (target.firstMissing(from, to) === undefined) return;',
-    'return;',
+    'await adopt(target, { ...history.source, from: start, origin, open });',
+    '',
+    'startAt',
   ]),
   breaks(archived, 'referenced-trimmed', 'trims entries that stored state refers to', [
     'if (position >= offset || !referenceCursors.test(name))',

@@ -97,7 +97,13 @@ export const areas: readonly Area[] = [
     name: 'archive',
     mutations: archiveMutations,
     isCore: false,
-    tests: ['archive/eviction.test.js', 'archive/uploading.test.js', 'archive/cold-cache.test.js'],
+    tests: [
+      'archive/eviction.test.js',
+      'archive/uploading.test.js',
+      'archive/cold-cache.test.js',
+      'archive/histories.test.js',
+      'archive/policy.test.js',
+    ],
   },
   {
     name: 'restore',

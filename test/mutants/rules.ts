@@ -75,6 +75,7 @@ export const rules = {
   'uploads are committed': 'so the name of an object determines its content',
   'eviction loses nothing': 'only archived segments leave the disks, and they stay readable',
   'the archive stays restorable': 'an object is deleted only when no restore needs it',
+  'policy belongs to the cluster': 'the options of one node delete nothing',
   'checks cover every log': 'verify and restore follow the catalogue, and can be repeated',
   'a replica is removed only when it is not needed':
     'its log has confirmed the move, or was deleted',

@@ -142,11 +142,12 @@ t.test('of gateways that start together, only one packs', async (t) => {
   const { gateway, open, run, admin, cluster } = await enabled();
   const gateways = [gateway, await open('b'), await open('c')];
   await cluster.clock.pass(3000);
+  const { end } = await run(admin.end());
   await run(gateway.submit({ ...create('big'), isClosed: true }, Buffer.alloc(20_000, '1,')));
   await run(Promise.all(gateways.map((each) => each.barrier())));
-  const { end } = await run(admin.end());
   await run(Promise.all(gateways.map(({ parts }) => parts.packer.pack())));
-  t.equal(Math.round(((await run(admin.end())).end - end) / 20_000), 1);
+  await cluster.clock.pass(3000);
+  t.equal(Math.round(((await run(admin.end())).end - end) / 20_000), 2, 'the command and one pack');
 });
 
 t.test('appends wait while the backlog is too large', async (t) => {

@@ -1,11 +1,12 @@
 /** An object store in a directory, which several processes may share. */
 import { randomUUID } from 'node:crypto';
-import { copyFile, open, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, open, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { systemClock } from '../../../common/system.js';
 import { DiskError } from '../../disk/disk.js';
 import { systemDisk as disk } from '../../disk/system-disk.js';
 import { attempt, unlessMissing } from '../../disk/system-errors.js';
+import { ObjectNames } from '../object-names.js';
 import type { ByteRange, ObjectStore, StoredObject, StoreOperation } from '../object-store.js';
 import { byName, missingObject, storeFailure, storeRefusal } from '../object-store.js';
 import { runStoreCall } from '../store-call.js';
@@ -23,6 +24,12 @@ const unlisted = /^\.|^lost\+found$/;
 
 export class FileStore implements ObjectStore {
   readonly url: string;
+  readonly directories: NonNullable<ObjectStore['directories']> = {
+    create: (prefix, signal) =>
+      this.#call('put', prefix, signal, () => disk.makeDirectory(join(this.#root, prefix))),
+    check: (prefix, signal) =>
+      this.#call('list', prefix, signal, () => this.#checkDirectory('list', prefix)),
+  };
   readonly #root: string;
   /**
    * One read and one write run at a time. A call to a hung mount occupies one of the four threads
@@ -100,18 +107,30 @@ export class FileStore implements ObjectStore {
   async #publish(name: string, write: (path: string) => Promise<void>): Promise<void> {
     const unfinished = join(this.#root, unfinishedPrefix + randomUUID());
     const path = join(this.#root, name);
-    await disk.makeDirectory(this.#root);
+    const lineage = ObjectNames.of(name);
+    if (lineage === undefined) await disk.makeDirectory(this.#root);
+    else await this.#checkDirectory('put', lineage.prefix);
     await removeAbandoned(this.#root);
     try {
       await attempt(`write ${unfinished}`, write(unfinished));
       await attempt(`sync ${unfinished}`, syncFile(unfinished));
-      await disk.makeDirectory(dirname(path));
+      if (lineage === undefined) await disk.makeDirectory(dirname(path));
+      else if (name.includes('/', lineage.prefix.length)) await makeSubdirectory(dirname(path));
       await disk.rename(unfinished, path);
     } catch (error) {
       await rm(unfinished, { force: true }).catch(() => undefined);
       throw error;
     }
     await disk.syncDirectory(dirname(path));
+  }
+
+  async #checkDirectory(operation: StoreOperation, prefix: string): Promise<void> {
+    const path = join(this.#root, prefix);
+    if ((await unlessMissing(`stat ${path}`, stat(path))) !== undefined) return;
+    const reason =
+      'the directory is missing; mount the archive on every node or, if its objects are permanently ' +
+      `lost, create ${path}`;
+    throw storeFailure(operation, `${this.url}/${prefix}`, reason);
   }
 
   async #call<T>(
@@ -141,6 +160,17 @@ export class FileStore implements ObjectStore {
       pending = undefined;
     }
   }
+}
+
+/** Fails if the parent is missing. */
+async function makeSubdirectory(path: string): Promise<void> {
+  try {
+    await attempt(`create directory ${path}`, mkdir(path));
+  } catch (error) {
+    if (error instanceof DiskError && error.systemCode === 'EEXIST') return;
+    throw error;
+  }
+  await disk.syncDirectory(dirname(path));
 }
 
 async function syncFile(path: string): Promise<void> {

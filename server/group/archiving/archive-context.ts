@@ -9,15 +9,16 @@ import type { NodeId } from '../../raft/types.js';
 import type { Members } from '../members.js';
 import type { Orderer } from '../orderer.js';
 import type { Replica } from '../replica.js';
+import type { RetentionLimits } from '../retention-limits.js';
 import type { Store } from '../store.js';
 import type { Trimmer } from '../trimmer.js';
+import type { ArchivePolicy } from './archive-policy.js';
 import type { History } from './history.js';
 
 export interface ArchiveContext {
-  readonly settings: Pick<
-    LogSettings,
-    'archive' | 'archiveIntervalMs' | 'archiveRetainAgeMs' | 'logger'
-  >;
+  readonly settings: Pick<LogSettings, 'archive' | 'archiveIntervalMs' | 'name' | 'logger'>;
+  readonly policy: ArchivePolicy;
+  readonly limits: Pick<RetentionLimits, 'confirmed'>;
   readonly identity: Identity;
   /** Whether this release bootstrapped the cluster. */
   readonly isNewCluster: boolean;

@@ -1,64 +1,37 @@
-/**
- * Reconciles the `archive` option of the leader with the archive that the log records.
- *
- * | recorded        | option       | action                                                       |
- * | --------------- | ------------ | ------------------------------------------------------------ |
- * | none            | URL          | starts archiving                                             |
- * | another lineage | URL          | copies the evicted part, then archives                       |
- * | another lineage | not set      | switches off if nothing is evicted, otherwise reports it     |
- * | this lineage    | another URL  | once all members agree, copies the evicted part, then moves  |
- * | this lineage    | not set      | reports it: a forgotten option must not give up any entries  |
- * | any             | `off`        | once all members agree, gives up the evicted part            |
- *
- * Until they match, nothing is uploaded, evicted or trimmed. The previous location is never modified.
- */
+/** Makes the archive that the log records follow the policy. The previous location is never modified. */
 import { LogLogError } from '../../../proto/errors.js';
 import { adopt } from '../../archive/adoption.js';
+import { auditBase } from '../../archive/audit.js';
 import { Inventory } from '../../archive/inventory.js';
 import { archiveOff } from '../../settings/options.js';
 import type { ArchiveState } from '../../log/archive-state.js';
 import { archiveVersion } from '../../log/archive-state.js';
 import { referenceCursors } from '../../log/cursors.js';
-import type { LeaderContext } from './archive-context.js';
+import type { ArchiveContext, LeaderContext } from './archive-context.js';
 
-/** Returns the archive to upload to; null if there is none, or not yet. Throws what prevents the change. */
-export async function reconcileLocation(context: LeaderContext): Promise<ArchiveState | null> {
-  const { store, settings, identity, history, trimmer } = context;
+/** The URL to start archiving at, or `archiveOff`; undefined if the record matches the policy. */
+export function pendingChange({ store, identity, policy }: ArchiveContext): string | undefined {
   const { archive: recorded } = store.committed;
-  const { archive: option } = settings;
-  const isOwn = recorded?.lineage === identity.lineage;
-  if (isOwn && recorded.url === option) return recorded;
-  // A trim that is still in progress moves the start of the local part.
-  if (trimmer.firstOffset > store.log.firstOffset) return null;
-  if (option !== undefined && option !== archiveOff) {
-    if (isOwn) checkAgreement(context, recorded);
-    return (await isFinalized(context)) ? startAt(context, option) : null;
-  }
-  if (recorded === null) return null;
-  if (option === archiveOff) checkAgreement(context, recorded);
-  else if (isOwn || history.firstOffset < store.log.firstOffset) {
-    throw new LogLogError(
-      'CONFIG_INVALID',
-      `the log has an archive at ${recorded.url}, but archive (--archive) is not set on ` +
-        `${identity.nodeId}; set it on every node${isOwn ? '' : ', unless this is a restore drill'}`,
-    );
-  }
-  await switchOff(context, recorded);
-  return null;
+  const { wanted } = policy;
+  if (wanted === archiveOff) return recorded === null ? undefined : wanted;
+  return recorded?.lineage === identity.lineage && recorded.url === wanted ? undefined : wanted;
 }
 
-/** Without this, the archive would move back and forth with the leadership. */
-function checkAgreement(
-  { members, reports, settings, identity }: LeaderContext,
-  { url }: ArchiveState,
-): void {
-  const others = members.others.filter((id) => reports.get(id)?.archive !== settings.archive);
-  if (others.length === 0) return;
-  throw new LogLogError(
-    'CONFIG_INVALID',
-    `the log has an archive at ${url}, but archive (--archive) is ${settings.archive} on ` +
-      `${identity.nodeId}; correct it, or run ${others.join(', ')} with the same value to make the change`,
-  );
+/** Returns the archive to upload to; null if there is none, or not yet. Throws what prevents a change. */
+export async function reconcileLocation(context: LeaderContext): Promise<ArchiveState | null> {
+  const { store, identity, trimmer, policy, signal, checkLeading } = context;
+  if (pendingChange(context) !== undefined) {
+    await policy.refresh(signal);
+    checkLeading();
+  }
+  const { archive: recorded } = store.committed;
+  const change = pendingChange(context);
+  if (change === undefined) return recorded?.lineage === identity.lineage ? recorded : null;
+  // A trim that is still in progress moves the start of the local part.
+  if (trimmer.firstOffset > store.log.firstOffset) return null;
+  if (change !== archiveOff) return (await isFinalized(context)) ? startAt(context, change) : null;
+  if (recorded !== null) await switchOff(context, recorded);
+  return null;
 }
 
 /** A leader of an earlier release would trim entries that are not archived. */
@@ -73,29 +46,41 @@ async function isFinalized({ replica, isNewCluster }: LeaderContext): Promise<bo
   return replica.membership.version >= archiveVersion;
 }
 
-async function startAt(context: LeaderContext, url: string): Promise<ArchiveState> {
-  const { store, history, buckets, orderer, settings, signal } = context;
+async function startAt(context: LeaderContext, url: string): Promise<ArchiveState | null> {
+  const { store, history, orderer, trimmer, buckets, settings, signal } = context;
   const { lineage } = context.identity;
-  const { archive: previous } = store.committed;
-  const localOffset = store.log.firstOffset;
-  const start = previous === null ? localOffset : history.firstOffset;
-  const target = await Inventory.list(await buckets.open({ url, lineage }, signal));
+  const { archive: previous, firstOffset } = store.committed;
+  const { origin } = store.log;
+  const start = previous === null ? origin.offset : history.firstOffset;
+  const target = await listTarget(context, url);
+  await auditBase(target, origin);
   if (previous !== null) {
-    await adopt(target, {
-      ...history.source,
-      from: start,
-      to: localOffset,
-      open: () => buckets.open(previous, signal),
-    });
+    const open = () => buckets.open(previous, signal);
+    await adopt(target, { ...history.source, from: start, origin, open });
   }
   // This also proves write access, so a mistyped URL is not recorded.
-  await target.put(target.bucket.names.base(localOffset), [await history.base(localOffset)]);
+  await target.put(target.bucket.names.base(origin.offset), [await history.base(origin.offset)]);
   context.checkLeading();
+  // What was removed during the copy relied on the previous location.
+  if (trimmer.firstOffset !== origin.offset || store.tip.firstOffset !== firstOffset) return null;
   const evict = previous?.lineage === lineage ? previous.evict : null;
   const state = { url, lineage, start, evict };
   await orderer.archive(state);
   settings.logger.info({ url, firstOffset: start }, 'archiving started');
   return state;
+}
+
+async function listTarget(context: LeaderContext, url: string): Promise<Inventory> {
+  const { buckets, policy, identity, settings, signal } = context;
+  const { lineage } = identity;
+  const bucket = await buckets.open({ url, lineage }, signal);
+  const { clusterArchive } = policy;
+  if (settings.name !== undefined && clusterArchive !== undefined) {
+    const { store } = await buckets.open({ url: clusterArchive.url, lineage }, signal);
+    await store.directories?.check(clusterArchive.prefix, signal);
+  }
+  await bucket.store.directories?.create(bucket.names.prefix, signal);
+  return Inventory.list(bucket);
 }
 
 /** Needs no access to the archive, which may be lost. */

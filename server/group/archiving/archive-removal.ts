@@ -4,9 +4,10 @@
  */
 import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import type { TrimReply } from '../../../proto/service.js';
+import { holdsSegment } from '../../archive/audit.js';
 import { downloadBase } from '../../archive/bucket.js';
 import type { Inventory } from '../../archive/inventory.js';
-import { missingObject } from '../../archive/object-store.js';
+import { LocalPart } from '../../archive/local-part.js';
 import { readRun } from '../../archive/verified-run.js';
 import type { EncodedBase } from '../../log/base.js';
 import { encodeBase } from '../../log/base.js';
@@ -29,9 +30,9 @@ export class ArchiveRemoval {
   constructor(context: LeaderContext, uploads: UploadSession) {
     this.#context = context;
     this.#uploads = uploads;
-    const { archiveRetainAgeMs } = context.settings;
-    this.#expiry = new Expiry(context, archiveRetainAgeMs);
-    this.#cursorExpiry = new Expiry(context, 2 * archiveRetainAgeMs);
+    const ageMs = (): number => context.limits.confirmed('archiveRetainAgeMs');
+    this.#expiry = new Expiry(context, ageMs);
+    this.#cursorExpiry = new Expiry(context, () => 2 * ageMs());
   }
 
   /** Where `archiveRetainAgeMs` would trim the log if there were no cursors. */
@@ -41,13 +42,13 @@ export class ArchiveRemoval {
 
   /** Resolves when the eviction of the segments before `offset`, where one starts, is committed. */
   async evict(offset: number): Promise<void> {
-    const { store, trimmer, orderer, checkLeading } = this.#context;
+    const { store, trimmer, orderer } = this.#context;
     const { inventory } = this.#uploads.requireArchived(offset);
     const base = await trimmer.baseAt(offset);
     if (base === undefined) return;
     await this.#confirmStored(inventory, offset);
     await inventory.put(inventory.bucket.names.base(offset), base.parts);
-    checkLeading();
+    this.#checkUnchanged(inventory, offset);
     const { archive } = store.tip;
     if (archive === null || offset <= trimmer.firstOffset) return;
     await orderer.archive({ ...archive, evict: { offset, digest: base.digest } });
@@ -64,7 +65,7 @@ export class ArchiveRemoval {
     try {
       const base = (await trimmer.baseAt(offset)) ?? (await this.#coldBase(inventory, offset));
       await inventory.put(inventory.bucket.names.base(offset), base.parts);
-      checkLeading();
+      this.#checkUnchanged(inventory, offset);
       checkUnreferenced(store.tip.cursors, offset);
       await orderer.trim({ offset, digest: base.digest });
       this.#uploads.review(false);
@@ -80,8 +81,9 @@ export class ArchiveRemoval {
 
   /** Trims what is older than `archiveRetainAgeMs`. Called every second; never rejects. */
   async expire(): Promise<void> {
-    const { settings, clock, signal } = this.#context;
-    const { archiveRetainAgeMs, logger } = settings;
+    const { settings, limits, clock, signal } = this.#context;
+    const { logger } = settings;
+    const archiveRetainAgeMs = limits.confirmed('archiveRetainAgeMs');
     if (archiveRetainAgeMs === Infinity || clock.monotonicMs() < this.#expiryDueMs) return;
     this.#expiryDueMs = Infinity;
     try {
@@ -102,16 +104,26 @@ export class ArchiveRemoval {
     }
   }
 
-  /** The listing may be an hour old, and the objects are about to become the only copy. */
+  /** The objects are about to become the only copy, so they are read back. The next audit handles a mismatch. */
   async #confirmStored(inventory: Inventory, before: number): Promise<void> {
-    const { store, names, signal } = inventory.bucket;
-    for (const offset of this.#context.store.log.segments.filter((base) => base < before)) {
-      const name = names.segment(offset);
-      const [stored] = await store.list(name, signal);
-      if (stored?.name === name && stored.size === inventory.sizeOf(name)) continue;
-      this.#uploads.review(true);
-      throw missingObject(store, name);
+    const { store, clock } = this.#context;
+    const { bucket } = inventory;
+    const local = new LocalPart(store, clock);
+    const boundaries = store.log.segments.filter((base) => base <= before);
+    for (const [i, offset] of boundaries.slice(0, -1).entries()) {
+      if (await holdsSegment(bucket, local, offset, boundaries[i + 1] ?? before)) continue;
+      const name = bucket.names.segment(offset);
+      this.#uploads.distrust(name);
+      throw new LogLogError('UNAVAILABLE', `${bucket.store.url}/${name} differs from the log`);
     }
+  }
+
+  /** A move or a conflict may have begun while a removal was being prepared. */
+  #checkUnchanged({ bucket }: Inventory, offset: number): void {
+    this.#context.checkLeading();
+    const { inventory } = this.#uploads.requireArchived(offset);
+    if (inventory.bucket.store !== bucket.store)
+      throw new LogLogError('UNAVAILABLE', 'the archive has moved; retry');
   }
 
   #segmentStart(offset: number): number {
@@ -140,7 +152,7 @@ export class ArchiveRemoval {
   /** As with `retainAgeMs`, a protected cursor prevents a trim, and any other doubles the age. */
   async #dueOffset(): Promise<number | undefined> {
     const { uploader } = this.#uploads;
-    if (uploader === undefined || this.#isTrimming) return undefined;
+    if (uploader === undefined || this.#isTrimming || this.#uploads.isUnsettled) return undefined;
     await this.#expiry.update(uploader);
     await this.#cursorExpiry.update(uploader);
     const { cursors, firstOffset } = this.#context.store.tip;

@@ -1,9 +1,9 @@
 /** Runs the archive tasks while this node leads, and reports their progress. */
 import { LogLogError } from '../../../proto/errors.js';
 import type { ArchiveStatus, TrimReply } from '../../../proto/service.js';
-import { archiveOff } from '../../settings/options.js';
 import type { NodeReport } from '../../peers/peer-messages.js';
 import type { ArchiveContext } from './archive-context.js';
+import type { ArchivePolicy } from './archive-policy.js';
 import { ArchiveRemoval } from './archive-removal.js';
 import { UploadSession } from './upload-session.js';
 
@@ -34,15 +34,13 @@ export class Archiver {
     this.#context = context;
   }
 
-  /** Whether the log has an archive, or is configured to get one. Only archived entries are removed then. */
-  get isEnabled(): boolean {
-    return this.#url !== undefined;
+  get policy(): ArchivePolicy {
+    return this.#context.policy;
   }
 
-  get #url(): string | undefined {
-    const { store, settings } = this.#context;
-    const recorded = store.tip.archive ?? store.committed.archive;
-    return recorded?.url ?? (settings.archive === archiveOff ? undefined : settings.archive);
+  /** Whether the log has an archive, or is to get one. Only archived entries are removed then. */
+  get isEnabled(): boolean {
+    return this.#context.policy.expectedUrl !== undefined;
   }
 
   /** Whether this node or a peer knows of an archive. */
@@ -60,11 +58,12 @@ export class Archiver {
 
   /** Retention may remove the segments before this offset from the disks. */
   get removableOffset(): number {
-    return this.isEnabled ? (this.#leadership?.uploads.evictableOffset ?? 0) : Infinity;
+    if (this.isEnabled) return this.#leadership?.uploads.evictableOffset ?? 0;
+    return this.#context.policy.isKnown ? Infinity : 0;
   }
 
   get status(): ArchiveStatus | undefined {
-    const url = this.#url;
+    const url = this.#context.policy.expectedUrl;
     if (url === undefined) return undefined;
     const { store, nowMs } = this.#context;
     const common = { url, localOffset: store.log.firstOffset };
@@ -168,7 +167,7 @@ export class Archiver {
     if (this.#leadership === undefined || !this.isEnabled) return undefined;
     const { store, clock } = this.#context;
     const { uploads, sinceMs } = this.#leadership;
-    if (uploads.uploader !== undefined) return uploads.uploader.endOffset;
+    if (uploads.restorableOffset !== undefined) return uploads.restorableOffset;
     const isStarting =
       uploads.problem === undefined && clock.monotonicMs() - sinceMs < unknownLagMsMax;
     return isStarting ? undefined : store.log.firstOffset;

@@ -4,13 +4,13 @@ import type { ArchiveContext } from './archive-context.js';
 
 export class Expiry {
   readonly #context: ArchiveContext;
-  readonly #ageMs: number;
+  readonly #ageMs: () => number;
   /** The end of the last expired segment, and the timestamp of its last batch. */
   #expired = { end: 0, timeMs: 0 };
   /** The same for the segment that was checked last, which is usually the next to expire. */
   #checked = { end: 0, timeMs: 0 };
 
-  constructor(context: ArchiveContext, ageMs: number) {
+  constructor(context: ArchiveContext, ageMs: () => number) {
     this.#context = context;
     this.#ageMs = ageMs;
   }
@@ -22,7 +22,7 @@ export class Expiry {
 
   /** Reads nothing until the next segment expires, and then does a binary search. */
   async update({ inventory, segmentsEnd }: Uploader): Promise<void> {
-    // The clock may have been corrected.
+    // The clock may have been corrected, or the age raised.
     if (!this.#isOld(this.#expired.timeMs)) this.#expired = { end: 0, timeMs: 0 };
     const from = Math.max(this.offset, this.#context.store.tip.firstOffset);
     const next = inventory.segmentEnd(from) ?? Infinity;
@@ -47,6 +47,6 @@ export class Expiry {
   }
 
   #isOld(timeMs: number): boolean {
-    return timeMs < this.#context.nowMs() - this.#ageMs;
+    return timeMs < this.#context.nowMs() - this.#ageMs();
   }
 }

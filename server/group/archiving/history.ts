@@ -103,7 +103,7 @@ export class History {
   async #fromArchive<T>(offset: number, read: (cold: ColdReader) => Promise<T>): Promise<T> {
     this.checkRetained(offset);
     try {
-      return await read(await this.#coldReader());
+      return await unlessUnmounted(await this.#coldReader(), read);
     } catch (error) {
       this.checkRetained(offset);
       if (isLoss(error)) throw error;
@@ -124,8 +124,23 @@ export class History {
       this.#cold?.bucket.store !== bucket.store ||
       this.#cold.bucket.names.lineage !== archive.lineage
     ) {
-      this.#cold = new ColdReader(bucket, coldCache, store.files.format.segmentBytesMax);
+      const { segmentBytesMax } = store.files.format;
+      this.#cold = new ColdReader(bucket, coldCache, segmentBytesMax, () => store.log.origin);
     }
     return this.#cold;
+  }
+}
+
+/** Objects that are missing together with their directory are an outage, not a loss. */
+async function unlessUnmounted<T>(
+  cold: ColdReader,
+  read: (cold: ColdReader) => Promise<T>,
+): Promise<T> {
+  try {
+    return await read(cold);
+  } catch (error) {
+    const { store, names, signal } = cold.bucket;
+    if (isLoss(error)) await store.directories?.check(names.prefix, signal);
+    throw error;
   }
 }

@@ -16,7 +16,8 @@ const growthBytesMax = 2 ** 31;
 /** Nodes report every second. */
 const reportWaitMs = 1200;
 
-export interface ControllerParts extends Pick<ChangeContext, 'hasArchive' | 'drawKey'> {
+export interface ControllerParts extends Pick<ChangeContext, 'drawKey'> {
+  readonly hasArchive: () => boolean;
   readonly defaultLog: Group;
   readonly clock: Clock;
   readonly reports: () => ClusterReports;
@@ -106,7 +107,7 @@ export class Controller {
       nodes: reports.nodes.filter(({ id }) => staying.includes(id)),
       epoch: defaultLog.identity.lineage,
       nowMs: clusterClock.nowMs(),
-      hasArchive,
+      hasArchive: hasArchive(),
       drawKey,
     };
   }

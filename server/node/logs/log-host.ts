@@ -13,7 +13,6 @@ import { findRecord, heldBy, isLive } from '../../log/catalogue.js';
 import type { HostReport } from '../../peers/host-report.js';
 import type { NodeId } from '../../raft/types.js';
 import type { LogSettings } from '../../settings/log-settings.js';
-import { archiveOff } from '../../settings/options.js';
 import { CatalogueReader } from './catalogue-reader.js';
 import { ClusterReports } from './cluster-reports.js';
 import { Controller } from './controller.js';
@@ -74,13 +73,18 @@ export class LogHost {
       defaultLog,
       clock: environment.clock,
       reports: () => this.reports(),
-      hasArchive: settings.archive !== undefined && settings.archive !== archiveOff,
+      hasArchive: () => defaultLog.control.archiver.isEnabled,
       drawKey: () => drawLogKey(environment.random),
     });
     this.#context = {
       ...environment,
       settings: { ...settings, segmentBytesMax: defaultLog.identity.segmentBytesMax },
       catalogue: new CatalogueReader(defaultLog),
+      policySource: {
+        policy: defaultLog.control.archiver.policy,
+        isCurrent: () => this.#current !== undefined,
+        catchUp: (signal) => this.#context.catalogue.current(signal),
+      },
       addresses: this.#addresses,
       reports: () => this.reports(),
       clientAddress: () => this.#clientAddress,

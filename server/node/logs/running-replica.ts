@@ -1,9 +1,11 @@
 /** An open replica of a named log: its group, transport and metrics, and the duties of its leader. */
 import type { Logger } from '../../../common/logger.js';
 import type { Metrics } from '../../../common/metrics.js';
+import { namedLogArchive } from '../../../common/parse/archive-url.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { LogRetention } from '../../../proto/logs.js';
 import { fencedDisk } from '../../disk/fenced-disk.js';
+import type { PolicySource } from '../../group/archiving/archive-policy.js';
 import type { Budgets } from '../../group/budgets.js';
 import type { Environment } from '../../group/group-parts.js';
 import { Group } from '../../group/group.js';
@@ -51,6 +53,7 @@ export interface HostEnvironment extends Pick<
 export interface ReplicaContext extends HostEnvironment, Budgets, MoverParts {
   /** Those of the default log. */
   readonly settings: LogSettings;
+  readonly policySource: PolicySource;
   readonly clientAddress: () => string;
 }
 
@@ -187,7 +190,8 @@ function settingsOf(
       warn: (fields, message) => logger.warn({ log: name, ...fields }, message),
       error: (fields, message) => logger.error({ log: name, ...fields }, message),
     },
-    archive: archive === undefined || archive === archiveOff ? archive : `${archive}/logs/${name}`,
+    archive:
+      archive === undefined || archive === archiveOff ? archive : namedLogArchive(archive, name),
     retainBytes,
     retainAgeMs,
     retainFreeBytes,

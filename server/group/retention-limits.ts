@@ -1,0 +1,82 @@
+/**
+ * Retention options that delete entries take effect only as far as a majority of the voters has them, so a mistake
+ * on one node of several deletes nothing.
+ */
+import type { NodeReport, ReportedLimits } from '../peers/peer-messages.js';
+import type { NodeId } from '../raft/types.js';
+import type { LogSettings } from '../settings/log-settings.js';
+
+export type Limits = Required<ReportedLimits>;
+
+const flags: Readonly<Record<keyof Limits, string>> = {
+  retainBytes: '--retain-bytes',
+  retainAgeMs: '--retain-age',
+  retainFreeBytes: '--retain-free',
+  archiveRetainAgeMs: '--archive-retain-age',
+};
+
+const names = Object.keys(flags) as (keyof Limits)[];
+
+const unlimited: Limits = {
+  retainBytes: Infinity,
+  retainAgeMs: Infinity,
+  retainFreeBytes: 0,
+  archiveRetainAgeMs: Infinity,
+};
+
+export interface RetentionLimitsParts {
+  readonly settings: Limits & Pick<LogSettings, 'id' | 'name'>;
+  readonly voters: () => readonly NodeId[];
+  /** The latest report of each connected peer. */
+  readonly reports: ReadonlyMap<NodeId, NodeReport>;
+}
+
+export class RetentionLimits {
+  /** What this node tells its peers. */
+  readonly report: ReportedLimits;
+  readonly #parts: RetentionLimitsParts;
+
+  constructor(parts: RetentionLimitsParts) {
+    const { settings } = parts;
+    const given = names.filter((name) => settings[name] !== unlimited[name]);
+    this.report = Object.fromEntries(given.map((name) => [name, settings[name]]));
+    this.#parts = parts;
+  }
+
+  /** The strictest value of a limit that this node and a majority of the voters allow. */
+  confirmed(name: keyof Limits): number {
+    const { settings, voters } = this.#parts;
+    const own = settings[name];
+    // The catalogue replicates the limits of a named log.
+    if (settings.name !== undefined || own === unlimited[name]) return own;
+    const sign = name === 'retainFreeBytes' ? -1 : 1;
+    const kept = voters().map((id) => sign * (this.#limitOf(id, name) ?? unlimited[name]));
+    const majority = kept.toSorted((a, b) => (a < b ? -1 : Number(a > b)))[kept.length >> 1];
+    return sign * Math.max(sign * own, majority ?? sign * unlimited[name]);
+  }
+
+  /** Names a connected voter whose limits differ from those of this node. */
+  get dispute(): string | undefined {
+    const { settings, voters } = this.#parts;
+    if (settings.name !== undefined) return undefined;
+    for (const name of names) {
+      const own = settings[name];
+      const other = voters().find((id) => (this.#limitOf(id, name) ?? own) !== own);
+      if (other === undefined) continue;
+      const shown = (value = own): string => (value === unlimited[name] ? 'not set' : `${value}`);
+      return (
+        `${name} (${flags[name]}) is ${shown()} on ${settings.id}, but ${shown(this.#limitOf(other, name))} on ` +
+        `${other}; set the same value on every voter`
+      );
+    }
+    return undefined;
+  }
+
+  /** Undefined for a disconnected node. Releases before 0.3.0 report no limits, and are assumed to agree. */
+  #limitOf(id: NodeId, name: keyof Limits): number | undefined {
+    const { settings, reports } = this.#parts;
+    const report = id === settings.id ? {} : reports.get(id);
+    if (report === undefined) return undefined;
+    return report.limits === undefined ? settings[name] : (report.limits[name] ?? unlimited[name]);
+  }
+}
