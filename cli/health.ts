@@ -4,6 +4,13 @@ import { printable } from '../common/printable.js';
 import type { ClusterStatus } from '../index.js';
 import { readinessOf } from '../common/node-checks.js';
 import { LogLogError } from '../proto/errors.js';
+import {
+  availabilityProblems,
+  checkLogs,
+  dataProblems,
+  hiddenNote,
+  noLogs,
+} from './cluster-check.js';
 import type { ClusterOptions, JsonOption } from './command-options.js';
 import {
   clusterOption,
@@ -13,7 +20,7 @@ import {
   timeoutOption,
   withClient,
 } from './command-options.js';
-import { printLines } from './output.js';
+import { printLines, warn } from './output.js';
 
 /** A node that takes longer to answer is not ready. */
 const answerTimeoutMs = 3000;
@@ -31,7 +38,10 @@ interface NodeHealth {
 export function healthCommand(): Command {
   return new Command('health')
     .summary('check whether nodes are ready')
-    .description('Check whether each node is ready for clients. Exits with status 3 if one is not.')
+    .description(
+      'Check whether each node and each named log is ready for clients. Exits with status 3 if one ' +
+        "is not. Archive and retention problems are warnings; 'loglog status' fails for those too.",
+    )
     .addOption(jsonOption())
     .addOption(clusterOption())
     .addOption(logOption())
@@ -44,16 +54,26 @@ export function healthCommand(): Command {
     .action(async (options: HealthOptions) => {
       const timeoutMs = options.timeout ?? answerTimeoutMs;
       const asked = { timeoutMs, ...(options.node !== undefined && { node: options.node }) };
-      const status = await withClient(options, (client) => client.status(asked));
+      const isWhole = options.node === undefined && options.log === undefined;
+      const { status, logs } = await withClient(options, async (client) => {
+        const found = await client.status(asked);
+        return {
+          status: found,
+          logs: isWhole ? await checkLogs(client, found, timeoutMs) : noLogs,
+        };
+      });
       const nodes = status.nodes.map(healthOf);
       const lines = nodes.map(
         ({ id, ready, problems }) =>
           `${id} ${ready ? 'ready' : `not ready: ${printable(problems.join('; '))}`}`,
       );
       await printLines(...(options.json ? nodes.map((node) => JSON.stringify(node)) : lines));
+      for (const problem of [...dataProblems(status, logs), ...hiddenNote(logs)]) warn(problem);
       const unready = nodes.flatMap(({ id, ready }) => (ready ? [] : [id]));
-      if (unready.length === 0) return;
-      throw new LogLogError('UNAVAILABLE', `not ready: ${unready.join(', ')}`);
+      // An unregistered replica serves no clients, and may be a leftover.
+      const faults = availabilityProblems({ ...logs, unregistered: [] });
+      const reason = unready.length > 0 ? unready.join(', ') : faults.join('; ');
+      if (reason !== '') throw new LogLogError('UNAVAILABLE', `not ready: ${reason}`);
     });
 }
 

@@ -1,8 +1,9 @@
 /** Commands of one call: `loglog status`, `end`, `transfer`, `trim`, `cursors` and `upgrade`. */
 import { Command } from 'commander';
 import { printable } from '../common/printable.js';
-import type { Client, ClusterStatus } from '../index.js';
-import { LogLogError } from '../proto/errors.js';
+import type { Client } from '../index.js';
+import type { LogLogError } from '../proto/errors.js';
+import { checkLogs, noLogs } from './cluster-check.js';
 import type { ClusterOptions, JsonOption } from './command-options.js';
 import {
   callTimeoutMs,
@@ -14,7 +15,8 @@ import {
   timeoutOption,
   withClient,
 } from './command-options.js';
-import { colour, formatTable, printLines } from './output.js';
+import { formatTable, printLines } from './output.js';
+import { clusterVersionIn, problemIn, statusJson, statusLines } from './status-report.js';
 
 /** A node that takes longer to answer counts as unreachable. */
 const answerTimeoutMs = 3000;
@@ -26,22 +28,24 @@ const trimTimeoutMs = 30_000;
 const finalizeTimeoutMs = 30_000;
 
 type QuestionOptions = ClusterOptions & JsonOption;
-type MemberStatus = ClusterStatus['nodes'][number];
 
 export function statusCommand(): Command {
   return logQuestion('status', 'show the leader and the state of every node')
     .description(
-      'Show the leader and the state of every node. Exits with status 3 if there is no leader ' +
-        'or a node is unreachable.',
+      'Show the leader and the state of every node, and check the replicas and the archive of every ' +
+        'log. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
     )
     .addOption(timeoutOption('each node', '3s'))
     .addHelpText('after', examples('loglog status', 'loglog status --json | jq .leader'))
     .action(async (options: QuestionOptions) => {
       let problem: LogLogError | undefined;
       await ask(options, async (client) => {
-        const status = await client.status({ timeoutMs: options.timeout ?? answerTimeoutMs });
-        problem = problemIn(status);
-        return { json: statusJson(status), lines: statusLines(status) };
+        const timeoutMs = options.timeout ?? answerTimeoutMs;
+        const status = await client.status({ timeoutMs });
+        const logs =
+          options.log === undefined ? await checkLogs(client, status, timeoutMs) : noLogs;
+        problem = problemIn(status, logs);
+        return { json: statusJson(status, logs), lines: statusLines(status, logs) };
       });
       if (problem !== undefined) throw problem;
     });
@@ -166,126 +170,4 @@ function ask(
     const { json, lines } = await work(client);
     await printLines(...(options.json ? [printable(JSON.stringify(json))] : lines));
   });
-}
-
-/** Why an operator should look at the cluster; undefined if all is well. */
-function problemIn({ leader, nodes }: ClusterStatus): LogLogError | undefined {
-  const silent = nodes.filter(({ reachable }) => !reachable).map(({ id }) => id);
-  if (leader === null) return new LogLogError('NO_LEADER', 'the cluster has no leader');
-  if (silent.length === 0) return undefined;
-  return new LogLogError('UNAVAILABLE', `no response from ${silent.join(', ')}`);
-}
-
-/** Scripts rely on the names. A node that does not answer has null for what is not known. */
-export function statusJson(status: ClusterStatus): object {
-  const { clusterId, leader, term, nodes } = status;
-  const clusterVersion = clusterVersionIn(status);
-  return { clusterId, clusterVersion, leader, term, nodes: nodes.map(memberJson) };
-}
-
-/** As the node says that has heard most; null if none answers. */
-function clusterVersionIn({ nodes }: ClusterStatus): number | null {
-  const versions = nodes.flatMap((node) => (node.reachable ? [node.clusterVersion] : []));
-  return versions.length === 0 ? null : Math.max(...versions);
-}
-
-function memberJson(node: MemberStatus): object {
-  const up = node.reachable ? node : undefined;
-  return {
-    id: node.id,
-    votes: node.votes,
-    address: node.address ?? null,
-    pid: up?.processId ?? null,
-    reachable: node.reachable,
-    role: up?.role ?? null,
-    term: up?.term ?? null,
-    firstOffset: up?.firstOffset ?? null,
-    durableOffset: up?.durableOffset ?? null,
-    commitOffset: up?.commitOffset ?? null,
-    endOffset: up?.endOffset ?? null,
-    dataEnd: up?.dataEnd ?? null,
-    chain: up?.chain ?? null,
-    staged: up?.staged ?? null,
-    residentBytes: up?.residentBytes ?? null,
-    cpuMicros: up?.cpuMicros ?? null,
-    peerBytesSent: up?.peerBytesSent ?? null,
-    version: up?.version ?? null,
-    incarnation: up?.incarnation ?? null,
-    admitted: up?.admitted ?? null,
-    removed: up === undefined ? null : up.removed === true,
-    lineage: up?.lineage ?? null,
-    repairs: up?.repairs ?? null,
-    stalled: up?.stalled ?? null,
-    archive: up?.archive ?? null,
-    error: node.reachable ? null : node.error.message,
-  };
-}
-
-function statusLines(status: ClusterStatus): string[] {
-  const { clusterId, leader, term, nodes } = status;
-  const table = formatTable([
-    [
-      'id',
-      'address',
-      'version',
-      'pid',
-      'role',
-      'term',
-      'first',
-      'durable',
-      'commit',
-      'chain',
-      'staged',
-    ],
-    ...nodes.map(memberCells),
-  ]);
-  return [
-    `cluster ${clusterId}, protocol ${clusterVersionIn(status) ?? 'unknown'}`,
-    `${leader === null ? 'no leader' : `${leader} leads`}, term ${term}`,
-    ...nodes.filter(({ id }) => id === leader).flatMap(archiveLines),
-    '',
-    ...table,
-    ...nodes.flatMap(problemOf).map((problem) => colour(process.stdout, 'red', printable(problem))),
-  ];
-}
-
-function problemOf(node: MemberStatus): string[] {
-  if (!node.reachable) return [`${node.id}: ${node.error.message}`];
-  const { id, stalled, archive } = node;
-  return [
-    ...(stalled === undefined ? [] : [`${id} is read-only: ${stalled}`]),
-    ...(archive?.problem === undefined ? [] : [`${id} cannot archive: ${archive.problem}`]),
-  ];
-}
-
-function archiveLines(leader: MemberStatus): string[] {
-  if (!leader.reachable || leader.archive === undefined) return [];
-  const { url, localOffset, archivedOffset, lagBytes, lagMs = 0 } = leader.archive;
-  const progress =
-    archivedOffset === undefined
-      ? 'starting'
-      : `archived to ${archivedOffset}, lag ${lagBytes} bytes (${Math.ceil(lagMs / 1000)} s)`;
-  return [`archive ${printable(url)}: ${progress}, on disk from ${localOffset}`];
-}
-
-function memberCells(node: MemberStatus): string[] {
-  const address = node.address ?? '-';
-  if (!node.reachable) return [node.id, address, '-', '-', 'unreachable'];
-  const { matchedBatches, inlinedBatches } = node.staged;
-  const received = matchedBatches + inlinedBatches;
-  return [
-    node.id,
-    address,
-    node.version,
-    String(node.processId),
-    node.admitted ? node.role : 'joining',
-    String(node.term),
-    String(node.firstOffset),
-    String(node.durableOffset),
-    String(node.commitOffset),
-    // Nodes with equal chains at equal offsets have equal logs.
-    node.chain.slice(0, 8),
-    // The share of batches that clients uploaded to this node, and the leader did not have to send.
-    received === 0 ? '-' : `${((100 * matchedBatches) / received).toFixed(1)} %`,
-  ];
 }

@@ -4,7 +4,7 @@ groups:
   - name: loglog
     rules:
       - alert: LogLogNoLeader
-        expr: max by (job, log) (loglog_server_has_leader) == 0
+        expr: max by (job, log) (loglog_server_has_leader or loglog_catalogue_has_leader) == 0
         for: 30s
         labels:
           severity: critical

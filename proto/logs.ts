@@ -76,6 +76,8 @@ export interface ListLogsReply {
   readonly logs: readonly LogInfo[];
   readonly nodes: readonly LogHost[];
   readonly unregistered: readonly UnregisteredReplica[];
+  /** The logs that the caller has no permission to see. Absent if there are none. */
+  readonly hiddenCount?: number;
 }
 
 /** Every change is idempotent. */

@@ -1,6 +1,7 @@
 /** Collects the state of all nodes and logs. */
 import type { ClusterStatus } from '../../client/calls.js';
 import type { Client } from '../../client/client.js';
+import { archiveIn, checkArchive } from '../../client/log-checks.js';
 import type { LogInfo } from '../../proto/logs.js';
 import { problemsOf } from './cluster-problems.js';
 import type { ArchiveLag, LogRow, NodeRow, Overview, Retention } from './console-messages.js';
@@ -58,8 +59,11 @@ export class ClusterSurvey {
       ? await this.#client.logs.list({ linearizable: false })
       : { logs: [] };
     const first = defaultLogRow(status, this.#retention);
+    const url = archiveIn(status)?.url;
     const archives =
-      first.archive && (await this.#archives.get(archiveAgeMsMax, () => this.#loadArchives(logs)));
+      url === undefined
+        ? undefined
+        : await this.#archives.get(archiveAgeMsMax, () => this.#loadArchives(logs, url));
     const earlier = this.#earlier;
     this.#earlier = new Map(logs.map((log) => [log.key, commitOffsetOf(log.replicas)]));
     return {
@@ -75,17 +79,15 @@ export class ClusterSurvey {
     };
   }
 
-  async #loadArchives(logs: readonly LogInfo[]): Promise<ReadonlyMap<string, ArchiveLag>> {
-    const archives = new Map<string, ArchiveLag>();
-    await Promise.allSettled(
-      logs.map(async ({ name, key, leader }) => {
-        if (leader === undefined) return;
-        const log = this.#client.log(name);
-        const status = await log.status({ node: leader, signal: AbortSignal.timeout(timeoutMs) });
-        archives.set(key, archiveLag(status) ?? {});
-      }),
-    );
-    return archives;
+  async #loadArchives(
+    logs: readonly LogInfo[],
+    url: string,
+  ): Promise<ReadonlyMap<string, ArchiveLag>> {
+    const checks = logs.map(async (log) => {
+      const { archive, problem } = await checkArchive(this.#client, log, url, timeoutMs);
+      return [log.key, { lagMs: archive?.lagMs, problem }] as const;
+    });
+    return new Map(await Promise.all(checks));
   }
 }
 
@@ -107,9 +109,8 @@ function nodeRow(node: ClusterStatus['nodes'][number], leader: string | undefine
   };
 }
 
-function archiveLag({ nodes, leader }: ClusterStatus): ArchiveLag | undefined {
-  const reachable = nodes.filter((node) => node.reachable);
-  const archive = (reachable.find(({ id }) => id === leader) ?? reachable[0])?.archive;
+function archiveLag(status: ClusterStatus): ArchiveLag | undefined {
+  const archive = archiveIn(status);
   return archive && { lagMs: archive.lagMs, problem: archive.problem };
 }
 
@@ -130,6 +131,7 @@ function defaultLogRow(status: ClusterStatus, retention: Retention): LogRow {
       lagBytes: node.reachable ? Math.max(0, commitOffset - node.durableOffset) : undefined,
     })),
     retention,
+    retentionProblem: reachable.find((node) => node.retentionProblem)?.retentionProblem,
     archive: archiveLag(status),
   };
 }

@@ -111,7 +111,15 @@ const logRules: readonly Rule<LogRow>[] = [
     severity: 'warning',
     title: 'Archiving fails',
     ...archiveAdvice,
+    remedy: 'Correct the cause; the backlog is then uploaded.',
     applies: ({ archive }) => archive?.problem,
+  },
+  {
+    severity: 'warning',
+    title: 'Retention settings differ',
+    remedy: 'Only the limits that a majority of the voters has are enforced.',
+    runbook: 'docs/operations/retention.md#automatic-retention',
+    applies: ({ retentionProblem }) => retentionProblem,
   },
   {
     severity: 'critical',

@@ -102,6 +102,7 @@ export interface LogRow {
   readonly bytes: number;
   readonly replicas: readonly ReplicaRow[];
   readonly retention: Retention;
+  readonly retentionProblem?: string | undefined;
   readonly archive?: ArchiveLag | undefined;
 }
 

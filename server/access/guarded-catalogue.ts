@@ -11,7 +11,14 @@ export function guardCatalogue(service: CatalogueService, visitor: Visitor): Cat
     const { rules } = visitor.demand('listLogs', loglogMethods.listLogs.right);
     const { logs, nodes, unregistered } = await service.listLogs(request, signal);
     const isVisible = ({ name }: { readonly name: string }): boolean => seesLog(rules, name);
-    return { logs: logs.filter(isVisible), nodes, unregistered: unregistered.filter(isVisible) };
+    const visible = logs.filter(isVisible);
+    const hiddenCount = logs.length - visible.length;
+    return {
+      logs: visible,
+      nodes,
+      unregistered: unregistered.filter(isVisible),
+      ...(hiddenCount > 0 && { hiddenCount }),
+    };
   };
   /** A key never changes its name, and an adopted replica replaces only the log of its own name. */
   const nameIn = async ({ change }: ChangeLogsRequest, signal: AbortSignal): Promise<string> => {

@@ -16,7 +16,7 @@ import { noMetrics } from '../../common/metrics.js';
 import type { Check, KnownStatus } from '../../common/node-checks.js';
 import { isPassed, readinessOf } from '../../common/node-checks.js';
 import { asLogLogError } from '../../proto/errors.js';
-import type { CatalogueService } from '../../proto/logs.js';
+import type { CatalogueService, LogInfo } from '../../proto/logs.js';
 import type { LogLogService } from '../../proto/service.js';
 import type { ConsoleHandler } from './console-routes.js';
 import { isConsoleRequest, routeUpgrades } from './console-routes.js';
@@ -122,6 +122,15 @@ class HttpObserver implements Observer {
     this.metrics.gauge({ name: 'replica_is_running', help, label: 'log' }, () =>
       runningReplicas(service, this.#options.nodeId),
     );
+    this.metrics.gauge(
+      {
+        name: 'catalogue_has_leader',
+        help: '1 if a reachable node leads the log. It covers logs that have no running replica.',
+        label: 'log',
+      },
+      async () =>
+        new Map((await knownLogs(service)).map(({ name, leader }) => [name, leader ? 1 : 0])),
+    );
   }
 
   mount(console: ConsoleHandler): void {
@@ -209,15 +218,20 @@ class HttpObserver implements Observer {
   }
 }
 
-/** A replica that is not running exports no other series. Empty while the node stops. */
+/** Empty while the node stops. */
+async function knownLogs(service: ObservedService): Promise<readonly LogInfo[]> {
+  const { signal } = new AbortController();
+  const reply = await service.listLogs({ linearizable: false }, signal).catch(() => undefined);
+  return reply?.logs ?? [];
+}
+
+/** A replica that is not running exports no other series. */
 async function runningReplicas(
   service: ObservedService,
   nodeId: string,
 ): Promise<Map<string, number>> {
-  const { signal } = new AbortController();
-  const reply = await service.listLogs({ linearizable: false }, signal).catch(() => undefined);
   const running = new Map<string, number>();
-  for (const { name, replicas } of reply?.logs ?? []) {
+  for (const { name, replicas } of await knownLogs(service)) {
     const own = replicas.find(({ node }) => node === nodeId);
     if (own !== undefined) running.set(name, Number(own.running));
   }

@@ -1,0 +1,55 @@
+/** Checks every log in the catalogue, for `loglog status`, `loglog health` and the console. */
+import { namedLogArchive } from '../common/parse/archive-url.js';
+import { asLogLogError } from '../proto/errors.js';
+import type { LogInfo } from '../proto/logs.js';
+import type { ArchiveStatus } from '../proto/service.js';
+import type { ClusterStatus } from './calls.js';
+import type { Client } from './client.js';
+
+export interface ArchiveCheck {
+  /** As reported by the leader of the log. */
+  readonly archive?: ArchiveStatus | undefined;
+  /** Why the archive of the log is failing, or could not be checked. */
+  readonly problem?: string | undefined;
+}
+
+/** Without a leader, the status of any node, which has no progress. */
+export function archiveIn({ nodes, leader }: ClusterStatus): ArchiveStatus | undefined {
+  const reachable = nodes.filter((node) => node.reachable);
+  const ordered = [...reachable.filter(({ id }) => id === leader), ...reachable];
+  return ordered.find(({ archive }) => archive !== undefined)?.archive;
+}
+
+/** Asks the leader of a named log. `clusterUrl` is the archive of the default log. Never rejects. */
+export async function checkArchive(
+  client: Client,
+  { name, leader }: LogInfo,
+  clusterUrl: string | undefined,
+  timeoutMs: number,
+): Promise<ArchiveCheck> {
+  const unchecked = (reason: string): ArchiveCheck =>
+    clusterUrl === undefined ? {} : { problem: `the archive was not checked: ${reason}` };
+  if (leader === undefined) return unchecked('the log has no leader');
+  try {
+    const signal = AbortSignal.timeout(2 * timeoutMs);
+    const { nodes } = await client.log(name).status({ node: leader, timeoutMs, signal });
+    const node = nodes.find(({ id }) => id === leader);
+    if (node?.reachable !== true) return unchecked(node?.error.message ?? 'no response');
+    const { archive } = node;
+    const expected = clusterUrl && namedLogArchive(clusterUrl, name);
+    return { archive, problem: archive?.problem ?? mismatch(archive, expected, leader) };
+  } catch (error) {
+    return unchecked(asLogLogError(error).message);
+  }
+}
+
+/** A leader of 0.2.0 follows its own option, and any other needs a moment to follow the cluster. */
+function mismatch(
+  archive: ArchiveStatus | undefined,
+  expected: string | undefined,
+  leader: string,
+): string | undefined {
+  if (archive?.url === expected) return undefined;
+  if (archive === undefined) return `the log has no archive; set archive (--archive) on ${leader}`;
+  return `the log is still archived at ${archive.url}; keep that location`;
+}
