@@ -1,37 +1,13 @@
 /** The package's entry: the client, the node to embed, and what they have in common. */
-import { EventEmitter } from 'node:events';
-import type { Client } from './client/client.js';
-import { internal } from './client/internal.js';
-import { PortChannel } from './client/port-channel.js';
-import { remoteService } from './client/remote-service.js';
-import { createTracedClient } from './client/traced-client.js';
-import type { Transport } from './client/transport.js';
-import { grpcTransportAs, withLocalNode } from './client/transport.js';
-import { systemClock, systemRandom } from './common/system.js';
-import { loadTracing } from './common/tracing.js';
-import { LogLogError } from './proto/errors.js';
-import type { NodeApi } from './proto/methods.js';
-import type { RelayHost } from './proto/relay.js';
-import type { LeaderChange, NodeStatus } from './proto/service.js';
-import { withProtocolVersion } from './proto/service.js';
-import type {
-  DeprecatedNodeOptions,
-  Monitoring,
-  NodeEvent,
-  NodeOptions,
-  VerifyReport,
-} from './server/index.js';
-import {
-  consoleHost,
-  currentOptions,
-  isolatedLogger,
-  NodeThread,
-  ServerNode,
-  systemDisk,
-  verifyDirectory as verify,
-} from './server/index.js';
+import type { VerifyReport } from './server/index.js';
+import { systemDisk, verifyDirectory as verify } from './server/index.js';
 
 export * from './client/index.js';
+export type { NodeEvents } from './embed/embedded-node.js';
+export { Node } from './embed/embedded-node.js';
+export type { OpenOptions } from './embed/open-settings.js';
+export type { LogLog } from './embed/open.js';
+export { open } from './embed/open.js';
 export type { KeyValues, Value } from './machine/key-value-store.js';
 export type { Divergence } from './machine/comparison.js';
 export type {
@@ -40,7 +16,7 @@ export type {
   Migration,
   VersionedCommand,
 } from './machine/machine-options.js';
-export type { MachineEvents } from './machine/machine.js';
+export type { MachineEvents, MachineLog } from './machine/machine.js';
 export { Machine } from './machine/machine.js';
 export { sqliteStore } from './machine/sqlite-store.js';
 export type { SqliteDatabase } from './machine/sqlite-store.js';
@@ -48,242 +24,28 @@ export type { StateMetadata, StateStore } from './machine/state-store.js';
 export type { NodeOptions, VerifyReport } from './server/index.js';
 export type { StateChange, WatchOptions } from './machine/watches.js';
 export type {
+  StreamAppended,
   StreamAppendOptions,
   StreamChunk,
   StreamConsumer,
+  StreamContent,
+  StreamCreated,
   StreamCreateOptions,
   StreamForkOptions,
   StreamInfo,
   StreamListOptions,
   StreamPipeOptions,
+  StreamPosition,
   StreamReadOptions,
   StreamState,
 } from './streams/api/call-arguments.js';
+export type { StreamSource } from './streams/api/pipe-source.js';
+export type { RequestHandler } from './streams/http/http.js';
 export type { Permission, StreamAccess } from './streams/http/http-context.js';
 export type { ListedStream } from './streams/service/lookup-operations.js';
 export type { Reducer } from './streams/service/reducer.js';
 export type { HandlerOptions, StreamsOptions } from './streams/streams.js';
 export { Streams } from './streams/streams.js';
-
-/** What runs in this thread or another. */
-type RunningNode = Pick<
-  ServerNode,
-  'id' | 'clusterId' | 'address' | 'peerAddress' | 'httpAddress' | 'failed' | 'stop'
->;
-
-/** What a node emits, with the arguments of the listeners. */
-export interface NodeEvents {
-  /** Another node leads, or none: then `leader` is absent. */
-  leader: [change: LeaderChange];
-  /** The node cannot write at the moment: its disk is full. */
-  degraded: [reason: string];
-  recovered: [];
-}
-
-/**
- * A node of a cluster, or a cluster of one, inside this process. It emits `NodeEvents`.
- *
- * ```js
- * import { Node } from '@loglog/loglog';
- *
- * const node = await Node.start({ id: 'n1', clusterName: 'example', directory: './data' });
- * const client = node.client();
- * await client.append('hello');
- * await client.close();
- * await node.stop();
- * ```
- */
-export class Node extends EventEmitter<NodeEvents> {
-  /** The option `logger`. Machines and streams on this node use it by default. */
-  readonly logger: NodeOptions['logger'];
-  readonly [internal]: RelayHost;
-  readonly #server: RunningNode;
-  readonly #service: NodeApi;
-  /** To them, a client of this node shows its certificate. */
-  readonly #others: Transport;
-  /** Holds the connections of the clients that `log` returns. */
-  #sharedClient: Client | undefined;
-
-  private constructor(
-    server: RunningNode,
-    service: NodeApi,
-    relays: RelayHost,
-    { tls, logger }: NodeOptions,
-  ) {
-    super();
-    this.logger = logger && isolatedLogger(logger);
-    this.#others = grpcTransportAs(tls === undefined ? {} : { tls });
-    this[internal] = relays;
-    this.#server = server;
-    this.#service = service;
-  }
-
-  /**
-   * Opens the data directory, joins the cluster, and listens. Rejects with a LogLogError that says what
-   * is wrong; nothing stays open then. The first start of several nodes resolves when all of them have
-   * been started.
-   *
-   * ```js
-   * import { Node } from '@loglog/loglog';
-   *
-   * const node = await Node.start({
-   *   id: 'n1',
-   *   clusterName: 'example',
-   *   directory: './data',
-   *   listen: '127.0.0.1:0', // other processes can connect, too
-   * });
-   * console.log(`clients connect to ${node.address}`);
-   * await node.stop();
-   * ```
-   */
-  static async start(given: NodeOptions | DeprecatedNodeOptions): Promise<Node> {
-    const options = await currentOptions(given);
-    await loadTracing();
-    let node: Node | undefined;
-    // Nobody listens before the node has been returned.
-    const onEvent = (event: NodeEvent) => {
-      if (node !== undefined) node.#tell(event);
-    };
-    if (options?.thread === false) {
-      const server = await ServerNode.start(options, onEvent);
-      node = new Node(server, server.service, server.service.relays, options);
-    } else {
-      const thread = await NodeThread.start(options, onEvent);
-      const channel = new PortChannel(thread.port);
-      const gone = new LogLogError('SHUTTING_DOWN', 'the node has stopped');
-      void thread.ended.then(() => channel.abandon(gone));
-      node = new Node(thread, remoteService(channel), thread.relays, options);
-    }
-    return node;
-  }
-
-  /** Internal. Undefined if the node has its own thread. */
-  get [consoleHost](): Monitoring | undefined {
-    return this.#server instanceof ServerNode ? this.#server.monitoring : undefined;
-  }
-
-  get id(): string {
-    return this.#server.id;
-  }
-
-  get clusterId(): string {
-    return this.#server.clusterId;
-  }
-
-  /**
-   * Where clients reach this node; `local:ID` if only clients in this process can.
-   */
-  get address(): string {
-    return this.#server.address;
-  }
-
-  /** Where the other nodes reach it; undefined in a cluster of one. */
-  get peerAddress(): string | undefined {
-    return this.#server.peerAddress;
-  }
-
-  /** Where it answers `/metrics`, `/livez` and `/readyz`; undefined without the option `http`. */
-  get httpAddress(): string | undefined {
-    return this.#server.httpAddress;
-  }
-
-  /**
-   * Resolves with the reason if the node stops by itself: a failing disk, for example.
-   */
-  get failed(): Promise<LogLogError> {
-    return this.#server.failed;
-  }
-
-  /**
-   * A client that calls this node directly and reaches the others over gRPC.
-   *
-   * ```js
-   * import { Node } from '@loglog/loglog';
-   *
-   * const node = await Node.start({ id: 'n1', clusterName: 'example', directory: './data' });
-   * const client = node.client();
-   * await client.append('hello');
-   * await client.close();
-   * await node.stop();
-   * ```
-   */
-  client(): Client {
-    const { address } = this.#server;
-    return createTracedClient({
-      transport: withLocalNode(address, this.#service, this.#others),
-      seeds: [address],
-      clock: systemClock,
-      random: systemRandom,
-      clusterId: this.clusterId,
-      localNode: this.id,
-    });
-  }
-
-  /**
-   * The client of a named log, as from `client.log`. It reads from this node while the node has a replica,
-   * and is closed when the node stops.
-   *
-   * ```js
-   * import { Node } from '@loglog/loglog';
-   *
-   * const node = await Node.start({ id: 'n1', clusterName: 'example', directory: './data' });
-   * const client = node.client();
-   * await client.logs.create('orders');
-   * await client.close();
-   * await node.log('orders').append('order 17');
-   * await node.stop();
-   * ```
-   */
-  log(name: string): Client {
-    this.#sharedClient ??= this.client();
-    return this.#sharedClient.log(name);
-  }
-
-  /**
-   * The state of this node, without asking any other.
-   *
-   * ```js
-   * import { Node } from '@loglog/loglog';
-   *
-   * const node = await Node.start({ id: 'n1', clusterName: 'example', directory: './data' });
-   * const { role, commitOffset } = await node.status();
-   * console.log(`${role}, committed up to offset ${commitOffset}`);
-   * await node.stop();
-   * ```
-   */
-  status(): Promise<NodeStatus> {
-    return this.#service.status({}, new AbortController().signal).then(withProtocolVersion);
-  }
-
-  /**
-   * Hands leadership over, syncs the log and closes everything. A second call does nothing more.
-   *
-   * ```js
-   * import { Node } from '@loglog/loglog';
-   *
-   * const node = await Node.start({ id: 'n1', clusterName: 'example', directory: './data' });
-   * process.once('SIGTERM', () => void node.stop());
-   * await node.stop();
-   * ```
-   */
-  async stop(): Promise<void> {
-    try {
-      if (this.#sharedClient !== undefined) await this.#sharedClient.close();
-    } finally {
-      await this.#server.stop();
-    }
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.stop();
-  }
-
-  #tell(event: NodeEvent): void {
-    if (event.type === 'leader') this.emit('leader', event.change);
-    else if (event.type === 'degraded') this.emit('degraded', event.reason);
-    else this.emit('recovered');
-  }
-}
 
 /**
  * Checks a data directory: every segment, every checksum and the chain. It writes nothing. Rejects with

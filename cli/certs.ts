@@ -9,7 +9,7 @@ import { checkName } from '../server/index.js';
 import type { CertificateAuthority, CertifiedKey } from './certificate-authority.js';
 import { examples, parseLimit } from './command-options.js';
 import { printLines } from './output.js';
-import { parsePath } from './paths.js';
+import { parsePath } from '../common/paths.js';
 
 const authorityName = 'ca';
 const daysDefault = 1825;

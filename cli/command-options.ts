@@ -1,8 +1,13 @@
 /** What commands share: their options, and a client for the time of one command. */
 import { Option } from 'commander';
-import { invalidAddress, splitAddress, splitList } from '../common/parse/address.js';
-import { lacksUnit, parseDurationMs } from '../common/parse/duration.js';
-import { parseSizeBytes } from '../common/parse/size.js';
+import { lacksUnit } from '../common/parse/duration.js';
+import {
+  parseAddresses,
+  parseAge,
+  parseBytes,
+  parseBytesOrZero,
+  parseDuration,
+} from '../common/parse/setting-values.js';
 import { parseTimeOrAge } from '../common/parse/time.js';
 import type { Client } from '../index.js';
 import { connect } from '../client/connect.js';
@@ -11,6 +16,8 @@ import { checkLogName } from '../proto/logs.js';
 import type { IdentityOptions } from './identity-options.js';
 import { identityOf } from './identity-options.js';
 import { RefusalWatch } from './refusal.js';
+
+export * from '../common/parse/setting-values.js';
 
 /** The nodes of `loglog dev`. All three, so that commands work while one of them is down. */
 export const defaultCluster = ['127.0.0.1:7600', '127.0.0.1:7610', '127.0.0.1:7620'];
@@ -194,37 +201,6 @@ export async function orDeadline<T>(
   return Promise.race([promise, late]).finally(() => clearTimeout(timer));
 }
 
-export function parseAddresses(text: string): string[] {
-  const addresses = splitList(text).map(parseAddress);
-  if (addresses.length > 0) return addresses;
-  throw invalid('the address list is empty: use host:port,host:port,...');
-}
-
-export function parseAddress(text: string): string {
-  const address = text.trim();
-  if (splitAddress(address) !== undefined) return address;
-  throw invalid(invalidAddress(address));
-}
-
-/** A port without a host listens on the loopback interface. */
-export function parseListenAddress(text: string): string {
-  return parseAddress(/^\d+$/.test(text.trim()) ? `127.0.0.1:${text.trim()}` : text);
-}
-
-/** `n1=host:port,n2=host:port` */
-export function parsePeers(text: string): Record<string, string> {
-  const peers = new Map<string, string>();
-  const malformed = `invalid node list '${text}': use id=host:port,id=host:port,...`;
-  for (const part of splitList(text)) {
-    const [id = '', address, ...rest] = part.split('=').map((each) => each.trim());
-    if (id === '' || address === undefined || rest.length > 0) throw invalid(malformed);
-    if (peers.has(id)) throw invalid(`node ${id} is listed twice in '${text}'`);
-    peers.set(id, parseAddress(address));
-  }
-  if (peers.size === 0) throw invalid(malformed);
-  return Object.fromEntries(peers);
-}
-
 export function parseLogName(text: string): string {
   checkLogName(text);
   return text;
@@ -252,33 +228,12 @@ export function parseSeconds(text: string): number {
   throw invalid(`seconds must be a number above 0 and at most ${secondsMax}, got '${text}'`);
 }
 
-/** A timer delay in milliseconds. */
-export function parseDuration(text: string): number {
-  const milliseconds = parseDurationOrZero(text);
-  if (milliseconds > 0) return milliseconds;
-  throw invalid(`invalid duration '${text}': the minimum is 1ms`);
-}
-
-export function parseDurationOrZero(text: string): number {
-  const milliseconds = parseDurationMs(text);
-  // The longest delay that setTimeout supports.
-  if (milliseconds !== undefined && milliseconds < 2 ** 31) return milliseconds;
-  throw invalid(`invalid duration '${text}': use 500ms, 5s or 1h30m, at most 24 days`);
-}
-
 /** A bare number means seconds, but `retain-age: 90` is usually meant as days. */
 export function missingUnitWarning(option: Option, text: string): string | undefined {
   if (!option.flags.endsWith('<duration>') || !lacksUnit(text) || Number(text) === 0)
     return undefined;
   const count = text.trim();
   return `${option.name()} has no unit and is read as ${count} seconds; add one, as in ${count}ms, ${count}s or ${count}d`;
-}
-
-/** Milliseconds, without the upper limit of a timer. */
-export function parseAge(text: string): number {
-  const milliseconds = parseDurationMs(text) ?? 0;
-  if (milliseconds > 0) return milliseconds;
-  throw invalid(`invalid age '${text}': use a positive duration such as 90s, 15m, 12h, 30d or 2w`);
 }
 
 export function parseTime(text: string): Date {
@@ -288,18 +243,6 @@ export function parseTime(text: string): Date {
     `invalid time '${text}': use an age (10m), a valid ISO 8601 date (2026-01-31, ` +
       '2026-01-31T12:00+01:00) or a Unix time',
   );
-}
-
-export function parseBytes(text: string): number {
-  const bytes = parseBytesOrZero(text);
-  if (bytes > 0) return bytes;
-  throw invalid(`invalid size '${text}': the minimum is 1 byte`);
-}
-
-export function parseBytesOrZero(text: string): number {
-  const bytes = parseSizeBytes(text);
-  if (bytes !== undefined) return bytes;
-  throw invalid(`invalid size '${text}': use 65536, 64KiB or 1.5GB`);
 }
 
 export function parseOffset(text: string): number {

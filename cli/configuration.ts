@@ -11,7 +11,7 @@ import { LogLogError } from '../proto/errors.js';
 import { missingUnitWarning } from './command-options.js';
 import type { Setting } from './configuration-file.js';
 import { readConfigurationFile } from './configuration-file.js';
-import { parsePath } from './paths.js';
+import { parsePath } from '../common/paths.js';
 import { clientSettings, unknownVariables, variableName } from './variables.js';
 
 /** Options of a command by the names that a call has for them; one that is an object has options inside. */

@@ -33,7 +33,7 @@ import {
 } from './local-cluster.js';
 import { exitCodes, Output, warn } from './output.js';
 import { loadIdentity, membersMax, openStreamsDoor, systemDisk } from '../server/index.js';
-import { parsePath } from './paths.js';
+import { parsePath } from '../common/paths.js';
 import { serveDevConsole } from './serve-console.js';
 import type { ServedStreams, StreamsFlags } from './serve-streams.js';
 import { hotBytesOption, longPollOption, serveStreams, streamsPort } from './serve-streams.js';

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { Option } from 'commander';
 import type { ClientIdentity } from '../client/transport.js';
-import { parsePath } from './paths.js';
+import { parsePath } from '../common/paths.js';
 import { variableName } from './variables.js';
 
 export interface IdentityOptions {

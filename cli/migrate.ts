@@ -9,7 +9,7 @@ import { migrateDirectory, systemDisk } from '../server/index.js';
 import type { JsonOption } from './command-options.js';
 import { examples, jsonOption } from './command-options.js';
 import { printLines } from './output.js';
-import { parsePath } from './paths.js';
+import { parsePath } from '../common/paths.js';
 
 interface MigrateCommandOptions extends JsonOption {
   readonly data: string;

@@ -18,7 +18,7 @@ import { examples, jsonOption, logOption, withinDeadline } from './command-optio
 import type { LogSelection } from './log-selection.js';
 import { adoptionAdvice, allOption, LogFailures } from './log-selection.js';
 import { describeError, printLines, warn } from './output.js';
-import { parsePath } from './paths.js';
+import { parsePath } from '../common/paths.js';
 
 const archiveTimeoutMs = 30_000;
 

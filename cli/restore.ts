@@ -22,8 +22,8 @@ import { examples, jsonOption, logOption, parseOffset } from './command-options.
 import type { LogSelection } from './log-selection.js';
 import { adoptionAdvice, allOption, LogFailures, warnOfOmitted } from './log-selection.js';
 import { printLines, warn, withProgress } from './output.js';
-import { parsePath } from './paths.js';
 import { sourceEnvironment } from './stored-logs.js';
+import { parsePath } from '../common/paths.js';
 
 interface RestoreCommandOptions extends JsonOption, LogSelection {
   readonly data: string;

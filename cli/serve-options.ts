@@ -17,7 +17,7 @@ import {
   timeoutOption,
 } from './command-options.js';
 import type { NamedOptions } from './configuration.js';
-import { parsePath } from './paths.js';
+import { parsePath } from '../common/paths.js';
 import type { ConsoleFlags } from './serve-console.js';
 import { consoleOptions } from './serve-console.js';
 import type { StreamsFlags } from './serve-streams.js';

@@ -1,11 +1,9 @@
 /** The LOGLOG_* environment variables: their names, and warnings about misspelled ones. */
 import { Command, CommanderError } from 'commander';
 import { parseProviderVariable } from '../common/parse/provider-variables.js';
+import { kubernetesVariable } from '../common/variable-names.js';
 
 const prefix = 'LOGLOG_';
-
-/** Kubernetes injects these into every pod for each service whose name starts with `loglog`. */
-const kubernetesVariable = /_(SERVICE_(HOST|PORT(_\w+)?)|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)$/;
 
 /** Flags of client commands that can be set through a variable. */
 export const clientSettings = [

@@ -1,4 +1,5 @@
 /** Checks of what callers pass in, before anything is sent. */
+import { types } from 'node:util';
 import { shown } from '../common/option-types.js';
 import { invalidAddress, splitAddress, splitList } from '../common/parse/address.js';
 import { LogLogError } from '../proto/errors.js';
@@ -21,7 +22,7 @@ export function toEntries(data: Bytes | readonly Bytes[]): Uint8Array[] {
 
 export function toBytes(data: Bytes): Uint8Array {
   if (typeof data === 'string') return Buffer.from(data);
-  if (data instanceof Uint8Array) return data;
+  if (types.isUint8Array(data)) return data;
   const message = `data must be a string or a Uint8Array, got ${typeof data}; encode it first`;
   throw new LogLogError('INVALID_ARGUMENT', message);
 }

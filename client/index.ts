@@ -12,6 +12,7 @@ export type {
   NodeStatus,
   Page,
 } from '../proto/service.js';
+export type { CallOptions } from './call-scope.js';
 export type { ClusterStatus, ReachableNode, UnreachableNode } from './calls.js';
 export type { Client } from './client.js';
 export type { ConnectOptions } from './connect.js';

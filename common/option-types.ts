@@ -1,4 +1,5 @@
 /** Checks options when they are passed in: JavaScript has no compiler to find a typing error. */
+import { types } from 'node:util';
 import type { ErrorCode } from '../proto/errors.js';
 import { LogLogError } from '../proto/errors.js';
 import { printable } from './printable.js';
@@ -33,7 +34,7 @@ export const optionTypes = {
   object: { what: 'an object', accepts: (value) => typeof value === 'object' && value !== null },
   bytes: {
     what: 'a string or a Uint8Array',
-    accepts: (value): boolean => typeof value === 'string' || value instanceof Uint8Array,
+    accepts: (value): boolean => typeof value === 'string' || types.isUint8Array(value),
   },
   token: {
     what: 'a string or a function',

@@ -1,9 +1,15 @@
 /** The real clock and random source. Only the files that put the program together import this. */
 import { randomBytes } from 'node:crypto';
+import { performance } from 'node:perf_hooks';
+import timers from 'node:timers';
 import type { Clock, RandomSource } from './clock.js';
 
+// Taken now, because the fake timers of an application's tests would otherwise stop the client.
+const { setTimeout, clearTimeout, setImmediate } = timers;
+const { now } = Date;
+
 export const systemClock: Clock = {
-  wallMs: () => Date.now(),
+  wallMs: () => now(),
   monotonicMs: () => performance.now(),
   after(delayMs, run) {
     const timer = setTimeout(run, delayMs);

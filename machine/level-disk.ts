@@ -133,7 +133,8 @@ export class LevelDisk implements StateDisk {
 async function openDatabase(directory: string): Promise<Database> {
   const { ClassicLevel: Level } = await import('classic-level').catch((cause: unknown) => {
     const message =
-      'the option directory requires the package classic-level; install it, or omit directory to keep the state in memory';
+      'a store on disk requires the package classic-level; install it, and exclude it from bundling ' +
+      "(in Next.js, set serverExternalPackages: ['@loglog/loglog'])";
     throw new LogLogError('CONFIG_INVALID', message, { cause });
   });
   const database: Database = new Level(directory, {

@@ -46,6 +46,8 @@ interface Stop {
 }
 
 const submitTimeoutMsDefault = 30_000;
+/** Without a quorum, an unfinished snapshot or digest must not delay closing. */
+const closeTimeoutMs = 500;
 const snapshotBytesDefault = 64 * 2 ** 20;
 const compareIntervalMsDefault = 60_000;
 const snapshotTimeoutMsDefault = 600_000;
@@ -346,7 +348,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#barrier.fail(closed);
     this.#snapshots.close();
     await this.#following;
-    if (this.#client !== this.#log) await this.#client.close();
+    if (this.#client !== this.#log) await this.#client.close({ timeoutMs: closeTimeoutMs });
     await this.#store.close();
   }
 

@@ -22,7 +22,7 @@ export async function findLibrary(): Promise<SqliteConstructor> {
   // Neither has to be there, so the compiler must not look for them.
   const [builtIn, installed] = ['node:sqlite', 'better-sqlite3'];
   const library = await import(builtIn)
-    .catch(() => import(installed))
+    .catch(() => import(/* turbopackOptional: true */ installed))
     .catch((cause: unknown) => {
       const message = 'sqliteStore needs Node.js 22.13 or later, or the package better-sqlite3';
       throw new LogLogError('CONFIG_INVALID', message, { cause });

@@ -1,4 +1,5 @@
 /** The canonical form of keys and values, which is the same in memory, on disk and in a snapshot. */
+import { types } from 'node:util';
 import { shown } from '../common/option-types.js';
 import { LogLogError } from '../proto/errors.js';
 import type { StoredValue } from './state-disk.js';
@@ -25,7 +26,7 @@ export function checkedKey(key: unknown): string {
 
 /** JSON as text, bytes as they are. */
 export function storedOf(key: string, value: Value): StoredValue {
-  if (value instanceof Uint8Array) return Buffer.from(value);
+  if (types.isUint8Array(value)) return Buffer.from(value);
   const text = JSON.stringify(value) as string | undefined;
   if (text !== undefined) return text;
   throw new LogLogError('INVALID_ARGUMENT', `value of ${shown(key)} is neither JSON nor bytes`);

@@ -8,6 +8,7 @@ import zlib from 'node:zlib';
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const sources = [
   'index.ts',
+  'embed',
   'common',
   'proto',
   'server',

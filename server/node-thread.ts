@@ -1,11 +1,14 @@
 /** A node in a thread of its own: an application that computes does not keep it from answering. */
 import { existsSync } from 'node:fs';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { WorkerOptions } from 'node:worker_threads';
 import { MessageChannel, Worker } from 'node:worker_threads';
 import type { Logger } from '../common/logger.js';
 import { quiet } from '../common/logger.js';
 import { LogLogError } from '../proto/errors.js';
 import type { FromNode, Port, ToNode } from '../proto/port.js';
+import { codeOf } from './disk/system-errors.js';
 import { isolated, isolatedLogger } from './node/application-callbacks.js';
 import type { OnNodeEvent } from './group/node-event.js';
 import type { NodeOptions } from './settings/options.js';
@@ -14,15 +17,24 @@ import { PortRelays } from './node/relay-port.js';
 import type { FromThread, NodeFacts, ThreadData } from './node/thread-messages.js';
 import { decodeError, stopRequest } from './node/thread-messages.js';
 
-/** The program of the thread, next to this file. A bundler does not see that it is needed. */
-function findProgram(): URL {
+/** The program of the thread is next to this file. A bundler does not see that it is needed. */
+function startWorker(options: WorkerOptions): Worker {
   // In a CommonJS bundle `import.meta` is empty.
-  const program = new URL('thread-main.js', import.meta.url ?? pathToFileURL(__filename));
-  if (existsSync(program)) return program;
+  const here = import.meta.url === undefined ? __filename : fileURLToPath(import.meta.url);
+  const program = join(dirname(here), 'thread-main.js');
+  let cause: unknown;
+  try {
+    if (existsSync(program)) return new Worker(program, options);
+  } catch (error) {
+    // Turbopack replaces the constructor with a lookup in its bundle.
+    if (codeOf(error) !== 'MODULE_NOT_FOUND') throw error;
+    cause = error;
+  }
   const message =
-    `the worker thread's entry point is missing: ${fileURLToPath(program)}; ` +
-    'bundle @loglog/loglog/thread-main into this file, or start the node with thread: false';
-  throw new LogLogError('CONFIG_INVALID', message);
+    `the worker thread's entry point is missing: ${program}; ` +
+    'bundle @loglog/loglog/thread-main into this file, or start the node with thread: false; ' +
+    "in Next.js, set serverExternalPackages: ['@loglog/loglog']";
+  throw new LogLogError('CONFIG_INVALID', message, { cause });
 }
 
 export class NodeThread {
@@ -48,7 +60,7 @@ export class NodeThread {
     const { port1, port2 } = new MessageChannel();
     const relayed = new MessageChannel();
     const workerData: ThreadData<unknown> = { options, port: port2, relayPort: relayed.port2 };
-    const worker = new Worker(findProgram(), {
+    const worker = startWorker({
       name: `loglog ${options.id}`,
       workerData,
       transferList: [port2, relayed.port2],

@@ -2,12 +2,15 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CallOptions } from '../client/call-scope.js';
-import { internal } from '../client/internal.js';
+import { internal, streamsDirectory } from '../client/internal.js';
 import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
 import { LevelDisk } from '../machine/level-disk.js';
+import type { OpeningLimits } from '../machine/machine-options.js';
+import { opening } from '../machine/machine-options.js';
 import type { MachineLog } from '../machine/machine.js';
+import { asLogLogError } from '../proto/errors.js';
 import type {
   StreamAppended,
   StreamAppendOptions,
@@ -37,7 +40,7 @@ import { checkOrigins } from './http/origins.js';
 import { RequestBodies } from './http/request-bodies.js';
 import type { ListedStream } from './service/lookup-operations.js';
 import { openGateway } from './service/open-gateway.js';
-import type { ReducersByPrefix } from './service/reducer.js';
+import type { Reducer } from './service/reducer.js';
 import { checkedReducers } from './service/reducer.js';
 import { StreamService } from './service/stream-service.js';
 import { createShards, deleteUnusedShard, enableShardTiering } from './shards/create-shards.js';
@@ -47,9 +50,13 @@ import { StreamBackend } from './shards/stream-backend.js';
 import type { Route } from './stream-command.js';
 import { enableTiering } from './tiering/enable.js';
 
-export interface StreamsOptions {
-  /** Where this node keeps the streams. Without it, they are in memory, and a restart reads the log again. */
-  readonly directory?: string;
+/** `States` has the type of each reducer's state, by prefix. */
+export interface StreamsOptions<States = Record<string, unknown>> {
+  /**
+   * Where this process keeps the streams; with a node, `streams` in its data directory by default. With a client and by
+   * default, or with null, they are in memory, and a restart reads the log again.
+   */
+  readonly directory?: string | null;
   /** False keeps no stream data in this process, and forwards everything to the nodes that serve streams. */
   readonly replica?: boolean;
   /** Authorizes every HTTP request, whether or not the stream exists. Without it, everything is allowed. */
@@ -64,15 +71,18 @@ export interface StreamsOptions {
   /** With tiering, stream data beyond this size leaves the store; 128 MiB by default. */
   readonly hotBytes?: number;
   /** Reducers for JSON streams, by path prefix; the longest prefix applies. See `state`. */
-  readonly reducers?: ReducersByPrefix;
+  readonly reducers?: { readonly [Prefix in keyof States]: Reducer<States[Prefix]> | null };
   /** As for `Machine.open`. */
   readonly acceptLineage?: number;
-  /** Logger for failed requests and for the state machine behind the streams. */
+  /** Logger for failed requests and for the state machine behind the streams; by default that of the node. */
   readonly logger?: Logger;
 }
 
-const streamsOptionTypes: OptionTypes<StreamsOptions> = {
-  directory: optionTypes.text,
+export const streamsOptionTypes: OptionTypes<StreamsOptions> = {
+  directory: {
+    what: 'a string or null',
+    accepts: (value) => value === null || typeof value === 'string',
+  },
   replica: optionTypes.flag,
   authorize: optionTypes.callback,
   longPollMs: optionTypes.milliseconds,
@@ -82,6 +92,13 @@ const streamsOptionTypes: OptionTypes<StreamsOptions> = {
   reducers: optionTypes.object,
   logger: optionTypes.object,
 };
+
+/** A missing addon, a second `Streams` on the node, or a directory that the application uses for another machine. */
+const unusableStore: ReadonlySet<string> = new Set([
+  'CONFIG_INVALID',
+  'DIRECTORY_IN_USE',
+  'WRONG_CLUSTER',
+]);
 
 const longPollMsDefault = 20_000;
 const hotBytesDefault = 128 * 2 ** 20;
@@ -129,12 +146,25 @@ const handlerOptionTypes: OptionTypes<HandlerOptions> = {
  * Examples of methods without imports continue with these `streams` and a JSON stream `orders`.
  */
 export class Streams {
-  /** For `loglog logs delete` and `loglog logs adopt`. */
+  /** For `loglog logs delete`, `loglog logs adopt` and `open`. */
   readonly [internal] = {
     deleteUnusedShard: (name: string, limits: CallOptions = {}): Promise<void> =>
       deleteUnusedShard(this.#backend.client, this.#service.perform, name, limits),
     restoreRoutes: (): Promise<Route[]> =>
       restoreRoutes(this.#backend.client, this.#service.perform),
+    endLiveReaders: (): void => this.#service.followers.close(),
+    drain: (timeoutMs: number): Promise<void> => this.#service.drain(timeoutMs),
+    /** Replaces the callbacks that are given, after a hot reload. */
+    reconfigure: async ({
+      authorize,
+      reducers,
+    }: Pick<StreamsOptions, 'authorize' | 'reducers'>): Promise<void> => {
+      if (authorize !== undefined) this.#http.authorize = authorize;
+      if (reducers === undefined) return;
+      await this.#service.reductions.replace(checkedReducers(reducers)).catch((error: unknown) => {
+        throw callError(error);
+      });
+    },
   };
   readonly #backend: StreamBackend;
   readonly #service: StreamService;
@@ -156,14 +186,40 @@ export class Streams {
    * await client.close();
    * ```
    */
-  static async open(log: MachineLog, options: StreamsOptions = {}): Promise<Streams> {
+  static async open<States = Record<string, unknown>>(
+    log: MachineLog,
+    given: StreamsOptions<States> = {},
+  ): Promise<Streams> {
+    const options = given as StreamsOptions;
     checkOptions('Streams.open', options, streamsOptionTypes);
-    const { directory, authorize = () => true, longPollMs = longPollMsDefault, logger } = options;
+    if (options.directory !== undefined || !(streamsDirectory in log))
+      return Streams.#open(log, options);
+    const directory = String(log[streamsDirectory]);
+    try {
+      return await Streams.#open(log, { ...options, directory });
+    } catch (error) {
+      // Programs that never asked for a directory keep working. The log has all of the data.
+      const { code, message: reason } = asLogLogError(error);
+      if (!unusableStore.has(code)) throw error;
+      const streams = await Streams.#open(log, options);
+      streams.#http.logger?.warn(
+        { code, reason },
+        'cannot keep streams on disk; keeping them in memory',
+      );
+      return streams;
+    }
+  }
+
+  static async #open(log: MachineLog, options: StreamsOptions & OpeningLimits): Promise<Streams> {
+    const { authorize = () => true, longPollMs = longPollMsDefault } = options;
+    const { logger = 'client' in log ? log.logger : undefined, [opening]: limits } = options;
+    const directory = options.directory ?? undefined;
     const { catchUpBytesMax = catchUpBytesMaxDefault, hotBytes = hotBytesDefault } = options;
     const reducers = checkedReducers(options.reducers ?? {});
     const settings = { hotBytes, logger };
     const machine = {
       acceptLineage: options.acceptLineage,
+      ...(limits !== undefined && { [opening]: limits }),
       ...(directory !== undefined && { directory }),
       ...(logger !== undefined && { logger }),
     };

@@ -75,7 +75,11 @@ async function withShortPath<T>(directory: string, use: (short: string) => Promi
   if (Buffer.byteLength(path) <= directoryBytesMax) return use(path);
   if (process.platform === 'linux') {
     const handle = await open(path, 'r');
-    return use(`/proc/self/fd/${handle.fd}`).finally(() => handle.close());
+    try {
+      return await use(`/proc/self/fd/${handle.fd}`);
+    } finally {
+      await handle.close();
+    }
   }
   const temporary = await mkdtemp('/tmp/loglog-');
   try {

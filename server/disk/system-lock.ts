@@ -167,11 +167,23 @@ function isAt(path: string, descriptor: number): boolean {
   return named?.ino === fstatSync(descriptor, { bigint: true }).ino;
 }
 
-/** Not imported, because a bundler cannot include native code. In a CommonJS bundle `import.meta` is empty. */
+/** Defined only inside a webpack bundle. */
+declare const __webpack_require__: unknown;
+
+/** Not imported, because a bundler cannot include native code. */
 function loadTryLock(): TryLock | undefined {
   try {
-    const require = createRequire(import.meta.url ?? __filename);
-    return (require('fs-native-extensions') as { tryLock: TryLock }).tryLock;
+    // webpack drops the next block, in which it would fail on the binary. In a CommonJS bundle `import.meta` is empty.
+    if (typeof __webpack_require__ !== 'function' && import.meta.url !== undefined) {
+      // File tracers, such as that of Next.js, recognize only this form, and miss the package's own search for its binary.
+      const require = createRequire(import.meta.url);
+      require.resolve(
+        `fs-native-extensions/prebuilds/${process.platform}-${process.arch}/fs-native-extensions.node`,
+      );
+      return (require('fs-native-extensions') as { tryLock: TryLock }).tryLock;
+    }
+    const load = createRequire(import.meta.url ?? __filename);
+    return (load('fs-native-extensions') as { tryLock: TryLock }).tryLock;
   } catch {
     return undefined;
   }

@@ -69,7 +69,8 @@ export async function rejoin({
 export function warnOfStrangers({ peers, logger }: LogSettings, { ids }: Members): void {
   const strangers = [...peers.keys()].filter((id) => !ids.includes(id));
   if (strangers.length === 0) return;
-  const message = '--peers lists nodes that are not members; add them with loglog members add';
+  const message =
+    '--peers lists nodes that are not members; add them with loglog members add, or call node.grow()';
   logger.warn({ strangers, members: ids }, message);
 }
 

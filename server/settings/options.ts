@@ -84,7 +84,7 @@ export interface NodeOptions extends SecurityOptions {
   readonly archiveRetainAgeMs?: number;
 }
 
-const nodeOptionTypes: OptionTypes<NodeOptions> = {
+export const nodeOptionTypes: OptionTypes<NodeOptions> = {
   id: optionTypes.text,
   clusterName: optionTypes.text,
   directory: optionTypes.text,

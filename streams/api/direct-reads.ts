@@ -1,5 +1,5 @@
 /** The direct calls that return an async iterable. */
-import { Scope, untilAborted } from '../../client/call-scope.js';
+import { reasonOf, Scope, untilAborted } from '../../client/call-scope.js';
 import { checkOptions } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import { asArray } from '../json-messages.js';
@@ -42,7 +42,7 @@ export async function* read<Message>(
       const page: StreamPage | undefined = await (follow
         ? nextLive(service, follower)
         : follower.next(isUpToDate ? 'last' : 'now'));
-      if (page === undefined) throw scope.reason;
+      if (page === undefined) break;
       if (page.bytes.length > 0) yield chunkOf(page);
       const { stream, position } = page;
       if (follow ? stream.isClosed && position === stream.tail : position >= start.stream.tail)
@@ -50,6 +50,7 @@ export async function* read<Message>(
       isUpToDate = page.isUpToDate;
       if (!isUpToDate) await service.nextTurn();
     }
+    throw reasonOf(scope.signal);
   } catch (error) {
     // A timeout must not make a partial read look complete.
     if (error === scope.reason && (follow || scope.reason?.code !== 'DEADLINE')) return;

@@ -38,7 +38,7 @@ export function openSource(source: StreamSource): OpenSource {
   return {
     async next() {
       const step = await iterator.next();
-      return step.done ? step : { value: await step.value };
+      return step.done ? step : { value: await Promise.resolve(step.value) };
     },
     close() {
       // `return` waits for a pending `next`, which only `destroy` interrupts.

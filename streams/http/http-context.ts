@@ -28,7 +28,8 @@ export interface HttpContext {
   readonly bodies: RequestBodies;
   readonly longPollMs: number;
   readonly catchUpBytesMax: number;
-  readonly authorize: (access: StreamAccess) => Permission | Promise<Permission>;
+  /** A hot reload replaces it. */
+  authorize: (access: StreamAccess) => Permission | Promise<Permission>;
   readonly logger: Logger | undefined;
 }
 

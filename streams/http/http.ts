@@ -12,7 +12,7 @@ import type { AllowedOrigins } from './origins.js';
 import { allowedMethods, applyCors, preflight, requestOrigin } from './origins.js';
 import { appendCommand, createCommand, pathBelow } from './request-headers.js';
 import type { Answer, Responder } from './responses.js';
-import { answerOf, send } from './responses.js';
+import { answerOf, closeConnection, send } from './responses.js';
 import { reconnectLater } from './sse.js';
 import { list } from './stream-list.js';
 import type { ReadRequest } from './stream-reads.js';
@@ -84,6 +84,8 @@ async function respond(given: StreamRequest): Promise<void> {
     const reply = replyToError(context, error);
     const isTemporary = reply.status === 429 || reply.status === 503;
     answer = isTemporary && isSseReconnect(request) ? reconnectLater : answerOf(reply);
+    if (reply.code === 'CLOSED')
+      answer = { ...answer, headers: { ...answer.headers, ...closeConnection(request) } };
   }
   if (answer !== undefined && !response.headersSent) return send(response, answer);
 }

@@ -38,6 +38,19 @@ export function withVary(response: Responder, names: string): string {
   return earlier === undefined ? names : `${String(earlier)}, ${names}`;
 }
 
+/**
+ * For responses that a shutdown may end. `server.close()` of node:http waits for a connection that becomes idle later,
+ * and a reconnecting reader would keep using it.
+ */
+export function closeConnection(request: IncomingMessage): Headers {
+  // HTTP/2 forbids the header. A Request does not tell its version, but HTTP/2 without TLS is rare.
+  const isHttp1 =
+    request.httpVersionMajor === 1 ||
+    (!request.httpVersionMajor &&
+      ('connection' in request.headers || !('encrypted' in request.socket)));
+  return isHttp1 ? { connection: 'close' } : {};
+}
+
 export function writeHead(
   response: Responder,
   status: number,

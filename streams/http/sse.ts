@@ -12,7 +12,7 @@ import { dataFields } from './data-events.js';
 import type { HttpContext, StreamAccess } from './http-context.js';
 import { demand } from './http-context.js';
 import type { Answer, Headers, Responder } from './responses.js';
-import { nextCursor, writeHead } from './responses.js';
+import { closeConnection, nextCursor, writeHead } from './responses.js';
 
 /** An event is longer only if a single append is. A slow reader keeps one in memory. */
 const eventBytesMax = 64 * 2 ** 10;
@@ -73,18 +73,16 @@ export class SseReader {
     // The client may have left during `authorize`, and then no `close` event follows.
     if (this.#response.destroyed || this.#response.req.socket.destroyed) return;
     const { clock, followers } = this.#context.service;
-    this.#follower = followers.open(this.#access.path, place, eventBytesMax, () => this.#end());
+    this.#follower = followers.open(this.#access.path, place, eventBytesMax, () =>
+      this.#disconnect(),
+    );
     const isBinary = !isText(place.stream) && !isJson(place.stream.contentType);
     writeHead(this.#response, 200, {
       ...sseHeaders,
+      ...closeConnection(this.#response.req),
       ...(isBinary && { 'stream-sse-data-encoding': 'base64' }),
     });
-    const lifetime = clock.after(connectionMsMax, () => {
-      // Otherwise what a client does not take would stay in memory.
-      if (!this.#isFull) return this.#end();
-      this.#stop();
-      this.#response.destroy();
-    });
+    const lifetime = clock.after(connectionMsMax, () => this.#disconnect());
     this.#response.once('close', () => {
       this.#stop();
       lifetime.cancel();
@@ -149,6 +147,13 @@ export class SseReader {
       // A live read ends when its permission is revoked.
       demand(this.#context, this.#access).catch(() => this.#end());
     });
+  }
+
+  #disconnect(): void {
+    // Otherwise what a client does not take would stay in memory.
+    if (!this.#isFull) return this.#end();
+    this.#stop();
+    this.#response.destroy();
   }
 
   #end(): void {

@@ -42,8 +42,11 @@ interface Progress extends SavedState {
 export class Reductions {
   readonly #perform: Perform;
   readonly #clock: Clock;
-  readonly #reducers: ReadonlyMap<string, Reducer | null>;
-  readonly #prefixes: readonly string[];
+  #reducers: ReadonlyMap<string, Reducer | null>;
+  /** Counts changes of the reducers' code, and is part of every cache key. */
+  #revision = 0;
+  /** The definitions whose prefixes are recorded in the log. */
+  #bound: string | undefined;
   /** The last state of each stream: its padded position, its JSON, a line feed and its exact form, if any. */
   readonly #cache = new ValueCache(cacheBytesMax, () => false);
 
@@ -51,7 +54,20 @@ export class Reductions {
     this.#perform = perform;
     this.#clock = clock;
     this.#reducers = reducers;
-    this.#prefixes = [...reducers.keys()].filter((prefix) => reducers.get(prefix) !== null);
+  }
+
+  get #prefixes(): string[] {
+    return [...this.#reducers.keys()].filter((prefix) => this.#reducers.get(prefix) !== null);
+  }
+
+  /** For a hot reload. Cached states are kept if the definitions read the same. */
+  async replace(reducers: ReadonlyMap<string, Reducer | null>): Promise<void> {
+    const source = sourceOf(reducers);
+    if (source !== sourceOf(this.#reducers)) this.#revision += 1;
+    this.#reducers = reducers;
+    if (source === this.#bound) return;
+    await this.bind();
+    this.#bound = source;
   }
 
   /** Records the prefixes in the log, so that gateways without these reducers do not trim their input. */
@@ -135,7 +151,7 @@ export class Reductions {
 
   async #reduce(reduction: Reduction, to: number): Promise<SavedState> {
     const { path, reducer, stream, lineage } = reduction;
-    const key = `${lineage} ${stream.id} ${path}`;
+    const key = `${this.#revision} ${reducer.version} ${lineage} ${stream.id} ${path}`;
     const cached = this.#cached(key);
     const isUsable =
       cached !== undefined && cached.position >= stream.start && cached.position <= to;
@@ -181,6 +197,12 @@ function startOf({ path, prefix, reducer, stream, saved }: Reduction): Progress 
     position: saved.position,
     ...guarded(path, () => saveState(synchronous(migrate()))),
   };
+}
+
+function sourceOf(reducers: ReadonlyMap<string, Reducer | null>): string {
+  return JSON.stringify([...reducers], (_, value: unknown) =>
+    typeof value === 'function' ? String(value) : value,
+  );
 }
 
 function longestPrefix(prefixes: readonly string[], path: string): string | undefined {

@@ -8,8 +8,11 @@ import { Rejected } from '../rejected.js';
 import type { AppendCommand } from '../stream-command.js';
 import { Followers } from './followers.js';
 import type { Perform } from './operations.js';
+import { isWrite } from './operations.js';
 import type { Reducer } from './reducer.js';
 import { Reductions } from './reductions.js';
+
+const drainPollMs = 5;
 
 export class StreamService {
   readonly perform: Perform;
@@ -18,13 +21,20 @@ export class StreamService {
   readonly followers: Followers;
   readonly reductions: Reductions;
   readonly #scope: Scope;
+  #writes = 0;
 
   constructor(
     perform: Perform,
     { clock, random }: Pick<StreamService, 'clock' | 'random'>,
     reducers: ReadonlyMap<string, Reducer | null> = new Map(),
   ) {
-    this.perform = perform;
+    this.perform = (name, request, signal) => {
+      const result = perform(name, request, signal);
+      if (!isWrite(name)) return result;
+      this.#writes += 1;
+      result.then(this.#onWritten, this.#onWritten);
+      return result;
+    };
     this.clock = clock;
     this.random = random;
     this.followers = new Followers(perform, clock);
@@ -35,6 +45,16 @@ export class StreamService {
   /** Aborted when the streams are closed. */
   get closing(): AbortSignal {
     return this.#scope.signal;
+  }
+
+  readonly #onWritten = (): void => void (this.#writes -= 1);
+
+  /** Ends live readers, and waits for the writes in progress, whose outcome would otherwise be unknown. */
+  async drain(timeoutMs: number): Promise<void> {
+    this.followers.close();
+    const endMs = this.clock.monotonicMs() + timeoutMs;
+    while (this.#writes > 0 && this.clock.monotonicMs() < endMs)
+      await new Promise<void>((resolve) => this.clock.after(drainPollMs, resolve));
   }
 
   /** Ends live readers and pipes. */

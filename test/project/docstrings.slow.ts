@@ -15,6 +15,8 @@ import { docstringExamples, runSnippet } from './snippets.js';
 
 const files = [
   'index.ts',
+  'embed/embedded-node.ts',
+  'embed/open.ts',
   'client/connect.ts',
   'client/client.ts',
   'client/logs.ts',

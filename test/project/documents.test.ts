@@ -180,6 +180,8 @@ t.test('every logged warning and error is documented', async (t) => {
     forwarding.toSorted(),
     [
       'cli/serve.ts', // configuration warnings
+      'embed/running-instance.ts', // configuration warnings
+      'embed/running-instance.ts', // logger wrapper
       'server/group/group.ts', // malformed peer messages
       'server/group/opening.ts', // malformed peer messages
       'server/node-thread.ts', // messages from the worker thread

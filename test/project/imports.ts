@@ -18,6 +18,7 @@ export const sourceFolders = [
   'client',
   'machine',
   'streams',
+  'embed',
   'testing',
   'console/backend',
   'cli',

@@ -44,7 +44,8 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^streams\//, /^(proto|common\/stream-names|machine|streams\/[^/]+$)/],
   [/^cli\//, /^(cli\/|console\/|client\/|proto\/|common\/|server\/index\.ts$|index\.ts$)/],
   [/^console\//, /^((proto|common|client|streams|console\/backend)\/|server\/index\.ts$)/],
-  [/^index\.ts$/, /^(proto|common|server|client|machine|streams)\//],
+  [/^embed\//, /^((proto|common|client|machine|streams|embed)\/|server\/index\.ts$)/],
+  [/^index\.ts$/, /^(proto|common|server|client|machine|streams|embed)\//],
 ];
 /** The words that all of the server shares: types, and the number of the first incarnation. */
 const sharedTypes = 'server/raft/types.ts';

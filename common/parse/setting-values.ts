@@ -1,0 +1,73 @@
+/** The values of flags and environment variables. These functions throw CONFIG_INVALID. */
+import { LogLogError } from '../../proto/errors.js';
+import { invalidAddress, splitAddress, splitList } from './address.js';
+import { parseDurationMs } from './duration.js';
+import { parseSizeBytes } from './size.js';
+
+export function parseAddresses(text: string): string[] {
+  const addresses = splitList(text).map(parseAddress);
+  if (addresses.length > 0) return addresses;
+  throw invalid('the address list is empty: use host:port,host:port,...');
+}
+
+export function parseAddress(text: string): string {
+  const address = text.trim();
+  if (splitAddress(address) !== undefined) return address;
+  throw invalid(invalidAddress(address));
+}
+
+/** A port without a host listens on the loopback interface. */
+export function parseListenAddress(text: string): string {
+  return parseAddress(/^\d+$/.test(text.trim()) ? `127.0.0.1:${text.trim()}` : text);
+}
+
+/** `n1=host:port,n2=host:port` */
+export function parsePeers(text: string): Record<string, string> {
+  const peers = new Map<string, string>();
+  const malformed = `invalid node list '${text}': use id=host:port,id=host:port,...`;
+  for (const part of splitList(text)) {
+    const [id = '', address, ...rest] = part.split('=').map((each) => each.trim());
+    if (id === '' || address === undefined || rest.length > 0) throw invalid(malformed);
+    if (peers.has(id)) throw invalid(`node ${id} is listed twice in '${text}'`);
+    peers.set(id, parseAddress(address));
+  }
+  if (peers.size === 0) throw invalid(malformed);
+  return Object.fromEntries(peers);
+}
+
+/** A timer delay in milliseconds. */
+export function parseDuration(text: string): number {
+  const milliseconds = parseDurationOrZero(text);
+  if (milliseconds > 0) return milliseconds;
+  throw invalid(`invalid duration '${text}': the minimum is 1ms`);
+}
+
+export function parseDurationOrZero(text: string): number {
+  const milliseconds = parseDurationMs(text);
+  // The longest delay that setTimeout supports.
+  if (milliseconds !== undefined && milliseconds < 2 ** 31) return milliseconds;
+  throw invalid(`invalid duration '${text}': use 500ms, 5s or 1h30m, at most 24 days`);
+}
+
+/** Milliseconds, without the upper limit of a timer. */
+export function parseAge(text: string): number {
+  const milliseconds = parseDurationMs(text) ?? 0;
+  if (milliseconds > 0) return milliseconds;
+  throw invalid(`invalid age '${text}': use a positive duration such as 90s, 15m, 12h, 30d or 2w`);
+}
+
+export function parseBytes(text: string): number {
+  const bytes = parseBytesOrZero(text);
+  if (bytes > 0) return bytes;
+  throw invalid(`invalid size '${text}': the minimum is 1 byte`);
+}
+
+export function parseBytesOrZero(text: string): number {
+  const bytes = parseSizeBytes(text);
+  if (bytes !== undefined) return bytes;
+  throw invalid(`invalid size '${text}': use 65536, 64KiB or 1.5GB`);
+}
+
+function invalid(message: string): LogLogError {
+  return new LogLogError('CONFIG_INVALID', message);
+}

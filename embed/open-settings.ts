@@ -1,0 +1,189 @@
+/** What `open` starts: its options, overridden by the LOGLOG_* variables of `loglog serve` and the client commands. */
+import { resolve } from 'node:path';
+import type { ConnectOptions } from '../client/connect.js';
+import { checkOptions, optionTypes } from '../common/option-types.js';
+import type { OptionTypes } from '../common/option-types.js';
+import { parseBoolean } from '../common/parse/boolean.js';
+import { lacksUnit } from '../common/parse/duration.js';
+import * as values from '../common/parse/setting-values.js';
+import { parsePath } from '../common/paths.js';
+import { kubernetesVariable } from '../common/variable-names.js';
+import { LogLogError } from '../proto/errors.js';
+import type { NodeOptions } from '../server/index.js';
+import { nodeOptionTypes, parseArchiveOption } from '../server/index.js';
+import type { StreamsOptions } from '../streams/streams.js';
+import { streamsOptionTypes } from '../streams/streams.js';
+
+export interface OpenOptions<States = Record<string, unknown>>
+  extends
+    Partial<Omit<NodeOptions, 'tls'>>,
+    Omit<StreamsOptions<States>, 'directory' | 'replica'>,
+    Pick<ConnectOptions, 'tls' | 'token'> {
+  /** Client addresses of a running cluster. The process then runs no node, and needs no disk. */
+  readonly cluster?: string | readonly string[] | undefined;
+  /** For tests: a new node in a temporary directory, which `close` deletes. Variables and signals are ignored. */
+  readonly temporary?: boolean;
+  /** False leaves SIGTERM and SIGINT to the application, which then calls `close`. */
+  readonly handleSignals?: boolean;
+}
+
+const { directory: _directory, replica: _replica, ...gatewayTypes } = streamsOptionTypes;
+
+const openOptionTypes: OptionTypes<OpenOptions> = {
+  ...nodeOptionTypes,
+  ...gatewayTypes,
+  token: optionTypes.token,
+  cluster: {
+    what: 'host:port, or an array of such addresses',
+    accepts: (value) => typeof value === 'string' || Array.isArray(value),
+  },
+  temporary: optionTypes.flag,
+  handleSignals: optionTypes.flag,
+};
+
+const trimmed = (text: string): string => text.trim();
+
+function parseFlag(text: string): boolean {
+  const isOn = parseBoolean(text);
+  if (isOn === undefined) throw invalid(`use true or false, not '${text}'`);
+  return isOn;
+}
+
+type Variable = readonly [
+  option: keyof OpenOptions | `tls.${string}`,
+  parse: (text: string) => unknown,
+];
+
+/** A test compares this table with the flags of `serve`. */
+const variables: Readonly<Record<string, Variable>> = {
+  LOGLOG_ID: ['id', trimmed],
+  LOGLOG_CLUSTER_NAME: ['clusterName', trimmed],
+  LOGLOG_DATA: ['directory', parsePath],
+  LOGLOG_LISTEN: ['listen', values.parseListenAddress],
+  LOGLOG_PEERS: ['peers', values.parsePeers],
+  LOGLOG_JOIN: ['join', values.parseAddresses],
+  LOGLOG_PEER_LISTEN: ['peerListen', values.parseListenAddress],
+  LOGLOG_ADVERTISE: ['advertise', values.parseAddress],
+  LOGLOG_HTTP: ['http', values.parseListenAddress],
+  LOGLOG_TLS_CERT: ['tls.cert', parsePath],
+  LOGLOG_TLS_KEY: ['tls.key', parsePath],
+  LOGLOG_TLS_CA: ['tls.ca', parsePath],
+  LOGLOG_ACCESS: ['access', parsePath],
+  LOGLOG_INSECURE: ['insecure', parseFlag],
+  LOGLOG_RETAIN_BYTES: ['retainBytes', values.parseBytes],
+  LOGLOG_RETAIN_AGE: ['retainAgeMs', values.parseAge],
+  LOGLOG_RETAIN_FREE: ['retainFreeBytes', values.parseBytesOrZero],
+  LOGLOG_ARCHIVE: ['archive', (text) => parseArchiveOption(text.trim())],
+  LOGLOG_ARCHIVE_INTERVAL: ['archiveIntervalMs', values.parseDuration],
+  LOGLOG_ARCHIVE_RETAIN_AGE: ['archiveRetainAgeMs', values.parseAge],
+  LOGLOG_SEGMENT_BYTES: ['segmentBytesMax', values.parseBytes],
+  LOGLOG_ELECTION_TIMEOUT: ['electionTimeoutMs', values.parseDurationOrZero],
+  LOGLOG_RECENT_BYTES: ['recentBytesMax', values.parseBytes],
+  LOGLOG_STAGING_BYTES: ['stagingBytesMax', values.parseBytes],
+  LOGLOG_STAGING_CLIENT_BYTES: ['stagingClientBytesMax', values.parseBytes],
+  LOGLOG_STAGED_AGE: ['stagedAgeMsMax', values.parseDurationOrZero],
+  LOGLOG_REFERENCE_WAIT: ['referenceWaitMs', values.parseDurationOrZero],
+  LOGLOG_PEER_INFLIGHT_BYTES: ['peerInflightBytesMax', values.parseBytes],
+  LOGLOG_CHECKPOINT_BYTES: ['checkpointBytesMax', values.parseBytes],
+  LOGLOG_SCRUB_RATE: ['scrubBytesPerSecondMax', values.parseBytes],
+  LOGLOG_SCRUB_INTERVAL: ['scrubIntervalMs', values.parseDurationOrZero],
+  LOGLOG_STREAMS_HOT_BYTES: ['hotBytes', values.parseBytes],
+  LOGLOG_LONG_POLL: ['longPollMs', values.parseDuration],
+  LOGLOG_CLUSTER: ['cluster', values.parseAddresses],
+  LOGLOG_TOKEN: ['token', trimmed],
+  LOGLOG_TLS_SERVER_NAME: ['tls.serverName', trimmed],
+};
+
+/** With any of these, LOGLOG_CLUSTER is meant for the command line in the node's container. */
+const nodeVariables = ['LOGLOG_ID', 'LOGLOG_LISTEN', 'LOGLOG_PEERS', 'LOGLOG_JOIN'];
+
+export type Backend =
+  | { readonly node: NodeOptions }
+  | { readonly cluster: string | readonly string[]; readonly identity: ConnectOptions };
+
+export interface OpenSettings {
+  readonly backend: Backend;
+  readonly streams: StreamsOptions;
+  /** Settings that are valid but probably unintended. */
+  readonly warnings: readonly string[];
+}
+
+/** Throws CONFIG_INVALID. */
+export function settingsOf(
+  given: OpenOptions,
+  environment: NodeJS.ProcessEnv,
+  workingDirectory: string,
+): OpenSettings {
+  checkOptions('open', given, openOptionTypes, [], 'CONFIG_INVALID');
+  if (given.temporary && (given.directory ?? given.cluster) !== undefined)
+    throw invalid('temporary cannot be combined with directory or cluster');
+  // As for `serve`, an empty variable is unset.
+  const set = Object.entries(given.temporary ? {} : environment).flatMap(([name, text = '']) =>
+    name.startsWith('LOGLOG_') && text.trim() !== '' ? [[name, text] as const] : [],
+  );
+  const warnings: string[] = [];
+  const options = set.reduce((so, [name, text]) => withVariable(so, name, text, warnings), given);
+  const isNode = given.cluster === undefined && set.some(([name]) => nodeVariables.includes(name));
+  const streams = picked(options, gatewayTypes);
+  if (options.cluster !== undefined && !isNode) {
+    const identity = picked(options, { tls: true, token: true });
+    return { backend: { cluster: options.cluster, identity }, streams, warnings };
+  }
+  const { id = 'n1', clusterName = 'loglog', directory = 'loglog-data' } = options;
+  if (directory === '') throw invalid('directory is empty; omit it, or give a path');
+  const { serverName: _, ...tls } = options.tls ?? {};
+  const node = {
+    ...picked(options, nodeOptionTypes),
+    id,
+    clusterName,
+    directory: resolve(projectDirectory(workingDirectory), directory),
+    tls: Object.keys(tls).length === 0 ? undefined : tls,
+  };
+  // Node.start checks that `tls` is complete.
+  return { backend: { node: node as NodeOptions }, streams, warnings };
+}
+
+function withVariable(
+  options: OpenOptions,
+  name: string,
+  text: string,
+  warnings: string[],
+): OpenOptions {
+  // Ignoring the file could start a cluster of one in place of the configured node.
+  if (name === 'LOGLOG_CONFIG')
+    throw invalid('open does not read LOGLOG_CONFIG; set its keys as LOGLOG_* variables');
+  const variable = variables[name];
+  if (variable === undefined) {
+    if (!kubernetesVariable.test(name))
+      warnings.push(`open ignores the environment variable ${name}`);
+    return options;
+  }
+  const [option, parse] = variable;
+  if (/Ms(Max)?$/.test(option) && lacksUnit(text) && Number(text) > 0)
+    warnings.push(`${name} has no unit and is read as ${text.trim()} seconds`);
+  try {
+    const value = parse(text);
+    return option.startsWith('tls.')
+      ? { ...options, tls: { ...options.tls, [option.slice('tls.'.length)]: value } }
+      : { ...options, [option]: value };
+  } catch (error) {
+    throw invalid(`${name}: ${(error as Error).message}`);
+  }
+}
+
+/** A standalone Next.js server changes into its build directory, which the next build deletes. */
+function projectDirectory(workingDirectory: string): string {
+  return workingDirectory.replace(/(?<=[/\\])\.next[/\\]standalone([/\\].*)?$/, '');
+}
+
+function picked<Name extends keyof OpenOptions>(
+  options: OpenOptions,
+  names: Readonly<Record<Name, unknown>>,
+): Pick<OpenOptions, Name> {
+  const entries = Object.entries(options).filter(([name]) => name in names);
+  return Object.fromEntries(entries) as Pick<OpenOptions, Name>;
+}
+
+function invalid(message: string): LogLogError {
+  return new LogLogError('CONFIG_INVALID', message);
+}

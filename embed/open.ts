@@ -1,0 +1,123 @@
+/** One call that gives an application a node or client, and its streams. */
+import type { Client } from '../client/client.js';
+import { internal } from '../client/internal.js';
+import type { Streams } from '../streams/streams.js';
+import type { Node } from './embedded-node.js';
+import type { OpenOptions, OpenSettings } from './open-settings.js';
+import { settingsOf } from './open-settings.js';
+import { RunningInstance } from './running-instance.js';
+import { ShutdownSignals } from './shutdown-signals.js';
+
+/** What `open` resolves with. */
+export interface LogLog extends AsyncDisposable {
+  readonly streams: Streams;
+  /** For the log itself, named logs and state machines. */
+  readonly client: Client;
+  /** Undefined if this process is a client of a cluster. */
+  readonly node: Node | undefined;
+  /** Ends live readers, lets writes in progress finish, saves the streams and stops the node. */
+  close(this: void): Promise<void>;
+}
+
+interface Shared {
+  readonly instance: LogLog;
+  /** Applies the options of a later call of `open`. */
+  update(options: OpenOptions): Promise<void>;
+  /** Set once `close` has been called. */
+  closed?: Promise<unknown>;
+}
+
+interface Registry {
+  /** By data directory or cluster addresses. */
+  readonly instances: Map<string, Promise<Shared>>;
+  readonly signals: ShutdownSignals;
+}
+
+/** On the global object, because a hot reload may evaluate this module again. */
+const registry = ((globalThis as Record<symbol, Registry | undefined>)[
+  Symbol.for('@loglog/loglog instances')
+] ??= { instances: new Map(), signals: new ShutdownSignals() });
+
+/**
+ * Starts a node with streams on disk, or connects to a cluster. The LOGLOG_* variables override the options. Calls with
+ * the same directory share one instance, also across hot reloads. SIGTERM and SIGINT close it.
+ *
+ * ```js
+ * import { open } from '@loglog/loglog';
+ *
+ * const { streams, close } = await open({ directory: './app-data' });
+ * await streams.create('greetings', { contentType: 'text/plain' });
+ * await streams.append('greetings', 'hello');
+ * await close();
+ * ```
+ */
+export async function open<States = Record<string, unknown>>(
+  given: OpenOptions<States> = {},
+): Promise<LogLog> {
+  const options = given as OpenOptions;
+  const settings = settingsOf(options, process.env, process.cwd());
+  if (options.temporary) return (await start(settings, options, () => {})).instance;
+  const { backend } = settings;
+  // Clients are shared only if their credentials are the same, too.
+  const key = 'node' in backend ? backend.node.directory : signatureOf(backend);
+  for (;;) {
+    const existing = registry.instances.get(key);
+    if (existing === undefined) break;
+    const shared = await existing;
+    if (registry.signals.isStopping) return shared.instance;
+    if (shared.closed === undefined) {
+      await shared.update(options);
+      return shared.instance;
+    }
+    await shared.closed;
+  }
+  const forget = (): void => void (registry.signals.isStopping || registry.instances.delete(key));
+  const starting = start(settings, options, forget);
+  registry.instances.set(key, starting);
+  starting.catch(forget);
+  return (await starting).instance;
+}
+
+async function start(
+  settings: OpenSettings,
+  options: OpenOptions,
+  onClosed: () => void,
+): Promise<Shared> {
+  const { temporary = false, handleSignals = !temporary } = options;
+  const running = await RunningInstance.start(settings, temporary);
+  const { node, client, streams, logger } = running;
+  const close = (): Promise<void> => {
+    const closing = running.close();
+    shared.closed ??= Promise.allSettled([closing]).then(() => {
+      unlisten?.();
+      onClosed();
+    });
+    return shared.closed.then(() => closing);
+  };
+  const { endLiveReaders, reconfigure } = streams[internal];
+  const unlisten = handleSignals ? registry.signals.add({ endLiveReaders, close }) : undefined;
+  const shared: Shared = {
+    instance: { streams, client, node, close, [Symbol.asyncDispose]: close },
+    async update(later) {
+      const changed = changedOptions(options, later);
+      if (changed.length > 0)
+        logger.warn({ changed }, 'open was called again with other options; restart to apply them');
+      await reconfigure(later);
+    },
+  };
+  return shared;
+}
+
+/** A call may omit options, as in a second module that only names the directory. */
+function changedOptions(first: OpenOptions, later: OpenOptions): string[] {
+  const comparable = Object.keys(later).filter(
+    (name) => !['authorize', 'reducers', 'logger', 'directory'].includes(name),
+  ) as (keyof OpenOptions)[];
+  return comparable.filter((name) => signatureOf(later[name]) !== signatureOf(first[name]));
+}
+
+function signatureOf(value: unknown): string {
+  return JSON.stringify(value, (_, each: unknown) =>
+    typeof each === 'function' ? String(each) : each,
+  );
+}

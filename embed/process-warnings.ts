@@ -1,0 +1,50 @@
+/** The logger of an embedded node that was given none: problems become process warnings, once per cause. */
+import type { Logger } from '../common/logger.js';
+import { printable } from '../common/printable.js';
+import { systemClock } from '../common/system.js';
+
+/** Warnings that neither endanger data nor block progress, or that the application has asked for. */
+const routine =
+  /^(denied$|insecure mode|repaired the log|rejoining the cluster|client connection limit reached;)/;
+
+/** Informational messages of a start that cannot complete yet. */
+const waiting = /^waiting for (the other nodes|a member)/;
+
+/** Nodes that are started together find each other sooner. */
+const startMsUsual = 5000;
+
+const causesMax = 1000;
+
+export function processWarnings(): Logger & { started(): void } {
+  const causes = new Set<string>();
+  const warn = (fields: object, message: string): void => {
+    const { code, log, machine, peer } = fields as Record<string, unknown>;
+    const cause = JSON.stringify([message, code, log, machine, peer]);
+    if (routine.test(message) || causes.has(cause) || causes.size >= causesMax) return;
+    causes.add(cause);
+    process.emitWarning(message, { type: 'LogLogWarning', detail: detailOf(fields) });
+  };
+  let obstacle: [fields: object, message: string] | undefined;
+  let timer: ReturnType<typeof systemClock.after> | undefined;
+  return {
+    debug() {},
+    info(fields, message) {
+      if (!waiting.test(message)) return;
+      obstacle = [fields, message];
+      timer ??= systemClock.after(startMsUsual, () => obstacle && warn(...obstacle));
+    },
+    warn,
+    error: warn,
+    started: () => timer?.cancel(),
+  };
+}
+
+function detailOf(fields: object): string | undefined {
+  const parts = Object.entries(fields)
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => {
+      const isText = typeof value === 'string' || value instanceof Error;
+      return `${name}=${isText ? String(value) : JSON.stringify(value)}`;
+    });
+  return parts.length === 0 ? undefined : printable(parts.join(' '));
+}

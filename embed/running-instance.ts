@@ -1,0 +1,191 @@
+/** Starts the node or client and the streams behind `open`, and closes them in order. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Scope, sleep, timeoutMsMax } from '../client/call-scope.js';
+import type { Client } from '../client/client.js';
+import { connect } from '../client/connect.js';
+import { internal } from '../client/internal.js';
+import type { Logger } from '../common/logger.js';
+import { systemClock } from '../common/system.js';
+import { opening } from '../machine/machine-options.js';
+import { asLogLogError, LogLogError } from '../proto/errors.js';
+import type { NodeOptions } from '../server/index.js';
+import { isolatedLogger } from '../server/index.js';
+import type { StreamsOptions } from '../streams/streams.js';
+import { Streams } from '../streams/streams.js';
+import { Node } from './embedded-node.js';
+import type { OpenSettings } from './open-settings.js';
+import { processWarnings } from './process-warnings.js';
+
+const retryMs = 1000;
+
+/** For each of the two waits in `close`: for stream writes, and for appends of the client. */
+const drainMs = 1000;
+
+export class RunningInstance {
+  readonly node: Node | undefined;
+  readonly client: Client;
+  readonly streams: Streams;
+  readonly logger: Logger;
+  readonly #cleanup: Cleanup;
+
+  /** Leaves nothing open if it fails. */
+  static async start(settings: OpenSettings, isTemporary: boolean): Promise<RunningInstance> {
+    const { backend } = settings;
+    const given = settings.streams.logger;
+    const fallback = processWarnings();
+    const logger = given === undefined ? fallback : isolatedLogger(given);
+    for (const warning of settings.warnings) logger.warn({}, warning);
+    const cleanup = new Cleanup();
+    try {
+      let node: Node | undefined;
+      let store: StreamsOptions = { replica: false };
+      if ('node' in backend) {
+        const directory = isTemporary ? await temporaryDirectory(cleanup) : backend.node.directory;
+        node = await startNode({ ...backend.node, directory }, logger, cleanup);
+        store = { directory: join(directory, 'streams') };
+      }
+      const client =
+        'cluster' in backend
+          ? await connect(backend.cluster, { ...backend.identity, logger })
+          : (node as Node).client();
+      cleanup.add(() => client.close({ timeoutMs: drainMs }));
+      fallback.started();
+      const options = { ...settings.streams, ...store, logger };
+      const streams = await openStreams(node ?? client, options);
+      cleanup.add(() => streams.close());
+      cleanup.add(() => streams[internal].drain(drainMs));
+      return new RunningInstance({ node, client, streams, logger }, cleanup);
+    } catch (error) {
+      fallback.started();
+      await cleanup.run().catch(() => undefined);
+      throw error;
+    }
+  }
+
+  private constructor(
+    parts: Pick<RunningInstance, 'node' | 'client' | 'streams' | 'logger'>,
+    cleanup: Cleanup,
+  ) {
+    this.node = parts.node;
+    this.client = parts.client;
+    this.streams = parts.streams;
+    this.logger = parts.logger;
+    this.#cleanup = cleanup;
+  }
+
+  close(): Promise<void> {
+    return this.#cleanup.run();
+  }
+}
+
+/** Runs its steps once, in reverse order, and all of them even if one fails. */
+class Cleanup {
+  readonly #steps: (() => unknown)[] = [];
+  #done: Promise<void> | undefined;
+
+  add(step: () => unknown): void {
+    this.#steps.push(step);
+  }
+
+  run(): Promise<void> {
+    return (this.#done ??= this.#runSteps());
+  }
+
+  async #runSteps(): Promise<void> {
+    const step = this.#steps.pop();
+    if (step === undefined) return;
+    try {
+      await step();
+    } finally {
+      await this.#runSteps();
+    }
+  }
+}
+
+async function temporaryDirectory(cleanup: Cleanup): Promise<string> {
+  const parent = await mkdtemp(join(tmpdir(), 'loglog-'));
+  cleanup.add(() => rm(parent, { recursive: true, force: true }));
+  return join(parent, 'data');
+}
+
+async function startNode(options: NodeOptions, logger: Logger, cleanup: Cleanup): Promise<Node> {
+  const node = await Node.start({ ...options, logger: withoutAdviceToGrow(logger) }).catch(
+    (error: unknown) => {
+      if (!(error instanceof LogLogError) || error.code !== 'DIRECTORY_IN_USE') throw error;
+      const advice =
+        'to share one node, give its process the option listen, and the others the option cluster';
+      throw new LogLogError(error.code, `${error.message}; ${advice}`);
+    },
+  );
+  const scope = new Scope(systemClock, 'growing the cluster', {});
+  const growing = growFromOne(node, options, logger, scope.signal);
+  cleanup.add(() => node.stop());
+  cleanup.add(() => {
+    scope.abort(new LogLogError('CLOSED', 'the instance is closed'));
+    return growing;
+  });
+  return node;
+}
+
+/** `open` follows that advice itself if the cluster has one member. */
+function withoutAdviceToGrow(logger: Logger): Logger {
+  const isAdvice = (fields: object): boolean =>
+    'strangers' in fields && 'members' in fields && Object(fields.members).length === 1;
+  return {
+    ...logger,
+    warn: (fields, message) => void (isAdvice(fields) || logger.warn(fields, message)),
+  };
+}
+
+/**
+ * Only the sole voter acts. In a larger cluster, `peers` may be outdated, and must not undo an operator's change.
+ * The node serves meanwhile, however late the others start.
+ */
+async function growFromOne(
+  node: Node,
+  { peers = {} }: NodeOptions,
+  logger: Logger,
+  signal: AbortSignal,
+): Promise<void> {
+  while (Object.keys(peers).length > 1 && !signal.aborted) {
+    try {
+      const voters = (await node.status()).nodes.filter(({ votes }) => votes);
+      if (voters.length === 1 && voters[0]?.id === node.id) await node.grow({ signal });
+      return;
+    } catch (error) {
+      if (signal.aborted) return;
+      const { code, message: reason } = asLogLogError(error);
+      logger.warn({ code, reason }, 'cannot grow the cluster yet; start the other nodes in peers');
+      await sleep(systemClock, retryMs, signal).catch(() => undefined);
+    }
+  }
+}
+
+/** Waits for a quorum, and for a new node to receive its streams, as `serve` does. */
+async function openStreams(
+  log: Node | Client,
+  options: StreamsOptions & { readonly logger: Logger },
+): Promise<Streams> {
+  const scope = new Scope(systemClock, 'opening the streams', {});
+  let failure: LogLogError | undefined;
+  if (log instanceof Node) void log.failed.then((error) => scope.abort((failure = error)));
+  const limits = { [opening]: { signal: scope.signal, timeoutMs: timeoutMsMax } };
+  const slow = systemClock.after(10 * retryMs, () =>
+    options.logger.warn({}, 'waiting for a leader to open streams'),
+  );
+  try {
+    for (;;) {
+      try {
+        return await Streams.open(log, { ...options, ...limits });
+      } catch (error) {
+        if (failure !== undefined) throw failure;
+        if (!(log instanceof Node) || asLogLogError(error).retry === 'no') throw error;
+        await sleep(systemClock, retryMs, scope.signal);
+      }
+    }
+  } finally {
+    slow.cancel();
+  }
+}
