@@ -5,6 +5,7 @@ import { checkOptions, optionTypes } from '../common/option-types.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { parseBoolean } from '../common/parse/boolean.js';
 import { lacksUnit } from '../common/parse/duration.js';
+import { parseProviderVariable } from '../common/parse/provider-variables.js';
 import * as values from '../common/parse/setting-values.js';
 import { parsePath } from '../common/paths.js';
 import { kubernetesVariable } from '../common/variable-names.js';
@@ -154,7 +155,7 @@ function withVariable(
     throw invalid('open does not read LOGLOG_CONFIG; set its keys as LOGLOG_* variables');
   const variable = variables[name];
   if (variable === undefined) {
-    if (!kubernetesVariable.test(name))
+    if (!kubernetesVariable.test(name) && parseProviderVariable(name) === undefined)
       warnings.push(`open ignores the environment variable ${name}`);
     return options;
   }

@@ -164,28 +164,18 @@ async function growFromOne(
 }
 
 /** Waits for a quorum, and for a new node to receive its streams, as `serve` does. */
-async function openStreams(
-  log: Node | Client,
-  options: StreamsOptions & { readonly logger: Logger },
-): Promise<Streams> {
+async function openStreams(log: Node | Client, options: StreamsOptions): Promise<Streams> {
   const scope = new Scope(systemClock, 'opening the streams', {});
   let failure: LogLogError | undefined;
   if (log instanceof Node) void log.failed.then((error) => scope.abort((failure = error)));
   const limits = { [opening]: { signal: scope.signal, timeoutMs: timeoutMsMax } };
-  const slow = systemClock.after(10 * retryMs, () =>
-    options.logger.warn({}, 'waiting for a leader to open streams'),
-  );
-  try {
-    for (;;) {
-      try {
-        return await Streams.open(log, { ...options, ...limits });
-      } catch (error) {
-        if (failure !== undefined) throw failure;
-        if (!(log instanceof Node) || asLogLogError(error).retry === 'no') throw error;
-        await sleep(systemClock, retryMs, scope.signal);
-      }
+  for (;;) {
+    try {
+      return await Streams.open(log, { ...options, ...limits });
+    } catch (error) {
+      if (failure !== undefined) throw failure;
+      if (!(log instanceof Node) || asLogLogError(error).retry === 'no') throw error;
+      await sleep(systemClock, retryMs, scope.signal);
     }
-  } finally {
-    slow.cancel();
   }
 }

@@ -6,6 +6,7 @@ import { internal, streamsDirectory } from '../client/internal.js';
 import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
+import { systemClock } from '../common/system.js';
 import { LevelDisk } from '../machine/level-disk.js';
 import type { OpeningLimits } from '../machine/machine-options.js';
 import { opening } from '../machine/machine-options.js';
@@ -100,6 +101,11 @@ const unusableStore: ReadonlySet<string> = new Set([
   'WRONG_CLUSTER',
 ]);
 
+const openMsUsual = 10_000;
+
+/** The first start after streams in memory writes all of their data to the store. */
+const firstOpenMsMax = 600_000;
+
 const longPollMsDefault = 20_000;
 const hotBytesDefault = 128 * 2 ** 20;
 
@@ -192,11 +198,29 @@ export class Streams {
   ): Promise<Streams> {
     const options = given as StreamsOptions;
     checkOptions('Streams.open', options, streamsOptionTypes);
-    if (options.directory !== undefined || !(streamsDirectory in log))
-      return Streams.#open(log, options);
-    const directory = String(log[streamsDirectory]);
+    if (!(streamsDirectory in log)) return Streams.#open(log, options);
+    const { logger = 'client' in log ? log.logger : undefined } = options;
+    const message =
+      'streams are not open yet; check that a quorum is running, and that this node was added with node.grow() or loglog members add';
+    const slow = systemClock.after(openMsUsual, () => logger?.warn({}, message));
+    const result =
+      options.directory === undefined
+        ? Streams.#openByDefault(log, options, String(log[streamsDirectory]))
+        : Streams.#open(log, options);
+    return result.finally(() => slow.cancel());
+  }
+
+  static async #openByDefault(
+    log: MachineLog,
+    options: StreamsOptions,
+    directory: string,
+  ): Promise<Streams> {
     try {
-      return await Streams.#open(log, { ...options, directory });
+      return await Streams.#open(log, {
+        [opening]: { timeoutMs: firstOpenMsMax },
+        ...options,
+        directory,
+      });
     } catch (error) {
       // Programs that never asked for a directory keep working. The log has all of the data.
       const { code, message: reason } = asLogLogError(error);
