@@ -79,12 +79,9 @@ t.test('a changed backup is found, and not restored', async (t) => {
   const backup = join(directory, 'backup');
   await fill(client, 0);
   await backUp(client, backup);
-  t.match(await verifyDirectory(backup), {
-    ok: true,
-    nodeId: null,
-    clusterName: 'test',
-    notes: [],
-  });
+  const intact = await verifyDirectory(backup);
+  t.match(intact, { ok: true, nodeId: null, clusterName: 'test' });
+  t.same(intact.notes, []);
   const segment = join(backup, 'log', `${'0'.repeat(16)}.segment`);
   const bytes = await readFile(segment);
   bytes.writeUInt8(bytes.readUInt8(9000) ^ 1, 9000);

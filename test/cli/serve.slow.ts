@@ -133,7 +133,8 @@ t.test('--peers must include the node itself', async (t) => {
 t.test('verify accepts the data of a stopped node and finds a flipped bit', async (t) => {
   const copy = await copyOfData(t);
   const report = await shell.json('verify', copy);
-  t.match(report, { ok: true, nodeId: 'n1', entries: 3, problems: [] });
+  t.match(report, { ok: true, nodeId: 'n1', entries: 3 });
+  t.same(report.problems, []);
   t.equal((await shell.lines('verify', copy)).at(-1), 'no problems found');
 
   const [name = ''] = await readdir(join(copy, 'log'));

@@ -49,7 +49,8 @@ t.test('a new node receives everything before it votes, and then replaces anothe
   network.crash('c');
   complete(network, replace('c', 'd'));
   for (const id of ['a', 'b', 'd']) {
-    t.match(network.core(id).membership, { voters: ['a', 'b', 'd'], previousVoters: [] });
+    t.same(network.core(id).membership.voters, ['a', 'b', 'd']);
+    t.same(network.core(id).membership.previousVoters, []);
   }
   network.crash('a');
   network.elect('d');
@@ -66,7 +67,8 @@ t.test('a cluster grows from one node to three and five, and shrinks again', asy
     network.pass(20);
     const { leader } = network;
     t.ok(leader && voters.includes(leader.id), `one of ${voters} leads`);
-    t.match(leader?.core.membership, { voters: voters.split(''), previousVoters: [] });
+    t.same(leader?.core.membership.voters, voters.split(''));
+    t.same(leader?.core.membership.previousVoters, []);
     network.propose(leader?.id ?? '', [10]);
     network.run();
     t.equal(leader?.core.commitOffset, leader?.core.endOffset);

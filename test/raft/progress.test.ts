@@ -93,7 +93,8 @@ t.test(
     const raft = leadWith({});
     propose(raft, [10, 10]);
     t.strictSame(raft.step(linkDown('a')), []);
-    t.match(raft.progress('a'), { mode: 'probe', nextOffset: 5, inflight: [] });
+    t.match(raft.progress('a'), { mode: 'probe', nextOffset: 5 });
+    t.same(raft.progress('a')?.inflight, []);
     t.strictSame(sent(propose(raft, [10]).effects, 'append'), [], 'nothing is sent to nobody');
     t.notOk(tick(raft, 4).some((effect) => effect.type === 'send' && effect.to === 'a'));
     t.match(sent(come(raft, 'a', { term: 1, durableOffset: 5 }), 'append'), [
@@ -192,7 +193,10 @@ t.test('batches that are not at hand are loaded, one answer at a time', async (t
   const raft = leadB(marksOf([1, 1, 1, 1]));
   const rejection = { prevOffset: 40, endOffset: 0, terms: [] };
   const probe = raft.step(from('a', { type: 'appendReply', term: 2, matchOffset: 0, rejection }));
-  t.match(sent(probe, 'append'), [{ prevOffset: 0, marks: [] }]);
+  t.same(
+    sent(probe, 'append').map(({ prevOffset, marks }) => ({ prevOffset, marks })),
+    [{ prevOffset: 0, marks: [] }],
+  );
   const effects = acknowledge(raft, 'a', 0);
   t.strictSame(effects, [{ type: 'load', peer: 'a', offset: 0, bytesMax: 100 }]);
   t.strictSame(acknowledge(raft, 'a', 0), [], 'it is being loaded');

@@ -144,11 +144,9 @@ t.test('a segment that was cut off meanwhile is not created again', async (t) =>
   log.append([batches.next(1), ...batches.many(60, 2500)]);
   await told.durableUpTo(batches.endOffset);
   t.notOk(log.segments.includes(removed), 'the log goes on in other segments');
-  t.match(await scrubSegment(repair, removed, noPause), {
-    ranges: 0,
-    created: [],
-    unproven: undefined,
-  });
+  const scrubbed = await scrubSegment(repair, removed, noPause);
+  t.match(scrubbed, { ranges: 0, unproven: undefined });
+  t.same(scrubbed.created, []);
   t.same(await basesOn(disk), log.segments);
   await log.close();
 });
