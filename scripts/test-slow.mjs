@@ -1,9 +1,11 @@
 // Runs the slow tests (*.slow.ts), and every random test again with seeds that nobody has tried.
 // LOGLOG_SEED=N npm run test:slow [-- FILE …] repeats a run, or some files of it.
+// --rotation=N leaves out all groups of rotation.mjs but one, and --list only prints the files.
 import { randomInt } from 'node:crypto';
 import { readFileSync, readdirSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { groups, isInRotation } from './rotation.mjs';
 import { runTap } from './run-tap.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
@@ -20,8 +22,34 @@ function slowTests() {
     .filter((file) => file.endsWith('.slow.js') || (file.endsWith('.test.js') && isRandom(file)));
 }
 
-const [options, files] = [[], []];
-for (const each of process.argv.slice(2)) (each.startsWith('-') ? options : files).push(each);
-if (files.length === 0) files.push(...slowTests());
-console.log(`# To repeat this run: LOGLOG_SEED=${seed} npm run test:slow`);
-runTap([`--timeout=${timeoutSeconds}`, ...options, ...files], { LOGLOG_SEED: seed });
+/** Reports what is left out, so that a partial run does not look complete. */
+function rotate(files, text) {
+  if (!/^\d+$/.test(text)) {
+    console.error(`--rotation=N needs a whole number, got '${text}'`);
+    process.exit(2);
+  }
+  const rotation = Number(text) % groups.length;
+  console.log(`# Rotation ${rotation} of 0 to ${groups.length - 1}; '.ci/run --all' runs them all`);
+  for (const other of groups.keys()) {
+    const left = files.filter((file) => isInRotation(file, other) && !isInRotation(file, rotation));
+    if (left.length === 0) continue;
+    const names = left.map((file) => relative(join('dist', 'test'), file)).join(' ');
+    if (!isListing) console.log(`# Left out; '.ci/run --rotation ${other}' runs them: ${names}`);
+  }
+  return files.filter((file) => isInRotation(file, rotation));
+}
+
+const args = process.argv.slice(2);
+const isListing = args.includes('--list');
+const rotation = args.find((each) => each.startsWith('--rotation'));
+const options = args.filter((each) => each.startsWith('-') && each !== rotation);
+const given = args.filter((each) => !each.startsWith('-'));
+const all = given.length > 0 ? given : slowTests();
+const files = rotation === undefined ? all : rotate(all, rotation.slice('--rotation='.length));
+if (isListing || files.length === 0) {
+  console.log(files.join('\n'));
+} else {
+  const selection = rotation === undefined ? '' : ` -- ${rotation}`;
+  console.log(`# To repeat this run: LOGLOG_SEED=${seed} npm run test:slow${selection}`);
+  runTap([`--timeout=${timeoutSeconds}`, ...options, ...files], { LOGLOG_SEED: seed });
+}
