@@ -3,6 +3,7 @@ import { namedLogArchive } from '../common/parse/archive-url.js';
 import { asLogLogError } from '../proto/errors.js';
 import type { LogInfo } from '../proto/logs.js';
 import type { ArchiveStatus } from '../proto/service.js';
+import { Scope } from './call-scope.js';
 import type { ClusterStatus } from './calls.js';
 import type { Client } from './client.js';
 
@@ -30,8 +31,10 @@ export async function checkArchive(
   const unchecked = (reason: string): ArchiveCheck =>
     clusterUrl === undefined ? {} : { problem: `the archive was not checked: ${reason}` };
   if (leader === undefined) return unchecked('the log has no leader');
+  // Resolving the name takes a request of its own.
+  const scope = new Scope(client.environment.clock, 'the request', { timeoutMs: 2 * timeoutMs });
   try {
-    const signal = AbortSignal.timeout(2 * timeoutMs);
+    const { signal } = scope;
     const { nodes } = await client.log(name).status({ node: leader, timeoutMs, signal });
     const node = nodes.find(({ id }) => id === leader);
     if (node?.reachable !== true) return unchecked(node?.error.message ?? 'no response');
@@ -40,6 +43,8 @@ export async function checkArchive(
     return { archive, problem: archive?.problem ?? mismatch(archive, expected, leader) };
   } catch (error) {
     return unchecked(asLogLogError(error).message);
+  } finally {
+    scope.end();
   }
 }
 

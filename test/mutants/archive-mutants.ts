@@ -28,11 +28,6 @@ export const archiveMutations: readonly Mutation[] = [
     '',
     'ArchiveRemoval',
   ]),
-  breaks(archived, 'archive-trusted-by-name', 'continues an archive of another history', [
-    'await auditLocalPart(inventory, local, localOffset);',
-    '',
-    'UploadSession',
-  ]),
   breaks(archived, 'cold-range-unconfirmed', 'returns entries of another history', [
     'await confirmSegment(bucket, segment);',
     ';',
@@ -42,11 +37,6 @@ export const archiveMutations: readonly Mutation[] = [
     'await checkNoOtherHistory(target, part); const isSameStore',
     'const isSameStore',
     'copyMissing',
-  ]),
-  breaks(policy, 'archive-by-own-flag', 'trims a named log on a node without the option', [
-    'recorded?.url ?? this.#within(this.#source.policy.expectedUrl)',
-    'recorded?.url ?? this.#parts.settings.archive',
-    'InheritedPolicy',
   ]),
   breaks(policy, 'evict-in-dispute', 'evicts while a node proposes another location', [
     'isChanging || policy.dispute !== undefined ||',

@@ -7,6 +7,7 @@ import { logMutations } from './log-mutants.js';
 import { machineMutations } from './machine-mutants.js';
 import { memberMutations } from './members-mutants.js';
 import type { Mutation } from './mutation.js';
+import { operatorMutations } from './operator-mutants.js';
 import { raftMutations } from './raft-mutants.js';
 import { repairMutations } from './repair-mutants.js';
 import { restoreMutations } from './restore-mutants.js';
@@ -104,6 +105,12 @@ export const areas: readonly Area[] = [
       'archive/histories.test.js',
       'archive/policy.test.js',
     ],
+  },
+  {
+    name: 'operator',
+    mutations: operatorMutations,
+    isCore: false,
+    tests: ['operator/careless.slow.js'],
   },
   {
     name: 'restore',

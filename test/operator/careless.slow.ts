@@ -1,0 +1,12 @@
+/** `LOGLOG_SEED=42 LOGLOG_SEEDS=1 node dist/test/operator/careless.slow.js` repeats one run. */
+import t from 'tap';
+import { seeds } from '../harness/seeds.js';
+import { CarelessOperator } from './careless-operator.js';
+
+for (const seed of seeds(2, 3)) {
+  t.test(`no mistake of the operator loses an entry, seed ${seed}`, async (t) => {
+    const operator = new CarelessOperator(seed);
+    await t.resolves(operator.run());
+    if (!t.passing()) t.comment(operator.story.join('\n'));
+  });
+}
