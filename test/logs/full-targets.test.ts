@@ -58,15 +58,22 @@ t.test('a log that outgrows its target waits, and can be moved back', async (t) 
 
 for (const [what, roomBytes] of [
   ['during the copy', 1_000_000],
-  ['just after the copy', 1_900_000],
+  ['just after the copy', 2_000_000],
 ] as const) {
   t.test(`a node whose disk fills ${what} does not become a voter`, async (t) => {
     const { site, key, disk } = await start(Infinity);
     await site.append('big', ...entries);
-    site.cluster.node('n4').diskDelayMs = () => 20;
+    site.cluster.node('n4').diskDelayMs = () => 50;
+    const { usedBytes } = disk;
     await site.change({ type: 'move', key, nodes: ['n4'] });
-    disk.roomBytes = disk.usedBytes + roomBytes;
-    await site.pass(10_000);
+    await site.cluster.until('the copy to start', () => disk.usedBytes > usedBytes + 200_000);
+    disk.roomBytes = usedBytes + roomBytes;
+    await site.pass(25_000);
+    t.match(await site.info('big'), {
+      state: 'moving',
+      replicas: [{ node: 'n1', problem: /n4 lacks disk space/ }],
+    });
+    site.cluster.node('n4').diskDelayMs = null;
     await site.append('big', 'during');
     await site.move('big', ['n1']);
     await site.append('big', 'after');

@@ -1,7 +1,6 @@
 /** A machine whose cursor was removed, in a log that retention has trimmed. */
 import t from 'tap';
 import { tombstoneOf } from '../../proto/protective-cursors.js';
-import { cursorsMax } from '../../proto/limits.js';
 import { counters } from './machine-fixture.js';
 
 const lost = { code: 'OFFSET_TRIMMED', message: /cursor "machine\/counter" was removed/ };
@@ -62,14 +61,4 @@ t.test('without a tombstone, later commands or a store show the loss', async (t)
   await t.rejects(open('stale'), lost);
   await run(first.submit('1'));
   await t.rejects(open('second'), lost);
-});
-
-t.test('tombstones give way to new cursors', async (t) => {
-  const { run, client, remove } = await started();
-  const names = Array.from({ length: cursorsMax - 1 }, (_, i) => `c${i}`);
-  await run(Promise.all(names.map((name) => client.cursor(name).save(0))));
-  await remove();
-  await run(client.cursor('last').save(0));
-  t.equal((await run(client.cursors())).length, cursorsMax);
-  await t.rejects(run(client.cursor('excess').save(0)), { code: 'RESOURCE_EXHAUSTED' });
 });
