@@ -10,7 +10,7 @@ import type { Catalogue, LogIdentity } from '../log/catalogue.js';
 import type { LogState } from '../log/log-state.js';
 import type { RestoreOptions } from './archive-restore.js';
 import { latestState, restoreArchive } from './archive-restore.js';
-import { chooseLineage } from './archived-lineages.js';
+import { chooseLineage, findLineages } from './archived-lineages.js';
 import { restoreBackup } from './backup.js';
 import type { LineageEnvironment } from './lineage.js';
 import type { LogFailure, SourceEnvironment, Track } from './log-sources.js';
@@ -220,7 +220,9 @@ class NamedLogsRestore {
         const record = catalogue.findLast((each) => each.name === name);
         if (record !== undefined && !stored.some((log) => log.name === name))
           throw new LogLogError('UNKNOWN_LOG', missingLogReason(source, record));
-        await this.#restore(selectLog(stored, name, source), record?.identity ?? null);
+        const log = selectLog(stored, name, source);
+        if (record === undefined && (await this.#isOfOtherCluster(log))) continue;
+        await this.#restore(log, record?.identity ?? null);
       } catch (error) {
         failed.push(name);
         this.#observer.onFailure?.({ log: name, error });
@@ -240,6 +242,22 @@ class NamedLogsRestore {
     if (kept !== undefined)
       this.#observer.onWarning?.(`keeping the copy of log ${kept.name} in ${kept.location}`);
     return kept !== undefined;
+  }
+
+  /** Clusters can share a location. For a log that the catalogue lacks, only the cluster name tells them apart. */
+  async #isOfOtherCluster({ name, location }: StoredLog): Promise<boolean> {
+    const { restored } = this.#progress;
+    if (!('sourceLineage' in restored)) return false;
+    const namesAt = (url: string, lineage?: number): Promise<string[]> =>
+      withArchive(this.#environment, url, async (archive) => {
+        const logs = (await findLineages(archive, lineage)).filter((log) => log.hasManifest);
+        return Promise.all(logs.map(async (log) => (await log.manifest()).clusterName));
+      });
+    const [own = ''] = await namesAt(this.#request.source, restored.sourceLineage);
+    const owners = await namesAt(location);
+    if (owners.includes(own)) return false;
+    this.#observer.onWarning?.(`skipping log ${name}, which belongs to cluster ${owners[0]}`);
+    return true;
   }
 
   async #restore(log: StoredLog, identity: LogIdentity | null): Promise<void> {

@@ -1,6 +1,7 @@
 /** `verify --all` and `restore --all` take their logs from the catalogue, and can be repeated. */
 import t from 'tap';
 import { storeFailure, storeRefusal } from '../../server/archive/object-store.js';
+import { decodeManifest, encodeManifest } from '../../server/log/backup-manifest.js';
 import { storedReplicas } from '../../server/offline/named-logs.js';
 import { verifyDefaultLog } from '../../server/offline/verify-logs.js';
 import { backUp, offlineEnvironment } from '../../testing/disaster-recovery.js';
@@ -82,6 +83,28 @@ t.test('after a restore, either lineage of a named log may be the one that is go
   t.same(await logs.restore(second, { until: { timeMs } }), []);
   await logs.startFrom(second);
   t.same([await site.read('a'), await site.read('b')], [['a'], ['b']]);
+});
+
+t.test('a log that the catalogue lacks is restored only if this cluster wrote it', async (t) => {
+  const logs = await ArchivedLogs.start();
+  const { site } = logs;
+  const shard = 'streams-0123abcd-00';
+  const catalogue = new Map(logs.storeOf().objects);
+  for (const name of [shard, 'foreign']) await site.create(name);
+  await site.pass(3000);
+  site.crash('n1');
+  logs.removeObjects();
+  for (const [name, bytes] of catalogue) logs.storeOf().objects.set(name, bytes);
+  const { objects } = logs.storeOf('foreign');
+  for (const [name, bytes] of objects) {
+    if (!name.endsWith('/backup')) continue;
+    objects.set(name, encodeManifest({ ...decodeManifest(bytes, name), clusterName: 'other' }));
+  }
+  const disk = new MemoryDisk();
+  t.same(await logs.restore(disk), []);
+  t.same(logs.copied, ['a', 'b', shard]);
+  await logs.startFrom(disk);
+  t.equal((await site.info(shard)).owner, 'streams');
 });
 
 t.test('a failed restore resumes at the same point in time', async (t) => {

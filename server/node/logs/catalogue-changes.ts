@@ -1,4 +1,5 @@
 /** The transitions of the catalogue, as pure functions that return the records to write. */
+import { isShardName } from '../../../common/stream-names.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { LogChange, LogHost, LogRetention } from '../../../proto/logs.js';
 import { checkLogName, logsMax } from '../../../proto/logs.js';
@@ -205,7 +206,9 @@ function adopt({ key, replaces }: ChangeOf<'adopt'>, context: ChangeContext): Lo
     throw rejected(`the replica is a copy of log ${twin.name}; restore it under that name`);
   }
   const source = savedRecord(leading) ?? previous;
-  const { replicaCount = replicaCountDefault, retention = {}, owner } = source ?? {};
+  const { replicaCount = replicaCountDefault, retention = {} } = source ?? {};
+  // A restored shard can be newer than the catalogue. Without an owner it could be deleted, or placed anywhere.
+  const owner = source === undefined && isShardName(name) ? 'streams' : source?.owner;
   const { candidates } = new Placement(others, context.nodes, owner);
   const hasSpace = (id: NodeId): boolean => reports.shortage(others, id, key) === undefined;
   const available = union(leading.nodes, candidates.filter(hasSpace));
