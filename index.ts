@@ -8,7 +8,7 @@ export { Node } from './embed/embedded-node.js';
 export type { OpenOptions } from './embed/open-settings.js';
 export type { LogLog } from './embed/open.js';
 export { open } from './embed/open.js';
-export type { KeyValues, Value } from './machine/key-value-store.js';
+export type { Entries, KeyValues, Value } from './machine/key-value-store.js';
 export type { Divergence } from './machine/comparison.js';
 export type {
   Command,
@@ -19,7 +19,8 @@ export type {
 export type { MachineEvents, MachineLog } from './machine/machine.js';
 export { Machine } from './machine/machine.js';
 export { sqliteStore } from './machine/sqlite-store.js';
-export type { SqliteDatabase } from './machine/sqlite-store.js';
+export type { SqliteStatement } from './machine/sqlite-database.js';
+export type { SqliteDatabase, SqliteStore } from './machine/sqlite-store.js';
 export type { StateMetadata, StateStore } from './machine/state-store.js';
 export type { NodeOptions, VerifyReport } from './server/index.js';
 export type { StateChange, WatchOptions } from './machine/watches.js';

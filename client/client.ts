@@ -56,7 +56,7 @@ const statusTimeoutMsDefault = 2000;
 const transferTimeoutMsDefault = 10_000;
 const changeTimeoutMsDefault = 30_000;
 
-interface StatusOptions extends CallOptions {
+export interface StatusOptions extends CallOptions {
   readonly node?: string;
 }
 

@@ -7,14 +7,18 @@ export { entryBytesMax } from '../proto/limits.js';
 export type { ListLogsReply, LogInfo, LogRetention } from '../proto/logs.js';
 export type {
   CursorPosition,
+  EndReply,
   LeaderChange,
   MemberChange,
   NodeStatus,
   Page,
+  TransferReply,
+  TrimReply,
 } from '../proto/service.js';
+export type { Bytes } from './arguments.js';
 export type { CallOptions } from './call-scope.js';
 export type { ClusterStatus, ReachableNode, UnreachableNode } from './calls.js';
-export type { Client } from './client.js';
+export type { Client, StatusOptions } from './client.js';
 export type { ConnectOptions } from './connect.js';
 export { connect } from './connect.js';
 export type { Cursor } from './cursor.js';
@@ -22,4 +26,11 @@ export type { AdoptLogOptions, CreateLogOptions, Logs, MoveLogOptions } from './
 export type { Appended } from './outgoing-batch.js';
 export type { PageOptions } from './pages.js';
 export type { ReadOptions } from './reader.js';
-export type { AppendOptions, Position, Ticket, Writer, WriterOptions } from './writer.js';
+export type {
+  AppendOptions,
+  Position,
+  Ticket,
+  WriteOptions,
+  Writer,
+  WriterOptions,
+} from './writer.js';

@@ -59,7 +59,7 @@ export interface WriterOptions {
   readonly timeoutMs?: number;
 }
 
-type WriteOptions = Pick<CallOptions, 'signal'>;
+export type WriteOptions = Pick<CallOptions, 'signal'>;
 /** Most calls have none, and there are millions a second. */
 const noOptions: WriteOptions = {};
 

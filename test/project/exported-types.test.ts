@@ -1,0 +1,85 @@
+/** Every parameter and result type of a public function or method can be imported. The type of a field can be
+ * reached by indexing. It reads the declaration files of the build. */
+import { posix } from 'node:path';
+import t from 'tap';
+import type { OpenOptions } from '../../index.js';
+import { open, Streams } from '../../index.js';
+import { codeOf } from './imports.js';
+import { readText } from './repository.js';
+
+/** `path#Name`. */
+type Declared = string;
+
+const textOf = (path: string): string => codeOf(readText(path));
+const target = (path: string, specifier: string): string =>
+  posix.join(posix.dirname(path), specifier).replace(/\.js$/, '.d.ts');
+
+/** Follows imports and re-exports. Undefined for globals, type parameters and types of other packages. */
+function resolve(path: string, name: string): Declared | undefined {
+  if (declarationOf(`${path}#${name}`) !== undefined) return `${path}#${name}`;
+  const text = textOf(path);
+  const from = new RegExp(`\\{[^}]*\\b${name}\\b[^}]*\\} from '(\\.[^']+)'`).exec(text)?.[1];
+  return from === undefined ? undefined : resolve(target(path, from), name);
+}
+
+function declarationOf(declared: Declared): string | undefined {
+  const [path = '', name] = declared.split('#');
+  const start = new RegExp(`^(export )?(declare )?(interface|type|class|function) ${name}\\b`);
+  return textOf(path)
+    .split(/^(?=[a-z])/m)
+    .find((statement) => start.test(statement));
+}
+
+function exportsOf(path: string): Declared[] {
+  const text = textOf(path);
+  const listed = [...text.matchAll(/^export (?:type )?\{([^}]*)\}/gm)].flatMap(
+    ([, names = '']) => names.match(/\w+/g) ?? [],
+  );
+  const own = text.match(/(?<=^export (declare )?(interface|type|class|function) )\w+/gm) ?? [];
+  const all = [...text.matchAll(/^export \* from '([^']+)'/gm)];
+  return [
+    ...[...listed, ...own].flatMap((name) => resolve(path, name) ?? []),
+    ...all.flatMap(([, from = '']) => exportsOf(target(path, from))),
+  ];
+}
+
+/** A base type needs no name of its own, but its members are public. */
+function typesIn(declared: Declared): Declared[] {
+  const [path = ''] = declared.split('#');
+  const text = (declarationOf(declared) ?? '')
+    .replace(/^ {4}(readonly |get )?\[[a-z]\w*\].*(\n {5,}.*)*/gm, '')
+    .replace(/^ +(readonly )?\w+\??: [^(\n]*$/gm, '')
+    // Applications do not construct these classes, or use the environment of a client.
+    .replace(/^ {4}(constructor\(|(readonly |get )environment\b).*/gm, '');
+  const named = (part: string): Declared[] =>
+    (part.match(/\b[A-Z]\w+\b(?!\??:)/g) ?? [])
+      .flatMap((name) => resolve(path, name) ?? [])
+      .filter((each) => each !== declared);
+  const bases = /\b(?:interface|class) \w+(?:<.*?>)? (extends [^{]*)/.exec(text)?.[1] ?? '';
+  const inherited = named(bases).flatMap(typesIn);
+  return [...named(text.replace(bases, '').replace(/^export type [^(]*$/, '')), ...inherited];
+}
+
+t.test('public signatures name only exported types', async (t) => {
+  const exported = new Set(exportsOf('dist/index.d.ts'));
+  const used = new Set([...exported].flatMap(typesIn));
+  t.ok(used.has('dist/client/call-scope.d.ts#CallOptions'), 'the search works');
+  t.strictSame(
+    [...used].filter((each) => !exported.has(each) && !each.includes('#Deprecated')),
+    [],
+  );
+});
+
+/** Checked by the compiler: `sum` and `names` would be `unknown` if they were not inferred from `initial`. */
+export const inferred = [
+  (log: never) =>
+    Streams.open(log, {
+      reducers: {
+        'a/': { version: 1, initial: 0, reduce: (sum, price: number) => sum + price },
+        'b/': { version: 1, initial: [''], reduce: (names, name) => [...names, String(name)] },
+        'c/': null,
+      },
+    }),
+  (options: OpenOptions) => open(options),
+  () => open({ reducers: { '': { version: 1, initial: 0, reduce: (sum) => sum + 1 } } }),
+];
