@@ -270,6 +270,11 @@ async function cancelled(signal: AbortSignal): Promise<never> {
 /** A command to paste into a shell. It names this program as the user did. */
 export function commandLine(args: readonly string[]): string {
   const isInstalled = basename(process.argv[1] ?? '') === 'loglog';
+  // In PowerShell, a command cannot begin with a quoted path. Single quotes mean nothing to cmd.exe.
+  if (process.platform === 'win32')
+    return ['node', mainFile, ...args]
+      .map((word) => (/^[\w:./\\-]+$/.test(word) ? word : `"${word}"`))
+      .join(' ');
   const program = isInstalled ? ['loglog'] : [process.execPath, mainFile];
   const quoted = [...program, ...args].map((word) =>
     /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`,

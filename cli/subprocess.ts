@@ -30,6 +30,7 @@ export class Subprocess {
       // Its own process group keeps Ctrl-C from the child: this process stops it in order.
       this.child = spawn(command, args, {
         detached: true,
+        windowsHide: true,
         env,
         cwd,
         stdio: ipc === true ? ['ignore', 'ignore', output, 'ipc'] : ['ignore', output, output],

@@ -34,7 +34,10 @@ function newestMs(path) {
   const stat = statSync(join(root, path), { throwIfNoEntry: false });
   if (stat === undefined) return 0;
   if (!stat.isDirectory()) return stat.mtimeMs;
-  const inside = readdirSync(join(root, path)).map((name) => newestMs(join(path, name)));
+  // An example may have been installed and run in place.
+  const inside = readdirSync(join(root, path))
+    .filter((name) => !['node_modules', '.next', 'loglog-data'].includes(name))
+    .map((name) => newestMs(join(path, name)));
   return Math.max(stat.mtimeMs, ...inside);
 }
 

@@ -2,7 +2,7 @@
 import { constants } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { mkdir, open, readdir, rename, rm, stat, statfs, unlink } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { dirname, resolve, toNamespacedPath } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AlignedMemory } from './aligned-memory.js';
 import type { Disk, DiskFile, WriteUnit } from './disk.js';
@@ -41,6 +41,9 @@ export interface SystemDiskOptions {
 
 const descriptorRetryMs = 50;
 
+const renameRetryMs = 50;
+const renameAttemptsMax = 100;
+
 const alignedMemory = new AlignedMemory();
 
 const names: Omit<Disk, 'open' | 'list' | 'syncDirectory' | 'removeTree'> = {
@@ -48,12 +51,14 @@ const names: Omit<Disk, 'open' | 'list' | 'syncDirectory' | 'removeTree'> = {
     const path = resolve(directory);
     const first = await attempt(`create directory ${path}`, mkdir(path, { recursive: true }));
     if (first === undefined) return;
-    for (let made = path; made.length >= first.length; made = dirname(made)) {
+    // On Windows, mkdir may return its path with a namespace prefix.
+    const { length } = toNamespacedPath(first);
+    for (let made = toNamespacedPath(path); made.length >= length; made = dirname(made)) {
       await syncDirectory(dirname(made), {});
     }
   },
 
-  rename: (from, to) => attempt(`rename ${from} to ${to}`, rename(from, to)),
+  rename: (from, to) => attempt(`rename ${from} to ${to}`, renamePatiently(from, to)),
   remove: (path) => attempt(`remove ${path}`, unlink(path)),
 
   async lengthOf(path) {
@@ -215,13 +220,32 @@ function withoutFirst(parts: readonly Buffer[], count: number): readonly Buffer[
 async function syncDirectory(directory: string, options: SystemDiskOptions): Promise<void> {
   // Windows flushes only handles that are open for writing.
   const flags = onWindows ? constants.O_RDWR : constants.O_RDONLY;
-  const handle = await attempt(
-    `open ${directory}`,
-    withDescriptor(options, () => open(directory, flags)),
-  );
+  const opening = withDescriptor(options, () => open(directory, flags));
+  const handle = await attempt(`open ${directory}`, opening.catch(unlessUnsupported));
+  if (handle === undefined) return;
   try {
-    await attempt(`sync ${directory}`, handle.sync());
+    await attempt(`sync ${directory}`, handle.sync().catch(unlessUnsupported));
   } finally {
     await handle.close();
+  }
+}
+
+/** Windows does not offer this for every file system, nor for a parent directory such as the root of a drive. */
+function unlessUnsupported(error: unknown): undefined {
+  if (onWindows && ['EISDIR', 'EPERM', 'EINVAL', 'ENOTSUP'].includes(codeOf(error)))
+    return undefined;
+  throw error;
+}
+
+/** On Windows, a virus scanner or indexer that has just opened the file blocks a rename for a moment. */
+async function renamePatiently(from: string, to: string): Promise<void> {
+  for (let attempts = 1; ; attempts += 1) {
+    try {
+      return await rename(from, to);
+    } catch (error) {
+      const isBlocked = onWindows && ['EPERM', 'EBUSY', 'EACCES'].includes(codeOf(error));
+      if (!isBlocked || attempts === renameAttemptsMax) throw error;
+    }
+    await sleep(renameRetryMs);
   }
 }

@@ -1,0 +1,43 @@
+/** The disk with the restrictions of Windows, emulated. test/hosts/windows.slow.ts runs the real build. */
+import { readdirSync, writeFileSync } from 'node:fs';
+import promises from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
+import { join } from 'node:path';
+import t from 'tap';
+
+const failure = (code: string): Error => Object.assign(new Error(code), { code });
+const { open, rename } = promises;
+const renameFailures: string[] = [];
+promises.open = async (path, flags) => {
+  const handle = await open(path, flags);
+  if (flags === 0) handle.sync = () => Promise.reject(failure('EPERM'));
+  return handle;
+};
+promises.rename = (from, to) => {
+  const code = renameFailures.shift();
+  return code === undefined ? rename(from, to) : Promise.reject(failure(code));
+};
+syncBuiltinESMExports();
+
+const { platform } = process;
+Object.defineProperty(process, 'platform', { value: 'win32' });
+const { systemDisk: disk } = await import('../../server/disk/system-disk.js');
+Object.defineProperty(process, 'platform', { value: platform });
+
+t.test('directories are created although read-only handles cannot be synced', async (t) => {
+  const directory = t.testdir();
+  await disk.makeDirectory(join(directory, 'a', 'b'));
+  await disk.syncDirectory(directory);
+  t.same(readdirSync(join(directory, 'a')), ['b']);
+  await t.rejects(disk.syncDirectory(join(directory, 'missing')), { code: 'DISK_FAILED' });
+});
+
+t.test('a rename waits for a virus scanner, but not for a failing disk', async (t) => {
+  const directory = t.testdir();
+  writeFileSync(join(directory, 'a'), '');
+  renameFailures.push('EPERM', 'EBUSY');
+  await disk.rename(join(directory, 'a'), join(directory, 'b'));
+  t.same(readdirSync(directory), ['b']);
+  renameFailures.push('EIO');
+  await t.rejects(disk.rename(join(directory, 'b'), join(directory, 'c')), { code: 'DISK_FAILED' });
+});
