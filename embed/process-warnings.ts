@@ -5,7 +5,7 @@ import { systemClock } from '../common/system.js';
 
 /** Warnings that neither endanger data nor block progress, or that the application has asked for. */
 const routine =
-  /^(denied$|insecure mode|repaired the log|rejoining the cluster|client connection limit reached;)/;
+  /^(denied$|insecure mode|lost the connection|repaired the log|rejoining the cluster|client connection limit reached;)/;
 
 /** Informational messages of a start that cannot complete yet. */
 const waiting = /^waiting for (the other nodes|a member)/;
