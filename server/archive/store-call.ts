@@ -1,4 +1,5 @@
 /** The timeout and cancellation of one call to an object store. */
+import { setMaxListeners } from 'node:events';
 import type { Clock } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { StoreOperation } from './object-store.js';
@@ -26,6 +27,8 @@ export async function runStoreCall<T>(
     controller.signal.addEventListener('abort', () => reject(controller.signal.reason));
   });
   const cancel = (): void => controller.abort(cancelled());
+  // Concurrent calls share a signal, and Node.js warns of a leak beyond ten listeners.
+  if (signal !== undefined) setMaxListeners(0, signal);
   signal?.addEventListener('abort', cancel);
   const timer = clock.after(timeoutMs, () =>
     controller.abort(storeFailure(operation, url, `timed out after ${timeoutMs / 1000} s`)),

@@ -152,3 +152,11 @@ t.test('errors of KMS and offline storage classes name their own remedy', async 
     t.ok(isPermanent(failure));
   }
 });
+
+t.test('concurrent calls share a signal without a leak warning', async (t) => {
+  const store = await openStore(pathToFileURL(await temporaryDirectory(t)).href);
+  const { signal } = new AbortController();
+  const warnings = t.capture(process, 'emitWarning');
+  await Promise.all(Array.from({ length: 20 }, () => store.list('', signal)));
+  t.same(warnings(), []);
+});
