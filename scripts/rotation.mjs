@@ -22,6 +22,7 @@ export const groups = [
     'repair/repair-crash.slow',
     'checker/million.slow',
     'group/trim-crash.slow',
+    'compat/previous-release.slow',
   ],
   [
     'runbooks/',

@@ -4,8 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import t from 'tap';
-import { untilStatus } from '../../cli/local-cluster.js';
-import type { Client, LogLogError, ReadOptions } from '../../index.js';
+import type { Client, ReadOptions } from '../../index.js';
 import { connect, Node } from '../../index.js';
 import { packageVersion } from '../../proto/generated.js';
 import { entriesOf, untilArchive, untilEvicted } from '../archive/archive-processes.js';
@@ -17,11 +16,11 @@ import type { Application } from './application.js';
 import { messagesOf, nextOffset, openApplication, snapshotBytes } from './application.js';
 import type { Release } from './releases.js';
 import { buildRelease, current, loglog } from './releases.js';
+import { switchNode } from './rolling-restart.js';
 import { scaleOut } from './scale-out.js';
 
 const commit = '8210172e6c617f08deb304502e139795fcb7011d';
 const previous = await buildRelease('0.1.0', commit, await temporaryDirectory(t));
-const timeoutMs = 60_000;
 
 async function startCluster(t: Test, { program }: Release, count: number): Promise<ProcessCluster> {
   const cluster = await ProcessCluster.plan(t, count, ['--segment-bytes', '64KiB']);
@@ -175,33 +174,6 @@ async function load(
     ]);
     acknowledged.push(item);
     await sleep(5);
-  }
-}
-
-/** Restarts a node as `release` and makes it the leader, so that each release replicates to the other. */
-async function switchNode(
-  cluster: ProcessCluster,
-  client: Client,
-  id: string,
-  release: Release,
-): Promise<void> {
-  await cluster.process(id).stop();
-  await cluster.restart(id, release.program);
-  const { end } = await client.end();
-  const version = release === current ? packageVersion : release.name;
-  await untilStatus(
-    client,
-    ({ nodes }) =>
-      nodes.some(
-        (node) =>
-          node.id === id && node.reachable && node.version === version && node.commitOffset >= end,
-      ),
-    { timeoutMs, what: `the restart of ${id}` },
-  );
-  while ((await cluster.leader(client)) !== id) {
-    await client.transfer(id).catch((error: LogLogError) => {
-      if (error.retry === 'no') throw error;
-    });
   }
 }
 

@@ -15,9 +15,16 @@ export interface Release {
   readonly library: typeof library;
   /** The entry point of the command line. */
   readonly program: string;
+  /** The directory of its sources and `dist`. */
+  readonly root: string;
 }
 
-export const current: Release = { name: 'current', library, program: mainFile };
+export const current: Release = {
+  name: 'current',
+  library,
+  program: mainFile,
+  root: repositoryRoot,
+};
 
 /** Needs the full git history, and installs the release's locked dependencies into `directory`. */
 export async function buildRelease(
@@ -37,6 +44,7 @@ export async function buildRelease(
     name,
     library: (await import(entry)) as typeof library,
     program: join(directory, 'dist/cli/main.js'),
+    root: directory,
   };
 }
 
