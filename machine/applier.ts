@@ -234,6 +234,7 @@ export class Applier<Result, State> {
       case 'piece':
       case 'end':
         snapshots.received(sent, entry);
+        if (sent.kind === 'end') this.#metadata = { ...this.#metadata, snapshot: snapshots.last };
         break;
       case 'skip': // a replica that needs it reads ahead
       case undefined:

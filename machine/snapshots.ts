@@ -18,7 +18,7 @@ import type { Entry } from '../proto/entries.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { lineagesDiffer } from '../proto/service.js';
 import type { CommandCodec, Sent } from './command.js';
-import type { StateStore } from './state-store.js';
+import type { StateMetadata, StateStore } from './state-store.js';
 
 const pieceBytes = 2 ** 20;
 
@@ -92,7 +92,7 @@ export class Snapshots<State> {
   /** The copy that somebody writes. */
   #writing: Writing | null = null;
   /** Where the last one begins, and its length. */
-  #last = { offset: 0, bytes: 0 };
+  #last: NonNullable<StateMetadata['snapshot']>;
   /** When an entry of a copy has arrived here last. */
   #heardMs = -Infinity;
   #lastNumber = 0;
@@ -115,9 +115,14 @@ export class Snapshots<State> {
     this.#codec = parts.codec;
     this.#session = parts.session;
     this.#store = parts.store;
+    this.#last = parts.store.metadata?.snapshot ?? { offset: 0, bytes: 0 };
     this.#cursor = parts.client.cursor(`machine/${parts.name}`);
     this.#bytesMin = parts.bytesMin;
     this.#onFailed = parts.onFailed;
+  }
+
+  get last(): NonNullable<StateMetadata['snapshot']> {
+    return this.#last;
   }
 
   close(): void {

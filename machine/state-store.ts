@@ -6,6 +6,8 @@ export interface StateMetadata {
   readonly lineage?: number | undefined;
   /** The version of the state: 1 until `Machine.upgrade` raises it. */
   readonly version: number;
+  /** The last snapshot in the log, so that a restart does not write another one early. */
+  readonly snapshot?: { readonly offset: number; readonly bytes: number };
 }
 
 export const initialMetadata: StateMetadata = { version: 1 };
