@@ -34,8 +34,9 @@ export async function freePorts(count: number): Promise<number[]> {
 export async function until<T>(
   what: string,
   attempt: () => T | Promise<T>,
+  timeoutMs = deadlineMs,
 ): Promise<NonNullable<T>> {
-  const endMs = performance.now() + deadlineMs;
+  const endMs = performance.now() + timeoutMs;
   for (let cause: unknown; ; await sleep(100)) {
     try {
       const result = await attempt();

@@ -132,7 +132,12 @@ t.test('Windows', { skip }, async (t) => {
       '--archive-interval',
       '1s',
     ];
-    const dev = start(main, 'dev', ...flags);
+    const dev = start(main, 'dev', ...flags, '--timeout', '10m');
+    await Promise.race([
+      dev.exited,
+      until('a first leader', () => dev.output().includes('leads'), 600_000),
+    ]);
+    t.match(dev.output(), 'leads');
     const addresses = [0, 10, 20].map((step) => `127.0.0.1:${port + step}`);
     const cluster = ['--cluster', addresses.join(), '--timeout', '90s'];
     await run(t, main, 'append', 'before', ...cluster);
