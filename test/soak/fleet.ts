@@ -1,12 +1,23 @@
 /** Three members, each a process. In time every one of them is replaced by another on an empty disk. */
-import { readdir, rm, stat } from 'node:fs/promises';
+import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NodePlan } from '../../cli/local-cluster.js';
 import { freeBasePort, NodeProcess, planNodes, serveArguments } from '../../cli/local-cluster.js';
 import type { Client } from '../../index.js';
 
-const clusterName = 'soak';
 const size = 3;
+
+export interface FleetOptions {
+  readonly clusterName?: string;
+  /** The entry point of the nodes; by default `loglog`. */
+  readonly program?: string;
+}
+
+export interface Usage {
+  readonly residentBytes: number;
+  readonly descriptors: number;
+  readonly diskBytes: number;
+}
 
 interface Member {
   readonly plan: NodePlan;
@@ -16,16 +27,20 @@ interface Member {
 }
 
 export class Fleet {
+  readonly clusterName: string;
+  /** Further flags of `serve`, for every start that names none. */
+  flags: readonly string[];
   readonly #directory: string;
-  readonly #flags: readonly string[];
+  readonly #program: string | undefined;
   /** The oldest first. */
   readonly #members = new Map<string, Member>();
   #started = 0;
 
-  /** `flags` are further ones of `serve`. */
-  constructor(directory: string, flags: readonly string[]) {
+  constructor(directory: string, flags: readonly string[], options: FleetOptions = {}) {
+    this.clusterName = options.clusterName ?? 'soak';
+    this.flags = flags;
     this.#directory = directory;
-    this.#flags = [...flags, '--log-level', 'info'];
+    this.#program = options.program;
   }
 
   get ids(): readonly string[] {
@@ -39,19 +54,36 @@ export class Fleet {
   async found(): Promise<void> {
     const plans: NodePlan[] = [];
     while (plans.length < size) plans.push(await this.#plan());
-    for (const plan of plans) this.#start(plan, serveArguments(clusterName, plan, plans));
+    for (const plan of plans) this.#start(plan, serveArguments(this.clusterName, plan, plans));
     await Promise.all([...this.#members.values()].map(({ process }) => process.serving()));
+  }
+
+  /** Starts a cluster of one node, on the data that `restore` writes. */
+  async foundAlone(restore: (plan: NodePlan) => Promise<void>): Promise<void> {
+    const plan = await this.#plan();
+    await restore(plan);
+    const peers = ['--peers', `${plan.id}=${plan.peerAddress}`];
+    await this.#start(plan, [
+      ...serveArguments(this.clusterName, plan, [plan]),
+      ...peers,
+    ]).serving();
   }
 
   /** A new node, which begins to copy the log. Returns its id. */
   async add(client: Client): Promise<string> {
+    const change = await this.startJoining();
+    await client.changeMembers(change);
+    return change.id;
+  }
+
+  /** Starts a new node, and returns the change that makes it a learner. */
+  async startJoining(): Promise<{ type: 'add'; id: string; address: string }> {
     const plan = await this.#plan();
     const known = [...this.#members.values()].map((member) => member.plan.peerAddress).join(',');
-    const own = ['--id', plan.id, '--cluster-name', clusterName, '--data', plan.directory];
+    const own = ['--id', plan.id, '--cluster-name', this.clusterName, '--data', plan.directory];
     const ports = ['--listen', plan.address, '--peer-listen', plan.peerAddress, '--join', known];
     await this.#start(plan, ['serve', ...own, ...ports]).serving();
-    await client.changeMembers({ type: 'add', id: plan.id, address: plan.peerAddress });
-    return plan.id;
+    return { type: 'add', id: plan.id, address: plan.peerAddress };
   }
 
   /** A node that has the log takes the vote of the oldest, whose data is then deleted. */
@@ -70,9 +102,28 @@ export class Fleet {
     await this.#member(id).process.kill();
   }
 
-  async restart(id: string): Promise<void> {
+  async stop(id: string): Promise<void> {
+    await this.#member(id).process.stop();
+  }
+
+  async restart(id: string, flags = this.flags): Promise<void> {
     const { plan, args } = this.#member(id);
-    await this.#start(plan, args).serving();
+    await this.#start(plan, args, flags).serving();
+  }
+
+  directoryOf(id: string): string {
+    return this.#member(id).plan.directory;
+  }
+
+  /** Of a running node, as Linux reports it. */
+  async usage(id: string): Promise<Usage> {
+    const { plan, process } = this.#member(id);
+    const status = await readFile(`/proc/${process.processId}/status`, 'utf8');
+    return {
+      residentBytes: Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1]) * 1024,
+      descriptors: (await readdir(`/proc/${process.processId}/fd`)).length,
+      diskBytes: await bytesBelow(plan.directory),
+    };
   }
 
   signal(id: string, signal: NodeJS.Signals): void {
@@ -104,9 +155,14 @@ export class Fleet {
   }
 
   /** The node logs to `<id>.log`. */
-  #start(plan: NodePlan, args: readonly string[]): NodeProcess {
+  #start(plan: NodePlan, args: readonly string[], flags = this.flags): NodeProcess {
     const log = { file: `${plan.directory}.log` };
-    const process = new NodeProcess(plan, [...args, ...this.#flags], log);
+    const process = new NodeProcess(
+      plan,
+      [...args, ...flags, '--log-level', 'info'],
+      log,
+      this.#program,
+    );
     this.#members.set(plan.id, { plan, args, process });
     return process;
   }

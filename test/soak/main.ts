@@ -2,9 +2,10 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { countRange, number, secondsRange, seedRange } from '../harness/command-line.js';
 import { seededRandom } from '../../testing/seeded-random.js';
+import { runArchivedSoak } from './archived-soak.js';
 import { runSoak } from './run-soak.js';
 
 interface Flags {
@@ -14,6 +15,7 @@ interface Flags {
   readonly rate: number;
   readonly seed: number;
   readonly calm?: boolean;
+  readonly archive?: boolean;
 }
 
 const command = new Command('soak')
@@ -28,24 +30,33 @@ const command = new Command('soak')
     number('--seed <number>', 'decides on who is killed', seedRange, Date.now() % 1_000_000),
   )
   .option('--calm', 'only write: no node is killed, paused or replaced')
+  .addOption(
+    new Option(
+      '--archive',
+      'a light load on named logs and tiered shards, with eviction to SeaweedFS; needs Linux and weed',
+    ).conflicts(['retain', 'rate']),
+  )
   .action(run);
 
-async function run({ hours, seconds, retain, rate, seed, calm = false }: Flags): Promise<void> {
+async function run(flags: Flags): Promise<void> {
+  const { hours, seconds, retain, rate, seed, calm = false, archive = false } = flags;
   const interruption = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.once(signal, () => interruption.abort());
   }
   const directory = await mkdtemp(join(tmpdir(), 'loglog-soak-'));
-  const result = await runSoak({
+  tell(`seed ${seed}`);
+  const options = {
     directory,
     seconds: hours === undefined ? seconds : hours * 3600,
-    retainBytes: retain * 2 ** 20,
-    writtenPerSecond: rate / 2,
     isCalm: calm,
     random: seededRandom(seed),
     signal: interruption.signal,
     onProgress: tell,
-  });
+  };
+  const result = archive
+    ? await runArchivedSoak(options)
+    : await runSoak({ ...options, retainBytes: retain * 2 ** 20, writtenPerSecond: rate / 2 });
   process.stdout.write(`${JSON.stringify(result)}\n`);
   process.exitCode = result.ok ? 0 : 1;
   if (result.ok) await rm(directory, { recursive: true, force: true });
