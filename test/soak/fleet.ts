@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { NodePlan } from '../../cli/local-cluster.js';
 import { freeBasePort, NodeProcess, planNodes, serveArguments } from '../../cli/local-cluster.js';
 import type { Client } from '../../index.js';
+import { lastLinesOf } from '../harness/processes.js';
 
 const size = 3;
 
@@ -108,7 +109,11 @@ export class Fleet {
 
   async restart(id: string, flags = this.flags): Promise<void> {
     const { plan, args } = this.#member(id);
-    await this.#start(plan, args, flags).serving();
+    await this.#start(plan, args, flags)
+      .serving()
+      .catch((error: unknown) => {
+        throw new Error([String(error), ...lastLinesOf(`${plan.directory}.log`)].join('\n'));
+      });
   }
 
   directoryOf(id: string): string {
