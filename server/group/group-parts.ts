@@ -205,6 +205,7 @@ export class GroupParts {
         this.capacity.quota,
         this.#clock,
         dial,
+        this.#settings,
       ),
     });
   }

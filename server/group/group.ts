@@ -239,8 +239,11 @@ export class Group {
   }
 
   #dial(): void {
-    const addresses = this.#parts.members.peerAddresses(this.#settings.peers);
-    this.#parts.links.follow(addresses, this.#parts.replica.membership.version);
+    const { members, links, replica, store } = this.#parts;
+    const { peers } = this.#settings;
+    const { incarnation } = this.#directory.peerState(store.durableOffset);
+    const outdated = members.outdatedPeers(peers, incarnation);
+    links.follow(members.peerAddresses(peers), replica.membership.version, outdated);
   }
 
   #received(from: NodeId, incarnation: number, message: PeerMessage): void {

@@ -4,6 +4,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { heldBy } from '../log/catalogue.js';
 import { isDialable } from '../peers/peer-messages.js';
 import type { ChangeState, MemberChange } from '../raft/types.js';
+import type { LogSettings } from '../settings/log-settings.js';
 import type { DiskQuota } from './disk-quota.js';
 import type { Members } from './members.js';
 import type { Replica } from './replica.js';
@@ -21,6 +22,7 @@ export class MemberRequests {
   readonly #store: Store;
   readonly #quota: DiskQuota;
   readonly #clock: Clock;
+  readonly #settings: LogSettings;
   /** Dials the nodes that `members` names now. */
   readonly #dial: () => void;
 
@@ -31,6 +33,7 @@ export class MemberRequests {
     quota: DiskQuota,
     clock: Clock,
     dial: () => void,
+    settings: LogSettings,
   ) {
     this.#replica = replica;
     this.#members = members;
@@ -38,6 +41,7 @@ export class MemberRequests {
     this.#quota = quota;
     this.#clock = clock;
     this.#dial = dial;
+    this.#settings = settings;
   }
 
   /**
@@ -51,6 +55,7 @@ export class MemberRequests {
         const reason = `the address of ${change.id} must be host:port, got ${JSON.stringify(change.address)}`;
         throw new LogLogError('CHANGE_REJECTED', reason);
       }
+      if (change.id !== this.#settings.id) await this.#correctOwnAddress(signal);
       this.#members.expect(change);
       this.#dial();
     }
@@ -75,6 +80,18 @@ export class MemberRequests {
       await new Promise<void>((resolve) => this.#clock.after(pollMs, resolve));
     }
     throw new LogLogError('CANCELLED', 'the wait for the change was cancelled');
+  }
+
+  /** A restored or recovered node may run on another host, while its log lists the address of the lost one. */
+  async #correctOwnAddress(signal: AbortSignal): Promise<void> {
+    const { id, name, peers } = this.#settings;
+    // Named logs take their addresses from the default log.
+    if (name !== undefined) return;
+    const address = peers.get(id) ?? '';
+    const [only, ...others] = this.#replica.membership.members;
+    if (only?.id !== id || others.length > 0 || !isDialable(address)) return;
+    if (only.address !== '' && only.address !== address)
+      await this.change({ type: 'add', id, address }, signal);
   }
 
   #checkSpace(change: MemberChange): ChangeState | undefined {

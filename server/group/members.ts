@@ -62,6 +62,15 @@ export class Members {
     return new Map(addresses.filter(([id, address]) => id !== this.#ownId && address !== ''));
   }
 
+  /**
+   * The nodes whose address may have changed. A membership that lacks this incarnation precedes its admission, and
+   * the node cannot receive the later ones unless it reaches the leader.
+   */
+  outdatedPeers(given: ReadonlyMap<NodeId, string>, incarnation: number): readonly NodeId[] {
+    const own = this.#current().members.find(({ id }) => id === this.#ownId);
+    return own?.incarnation === incarnation ? [] : this.others.filter((id) => !given.has(id));
+  }
+
   /** Returns whether there is another leader or term. */
   setLeader(leader: NodeId | null, term: number): boolean {
     const changed = leader !== this.#leader || term !== this.#term;

@@ -39,8 +39,12 @@ export class PeerLinks {
     );
   }
 
-  follow(addresses: ReadonlyMap<NodeId, string>, version: number): void {
-    this.#transport.follow(addresses, version);
+  follow(
+    addresses: ReadonlyMap<NodeId, string>,
+    version: number,
+    outdated?: readonly NodeId[],
+  ): void {
+    this.#transport.follow(addresses, version, outdated);
   }
 
   send(to: NodeId, message: PeerMessage): void {

@@ -86,8 +86,13 @@ export interface PeerTransport {
   /**
    * Dials these nodes from now on, at these addresses, and no others that have not come by themselves.
    * New connections need a node that speaks at least this version of peer.proto.
+   * The addresses of the `outdated` nodes yield to those that they announce when they connect.
    */
-  follow(addresses: ReadonlyMap<NodeId, string>, version: number): void;
+  follow(
+    addresses: ReadonlyMap<NodeId, string>,
+    version: number,
+    outdated?: readonly NodeId[],
+  ): void;
   /** Closes every link. New ones come up with what `state` returns by then. */
   restart(): void;
   /** Drops the message if there is no link; closes a link on which too much waits. */

@@ -131,7 +131,11 @@ export class WebSocketPeers implements PeerTransport {
     this.follow(options.peers, this.#clusterVersion);
   }
 
-  follow(addresses: ReadonlyMap<NodeId, string>, version: number): void {
+  follow(
+    addresses: ReadonlyMap<NodeId, string>,
+    version: number,
+    outdated?: readonly NodeId[],
+  ): void {
     this.#clusterVersion = version;
     for (const id of [...this.#diallers.keys()]) {
       if (addresses.has(id) || this.#guests.has(id)) continue;
@@ -140,7 +144,9 @@ export class WebSocketPeers implements PeerTransport {
       // needs this one dials again, and is dialled back.
       if (isDialable(this.#acceptor?.hellos.get(id)?.peerAddress ?? '')) this.#acceptor?.hangUp(id);
     }
-    for (const [id, address] of addresses) {
+    for (const [id, listed] of addresses) {
+      const announced = outdated?.includes(id) ? this.#acceptor?.hellos.get(id)?.peerAddress : '';
+      const address = announced !== undefined && isDialable(announced) ? announced : listed;
       // An older leader may have committed such an address. The peer is dialled back when it connects.
       if (!isDialable(address)) continue;
       this.#guests.delete(id);
