@@ -23,7 +23,7 @@ export async function listEvenWithoutQuorum(
     return await logs.list({ timeoutMs });
   } catch (error) {
     if (!(error instanceof LogLogError) || error.code !== 'DEADLINE') throw error;
-    warn('the default log has no quorum, so the list of logs may be outdated');
+    warn('no quorum of the default log has responded, so the list of logs may be outdated');
     return logs.list({ linearizable: false, timeoutMs });
   }
 }

@@ -42,7 +42,7 @@ export async function checkArchive(
     const expected = clusterUrl && namedLogArchive(clusterUrl, name);
     return { archive, problem: archive?.problem ?? mismatch(archive, expected, leader) };
   } catch (error) {
-    return unchecked(asLogLogError(error).message);
+    return unchecked(asLogLogError(scope.reason ?? error).message);
   } finally {
     scope.end();
   }

@@ -31,8 +31,7 @@ interface ColdCopy {
 }
 
 export class CarelessOperator {
-  /** What has been done so far, for the report of a failure. */
-  readonly story: string[] = [];
+  readonly #tell: (step: string) => void;
   readonly #seed: number;
   readonly #dice: Dice;
   readonly #site: Site;
@@ -40,7 +39,8 @@ export class CarelessOperator {
   /** The locations that the cluster has used. */
   readonly #urls = [firstUrl];
 
-  constructor(seed: number) {
+  constructor(seed: number, tell: (step: string) => void) {
+    this.#tell = tell;
     this.#seed = seed;
     this.#dice = diceOf(seededRandom(seed));
     this.#site = new Site(seed, firstUrl);
@@ -122,7 +122,7 @@ export class CarelessOperator {
     const site = this.#site;
     const id = this.#dice.pick(site.ids);
     const name = `on-${id}`;
-    this.story.push(`omit --archive on ${id}`);
+    this.#tell(`omit --archive on ${id}`);
     await site.restart(id, { archiveIntervalMs: 1000, retainBytes });
     await site.insist(({ logs }) => logs.create(name, { nodes: [id], retention: { retainBytes } }));
     this.#ledger.acknowledged.logs[name] = [];
@@ -136,7 +136,7 @@ export class CarelessOperator {
     const site = this.#site;
     const id = this.#dice.pick(voters);
     const wrong = this.#dice.pick(wrongFlags);
-    this.story.push(`start ${id} with ${JSON.stringify(wrong)}`);
+    this.#tell(`start ${id} with ${JSON.stringify(wrong)}`);
     await site.restart(id, { ...site.flags, ...wrong });
     await this.#lead(id);
     await this.#write();
@@ -164,7 +164,7 @@ export class CarelessOperator {
     await this.#write(9);
     await site.stopAll();
     const hasOutage = this.#dice.below(2) === 0;
-    this.story.push(`revert to cold copies${hasOutage ? ' during an outage' : ''}`);
+    this.#tell(`revert to cold copies${hasOutage ? ' during an outage' : ''}`);
     copy.disks.forEach((snapshot, i) => nodes[i]?.disk.restore(snapshot));
     this.#ledger.acknowledged = copy.acknowledged;
     for (const store of site.storesAt(site.url)) store.faults = { outage: Number(hasOutage) };
@@ -181,7 +181,7 @@ export class CarelessOperator {
     const site = this.#site;
     const from = site.url;
     if (url === from) return;
-    this.story.push(`move the archive from ${from} to ${url}`);
+    this.#tell(`move the archive from ${from} to ${url}`);
     const slow = site.cluster.objectStore(`${url}/logs/replicated`);
     const { delay } = slow;
     slow.delay = uniform(200, 600);
@@ -211,7 +211,7 @@ export class CarelessOperator {
       (each) => (each.isClean && each.url === site.url) || isConflict(each),
     );
     if (report.isClean) return report;
-    this.story.push(`move to ${this.#freshUrl()}, as advised`);
+    this.#tell(`move to ${this.#freshUrl()}, as advised`);
     await this.#restartAll(this.#freshUrl());
     return site.statusWith(({ isClean, url }) => isClean && url === site.url);
   }
@@ -224,7 +224,7 @@ export class CarelessOperator {
   async #abandonMove(): Promise<void> {
     const site = this.#site;
     const changed = site.ids.slice(0, 1 + this.#dice.below(site.ids.length));
-    this.story.push(`begin a move on ${changed.join()}, and reverse it`);
+    this.#tell(`begin a move on ${changed.join()}, and reverse it`);
     for (const id of changed) await site.restart(id, { ...site.flags, archive: 's3://abandoned' });
     await this.#write(3);
     for (const id of changed) await site.restart(id);
@@ -236,7 +236,7 @@ export class CarelessOperator {
     const site = this.#site;
     const omitted = this.#dice.pick(voters);
     const nodes = site.ids.filter((id) => id !== omitted);
-    this.story.push(`interrupt a move of a log to ${nodes.join()}, and reverse it`);
+    this.#tell(`interrupt a move of a log to ${nodes.join()}, and reverse it`);
     const timeoutMs = 1 + this.#dice.below(1000);
     await site.command(({ logs }) => logs.move('replicated', nodes, { timeoutMs })).catch(() => {});
     site.kill(learner);
@@ -251,7 +251,7 @@ export class CarelessOperator {
     for (const round of [1, 2]) {
       const { lineage = 0 } = await site.statusWith(isDrained);
       const forgets = this.#dice.below(2) === 0;
-      this.story.push(`restore ${site.url}${forgets ? ' without --archive' : ''}`);
+      this.#tell(`restore ${site.url}${forgets ? ' without --archive' : ''}`);
       const flags = forgets ? { retainBytes } : site.flags;
       await restoreFirstNode(site, { url: site.url, lineage }, flags, this.#dice);
       await this.#write();
@@ -269,7 +269,7 @@ export class CarelessOperator {
   /** Whenever the status is clean, a restore from the objects of that moment returns everything that it promises. */
   async #drill(): Promise<void> {
     const site = this.#site;
-    this.story.push('restore drill');
+    this.#tell('restore drill');
     await site.cluster.clock.run(this.#write(1));
     const report = await site.cluster.clock.run(site.statusWith(({ isClean }) => isClean));
     const { url = '', lineage = 0, archivedOffsets } = report;

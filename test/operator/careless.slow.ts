@@ -5,8 +5,6 @@ import { CarelessOperator } from './careless-operator.js';
 
 for (const seed of seeds(2, 3)) {
   t.test(`no mistake of the operator loses an entry, seed ${seed}`, async (t) => {
-    const operator = new CarelessOperator(seed);
-    await t.resolves(operator.run());
-    if (!t.passing()) t.comment(operator.story.join('\n'));
+    await t.resolves(new CarelessOperator(seed, (step) => t.comment(step)).run());
   });
 }
