@@ -11,7 +11,7 @@ export function filesOf(site: Deployment, name: string): CertificateFiles {
   };
 }
 
-export function issueAll({ ids }: Deployment, flags = ''): string {
+export function issueAll({ ids }: Pick<Deployment, 'ids'>, flags = ''): string {
   return `for id in ${ids.join(' ')}; do loglog certs node $id 127.0.0.1 ${flags}; done; loglog certs client app ${flags}`;
 }
 
