@@ -26,6 +26,7 @@ export const groups = [
   ],
   [
     'runbooks/',
+    'operator/',
     'deploy/pods.slow',
     'deploy/kubernetes.slow',
     'compat/first-release.slow',
