@@ -41,8 +41,8 @@ export const restoreMutations: readonly Mutation[] = [
     'checkNeverStarted',
   ]),
   breaks(covered, 'resume-unknown-copy', 'takes a copy of unknown origin for restored', [
-    '.earlierKeys.includes(key)',
-    '.earlierKeys.includes(null)',
+    'this.#progress.earlierKeys.includes(key)',
+    'this.#progress.earlierKeys.includes(null)',
     'NamedLogsRestore',
   ]),
   breaks(covered, 'listing-not-retried', 'fails when a listing is throttled', [
