@@ -128,7 +128,7 @@ function problemOf(node: MemberStatus): string[] {
   return node.stalled === undefined ? [] : [`${node.id} is read-only: ${node.stalled}`];
 }
 
-/** The lag is that of all logs together, so "lag 0 bytes" appears only if a restore would return all of them. */
+/** The lag is that of all logs together, so "lag 0 bytes" appears only if each of them is archived completely. */
 function archiveLines(status: ClusterStatus, check: LogsCheck): string[] {
   const archive = archiveIn(status);
   if (archive === undefined) return [];

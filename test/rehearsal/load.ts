@@ -10,7 +10,9 @@ export const logs = Array.from({ length: 8 }, (_, i) => `log${i + 1}`);
 
 const paths = ['plain', 'chats/1', 'chats/2', 'chats/3', 'jobs/1'];
 const marker = 'entry ';
-const pauseMs = 150;
+const pauseMs = 300;
+/** The first entries of each log fill enough segments for an eviction. */
+const largeEntries = 6;
 const attemptsMax = 30;
 
 /** The numbers of the entries, by log name or stream path. The default log has an empty name. */
@@ -71,7 +73,7 @@ export class Load {
           ids.push(next.id);
           queue.shift();
           onProgress();
-          await sleep(pauseMs);
+          if (ids.length > largeEntries) await sleep(pauseMs);
         }
       } while (!this.#isStopping);
     };
@@ -102,7 +104,7 @@ async function append(
   id: number,
   sequence: number,
 ): Promise<void> {
-  const text = `${marker}${id}`.padEnd(30_000);
+  const text = `${marker}${id}`.padEnd(sequence < largeEntries ? 40_000 : 3000);
   const producer = { id: 'load', epoch: 0, sequence };
   if (paths.includes(key)) await streams.append(key, [text], { producer });
   else await (key === '' ? client : client.log(key)).append(text, { key: String(id) });

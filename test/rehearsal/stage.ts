@@ -43,7 +43,7 @@ export class Stage {
       if (learners.includes(id)) await site.run(`loglog certs node ${id} 127.0.0.1`);
       Object.assign(flags, { 'tls-cert': cert, 'tls-key': key, 'tls-ca': ca, streams });
       Object.assign(flags, { 'segment-bytes': '64KiB', 'streams-hot-bytes': '64KiB' });
-      Object.assign(flags, { 'archive-interval': '2s', 'election-timeout': '3s' });
+      Object.assign(flags, { 'archive-interval': '2s', 'election-timeout': '2s' });
     }
     return new Stage(t, site, async (url) => {
       const [Bucket = '', ...path] = url.slice('s3://'.length).split('/');
