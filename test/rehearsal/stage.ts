@@ -123,7 +123,7 @@ export class Stage {
   async drain(): Promise<void> {
     await this.load.stop();
     await this.retry(
-      `loglog status | tee /dev/stderr | grep "archive ${this.url}: .* lag 0 bytes"`,
+      `loglog status | grep "archive ${this.url}: .* lag 0 bytes"`,
     );
   }
 
