@@ -38,7 +38,7 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
       for (const [command, expected] of [
         [check, 2],
         [restore, 2],
-        ['loglog status', 0],
+        ['loglog status', 3],
       ] as const) {
         const { status, stdout, stderr } = await site.attempt(command);
         const output = stdout.toString() + stderr;
