@@ -101,7 +101,11 @@ t.test('the series of a named log have its label, and leave with its replica', a
   t.equal(new Set(types).size, types?.length, 'each metric is declared once');
 
   await client.logs.move('orders', ['n2']);
-  await until('no series on n1', async () => !(await scrape('n1')).includes('orders'));
+  const fromCatalogue = `loglog_catalogue_has_leader${label} 1`;
+  await until('only the series of the catalogue on n1', async () => {
+    const lines = (await scrape('n1')).split('\n');
+    return lines.filter((line) => line.includes('orders')).join() === fromCatalogue;
+  });
   t.match(await scrape('n2'), label);
   await client.logs.delete('orders');
   await until('no series on n2', async () => !(await scrape('n2')).includes('orders'));
