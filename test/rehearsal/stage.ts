@@ -122,9 +122,7 @@ export class Stage {
   /** Stops the load, and waits until a restore would return everything. */
   async drain(): Promise<void> {
     await this.load.stop();
-    await this.retry(
-      `loglog status | grep "archive ${this.url}: .* lag 0 bytes"`,
-    );
+    await this.retry(`loglog status | grep "archive ${this.url}: .* lag 0 bytes"`);
   }
 
   async rollingRestart(ids: readonly string[] = everyNode): Promise<void> {
