@@ -10,9 +10,9 @@ import type { RaftState } from '../raft/core.js';
 import type { Archiver } from './archiving/archiver.js';
 import type { History } from './archiving/history.js';
 import type { Members } from './members.js';
-import type { Orderer } from './orderer.js';
-import type { Readers } from './readers.js';
-import type { StagingPool } from './staging-pool.js';
+import type { Orderer } from './write/orderer.js';
+import type { Readers } from './read/readers.js';
+import type { StagingPool } from './write/staging-pool.js';
 import type { Store } from './store.js';
 
 interface Parts {

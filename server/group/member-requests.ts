@@ -5,7 +5,7 @@ import { heldBy } from '../log/catalogue.js';
 import { isDialable } from '../peers/peer-messages.js';
 import type { ChangeState, MemberChange } from '../raft/types.js';
 import type { LogSettings } from '../settings/log-settings.js';
-import type { DiskQuota } from './disk-quota.js';
+import type { DiskQuota } from './space/disk-quota.js';
 import type { Members } from './members.js';
 import type { Replica } from './replica.js';
 import type { Store } from './store.js';

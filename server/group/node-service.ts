@@ -37,22 +37,22 @@ import type {
 import { commonVersion, protocolVersions } from '../../proto/service.js';
 import { keyHashOf } from '../log/append-keys.js';
 import type { BaseTransfer } from './base-transfer.js';
-import { frame, offsetsOf } from './entry-framing.js';
+import { frame, offsetsOf } from './write/entry-framing.js';
 import type { MemberRequests } from './member-requests.js';
 import type { Members } from './members.js';
-import type { Append, AppendResult, Orderer } from './orderer.js';
+import type { Append, AppendResult, Orderer } from './write/orderer.js';
 import type { Directory } from '../identity/directory.js';
 import type { Identity } from '../identity/identity.js';
 import type { Archiver } from './archiving/archiver.js';
 import type { History } from './archiving/history.js';
-import type { Readers } from './readers.js';
-import { waitMsMax } from './readers.js';
+import type { Readers } from './read/readers.js';
+import { waitMsMax } from './read/readers.js';
 import type { Replica } from './replica.js';
-import type { RetentionLimits } from './retention-limits.js';
+import type { RetentionLimits } from './space/retention-limits.js';
 import type { Store } from './store.js';
-import { StageSession } from './stage-session.js';
-import type { StagingPool } from './staging-pool.js';
-import { WriteSession } from './write-session.js';
+import { StageSession } from './write/stage-session.js';
+import type { StagingPool } from './write/staging-pool.js';
+import { WriteSession } from './write/write-session.js';
 
 /** Streams of writers that are open at a time, and as many of staged bodies. */
 export const sessionsMax = 4096;

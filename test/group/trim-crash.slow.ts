@@ -6,7 +6,7 @@ import { systemClock } from '../../common/system.js';
 import { ownProposal } from '../../server/group/proposal.js';
 import type { FetchedBase } from '../../server/group/store.js';
 import { Store } from '../../server/group/store.js';
-import { Trimmer } from '../../server/group/trimmer.js';
+import { Trimmer } from '../../server/group/space/trimmer.js';
 import { encodeBase, stateAt } from '../../server/log/base.js';
 import { trimBody } from '../../server/log/trim.js';
 import { atEveryCrash } from '../disk/crash-points.js';

@@ -5,7 +5,7 @@ import type { LogLogError } from '../../proto/errors.js';
 import { quiet } from '../../common/logger.js';
 import { ownProposal } from '../../server/group/proposal.js';
 import { Store } from '../../server/group/store.js';
-import { Trimmer } from '../../server/group/trimmer.js';
+import { Trimmer } from '../../server/group/space/trimmer.js';
 import { encodeBase, stateAt } from '../../server/log/base.js';
 import type { Trim } from '../../server/log/trim.js';
 import { trimBody } from '../../server/log/trim.js';

@@ -58,7 +58,7 @@ t.test('every document is there and its links lead somewhere', async (t) => {
   }
 });
 
-// [`orderer.ts`](../../server/group/orderer.ts): `submit`, `flush`
+// [`orderer.ts`](../../server/group/write/orderer.ts): `submit`, `flush`
 const namedFunctions = /\]\((?<file>[^)\s]+\.ts)\):(?<names>(,?\s+`#?\w+`)+)/g;
 
 t.test('a function that a document names after its file is in that file', async (t) => {

@@ -7,11 +7,11 @@ import type { LogSettings } from '../../settings/log-settings.js';
 import type { NodeReport } from '../../peers/peer-messages.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Members } from '../members.js';
-import type { Orderer } from '../orderer.js';
+import type { Orderer } from '../write/orderer.js';
 import type { Replica } from '../replica.js';
-import type { RetentionLimits } from '../retention-limits.js';
+import type { RetentionLimits } from '../space/retention-limits.js';
 import type { Store } from '../store.js';
-import type { Trimmer } from '../trimmer.js';
+import type { Trimmer } from '../space/trimmer.js';
 import type { ArchivePolicy } from './archive-policy.js';
 import type { History } from './history.js';
 

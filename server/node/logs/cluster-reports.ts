@@ -1,7 +1,7 @@
 /** The state of all named logs, as the reachable nodes last reported it. It is advisory and may be stale. */
 import type { ListLogsReply, LogHost, LogInfo, ReplicaInfo } from '../../../proto/logs.js';
 import { missingBytes } from '../../../proto/logs.js';
-import { fittingBytes, reservedBytes } from '../../group/disk-quota.js';
+import { fittingBytes, reservedBytes } from '../../group/space/disk-quota.js';
 import type { Group } from '../../group/group.js';
 import type { Catalogue, LiveRecord } from '../../log/catalogue.js';
 import { findRecord, heldBy, isLive } from '../../log/catalogue.js';

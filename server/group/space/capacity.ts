@@ -1,7 +1,7 @@
 /** Tracks the disk space and trim progress of this node and its peers, which limit what a leader accepts. */
-import { DiskRoom } from '../disk/disk-room.js';
-import type { NodeReport } from '../peers/peer-messages.js';
-import type { NodeId } from '../raft/types.js';
+import { DiskRoom } from '../../disk/disk-room.js';
+import type { NodeReport } from '../../peers/peer-messages.js';
+import type { NodeId } from '../../raft/types.js';
 import type { DiskQuotaParts } from './disk-quota.js';
 import { DiskQuota } from './disk-quota.js';
 import type { TrimPacingParts } from './trim-pacing.js';

@@ -2,9 +2,9 @@
  * Retention options that delete entries take effect only as far as a majority of the voters has them, so a mistake
  * on one node of several deletes nothing.
  */
-import type { NodeReport, ReportedLimits } from '../peers/peer-messages.js';
-import type { NodeId } from '../raft/types.js';
-import type { LogSettings } from '../settings/log-settings.js';
+import type { NodeReport, ReportedLimits } from '../../peers/peer-messages.js';
+import type { NodeId } from '../../raft/types.js';
+import type { LogSettings } from '../../settings/log-settings.js';
 
 export type Limits = Required<ReportedLimits>;
 

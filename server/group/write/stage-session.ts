@@ -3,8 +3,8 @@
  * Nothing depends on it: a body that does not come, or is wrong, comes from the leader. When there is no
  * room, the session keeps one more body and asks the client to wait, so that memory is bounded.
  */
-import type { ProducerId } from '../../proto/batch.js';
-import { LogLogError } from '../../proto/errors.js';
+import type { ProducerId } from '../../../proto/batch.js';
+import { LogLogError } from '../../../proto/errors.js';
 import type {
   LeaderChange,
   StagedBody,
@@ -12,8 +12,8 @@ import type {
   StageReply,
   UploadHandlers,
   UploadStream,
-} from '../../proto/service.js';
-import { producerIdOf } from '../log/producers.js';
+} from '../../../proto/service.js';
+import { producerIdOf } from '../../log/producers.js';
 import type { PoolClient, StagedUpload, StagingPool } from './staging-pool.js';
 
 export interface StageSessionParts {

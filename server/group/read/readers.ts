@@ -2,10 +2,10 @@
  * Serves what is committed and on this node's disk: single pages, tails that are sent pages as long as
  * they have credits, and reads that wait for more.
  */
-import type { Clock, Timer } from '../../common/clock.js';
-import { Semaphore } from '../../common/semaphore.js';
-import { LogLogError } from '../../proto/errors.js';
-import { headerBytes } from '../../proto/limits.js';
+import type { Clock, Timer } from '../../../common/clock.js';
+import { Semaphore } from '../../../common/semaphore.js';
+import { LogLogError } from '../../../proto/errors.js';
+import { headerBytes } from '../../../proto/limits.js';
 import type {
   MakeRoom,
   Page,
@@ -13,11 +13,11 @@ import type {
   TailHandlers,
   TailRequest,
   TailStream,
-} from '../../proto/service.js';
-import type { History } from './archiving/history.js';
-import type { Store } from './store.js';
-import { isLoss } from '../log/corruption.js';
-import { isTooLate } from '../log/trim.js';
+} from '../../../proto/service.js';
+import type { History } from '../archiving/history.js';
+import type { Store } from '../store.js';
+import { isLoss } from '../../log/corruption.js';
+import { isTooLate } from '../../log/trim.js';
 
 /** A page is at most this long, unless a single batch is longer. */
 export const pageBytesMax = 4 * 2 ** 20;

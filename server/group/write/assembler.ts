@@ -3,13 +3,13 @@
  * and has the leader send what is missing. The core learns of a batch only when this node has all of it,
  * because what the core acknowledges counts as a copy.
  */
-import type { Batch, BatchHeader, ProducerId } from '../../proto/batch.js';
-import { batchEnd, decodeHeader, isSameBody, noProducer, sumsOf } from '../../proto/batch.js';
-import type { Clock, Timer } from '../../common/clock.js';
-import { LogLogError } from '../../proto/errors.js';
-import { membershipIn } from '../log/membership-body.js';
-import type { Item, PeerAppend, PeerMessage } from '../peers/peer-messages.js';
-import type { NodeId } from '../raft/types.js';
+import type { Batch, BatchHeader, ProducerId } from '../../../proto/batch.js';
+import { batchEnd, decodeHeader, isSameBody, noProducer, sumsOf } from '../../../proto/batch.js';
+import type { Clock, Timer } from '../../../common/clock.js';
+import { LogLogError } from '../../../proto/errors.js';
+import { membershipIn } from '../../log/membership-body.js';
+import type { Item, PeerAppend, PeerMessage } from '../../peers/peer-messages.js';
+import type { NodeId } from '../../raft/types.js';
 import type { StagingPool } from './staging-pool.js';
 
 /** Batches that wait for bodies. More are dropped, and the leader sends them again. */

@@ -5,14 +5,14 @@
  * Each node converts its free space to the offset up to which it can store the log, and reports that to its peers.
  * Unlike a number of free bytes, the offset stays valid between two measurements, however fast clients write.
  */
-import { LogLogError } from '../../proto/errors.js';
-import { blockBytes } from '../disk/disk.js';
-import type { DiskRoom } from '../disk/disk-room.js';
-import type { NodeReport } from '../peers/peer-messages.js';
-import { quorumValue } from '../raft/quorum.js';
-import type { Membership, NodeId } from '../raft/types.js';
-import type { Store } from './store.js';
-import { preallocateBytes } from './store.js';
+import { LogLogError } from '../../../proto/errors.js';
+import { blockBytes } from '../../disk/disk.js';
+import type { DiskRoom } from '../../disk/disk-room.js';
+import type { NodeReport } from '../../peers/peer-messages.js';
+import { quorumValue } from '../../raft/quorum.js';
+import type { Membership, NodeId } from '../../raft/types.js';
+import type { Store } from '../store.js';
+import { preallocateBytes } from '../store.js';
 
 /** For control batches, the first chunk of a new segment, and both copies of a base. */
 const controlBytesMax = 4 * 2 ** 20;

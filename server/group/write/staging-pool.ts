@@ -6,14 +6,14 @@
  * Memory is bounded, per client and in all. An unnamed body is dropped only by age. Held ones make room
  * for it, oldest first, because the log has their bytes. A client that finds no room waits in turn.
  */
-import type { BatchHeader, BodySums, ProducerId } from '../../proto/batch.js';
-import { isSameBody, sumsOf } from '../../proto/batch.js';
-import type { Clock } from '../../common/clock.js';
-import { assert, LogLogError } from '../../proto/errors.js';
-import { headerBytes } from '../../proto/limits.js';
-import type { StagedBody, StagedCounters } from '../../proto/service.js';
-import type { LogSettings } from '../settings/log-settings.js';
-import { stagedOverheadBytes } from '../settings/options.js';
+import type { BatchHeader, BodySums, ProducerId } from '../../../proto/batch.js';
+import { isSameBody, sumsOf } from '../../../proto/batch.js';
+import type { Clock } from '../../../common/clock.js';
+import { assert, LogLogError } from '../../../proto/errors.js';
+import { headerBytes } from '../../../proto/limits.js';
+import type { StagedBody, StagedCounters } from '../../../proto/service.js';
+import type { LogSettings } from '../../settings/log-settings.js';
+import { stagedOverheadBytes } from '../../settings/options.js';
 
 export interface StagedUpload extends StagedBody {
   readonly producer: ProducerId;

@@ -1,13 +1,13 @@
 /** The entries of a unary append, as the body of a batch. */
-import { encodeEntries } from '../../proto/entries.js';
-import { LogLogError } from '../../proto/errors.js';
+import { encodeEntries } from '../../../proto/entries.js';
+import { LogLogError } from '../../../proto/errors.js';
 import {
   batchEntriesMax,
   bodyBytesMax,
   entryBytesMax,
   entryLengthBytes,
   headerBytes,
-} from '../../proto/limits.js';
+} from '../../../proto/limits.js';
 
 /** Throws EMPTY_APPEND, ENTRY_TOO_LARGE, BATCH_TOO_LARGE. */
 export function frame(entries: readonly Buffer[]): Buffer {

@@ -3,20 +3,20 @@
  * digest. When that is committed and on its own disk, each node computes the same base, and only then
  * deletes what is before it. Nodes execute an eviction (archiving/archive-removal.ts) in the same way.
  */
-import type { Clock, Timer } from '../../common/clock.js';
-import { LogLogError } from '../../proto/errors.js';
-import type { TrimReply } from '../../proto/service.js';
-import { DiskError } from '../disk/disk.js';
-import type { Logger } from '../../common/logger.js';
-import type { BaseFile, EncodedBase } from '../log/base.js';
-import { dropBasesBefore, encodeBase, loadBase, saveBase, stateAt } from '../log/base.js';
-import { isLoss } from '../log/corruption.js';
-import { checkUnreferenced } from '../log/cursors.js';
-import type { Place } from '../log/scan.js';
-import type { Trim } from '../log/trim.js';
-import type { BaseTransfer } from './base-transfer.js';
-import type { Orderer } from './orderer.js';
-import type { Store } from './store.js';
+import type { Clock, Timer } from '../../../common/clock.js';
+import { LogLogError } from '../../../proto/errors.js';
+import type { TrimReply } from '../../../proto/service.js';
+import { DiskError } from '../../disk/disk.js';
+import type { Logger } from '../../../common/logger.js';
+import type { BaseFile, EncodedBase } from '../../log/base.js';
+import { dropBasesBefore, encodeBase, loadBase, saveBase, stateAt } from '../../log/base.js';
+import { isLoss } from '../../log/corruption.js';
+import { checkUnreferenced } from '../../log/cursors.js';
+import type { Place } from '../../log/scan.js';
+import type { Trim } from '../../log/trim.js';
+import type { BaseTransfer } from '../base-transfer.js';
+import type { Orderer } from '../write/orderer.js';
+import type { Store } from '../store.js';
 
 /** Before a base that could not be computed or saved is tried again. */
 const retryMs = 1000;

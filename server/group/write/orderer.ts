@@ -2,31 +2,31 @@
  * The leader's side of an append: decides in log order what becomes of each, gives it the next offset,
  * and acknowledges it once a quorum has it.
  */
-import type { Batch, KeyHash } from '../../proto/batch.js';
-import { batchEnd, noKey, sumsOf } from '../../proto/batch.js';
-import { encodeEntries } from '../../proto/entries.js';
-import { LogLogError, withOutcome } from '../../proto/errors.js';
-import { tombstoneOf, tombstoneOffset } from '../../proto/protective-cursors.js';
-import { cursorsMax, headerBytes } from '../../proto/limits.js';
-import type { WriteHello } from '../../proto/service.js';
-import type { Producer, ProducerBatch } from '../log/producers.js';
-import { producerIdOf } from '../log/producers.js';
-import type { NodeId } from '../raft/types.js';
-import type { Capacity } from './capacity.js';
-import type { ClusterClock } from './cluster-clock.js';
-import type { CommitWaits } from './commit-waits.js';
-import type { ArchiveState } from '../log/archive-state.js';
-import { archiveBody } from '../log/archive-state.js';
-import type { Catalogue, LogRecord } from '../log/catalogue.js';
-import { catalogueBody } from '../log/catalogue.js';
-import { cursorBody, machineCursors } from '../log/cursors.js';
-import type { Trim } from '../log/trim.js';
-import { trimBody } from '../log/trim.js';
-import type { Members } from './members.js';
+import type { Batch, KeyHash } from '../../../proto/batch.js';
+import { batchEnd, noKey, sumsOf } from '../../../proto/batch.js';
+import { encodeEntries } from '../../../proto/entries.js';
+import { LogLogError, withOutcome } from '../../../proto/errors.js';
+import { tombstoneOf, tombstoneOffset } from '../../../proto/protective-cursors.js';
+import { cursorsMax, headerBytes } from '../../../proto/limits.js';
+import type { WriteHello } from '../../../proto/service.js';
+import type { Producer, ProducerBatch } from '../../log/producers.js';
+import { producerIdOf } from '../../log/producers.js';
+import type { NodeId } from '../../raft/types.js';
+import type { Capacity } from '../space/capacity.js';
+import type { ClusterClock } from '../cluster-clock.js';
+import type { CommitWaits } from '../read/commit-waits.js';
+import type { ArchiveState } from '../../log/archive-state.js';
+import { archiveBody } from '../../log/archive-state.js';
+import type { Catalogue, LogRecord } from '../../log/catalogue.js';
+import { catalogueBody } from '../../log/catalogue.js';
+import { cursorBody, machineCursors } from '../../log/cursors.js';
+import type { Trim } from '../../log/trim.js';
+import { trimBody } from '../../log/trim.js';
+import type { Members } from '../members.js';
 import type { Outbox } from './outbox.js';
-import type { Proposal } from './proposal.js';
-import type { Replica } from './replica.js';
-import type { Store } from './store.js';
+import type { Proposal } from '../proposal.js';
+import type { Replica } from '../replica.js';
+import type { Store } from '../store.js';
 
 /**
  * Log that is not committed, or not on this node's own disk, which may be slower than a quorum of the

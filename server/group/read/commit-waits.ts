@@ -1,7 +1,7 @@
 /** What waits on the leader until the log is committed up to some offset: acknowledgements, mostly. */
-import type { Clock } from '../../common/clock.js';
-import type { Histogram, Metrics } from '../../common/metrics.js';
-import type { LogLogError } from '../../proto/errors.js';
+import type { Clock } from '../../../common/clock.js';
+import type { Histogram, Metrics } from '../../../common/metrics.js';
+import type { LogLogError } from '../../../proto/errors.js';
 
 interface Waiting {
   readonly end: number;

@@ -3,16 +3,16 @@
  * peer, a reference to the body if the peer should have it from the client, or else the body. Batches
  * that are no longer in memory are read from the disk, at a limited rate.
  */
-import type { Batch, BatchHeader, Chain, ProducerId } from '../../proto/batch.js';
-import { batchEnd, decodeHeader, nextChain, noProducer } from '../../proto/batch.js';
-import type { Clock } from '../../common/clock.js';
-import { LogLogError } from '../../proto/errors.js';
-import type { Log } from '../log/log.js';
-import { isLoss } from '../log/corruption.js';
-import { isTooLate } from '../log/trim.js';
-import type { Members } from './members.js';
-import type { Item, PeerTransport } from '../peers/peer-messages.js';
-import type { Mark, Message, NodeId } from '../raft/types.js';
+import type { Batch, BatchHeader, Chain, ProducerId } from '../../../proto/batch.js';
+import { batchEnd, decodeHeader, nextChain, noProducer } from '../../../proto/batch.js';
+import type { Clock } from '../../../common/clock.js';
+import { LogLogError } from '../../../proto/errors.js';
+import type { Log } from '../../log/log.js';
+import { isLoss } from '../../log/corruption.js';
+import { isTooLate } from '../../log/trim.js';
+import type { Members } from '../members.js';
+import type { Item, PeerTransport } from '../../peers/peer-messages.js';
+import type { Mark, Message, NodeId } from '../../raft/types.js';
 
 /** Read from the disk for one peer that catches up: appends need the disk as well. */
 const catchUpBytesPerSecondMax = 128 * 2 ** 20;

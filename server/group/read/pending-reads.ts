@@ -1,5 +1,5 @@
 /** ReadIndex questions of this node that the core has not answered yet. */
-import { LogLogError } from '../../proto/errors.js';
+import { LogLogError } from '../../../proto/errors.js';
 
 const readsMax = 65_536;
 

@@ -3,18 +3,18 @@
  * every node (trimmer.ts). Only whole segments are removed, and the newest one always stays.
  * With an archive they are evicted instead of trimmed, and stay readable.
  */
-import type { Clock } from '../../common/clock.js';
-import type { Logger } from '../../common/logger.js';
-import { decodeHeader } from '../../proto/batch.js';
-import { assert, LogLogError } from '../../proto/errors.js';
-import type { LogSettings } from '../settings/log-settings.js';
-import { isProtected, machineCursors } from '../log/cursors.js';
-import { apartMsMax } from './cluster-clock.js';
+import type { Clock } from '../../../common/clock.js';
+import type { Logger } from '../../../common/logger.js';
+import { decodeHeader } from '../../../proto/batch.js';
+import { assert, LogLogError } from '../../../proto/errors.js';
+import type { LogSettings } from '../../settings/log-settings.js';
+import { isProtected, machineCursors } from '../../log/cursors.js';
+import { apartMsMax } from '../cluster-clock.js';
 import { reservedBytes } from './disk-quota.js';
-import type { Orderer } from './orderer.js';
+import type { Orderer } from '../write/orderer.js';
 import type { RetentionLimits } from './retention-limits.js';
 import { SegmentAges } from './segment-ages.js';
-import type { Store } from './store.js';
+import type { Store } from '../store.js';
 import type { Trimmer } from './trimmer.js';
 
 /** Each trim reads what it removes, and frees nothing before. A long log goes in several. */

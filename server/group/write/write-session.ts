@@ -6,16 +6,16 @@
  * No late copy of a batch can be ordered after the batches that follow it. The client sends nothing before
  * the welcome, which ends the producer's older streams, and all streams end when this node stops leading.
  */
-import type { ProducerId } from '../../proto/batch.js';
-import { noKey, sumsOf } from '../../proto/batch.js';
-import { checkEntries } from '../../proto/entries.js';
-import { asLogLogError, exactly, LogLogError, withOutcome } from '../../proto/errors.js';
+import type { ProducerId } from '../../../proto/batch.js';
+import { noKey, sumsOf } from '../../../proto/batch.js';
+import { checkEntries } from '../../../proto/entries.js';
+import { asLogLogError, exactly, LogLogError, withOutcome } from '../../../proto/errors.js';
 import {
   bodyBytesMax,
   entryLengthBytes,
   producerBatchesMax,
   tokenBytesMax,
-} from '../../proto/limits.js';
+} from '../../../proto/limits.js';
 import type {
   Acknowledgement,
   UploadHandlers,
@@ -23,9 +23,9 @@ import type {
   WriteBatch,
   WriteHello,
   WriteReply,
-} from '../../proto/service.js';
-import type { Producer } from '../log/producers.js';
-import { producerIdOf } from '../log/producers.js';
+} from '../../../proto/service.js';
+import type { Producer } from '../../log/producers.js';
+import { producerIdOf } from '../../log/producers.js';
 import type { AppendResult, Orderer } from './orderer.js';
 
 export interface WriteSessionParts {

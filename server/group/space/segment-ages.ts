@@ -4,10 +4,16 @@
  * segment complete. The observations are saved, or a node that restarts often would never remove anything.
  */
 import { join } from 'node:path';
-import { LogLogError } from '../../proto/errors.js';
-import { DiskError } from '../disk/disk.js';
-import { asCount, asList, encodeEnvelope, readEnvelope, replaceFile } from '../disk/json-file.js';
-import type { LogFiles } from './store.js';
+import { LogLogError } from '../../../proto/errors.js';
+import { DiskError } from '../../disk/disk.js';
+import {
+  asCount,
+  asList,
+  encodeEnvelope,
+  readEnvelope,
+  replaceFile,
+} from '../../disk/json-file.js';
+import type { LogFiles } from '../store.js';
 
 const format = { kind: 'segment-ages', version: 1 } as const;
 

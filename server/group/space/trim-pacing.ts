@@ -6,10 +6,10 @@
  * Only nodes that were within the limit before are waited for. A node that is catching up, or a limit that was
  * just lowered, does not pause appends.
  */
-import type { Clock, Timer } from '../../common/clock.js';
-import type { NodeReport } from '../peers/peer-messages.js';
-import type { NodeId } from '../raft/types.js';
-import type { Store } from './store.js';
+import type { Clock, Timer } from '../../../common/clock.js';
+import type { NodeReport } from '../../peers/peer-messages.js';
+import type { NodeId } from '../../raft/types.js';
+import type { Store } from '../store.js';
 
 /** A node that takes longer to trim is ignored until it is within the limit again. */
 const pauseMsMax = 3000;
