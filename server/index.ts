@@ -20,7 +20,7 @@ export { consolePath, isConsoleRequest, routeUpgrades } from './observe/console-
 export type { Access } from './access/access.js';
 export { coversStream, defaultLog, seesLog } from './access/client-rules.js';
 export type { Allowed, Visitor } from './access/visitor.js';
-export { NodeThread } from './node-thread.js';
+export { NodeThread } from './node/node-thread.js';
 export type { NodeOptions } from './settings/options.js';
 export { checkName, defaults, nodeOptionTypes, parseArchiveOption } from './settings/options.js';
 export { nodeUri } from './identity/node-certificates.js';

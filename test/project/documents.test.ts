@@ -184,10 +184,10 @@ t.test('every logged warning and error is documented', async (t) => {
       'embed/running-instance.ts', // logger wrapper
       'server/group/group.ts', // malformed peer messages
       'server/group/opening.ts', // malformed peer messages
-      'server/node-thread.ts', // messages from the worker thread
       'server/node/application-callbacks.ts', // logger wrapper
       'server/node/logs/running-replica.ts', // logger wrapper: warn
       'server/node/logs/running-replica.ts', // logger wrapper: error
+      'server/node/node-thread.ts', // messages from the worker thread
     ],
     'only these calls log text that is built elsewhere',
   );

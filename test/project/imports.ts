@@ -9,7 +9,7 @@ export const entryFiles = [
   'index.ts',
   'cli/main.ts',
   'cli/start.ts',
-  'server/thread-main.ts',
+  'server/node/thread-main.ts',
 ];
 export const sourceFolders = [
   'common',

@@ -2,7 +2,7 @@
 import type { LogLogError } from '../../../proto/errors.js';
 import type { ListLogsReply } from '../../../proto/logs.js';
 import type { Budgets } from '../../group/budgets.js';
-import { createBudgets } from '../../group/budgets.js';
+import { createBudgets } from '../create-budgets.js';
 import type { Environment } from '../../group/group-parts.js';
 import { Group } from '../../group/group.js';
 import type { Directory } from '../../identity/directory.js';

@@ -4,18 +4,18 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { WorkerOptions } from 'node:worker_threads';
 import { MessageChannel, Worker } from 'node:worker_threads';
-import type { Logger } from '../common/logger.js';
-import { quiet } from '../common/logger.js';
-import { LogLogError } from '../proto/errors.js';
-import type { FromNode, Port, ToNode } from '../proto/port.js';
-import { codeOf } from './disk/system-errors.js';
-import { isolated, isolatedLogger } from './node/application-callbacks.js';
-import type { OnNodeEvent } from './group/node-event.js';
-import type { NodeOptions } from './settings/options.js';
-import { resolveOptions } from './settings/options.js';
-import { PortRelays } from './node/relay-port.js';
-import type { FromThread, NodeFacts, ThreadData } from './node/thread-messages.js';
-import { decodeError, stopRequest } from './node/thread-messages.js';
+import type { Logger } from '../../common/logger.js';
+import { quiet } from '../../common/logger.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { FromNode, Port, ToNode } from '../../proto/port.js';
+import { codeOf } from '../disk/system-errors.js';
+import { isolated, isolatedLogger } from './application-callbacks.js';
+import type { OnNodeEvent } from '../group/node-event.js';
+import type { NodeOptions } from '../settings/options.js';
+import { resolveOptions } from '../settings/options.js';
+import { PortRelays } from './relay-port.js';
+import type { FromThread, NodeFacts, ThreadData } from './thread-messages.js';
+import { decodeError, stopRequest } from './thread-messages.js';
 
 /** The program of the thread is next to this file. A bundler does not see that it is needed. */
 function startWorker(options: WorkerOptions): Worker {

@@ -1,13 +1,13 @@
 /** The program of the thread that `NodeThread` starts: one node. */
 import { parentPort, workerData } from 'node:worker_threads';
 import type { MessagePort } from 'node:worker_threads';
-import type { Logger } from '../common/logger.js';
-import { asLogLogError } from '../proto/errors.js';
-import { servePort } from './api/port-server.js';
-import { ServerNode } from './node/node.js';
-import { forwardRelays } from './node/relay-port.js';
-import type { FromThread, ThreadData } from './node/thread-messages.js';
-import { encodeError } from './node/thread-messages.js';
+import type { Logger } from '../../common/logger.js';
+import { asLogLogError } from '../../proto/errors.js';
+import { servePort } from '../api/port-server.js';
+import { ServerNode } from './node.js';
+import { forwardRelays } from './relay-port.js';
+import type { FromThread, ThreadData } from './thread-messages.js';
+import { encodeError } from './thread-messages.js';
 
 const { options, port, relayPort } = workerData as ThreadData<MessagePort>;
 
