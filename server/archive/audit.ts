@@ -3,7 +3,6 @@
  * anything. Damaged objects are replaced while the log is local. Objects of another history are never modified.
  */
 import { LogLogError } from '../../proto/errors.js';
-import { isLoss } from '../log/corruption.js';
 import { encodeSegmentHeader, fileHeaderBytes } from '../log/segment.js';
 import type { Bucket } from './bucket.js';
 import { download, downloadBase, mapConcurrently } from './bucket.js';
@@ -15,7 +14,7 @@ import type { SegmentLink } from './object-names.js';
 import { shorten } from './object-names.js';
 import { missingObject } from './object-store.js';
 import type { Anchor } from './segment-chain.js';
-import { chainIn } from './segment-chain.js';
+import { chainIn, ignoreLoss } from './segment-chain.js';
 import { putSegment } from './verified-run.js';
 
 /** Audits the objects after `from`, where a local segment starts. Throws HistoryConflict. */
@@ -59,6 +58,38 @@ export async function auditEvictedPart(
   }
 }
 
+/** The smallest trim after which the evicted part is complete: the oldest base after the last lost segment. */
+export async function oldestIntactBase(
+  inventory: Inventory,
+  origin: Anchor,
+  from: number,
+): Promise<number> {
+  const { bucket } = inventory;
+  for (const { offset, startChain } of (await intactLinks(inventory, origin, from)).reverse()) {
+    if (offset <= from || !inventory.has(bucket.names.base(offset))) continue;
+    const base = await downloadBase(bucket, offset).catch(ignoreLoss);
+    if (base !== undefined && shorten(base.state.endChain) === startChain) return offset;
+  }
+  return origin.offset;
+}
+
+/** The links of the segments before `origin`, newest first, up to one that is lost. */
+async function intactLinks(
+  inventory: Inventory,
+  origin: Anchor,
+  from: number,
+): Promise<SegmentLink[]> {
+  const chain: SegmentLink[] = [];
+  try {
+    for await (const links of chainIn(inventory, origin, from))
+      for (const link of links) chain.push(link);
+  } catch (error) {
+    ignoreLoss(error);
+  }
+  const lost = chain.findIndex(({ offset, end }) => inventory.segmentEnd(offset) !== end);
+  return lost < 0 ? chain : chain.slice(0, lost);
+}
+
 /** Whether the store returns the local segment from `offset` to `end`, byte for byte. */
 export async function holdsSegment(
   bucket: Bucket,
@@ -88,9 +119,7 @@ export async function auditBase(inventory: Inventory, { offset, chain }: Anchor)
   const { bucket } = inventory;
   const name = bucket.names.base(offset);
   if (!inventory.has(name) || inventory.trustIn(name) === 'proven') return;
-  const base = await downloadBase(bucket, offset).catch((error: unknown) => {
-    if (!isLoss(error)) throw error;
-  });
+  const base = await downloadBase(bucket, offset).catch(ignoreLoss);
   if (base === undefined) inventory.mark(name, 'suspect');
   else if (base.state.endChain === chain) inventory.mark(name, 'proven');
   else throw new HistoryConflict(bucket, name);

@@ -131,7 +131,7 @@ function readLink(bucket: Bucket, { offset, end }: Extent): Promise<SegmentLink>
   });
 }
 
-function ignoreLoss(error: unknown): undefined {
+export function ignoreLoss(error: unknown): undefined {
   if (isLoss(error)) return undefined;
   throw error;
 }

@@ -124,6 +124,28 @@ t.test('a lost evicted segment suspends eviction until it is trimmed', async (t)
   t.strictSame(await site.read(), site.offsetsFrom(localOffset));
 });
 
+for (const hasLinks of [true, false]) {
+  t.test(`the remedy for one lost segment keeps the later ones, links: ${hasLinks}`, async (t) => {
+    const site = await ArchivedCluster.start(evicting);
+    for (const count of [12, 6]) await site.append(count);
+    const { localOffset = 0 } = await site.status();
+    const [lost = ''] = site.names('.segment');
+    const [, firstEviction = ''] = site.names('/base-');
+    for (const name of [lost, ...(hasLinks ? [] : site.names('/link/'))])
+      site.store.objects.delete(name);
+    await site.restart(evicting);
+    const { problem = '' } = await site.status();
+    const remedy = Number(/'loglog trim (\d+)'/.exec(problem)?.[1]);
+    t.equal(remedy, Number(firstEviction.slice(-16)));
+    t.ok(remedy < localOffset);
+    await site.run(site.client.trim(remedy));
+    await site.append(6);
+    t.equal((await site.status()).problem, undefined);
+    t.not((await site.status()).localOffset, localOffset);
+    t.strictSame(await site.read(), site.offsetsFrom(remedy));
+  });
+}
+
 t.test('trimmed objects are deleted some time after the trim is archived', async (t) => {
   const site = await ArchivedCluster.start(archiving);
   await site.append(30);

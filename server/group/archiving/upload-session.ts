@@ -1,6 +1,6 @@
 /** Schedules the uploads and deletions of one term. One step runs at a time, and appends never wait for it. */
 import { asLogLogError, LogLogError } from '../../../proto/errors.js';
-import { auditEvictedPart, auditLocalPart } from '../../archive/audit.js';
+import { auditEvictedPart, auditLocalPart, oldestIntactBase } from '../../archive/audit.js';
 import { Cleanup } from '../../archive/cleanup.js';
 import { HistoryConflict } from '../../archive/comparison.js';
 import { Inventory } from '../../archive/inventory.js';
@@ -271,9 +271,10 @@ export class UploadSession {
     } catch (error) {
       if (!isLoss(error)) throw error;
       const log = settings.name === undefined ? '' : ` --log ${settings.name}`;
+      const intact = await oldestIntactBase(inventory, origin, store.committed.firstOffset);
       return (
-        `eviction is suspended: ${error.message}; put the object back, or give up the evicted entries with ` +
-        `'loglog trim ${origin.offset}${log}'`
+        `eviction is suspended: ${error.message}; put the object back, or give up the entries before offset ` +
+        `${intact} with 'loglog trim ${intact}${log}'`
       );
     }
   }
