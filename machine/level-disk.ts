@@ -4,7 +4,7 @@
  * LevelDB drops corrupt blocks of its write-ahead log silently, and applies the batches after them. To detect that,
  * each batch adds a numbered marker and deletes the previous one: a lost batch leaves two markers behind.
  */
-import type { ClassicLevel } from 'classic-level';
+import type { BatchOperation, ClassicLevel } from 'classic-level';
 import { LogLogError } from '../proto/errors.js';
 import type { DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
 import type { StateMetadata } from './state-store.js';
@@ -101,18 +101,19 @@ export class LevelDisk implements StateDisk {
     applied: number,
     metadata: StateMetadata = this.metadata,
   ): Promise<void> {
-    const batch = this.#database.batch();
-    for (const [key, value] of changes) {
-      if (value === undefined) batch.del(keyPrefix + key);
-      else batch.put(keyPrefix + key, bytesOf(value));
-    }
     const format = metadata.version > 1 ? formats.upgraded : formats.initial;
     const head: Head = { format, owner: this.#owner, applied, metadata };
-    batch.put(headKey, Buffer.from(JSON.stringify(head)));
-    batch.del(markerPrefix + this.#lastBatch);
+    // Not a chained batch: its native memory is freed only by garbage collection, and V8 does not know its size.
+    const operations = changes.map(([key, value]) =>
+      operation(keyPrefix + key, value === undefined ? undefined : bytesOf(value)),
+    );
+    operations.push(
+      operation(headKey, Buffer.from(JSON.stringify(head))),
+      operation(markerPrefix + this.#lastBatch, undefined),
+      operation(markerPrefix + (this.#lastBatch + 1), Buffer.alloc(0)),
+    );
     this.#lastBatch += 1;
-    batch.put(markerPrefix + this.#lastBatch, Buffer.alloc(0));
-    await batch.write({ sync: true });
+    await this.#database.batch(operations, { sync: true });
     this.applied = applied;
     this.metadata = metadata;
   }
@@ -194,6 +195,13 @@ function checkedHead(bytes: Buffer, owner: string, directory: string): Head {
     throw new LogLogError('WRONG_CLUSTER', message);
   }
   return head;
+}
+
+function operation(
+  key: string,
+  value: Buffer | undefined,
+): BatchOperation<Database, string, Buffer> {
+  return value === undefined ? { type: 'del', key } : { type: 'put', key, value };
 }
 
 function bytesOf(value: StoredValue): Buffer {
