@@ -1,5 +1,6 @@
 /** Drives LogLog, or what speaks its protocol, by its own client. */
 import { appendFor, bulkFor, fill, readAllOf, tailFor } from '../cli/bench/client-load.js';
+import type { Span } from '../cli/bench/measurement.js';
 import type { Client } from '../index.js';
 import type { Measured } from './contender.js';
 import { warmUpSecondsFor } from './driving.js';
@@ -10,17 +11,28 @@ export async function measureClient(
   workload: Workload,
   seconds: number,
 ): Promise<Measured> {
-  const span = { seconds, warmUpSeconds: warmUpSecondsFor(seconds) };
+  await prepare(client, workload);
+  return measurePrepared(client, workload, { seconds, warmUpSeconds: warmUpSecondsFor(seconds) });
+}
+
+export async function prepare(client: Client, workload: Workload): Promise<void> {
+  if (workload.kind === 'read') await fill(client, workload);
+}
+
+/** Can be repeated on the same cluster. */
+export async function measurePrepared(
+  client: Client,
+  workload: Workload,
+  span: Span,
+): Promise<Measured> {
   const { entryBytes } = workload;
   switch (workload.kind) {
     case 'append':
       return appendFor(client, { ...span, entryBytes, inFlight: workload.inFlight });
     case 'bulk':
       return { ...(await bulkFor(client, { ...span, entryBytes })), latencyMs: null };
-    case 'read': {
-      await fill(client, { entryBytes, totalBytes: workload.totalBytes });
+    case 'read':
       return { ...(await readAllOf(client, span)), latencyMs: null };
-    }
     case 'tail': {
       const tailed = await tailFor(client, { ...span, entryBytes });
       return { ...tailed, latencyMs: tailed.fromCallMs };

@@ -1,5 +1,6 @@
 /** LogLog as anybody starts it: three `loglog serve` processes and the client of the package. */
 import { freeBasePort, hasLeader, LocalCluster, untilStatus } from '../cli/local-cluster.js';
+import type { Client } from '../index.js';
 import { connect } from '../index.js';
 import { measureClient } from './client-driving.js';
 import type { Cluster, Contender } from './contender.js';
@@ -22,7 +23,7 @@ export const loglog: Contender = {
 export async function startLogLog(
   directory: string,
   build = { LocalCluster, connect },
-): Promise<Cluster> {
+): Promise<Cluster & { readonly client: Client }> {
   const basePort = await freeBasePort(nodeCount);
   const cluster = new build.LocalCluster({
     directory,
@@ -44,6 +45,7 @@ export async function startLogLog(
     const what = 'the election of a leader';
     await untilStatus(client, hasLeader, { timeoutMs: electionTimeoutMs, what });
     return {
+      client,
       measure: (workload, seconds) => measureClient(client, workload, seconds),
       async stop() {
         try {

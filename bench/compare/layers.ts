@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { localHost } from '../../cli/local-cluster.js';
 import type * as Library from '../../index.js';
-import { repeat, warmUpSecondsFor } from '../driving.js';
+import { repeat } from '../driving.js';
 import { urlOf } from '../servers.js';
 import { contentType } from '../streams/http-appender.js';
 import { create } from '../streams/stream-requests.js';
@@ -30,28 +30,30 @@ interface Setup {
   readonly node: Library.Node;
   readonly client: Library.Client;
   readonly directory: string;
-  readonly seconds: number;
 }
 
-/** Operations per second, or null if the library does not have the layer. */
-type Layer = (setup: Setup) => Promise<number | null>;
+/** Runs the load for this long, and returns its figure: operations per second, or a median latency. */
+export type Load = (seconds: number) => Promise<number>;
+
+/** Null if the library does not have the layer. What a layer opens ends with the process. */
+type Layer = (setup: Setup) => Promise<Load | null>;
 
 export const layers: Readonly<Record<string, Layer>> = {
-  append: ({ client, seconds }) => callRate(() => client.append(body), seconds),
+  append: async ({ client }) => calls(() => client.append(body)),
 
-  async submit({ library, node, directory, seconds }) {
+  async submit({ library, node, directory }) {
     if (library.Machine === undefined) return null;
-    await using machine = await library.Machine.open(node, {
+    const machine = await library.Machine.open(node, {
       name: 'bench',
       directory: join(directory, 'state'),
       apply: ({ command, store, offset }) => store.set(`k${offset % keyCount}`, command),
     });
-    return await callRate(() => machine.submit(body), seconds);
+    return calls(() => machine.submit(body));
   },
 
   // The upper bound for streams: a server that only appends the request body.
   'bare-http': (setup) =>
-    requestRate(setup, (request, response) => {
+    requests(setup, (request, response) => {
       const parts: Buffer[] = [];
       request.on('data', (part: Buffer) => parts.push(part));
       request.on('end', () => {
@@ -65,82 +67,64 @@ export const layers: Readonly<Record<string, Layer>> = {
   async 'stream-post'(setup) {
     const { library, node, directory } = setup;
     if (library.Streams === undefined) return null;
-    await using streams = await library.Streams.open(node, { directory: join(directory, 'state') });
-    return await requestRate(setup, streams.handler());
+    const streams = await library.Streams.open(node, { directory: join(directory, 'state') });
+    return requests(setup, streams.handler());
   },
 
-  async 'stream-direct'({ library, node, directory, seconds }) {
+  async 'stream-direct'({ library, node, directory }) {
     if (library.Streams?.prototype.append === undefined) return null;
-    await using streams = await library.Streams.open(node, { directory: join(directory, 'state') });
+    const streams = await library.Streams.open(node, { directory: join(directory, 'state') });
     let next = 0;
     await repeat(
       keyCount,
       100,
       async () => void (await streams.create(`s${next++}`, { contentType })),
     );
-    return await callRate(() => streams.append(`s${next++ % keyCount}`, body), seconds);
+    return calls(() => streams.append(`s${next++ % keyCount}`, body));
   },
 };
 
 export const wrkLayers: readonly string[] = ['bare-http', 'stream-post'];
 
-export async function measureLayer(
+export async function startLayer(
   layer: Layer,
   library: typeof Library,
   directory: string,
-  seconds: number,
-): Promise<number | null> {
+): Promise<Load | null> {
   const options = { id: 'n1', directory: join(directory, 'log') };
   const node = await library.Node.start({ ...options, clusterName: 'bench' }).catch(() =>
     // Builds of storage format 1 have no `clusterName`.
     library.Node.start({ ...options, createIfEmpty: 'bench' }),
   );
-  const client = node.client();
-  try {
-    return await layer({ library, node, client, directory, seconds });
-  } finally {
-    await client.close();
-    await node.stop();
-  }
+  return layer({ library, node, client: node.client(), directory });
 }
 
-async function callRate(call: () => Promise<unknown>, seconds: number): Promise<number> {
-  const rateFor = async (duration: number): Promise<number> => {
+function calls(call: () => Promise<unknown>): Load {
+  return async (seconds) => {
     const beganMs = performance.now();
     let count = 0;
     const loop = async (): Promise<void> => {
-      for (; performance.now() - beganMs < 1000 * duration; count++) await call();
+      for (; performance.now() - beganMs < 1000 * seconds; count++) await call();
     };
     await Promise.all(Array.from({ length: concurrency }, loop));
     return (1000 * count) / (performance.now() - beganMs);
   };
-  await rateFor(warmUpSecondsFor(seconds));
-  return rateFor(seconds);
 }
 
 /** The server runs on this event loop, so the load has to come from another process. */
-async function requestRate(
-  { directory, seconds }: Setup,
-  handler: RequestListener,
-): Promise<number> {
+async function requests({ directory }: Setup, handler: RequestListener): Promise<Load> {
   const script = join(directory, 'post.lua');
   await writeFile(script, wrkScript);
   const server = createServer(handler).listen(0, localHost);
   await once(server, 'listening');
   const url = urlOf((server.address() as AddressInfo).port);
-  const rateFor = async (duration: number): Promise<number> => {
-    const args = ['-t1', `-c${concurrency}`, `-d${Math.ceil(duration)}s`, '-s', script, url];
+  let next = 0;
+  await repeat(keyCount, 100, () => create(new URL(`/v1/stream/s${next++}`, url)));
+  return async (seconds) => {
+    const args = ['-t1', `-c${concurrency}`, `-d${Math.ceil(seconds)}s`, '-s', script, url];
     const { stdout } = await promisify(execFile)('wrk', args);
     const rate = /Requests\/sec:\s+([\d.]+)/.exec(stdout)?.[1];
     if (rate === undefined || stdout.includes('Non-2xx')) throw new Error(`wrk failed: ${stdout}`);
     return Number(rate);
   };
-  try {
-    let next = 0;
-    await repeat(keyCount, 100, () => create(new URL(`/v1/stream/s${next++}`, url)));
-    await rateFor(warmUpSecondsFor(seconds));
-    return await rateFor(seconds);
-  } finally {
-    server.close().closeAllConnections();
-  }
 }

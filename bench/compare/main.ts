@@ -1,22 +1,19 @@
-/** `npm run bench:compare -- COMMIT`: the working tree against a commit, in alternating runs. */
-import { execFile } from 'node:child_process';
+/** `npm run bench:compare -- COMMIT`: the working tree against a commit, in alternating turns. */
 import { tmpdir } from 'node:os';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { Command } from 'commander';
 import { countRange, number, secondsRange } from '../../test/harness/command-line.js';
 import { repositoryRoot } from '../../test/project/repository.js';
 import { invocation, names, runProgram, tell } from '../command.js';
 import { checkDisk, describeMachine } from '../machine.js';
 import { writeReport } from '../report.js';
-import { inDirectory, rotated, sync } from '../run.js';
+import { rotated } from '../run.js';
 import { versionOf } from '../servers.js';
 import { workloads } from '../workloads.js';
-import type { Checkout } from './baseline.js';
 import { findBaseline } from './baseline.js';
 import { layers, wrkLayers } from './layers.js';
 import type { Figures } from './ratios.js';
 import { ratioTable } from './ratios.js';
+import { measureInTurns } from './turns.js';
 
 interface Flags {
   readonly only: readonly string[];
@@ -27,8 +24,6 @@ interface Flags {
 }
 
 const script = 'bench:compare';
-const sampleFile = fileURLToPath(new URL('sample.js', import.meta.url));
-const preparationSecondsMax = 300;
 
 const layerRows = Object.keys(layers);
 const allRows = [...workloads.map(({ name }) => name), ...layerRows];
@@ -39,7 +34,7 @@ const command = new Command(script)
   .argument('<commit>', 'a git revision, or the directory of a built checkout')
   .addOption(names('--only <name,...>', 'rows', allRows).default(defaultRows, defaultRows.join()))
   .addOption(number('--rounds <count>', 'rounds of all measurements', countRange, 3))
-  .addOption(number('--seconds <count>', 'seconds per measurement', secondsRange, 2))
+  .addOption(number('--seconds <count>', 'seconds per row, round and checkout', secondsRange, 6))
   .option('--report', 'write the table to docs/BENCHMARKS.md')
   .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 
@@ -52,8 +47,11 @@ async function main(flags: Flags, signal: AbortSignal): Promise<void> {
   const machine = await describeMachine(flags.directory);
   for (let round = 0; round < flags.rounds; round++) {
     for (const row of rows) {
-      for (const side of rotated([current, baseline], round)) {
-        const figure = await sample(side, row, flags, signal);
+      const sides = rotated([current, baseline], round);
+      const paths = sides.map(({ path }) => path);
+      const figures = await measureInTurns(paths, { ...flags, row, signal });
+      for (const [i, side] of sides.entries()) {
+        const figure = figures[i] ?? null;
         if (figure !== null) (side.figures[row] ??= []).push(figure);
         tell(`round ${round + 1}, ${row}, ${side.name}: ${figure?.toFixed(2) ?? 'not supported'}`);
       }
@@ -61,7 +59,7 @@ async function main(flags: Flags, signal: AbortSignal): Promise<void> {
   }
   const day = new Date().toISOString().slice(0, 10);
   const report = [
-    `${day}; ${machine}. ${flags.rounds} alternating rounds of ${flags.seconds} s per measurement.`,
+    `${day}; ${machine}. ${flags.rounds} rounds of ${flags.seconds} s per checkout, taken in turns of at most 1 s.`,
     ['```sh', invocation(script), '```'].join('\n'),
     ratioTable(current.figures, baseline.figures, baseline.name).join('\n'),
     'Operations per second, or median latency. Medians of the rounds, with their range in brackets. Ratios are formed within each round; **bold** means that this checkout was behind in every round.\n',
@@ -74,21 +72,6 @@ async function checkWrk(): Promise<void> {
   // wrk prints its version with exit status 1.
   if ((await versionOf('wrk', ['--version']).catch(() => 'installed')) !== undefined) return;
   throw new Error(`${wrkLayers.join(' and ')} need wrk; install it, or select rows with --only`);
-}
-
-function sample(
-  checkout: Checkout,
-  row: string,
-  { directory, seconds }: Flags,
-  signal: AbortSignal,
-): Promise<number | null> {
-  return inDirectory(directory, 'compare', async (own) => {
-    await sync();
-    const args = [sampleFile, checkout.path, row, String(seconds), own];
-    const timeout = 1000 * (2 * seconds + preparationSecondsMax);
-    const { stdout } = await promisify(execFile)(process.execPath, args, { signal, timeout });
-    return JSON.parse(stdout) as number | null;
-  });
 }
 
 await runProgram(command, main);
