@@ -4,6 +4,7 @@ import type { ArchiveCheck } from '../client/log-checks.js';
 import { archiveIn, checkArchive } from '../client/log-checks.js';
 import type { Client, ClusterStatus, ListLogsReply, LogInfo } from '../index.js';
 import { asLogLogError } from '../proto/errors.js';
+import { logsVersion } from '../proto/logs.js';
 import { listEvenWithoutQuorum } from './log-selection.js';
 
 export interface CheckedLog extends ArchiveCheck {
@@ -20,9 +21,6 @@ export interface LogsCheck {
 }
 
 export const noLogs: LogsCheck = { logs: [], unregistered: [], hiddenCount: 0 };
-
-/** The peer protocol version that introduced named logs. */
-const logsVersion = 8;
 
 /** `status` is that of the default log. Never rejects. */
 export async function checkLogs(

@@ -6,9 +6,6 @@ import type { LogRetention } from '../../proto/logs.js';
 import { asCount, asFields, asList, asText, malformed } from '../disk/json-file.js';
 import type { NodeId } from '../raft/types.js';
 
-/** The peer protocol version that introduced `logs` batches. */
-export const logsVersion = 8;
-
 /** A node that misses more deletions than this reports its leftover replicas as unregistered. */
 export const tombstonesMax = 1024;
 

@@ -2,10 +2,11 @@
 import type { Clock } from '../../../common/clock.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { ChangeLogsReply, LogChange } from '../../../proto/logs.js';
+import { logsVersion } from '../../../proto/logs.js';
 import type { Group } from '../../group/group.js';
 import { finalizesAutomatically } from '../../identity/identity.js';
 import type { Catalogue } from '../../log/catalogue.js';
-import { findRecord, isLive, isSettled, logsVersion } from '../../log/catalogue.js';
+import { findRecord, isLive, isSettled } from '../../log/catalogue.js';
 import type { ChangeContext } from './catalogue-changes.js';
 import { decideChange, decideProgress, findByName } from './catalogue-changes.js';
 import type { ClusterReports } from './cluster-reports.js';

@@ -6,9 +6,10 @@
  * Each step therefore reads the catalogue after its term has begun, and changes nothing in any other term.
  */
 import type { Clock } from '../../../common/clock.js';
+import { logsVersion } from '../../../proto/logs.js';
 import type { Group } from '../../group/group.js';
 import type { LogRecord } from '../../log/catalogue.js';
-import { findRecord, isLive, isSettled, logsVersion } from '../../log/catalogue.js';
+import { findRecord, isLive, isSettled } from '../../log/catalogue.js';
 import type { ChangeState, MemberChange, NodeId } from '../../raft/types.js';
 import type { CatalogueReader } from './catalogue-reader.js';
 import type { ClusterReports } from './cluster-reports.js';
