@@ -15,6 +15,7 @@
  * A replica stops at an unknown kind of `LLm1`, because it would compute a different state. Advisory entries do not
  * affect the state, so it ignores unknown ones; version 0.1.0 ignores them all.
  */
+import { isUtf8 } from 'node:buffer';
 import { LogLogError } from '../proto/errors.js';
 
 const magic = Buffer.from('LLm1');
@@ -40,6 +41,16 @@ export interface Sent {
 
 /** After the name. */
 const fieldsBytes = 1 + sessionBytes + 4;
+
+/** The machine that an entry is for. Undefined unless the entry has a complete header. */
+export function machineNameIn(entry: Buffer): string | undefined {
+  if (!startsWith(entry, magic) && !startsWith(entry, advisoryMagic)) return undefined;
+  const length = entry[magic.length] ?? 0;
+  const end = magic.length + 1 + length;
+  if (length === 0 || length > nameBytesMax || entry.length < end + fieldsBytes) return undefined;
+  const name = entry.subarray(end - length, end);
+  return isUtf8(name) ? name.toString() : undefined;
+}
 
 /** The entries of one machine. */
 export class CommandCodec {

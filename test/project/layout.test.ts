@@ -41,8 +41,12 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^streams\/(api|shards)\//, /^(proto|common|client|machine|streams\/(?!http))/],
   [/^streams\/service\//, /^(proto|common|client|machine|streams\/(?!http|api|shards))/],
   [/^streams\/tiering\//, /^(proto|common|client|machine|streams\/(tiering\/|[^/]+$))/],
+  [/^streams\/entry-decoder\.ts$/, /^(common|machine|streams\/[^/]+$)/],
   [/^streams\//, /^(proto|common\/stream-names|machine|streams\/[^/]+$)/],
-  [/^cli\//, /^(cli\/|console\/|client\/|proto\/|common\/|server\/index\.ts$|index\.ts$)/],
+  [
+    /^cli\//,
+    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|index)\.ts$)/,
+  ],
   [/^console\//, /^((proto|common|client|streams|console\/backend)\/|server\/index\.ts$)/],
   [/^embed\//, /^((proto|common|client|machine|streams|embed)\/|server\/index\.ts$)/],
   [/^index\.ts$/, /^(proto|common|server|client|machine|streams|embed)\//],

@@ -1,0 +1,160 @@
+/**
+ * Describes the records that state machines and streams write to a log, for `loglog tail`, `loglog cat` and the console.
+ * Any client can append an entry that resembles a record, so nothing here trusts its input or throws.
+ */
+import { kindOf } from '../common/data-kind.js';
+import { printable } from '../common/printable.js';
+import { formatSize } from '../common/wording.js';
+import type { Sent } from '../machine/command.js';
+import { CommandCodec, machineNameIn } from '../machine/command.js';
+import { asArray } from './json-messages.js';
+import { decodeCommand, machineName } from './stream-command.js';
+import { isJson } from './stream-record.js';
+
+type Details = Readonly<Record<string, string | number | boolean>>;
+
+/** What a record does. All strings are untrusted. */
+export interface DecodedOperation {
+  readonly machine: string;
+  /** Such as `command` or `snapshot-begin`, and for streams `append` or `delete`. */
+  readonly op: string;
+  /** The stream that it concerns. */
+  readonly path?: string | undefined;
+  readonly details: Details;
+  /** What the application wrote. Empty for snapshots and packs, which only repeat earlier data. */
+  readonly data: Buffer;
+}
+
+type Action = Omit<DecodedOperation, 'machine'>;
+type StreamCommand = ReturnType<typeof decodeCommand>['command'];
+
+/** Of each string in a summary. The API accepts no longer path. */
+const fieldLengthMax = 1024;
+
+const noData: Buffer = Buffer.alloc(0);
+
+export function isRecord(entry: Buffer): boolean {
+  return machineNameIn(entry) !== undefined;
+}
+
+/** The operations of a record, in order. Undefined for any other entry. */
+export function decodeEntry(entry: Buffer): DecodedOperation[] | undefined {
+  const machine = machineNameIn(entry);
+  return machine === undefined
+    ? undefined
+    : actionsIn(machine, entry).map((action) => ({ machine, ...action }));
+}
+
+function actionsIn(machine: string, entry: Buffer): Action[] {
+  const sent = attempt(() => new CommandCodec(machine).decode(entry));
+  if (sent === undefined)
+    return [{ op: 'unknown', details: { bytes: entry.length }, data: noData }];
+  const isOfStreams = machine === machineName && sent.kind === 'command';
+  const actions = isOfStreams ? attempt(() => streamActions(sent.data)) : undefined;
+  return actions ?? [machineAction(sent)];
+}
+
+/** Undefined if the input is malformed, or was written by a later version. */
+function attempt<Result>(decode: () => Result): Result | undefined {
+  try {
+    return decode();
+  } catch {
+    return undefined;
+  }
+}
+
+function machineAction({ kind, data }: Sent): Action {
+  const action = (op: string, details: Details = {}): Action => ({ op, details, data: noData });
+  const text = (): string => data.toString('utf8', 0, fieldLengthMax);
+  switch (kind) {
+    case 'command':
+      return { op: kind, details: {}, data };
+    case 'begin':
+    case 'end':
+      return action(`snapshot-${kind}`);
+    case 'piece':
+      return action('snapshot-piece', { bytes: data.length });
+    case 'skip':
+      return action(kind, { offset: Number(text()) });
+    case 'upgrade':
+      return action(kind, { version: Number(text()) });
+    case 'compare':
+      return action(kind);
+    case 'digest': {
+      const [offset, digest = ''] = text().split(' ', 2);
+      return action(kind, { offset: Number(offset), digest });
+    }
+  }
+}
+
+/** One action for each operation in the payload of a command. */
+function streamActions(payload: Buffer): Action[] | undefined {
+  const { command, bytes } = decodeCommand(payload);
+  if (typeof command.op !== 'string') return undefined;
+  const path = 'path' in command && typeof command.path === 'string' ? command.path : undefined;
+  const details = Object.entries(streamDetails(command, bytes)).filter(([, value]) =>
+    ['string', 'number', 'boolean'].includes(typeof value),
+  );
+  const data = streamData(command, bytes);
+  return [{ op: command.op, path, details: Object.fromEntries(details) as Details, data }];
+}
+
+/** Fields that are absent or have no effect are undefined. */
+function streamDetails(command: StreamCommand, bytes: Buffer): object {
+  switch (command.op) {
+    case 'create': {
+      const { contentType, source, ttlSeconds, expiresMs, isClosed } = command;
+      const expiresAt = expiresMs === undefined ? undefined : new Date(expiresMs).toISOString();
+      return { contentType, source, ttlSeconds, expiresAt, close: isClosed || undefined };
+    }
+    case 'append': {
+      const { producer, ifMatch: expect, trimBefore, closes } = command;
+      const { id, epoch, sequence = command.sequence } = producer ?? {};
+      return { producer: id, epoch, sequence, expect, trimBefore, close: closes || undefined };
+    }
+    case 'consumer':
+      return { name: command.name, position: command.position ?? 'removed' };
+    case 'checkpoint':
+      return { position: command.checkpoint.position, version: command.checkpoint.version };
+    case 'bind':
+      return { prefix: command.prefix, reducer: command.isBound };
+    case 'route':
+      return { prefix: command.route.prefix, logs: command.route.logs.length };
+    case 'pack':
+      return { items: command.items.length, bytes: bytes.length };
+    case 'touch':
+    case 'delete':
+    case 'tier':
+    default:
+      return {};
+  }
+}
+
+/** JSON messages are shown as an array, as a reader receives them. */
+function streamData(command: StreamCommand, bytes: Buffer): Buffer {
+  if (command.op === 'pack') return noData;
+  const hasMessages = 'contentType' in command && isJson(command.contentType ?? '');
+  return hasMessages && bytes.length > 0 ? asArray(bytes) : bytes;
+}
+
+/** Everything but the data, as one printable line: `streams: append chats/1 close=true`. */
+export function summaryOf({ machine, op, path, details }: DecodedOperation): string {
+  const fields = Object.entries(details).map(([name, value]) => `${name}=${word(String(value))}`);
+  const subject = path === undefined ? [] : [word(path)];
+  return [`${word(machine)}:`, word(op), ...subject, ...fields].join(' ');
+}
+
+/** Quotes text that could pass for several fields, or for the end of a summary. */
+function word(text: string): string {
+  const short = text.length > fieldLengthMax ? `${text.slice(0, fieldLengthMax)}…` : text;
+  return printable(/^[^\s"[\]]+$/.test(short) ? short : JSON.stringify(short));
+}
+
+/** One printable line: `[streams: append chats/1] hello`. */
+export function lineOf(operation: DecodedOperation): string {
+  const { data } = operation;
+  const summary = `[${summaryOf(operation)}]`;
+  if (data.length === 0) return summary;
+  const isBinary = kindOf(data) === 'binary';
+  return `${summary} ${isBinary ? `(binary, ${formatSize(data.length)})` : printable(data.toString())}`;
+}
