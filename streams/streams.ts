@@ -39,7 +39,7 @@ import type { Mount, RequestHandler } from './http/http.js';
 import { handleFetch, requestHandler } from './http/http.js';
 import { checkOrigins } from './http/origins.js';
 import { RequestBodies } from './http/request-bodies.js';
-import type { ListedStream } from './service/lookup-operations.js';
+import type { ListedStream, ListedWithUsage } from './service/lookup-operations.js';
 import { openGateway } from './service/open-gateway.js';
 import type { Reducer } from './service/reducer.js';
 import { checkedReducers } from './service/reducer.js';
@@ -152,12 +152,15 @@ const handlerOptionTypes: OptionTypes<HandlerOptions> = {
  * Examples of methods without imports continue with these `streams` and a JSON stream `orders`.
  */
 export class Streams {
-  /** For `loglog logs delete`, `loglog logs adopt` and `open`. */
+  /** For the command line, the console and `open`. */
   readonly [internal] = {
     deleteUnusedShard: (name: string, limits: CallOptions = {}): Promise<void> =>
       deleteUnusedShard(this.#backend.client, this.#service.perform, name, limits),
     restoreRoutes: (): Promise<Route[]> =>
       restoreRoutes(this.#backend.client, this.#service.perform),
+    routes: (): Promise<readonly Route[]> => this.#backend.router.knownRoutes(),
+    listWithUsage: (options: StreamListOptions): AsyncGenerator<ListedWithUsage, void> =>
+      list(this.#service, options, true),
     endLiveReaders: (): void => this.#service.followers.close(),
     drain: (timeoutMs: number): Promise<void> => this.#service.drain(timeoutMs),
     /** Replaces the callbacks that are given, after a hot reload. */

@@ -5,7 +5,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { asArray } from '../json-messages.js';
 import { hasStatus, Rejected } from '../rejected.js';
 import type { Follower } from '../service/followers.js';
-import type { ListedStream } from '../service/lookup-operations.js';
+import type { ListedWithUsage } from '../service/lookup-operations.js';
 import type { Place, StreamPage } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import { listedMax } from '../stream-limits.js';
@@ -105,7 +105,8 @@ function chunkOf<Message>({ stream, bytes, offset }: StreamPage): StreamChunk<Me
 export async function* list(
   service: StreamService,
   options: StreamListOptions,
-): AsyncGenerator<ListedStream, void> {
+  withUsage = false,
+): AsyncGenerator<ListedWithUsage, void> {
   checkOptions('list', options, listTypes);
   let { after, limit: left = Infinity } = options;
   try {
@@ -115,6 +116,7 @@ export async function* list(
         prefixes,
         after,
         limit: Math.min(left, listedMax),
+        withUsage,
       });
       yield* page.streams;
       left -= page.streams.length;

@@ -18,8 +18,18 @@ export interface ListedStream {
   readonly closed: boolean;
 }
 
+export interface ListedWithUsage extends ListedStream {
+  /** Absent unless it was requested, and if a node of release 0.2.0 has listed the stream. */
+  readonly usage?: {
+    readonly bytes: number;
+    /** The time of the last write or, if the stream has a TTL, of the last read that renewed it. */
+    readonly usedMs: number;
+    readonly hasTtl: boolean;
+  };
+}
+
 export interface StreamList {
-  readonly streams: readonly ListedStream[];
+  readonly streams: readonly ListedWithUsage[];
   /** Where the next page starts, if there may be one. */
   readonly after?: string | undefined;
 }
@@ -131,11 +141,12 @@ export interface ListRequest {
   readonly prefixes: readonly string[];
   readonly after: string | undefined;
   readonly limit: number;
+  readonly withUsage?: boolean;
 }
 
 export async function list(
   gateway: Gateway,
-  { prefixes, after, limit }: ListRequest,
+  { prefixes, after, limit, withUsage }: ListRequest,
 ): Promise<StreamList> {
   await gateway.barrier();
   const from = after === undefined ? '' : `${streamKey(after)}\0`;
@@ -152,6 +163,13 @@ export async function list(
       contentType: stream.contentType,
       nextOffset: issuedOffset(gateway.store, stream, stream.tail),
       closed: stream.isClosed,
+      ...(withUsage === true && {
+        usage: {
+          bytes: stream.tail - stream.start,
+          usedMs: stream.usedMs,
+          hasTtl: stream.ttlSeconds !== undefined,
+        },
+      }),
     }));
   return { streams, after: found[limit - 1]?.[0].slice(streamKey('').length) };
 }

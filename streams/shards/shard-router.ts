@@ -51,6 +51,11 @@ export class ShardRouter {
     return routes;
   }
 
+  /** Needs no quorum if this process follows the default log, but may then lack the newest routes. */
+  async knownRoutes(): Promise<readonly Route[]> {
+    return this.#hasRoutes ? this.routes : this.refresh();
+  }
+
   #logOf(name: Operation, request: object): string | undefined {
     if (this.routes.length === 0 || !('path' in request)) return undefined;
     const shard = shardOf(this.routes, String(request.path));
