@@ -1,6 +1,7 @@
 /** `loglog backup`: copies the log of a running cluster into a directory, and later what was added since. */
 import { Command } from 'commander';
 import { systemClock } from '../common/system.js';
+import { formatSize } from '../common/wording.js';
 import type { Client } from '../index.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { batchBytesMax } from '../proto/limits.js';
@@ -81,7 +82,7 @@ async function backUpAndReport(
   await printLines(
     json
       ? JSON.stringify({ log, from, end })
-      : `backed up to offset ${end} in ${directory}; ${end - from} bytes copied`,
+      : `backed up to offset ${end} in ${directory}; ${formatSize(end - from)} copied`,
   );
   return logs;
 }

@@ -1,6 +1,8 @@
 /** `loglog cat`: writes the bytes of a range, exactly as they were appended. */
 import { Command, Option } from 'commander';
+import type { Entry } from '../index.js';
 import { LogLogError } from '../proto/errors.js';
+import { lineOf } from '../streams/entry-decoder.js';
 import type { ClusterOptions, NodeOption } from './command-options.js';
 import {
   clusterOption,
@@ -14,11 +16,13 @@ import {
   withClient,
   withinDeadline,
 } from './command-options.js';
+import type { RecordsOption } from './entry-reading.js';
+import { isShown, operationsOf, readEntries, recordsOption } from './entry-reading.js';
 import type { OutputFrame } from './frames.js';
 import { frameEntry, outputFrames } from './frames.js';
 import { Output } from './output.js';
 
-interface CatCommandOptions extends ClusterOptions, NodeOption {
+interface CatCommandOptions extends ClusterOptions, NodeOption, RecordsOption {
   readonly from: number | 'start' | 'end';
   readonly lineage?: number;
   readonly to?: number;
@@ -49,6 +53,7 @@ export function catCommand(): Command {
         .default('none'),
     )
     .option('--verify', 'verify SHA-256 digests and the hash chain')
+    .addOption(recordsOption())
     .addOption(lineageOption())
     .addOption(nodeOption())
     .addOption(clusterOption())
@@ -66,12 +71,21 @@ export function catCommand(): Command {
           if (typeof from === 'number' && to !== undefined && from > to) {
             throw new LogLogError('CONFIG_INVALID', `--from ${from} must not be after --to ${to}`);
           }
-          for await (const { data } of client.read({ from, lineage, to, node, verify, signal })) {
-            for (const part of frameEntry(data, options.frame)) await output.write(part);
+          const range = { from, lineage, to, node, verify, signal };
+          for await (const entry of readEntries(client, range, options)) {
+            for (const part of partsOf(entry, options)) await output.write(part);
             if (output.closed) break;
           }
           await output.flush();
         }),
       ),
     );
+}
+
+function partsOf(entry: Entry, options: CatCommandOptions): Buffer[] {
+  if (!isShown(entry, options)) return [];
+  const operations = operationsOf(entry, options);
+  if (operations === undefined) return frameEntry(entry.data, options.frame);
+  const frame = options.frame === 'none' ? 'line' : options.frame;
+  return operations.flatMap((operation) => frameEntry(Buffer.from(lineOf(operation)), frame));
 }

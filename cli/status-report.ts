@@ -1,6 +1,7 @@
 /** What `loglog status` prints, and its exit status. */
 import { archiveIn } from '../client/log-checks.js';
 import { printable } from '../common/printable.js';
+import { conditionOf, formatSize, roleOf } from '../common/wording.js';
 import type { ClusterStatus } from '../index.js';
 import { LogLogError } from '../proto/errors.js';
 import type { ArchiveStatus } from '../proto/service.js';
@@ -95,7 +96,7 @@ export function statusLines(status: ClusterStatus, logs: LogsCheck): string[] {
       'chain',
       'staged',
     ],
-    ...nodes.map(memberCells),
+    ...nodes.map((node) => memberCells(node, leader)),
   ]);
   return [
     `cluster ${clusterId}, protocol ${clusterVersionIn(status) ?? 'unknown'}`,
@@ -149,21 +150,23 @@ function lagText(archives: readonly (ArchiveStatus | undefined)[], isComplete: b
   const bytes = archives.reduce((sum, archive) => sum + (archive?.lagBytes ?? NaN), 0);
   if (Number.isNaN(bytes) || (bytes === 0 && !isComplete)) return 'lag unknown';
   const ms = Math.max(...archives.map((archive) => archive?.lagMs ?? 0));
-  return `lag ${bytes} bytes (${Math.ceil(ms / 1000)} s)`;
+  // Scripts wait for the words "lag 0 bytes".
+  return `lag ${bytes === 0 ? '0 bytes' : formatSize(bytes)} (${Math.ceil(ms / 1000)} s)`;
 }
 
 function logLines({ logs }: LogsCheck): string[] {
   if (logs.length === 0) return [];
   const hasArchive = logs.some(({ archive }) => archive !== undefined);
-  const rows = logs.map(({ log: { name, state, leader = '-' }, archive }) => {
-    const progress = [archive?.archivedOffset, archive?.lagBytes].map((each) => `${each ?? '-'}`);
-    return [name, state, leader, ...(hasArchive ? progress : [])];
+  const rows = logs.map(({ log, archive }) => {
+    const { archivedOffset = '-', lagBytes } = archive ?? {};
+    const progress = [`${archivedOffset}`, lagBytes === undefined ? '-' : formatSize(lagBytes)];
+    return [log.name, conditionOf(log), log.leader ?? '-', ...(hasArchive ? progress : [])];
   });
   const head = ['log', 'state', 'leader', ...(hasArchive ? ['archived', 'unarchived'] : [])];
   return ['', ...formatTable([head, ...rows])];
 }
 
-function memberCells(node: MemberStatus): string[] {
+function memberCells(node: MemberStatus, leader: string | null): string[] {
   const address = node.address ?? '-';
   if (!node.reachable) return [node.id, address, '-', '-', 'unreachable'];
   const { matchedBatches, inlinedBatches } = node.staged;
@@ -173,7 +176,7 @@ function memberCells(node: MemberStatus): string[] {
     address,
     node.version,
     String(node.processId),
-    node.admitted ? node.role : 'joining',
+    roleOf(node, leader),
     String(node.term),
     String(node.firstOffset),
     String(node.durableOffset),

@@ -1,6 +1,7 @@
 /** Commands of one call: `loglog status`, `end`, `transfer`, `trim`, `cursors` and `upgrade`. */
 import { Command } from 'commander';
 import { printable } from '../common/printable.js';
+import { formatSize } from '../common/wording.js';
 import type { Client } from '../index.js';
 import type { LogLogError } from '../proto/errors.js';
 import { checkLogs, noLogs } from './cluster-check.js';
@@ -109,16 +110,24 @@ export function trimCommand(): Command {
 
 export function cursorsCommand(): Command {
   return logQuestion('cursors', 'list consumer cursors and their lag')
-    .description('List the named cursors with their offsets and their lag in bytes.')
+    .description('List the named cursors with their offsets and their lag.')
     .addOption(timeoutOption('the request', '10s'))
     .addHelpText('after', examples('loglog cursors', 'loglog cursors --json | jq .cursors'))
     .action((options: QuestionOptions) =>
       ask(options, async (client) => {
         const timeoutMs = options.timeout ?? callTimeoutMs;
-        const cursors = await client.cursors({ timeoutMs });
-        const { end } = await client.end({ timeoutMs });
-        const rows = cursors.map(({ name, offset }) => [name, `${offset}`, `${end - offset}`]);
-        return { json: { cursors }, lines: formatTable([['name', 'offset', 'unread'], ...rows]) };
+        const positions = await client.cursors({ timeoutMs });
+        const { dataEnd } = await client.end({ timeoutMs });
+        const cursors = positions.map((each) => ({
+          ...each,
+          lagBytes: Math.max(0, dataEnd - each.offset),
+        }));
+        const rows = cursors.map(({ name, offset, lagBytes }) => [
+          name,
+          `${offset}`,
+          formatSize(lagBytes),
+        ]);
+        return { json: { cursors }, lines: formatTable([['name', 'offset', 'lag'], ...rows]) };
       }),
     );
 }

@@ -1,4 +1,4 @@
-/** `loglog streams list`, `append` and `tail`. */
+/** `loglog streams list`, `append`, `tail` and `delete`. */
 import { Command, Option } from 'commander';
 import { printable } from '../common/printable.js';
 import type { Client, StreamChunk, StreamInfo } from '../index.js';
@@ -12,6 +12,8 @@ import {
   timeoutOption,
   withClient,
 } from './command-options.js';
+import type { YesOption } from './confirmation.js';
+import { confirmDeletion, yesOption } from './confirmation.js';
 import { entriesOf } from './frames.js';
 import { Output, printLines } from './output.js';
 
@@ -105,6 +107,23 @@ export function tailSubcommand(): Command {
     .option('--no-follow', 'stop at the tail')
     .action((path: string, options: TailOptions) =>
       withStreams(options, (streams) => tail(streams, path, options)),
+    );
+}
+
+export function deleteSubcommand(): Command {
+  return streamsSubcommand('delete', 'loglog streams delete notes')
+    .summary('delete a stream permanently')
+    .description('Delete a stream with its consumers and state. Its forks remain.')
+    .argument('<path>', 'the stream')
+    .addOption(yesOption())
+    .action((path: string, options: StreamsCommandOptions & YesOption) =>
+      withStreams(options, async (streams) => {
+        await existing(streams, path, "see 'loglog streams list'");
+        await confirmDeletion('stream', path, options);
+        await streams.delete(path);
+        const result = options.json ? JSON.stringify({ deleted: path }) : `deleted stream ${path}`;
+        await printLines(printable(result));
+      }),
     );
 }
 

@@ -7,6 +7,7 @@ import { printLines } from './output.js';
 import type { StreamsCommandOptions } from './stream-data.js';
 import {
   appendSubcommand,
+  deleteSubcommand,
   listSubcommand,
   streamsSubcommand,
   tailSubcommand,
@@ -20,6 +21,7 @@ export function streamsCommand(): Command {
     .addCommand(listSubcommand())
     .addCommand(appendSubcommand())
     .addCommand(tailSubcommand())
+    .addCommand(deleteSubcommand())
     .addCommand(shardCommand())
     .addCommand(tieringCommand())
     .addHelpText(

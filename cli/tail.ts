@@ -1,7 +1,8 @@
 /** `loglog tail`: prints entries as lines or JSON. */
 import { Command, Option } from 'commander';
 import { printable } from '../common/printable.js';
-import type { Client, ReadOptions } from '../index.js';
+import type { Client, Entry, ReadOptions } from '../index.js';
+import { lineOf } from '../streams/entry-decoder.js';
 import type { ClusterOptions, JsonOption, NodeOption } from './command-options.js';
 import {
   clusterOption,
@@ -17,11 +18,13 @@ import {
   withClient,
   withinDeadline,
 } from './command-options.js';
+import type { RecordsOption } from './entry-reading.js';
+import { isShown, operationsOf, readEntries, recordsOption } from './entry-reading.js';
 import { frameEntry } from './frames.js';
 import { Output } from './output.js';
 import { findLast, findTime } from '../client/tail-start.js';
 
-interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption {
+interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption, RecordsOption {
   readonly from: number | 'start' | 'end';
   readonly lineage?: number;
   readonly last?: number;
@@ -57,6 +60,7 @@ export function tailCommand(): Command {
     )
     .option('-f, --follow', 'keep printing new entries until interrupted')
     .addOption(new Option('--limit <count>', 'stop after this many entries').argParser(parseLimit))
+    .addOption(recordsOption())
     .addOption(jsonOption())
     .addOption(lineageOption())
     .addOption(nodeOption())
@@ -65,41 +69,61 @@ export function tailCommand(): Command {
     .addOption(timeoutOption('the whole command'))
     .addHelpText(
       'after',
-      examples('loglog tail --follow --from end', 'loglog tail --json --limit 10'),
+      examples(
+        'loglog tail --follow --from end',
+        'loglog tail --json --limit 10',
+        'loglog tail --records decode --last 20',
+      ),
     )
     .action((options: TailCommandOptions) =>
       withClient(options, (client) =>
-        withinDeadline(options.timeout, async (signal) => {
-          const output = new Output();
-          const { last, lineage, follow, node } = options;
-          const from = await startOf(client, options, { node, signal });
-          // What is appended while this runs must not make the last entries more.
-          const { limit = follow ? undefined : last } = options;
-          const range = { from, lineage, limit, follow, node, signal };
-          for await (const { offset, end, time, data } of client.read(range)) {
-            if (options.json) {
-              await output.line(
-                JSON.stringify({ offset, end, time, data: data.toString('base64') }),
-              );
-            } else if (process.stdout.isTTY) {
-              await output.line(data.toString().split('\t').map(printable).join('\t'));
-            } else {
-              for (const part of frameEntry(data, 'line')) await output.write(part);
-            }
-            if (output.closed) break;
-          }
-          await output.flush();
-        }),
+        withinDeadline(options.timeout, (signal) => tail(client, options, signal)),
       ),
     );
 }
 
+async function tail(
+  client: Client,
+  options: TailCommandOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const output = new Output();
+  const { last, lineage, follow, node, records } = options;
+  const from = await startOf(client, options, { node, signal });
+  // What is appended while this runs must not make the last entries more.
+  const { limit = follow ? undefined : last } = options;
+  // Hidden entries do not count.
+  const range = { from, lineage, follow, node, signal, ...(records !== 'hide' && { limit }) };
+  let left = limit ?? Infinity;
+  for await (const entry of readEntries(client, range, options)) {
+    if (!isShown(entry, options)) continue;
+    for (const part of partsOf(entry, options)) await output.write(part);
+    left -= 1;
+    if (output.closed || left === 0) break;
+  }
+  await output.flush();
+}
+
+function partsOf(entry: Entry, options: TailCommandOptions): readonly (Buffer | string)[] {
+  const { offset, end, time, data } = entry;
+  const decoded = operationsOf(entry, options);
+  if (options.json) {
+    const operations = decoded?.map((each) => ({ ...each, data: each.data.toString('base64') }));
+    const json = JSON.stringify({ offset, end, time, data: data.toString('base64'), operations });
+    return [`${operations === undefined ? json : printable(json)}\n`];
+  }
+  if (decoded !== undefined) return decoded.map((operation) => `${lineOf(operation)}\n`);
+  if (!process.stdout.isTTY) return frameEntry(data, 'line');
+  return [`${data.toString().split('\t').map(printable).join('\t')}\n`];
+}
+
 function startOf(
   client: Client,
-  { from, last, since }: TailCommandOptions,
+  options: TailCommandOptions,
   place: Pick<ReadOptions, 'node' | 'signal'>,
 ): Promise<ReadOptions['from']> | ReadOptions['from'] {
-  if (last !== undefined) return findLast(client, last, place);
+  const { from, last, since } = options;
+  if (last !== undefined) return findLast(client, last, place, (entry) => isShown(entry, options));
   if (since !== undefined) return findTime(client, since, place);
   return from;
 }

@@ -46,6 +46,13 @@ export interface ReadOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** The key of an option for the command line: called if reading ends at `end` because no leader confirms more. */
+export const onUnconfirmedEnd: unique symbol = Symbol('onUnconfirmedEnd');
+
+export interface UnconfirmedEndOption {
+  readonly [onUnconfirmedEnd]?: (end: number) => void;
+}
+
 const readOptionTypes: OptionTypes<ReadOptions> = {
   from: optionTypes.position,
   lineage: { ...optionTypes.offset, code: 'INVALID_ARGUMENT' },
@@ -134,7 +141,7 @@ export class Reader implements AsyncIterableIterator<Entry> {
 async function* pagesOf(
   cluster: ClusterView,
   bounds: LogBounds,
-  options: ReadOptions,
+  options: ReadOptions & UnconfirmedEndOption,
   scope: Scope,
 ): AsyncGenerator<Iterator<Entry>, void, undefined> {
   const { signal } = scope;
@@ -182,6 +189,8 @@ async function* pagesOf(
     if (wanted.from > known.end) {
       throw (known.isConfirmed ? beyondEnd : beyondReach)(wanted.from, known.end);
     }
+    if (!known.isConfirmed && known.end < to && wanted.count > 0)
+      options[onUnconfirmedEnd]?.(known.end);
   } finally {
     feed?.close();
     scope.abort(new LogLogError('CLOSED', 'reading has ended'));

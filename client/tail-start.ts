@@ -9,15 +9,22 @@ type Start = number | 'start';
 /** How much is searched first; each time that this is too little, four times as much. */
 const searchedBytesFirst = 2 ** 16;
 
-/** The offset of the first of the last `count` entries. */
-export async function findLast(client: Client, count: number, place: Place): Promise<Start> {
+/** The offset of the first of the last `count` entries that are counted. */
+export async function findLast(
+  client: Client,
+  count: number,
+  place: Place,
+  isCounted: (entry: Entry) => boolean = () => true,
+): Promise<Start> {
   const first = await firstEntry(client, { from: 'start', ...place });
   if (first === undefined) return 'start';
   const { dataEnd } = await client.end({ linearizable: false });
   for (let bytes = searchedBytesFirst; ; bytes *= 4) {
     const from = Math.max(first.offset, dataEnd - bytes);
     const offsets: number[] = [];
-    for await (const { offset } of client.read({ from, ...place })) offsets.push(offset);
+    for await (const entry of client.read({ from, ...place })) {
+      if (isCounted(entry)) offsets.push(entry.offset);
+    }
     const found = offsets.at(-count);
     if (found !== undefined || from === first.offset) return found ?? from;
   }

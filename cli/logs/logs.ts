@@ -1,21 +1,15 @@
 /** `loglog logs`: manages named logs. */
 import { Command, Option } from 'commander';
-import { createInterface } from 'node:readline';
-import { replicaProblems, unknownLog } from '../../client/catalogue.js';
+import { unknownLog } from '../../client/catalogue.js';
 import { internal } from '../../client/internal.js';
-import { formatDuration, lacksUnit } from '../../common/parse/duration.js';
-import type { Client, ListLogsReply, LogInfo, LogRetention } from '../../index.js';
+import { lacksUnit } from '../../common/parse/duration.js';
+import { retentionText } from '../../common/wording.js';
+import type { Client, LogInfo, LogRetention } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
-import {
-  examples,
-  parseAge,
-  parseBytes,
-  parseLogName,
-  timeoutOption,
-  withClient,
-} from '../command-options.js';
-import { listEvenWithoutQuorum } from '../log-selection.js';
-import { formatTable } from '../output.js';
+import { examples, parseAge, parseBytes, parseLogName, withClient } from '../command-options.js';
+import type { YesOption } from '../confirmation.js';
+import { confirmDeletion, yesOption } from '../confirmation.js';
+import { listSubcommand } from './list.js';
 import { adoptSubcommand, drainSubcommand, moveSubcommand, rebalanceSubcommand } from './moves.js';
 import type { LogsOptions } from './subcommand.js';
 import { limitOf, parseNodeIds, printPlacement, printResult, subcommand } from './subcommand.js';
@@ -81,18 +75,6 @@ function createSubcommand(): Command {
     );
 }
 
-function listSubcommand(): Command {
-  return subcommand('list', 'list the logs and their replicas', timeoutOption('the request', '5s'))
-    .description('List the named logs, and the number of replicas and leaders on each node.')
-    .addHelpText('after', examples('loglog logs list', 'loglog logs list --json | jq .logs'))
-    .action((options: LogsOptions) =>
-      withClient(options, async (client) => {
-        const list = await listEvenWithoutQuorum(client, options.timeout);
-        await printResult(options, list, ...listLines(list));
-      }),
-    );
-}
-
 function retainSubcommand(): Command {
   return withRetention(subcommand('retain', 'show or change the retention of a log'))
     .description(
@@ -126,12 +108,12 @@ function deleteSubcommand(): Command {
   return subcommand('delete', 'delete a log permanently')
     .description('Delete a log and its entries permanently. Its backups and its archive are kept.')
     .argument('<name>', 'log name', parseLogName)
-    .option('--yes', 'do not ask for confirmation')
+    .addOption(yesOption())
     .addHelpText('after', examples('loglog logs delete clicks'))
-    .action((name: string, options: LogsOptions & { readonly yes?: true }) =>
+    .action((name: string, options: LogsOptions & YesOption) =>
       withClient(options, async (client) => {
         const log = await findLog(client, name, options);
-        if (!options.yes) await confirmDeletion(log);
+        await confirmDeletion('log', name, options);
         if (log.owner === 'streams') await deleteShard(client, name, options);
         else await client.logs.delete(name, limitOf(options));
         await printResult(options, { deleted: name }, `deleted log ${name}`);
@@ -144,21 +126,6 @@ async function deleteShard(client: Client, name: string, options: LogsOptions): 
   const { openStreams } = await import('../stream-data.js');
   await using streams = await openStreams(client);
   await streams[internal].deleteUnusedShard(name, limitOf(options));
-}
-
-async function confirmDeletion({ name }: LogInfo): Promise<void> {
-  if (!process.stdin.isTTY) {
-    throw new LogLogError(
-      'CONFIG_INVALID',
-      `deleting log ${name} cannot be undone; add --yes to confirm`,
-    );
-  }
-  process.stderr.write(`This deletes log ${name} permanently. Type its name to confirm: `);
-  for await (const line of createInterface({ input: process.stdin })) {
-    if (line.trim() === name) return;
-    break;
-  }
-  throw new LogLogError('CANCELLED', `the name did not match; log ${name} was not deleted`);
 }
 
 async function findLog({ logs }: Client, name: string, options: LogsOptions): Promise<LogInfo> {
@@ -199,42 +166,4 @@ function changedRetention(current: LogRetention, flags: RetainOptions): LogReten
   return Object.fromEntries(
     Object.entries(limits).filter(([, limit]) => typeof limit === 'number'),
   );
-}
-
-function retentionText({ retainBytes, retainAgeMs, archiveRetainAgeMs }: LogRetention): string {
-  const limits = [
-    retainBytes && `${retainBytes} bytes`,
-    retainAgeMs && formatDuration(retainAgeMs),
-    archiveRetainAgeMs && `archive ${formatDuration(archiveRetainAgeMs)}`,
-  ];
-  return limits.filter(Boolean).join(', ') || 'forever';
-}
-
-function listLines({ logs, nodes, unregistered }: ListLogsReply): string[] {
-  const notes = [
-    ...logs.flatMap((log) =>
-      replicaProblems(log).map((problem) => `log ${log.name} on ${problem}`),
-    ),
-    ...unregistered.map(
-      ({ name, key, node }) =>
-        `log ${name} on ${node}: replica ${key} is unregistered; see 'loglog logs adopt --help'`,
-    ),
-  ];
-  if (logs.length === 0)
-    return ["no named logs; create one with 'loglog logs create NAME'", ...notes];
-  const logRows = logs.map(({ name, state, leader = '-', replicas, retention, ...log }) => {
-    const bytes = Math.max(0, ...replicas.map((each) => each.commitOffset - each.firstOffset));
-    return [name, state, log.nodes.join(), leader, String(bytes), retentionText(retention)];
-  });
-  const nodeRows = nodes.map(({ id, reachable }) => [
-    id,
-    String(logs.filter(({ replicas }) => replicas.some(({ node }) => node === id)).length),
-    reachable ? String(logs.filter(({ leader }) => leader === id).length) : 'unreachable',
-  ]);
-  return [
-    ...formatTable([['name', 'state', 'nodes', 'leader', 'bytes', 'retention'], ...logRows]),
-    '',
-    ...formatTable([['node', 'replicas', 'leaders'], ...nodeRows]),
-    ...notes,
-  ];
 }

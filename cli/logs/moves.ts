@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { replicaProblems } from '../../client/catalogue.js';
 import { internal } from '../../client/internal.js';
 import { isShardName } from '../../common/stream-names.js';
+import { formatSize } from '../../common/wording.js';
 import type { Client, ListLogsReply, LogInfo, MoveLogOptions } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { UnregisteredReplica } from '../../proto/logs.js';
@@ -237,7 +238,9 @@ function showingProgress(
         if (performance.now() - reportedMs < waitingReportMs) return;
         reportedMs = performance.now();
         const state =
-          log.leader === undefined ? 'it has no leader' : `${copied} of ${total} bytes copied`;
+          log.leader === undefined
+            ? 'it has no leader'
+            : `${formatSize(copied)} of ${formatSize(total)} copied`;
         warn(`log ${name} is still moving: ${[state, ...replicaProblems(log)].join('; ')}`);
       },
     }),

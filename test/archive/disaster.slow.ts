@@ -79,7 +79,7 @@ t.test(
     const loading = load(lost, rounds).catch(() => undefined);
     await until('40 rounds', () => rounds.length > 40);
     await untilArchived(lost.client);
-    t.match(await site.run('loglog status'), /archived to \d+, lag \d+ bytes/);
+    t.match(await site.run('loglog status'), /archived to \d+, lag (0 bytes|[\d.]+ \w*B) /);
     const { archivedOffset = NaN } = await untilArchive(
       lost.client,
       ({ lagBytes = 0 }) => lagBytes > 0,

@@ -1,4 +1,4 @@
-/** `loglog streams list`, `append`, `tail` and `shard`. */
+/** `loglog streams list`, `append`, `tail`, `delete` and `shard`, and the records of streams in the log. */
 import t from 'tap';
 import { messageLines } from '../../cli/stream-data.js';
 import { internal } from '../../client/internal.js';
@@ -35,6 +35,32 @@ t.test('tail follows a stream until it is closed', async (t) => {
   t.same([status, stdout.toString()], [0, 'a\nb\r\nc']);
 });
 
+t.test('delete asks for confirmation, and reports a missing stream', async (t) => {
+  t.match(await shell.run(['streams', 'delete', 'notes']), { status: 2, stderr: 'add --yes' });
+  t.same(await shell.lines('streams', 'delete', 'notes', '--yes'), ['deleted stream notes']);
+  t.match(await shell.run(['streams', 'delete', 'notes', '--yes']), {
+    status: 1,
+    stderr: 'STREAM_NOT_FOUND',
+  });
+});
+
+t.test('tail and cat decode or hide records', async (t) => {
+  await shell.append(['one', 'two', 'three'], '');
+  await shell.lines('streams', 'append', 'orders', '{"item":"tea"}');
+  const decoded = await shell.lines('tail', '--records', 'decode');
+  t.equal(decoded[0], '[streams: create orders contentType=application/json]');
+  t.ok(decoded.includes('three'));
+  t.match(decoded.at(-1), /^\[streams: append orders.*] \[{"item":"tea"}]$/);
+  t.same(await shell.lines('cat', '--records', 'decode', '--frame', 'line'), decoded);
+  t.has((await shell.json('tail', '--records', 'decode', '-n', '1')).operations, [
+    { machine: 'streams', op: 'append', path: 'orders', data: btoa('[{"item":"tea"}]') },
+  ]);
+  t.same(await shell.lines('tail', '--records', 'hide', '-n', '2'), ['two', 'three']);
+  t.same(await shell.lines('tail', '--records', 'hide', '--limit', '1'), ['one']);
+  t.equal(String(await shell.output(['cat', '--records', 'hide'])), 'onetwothree');
+  t.match(String(await shell.output(['tail'])), /^LLm1/, 'records are raw by default');
+});
+
 t.test('the commands reach sharded streams through the nodes that serve them', async (t) => {
   await using streams = await Streams.open(node);
   const shards = await shell.lines('streams', 'shard', 'chats/', '--logs', '2');
@@ -49,6 +75,9 @@ t.test('the commands reach sharded streams through the nodes that serve them', a
   });
   await using client = node.client();
   await client[internal].createLog({ name: 'streams-interrupted', owner: 'streams' });
+  const listed = await shell.lines('logs', 'list');
+  t.match(listed, [/ streams$/, /256 MiB +chats\/\*$/, /chats\/\*$/, /^streams-interrupted .* -$/]);
+  t.equal((await shell.json('logs', 'list')).logs[0].prefix, 'chats/');
   await shell.lines('logs', 'delete', 'streams-interrupted', '--yes');
   t.equal((await client.logs.list()).logs.length, 2);
 });
