@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import type { Client, ClusterStatus } from '../index.js';
 import { connect } from '../client/connect.js';
-import type { Retention } from '../console/backend/console-messages.js';
+import type { Retention } from '../common/wording.js';
 import { LogLogError } from '../proto/errors.js';
 import type { ArchiveFlags } from './archive-options.js';
 import { archiveArguments, archiveOptions } from './archive-options.js';

@@ -2,6 +2,7 @@
 import { buildSync } from 'esbuild';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { basename, extname, join } from 'node:path';
+import { buildRunbooks } from './build-runbooks.mjs';
 
 const libraries = ['preact', 'uplot'];
 const types = {
@@ -26,10 +27,11 @@ export function buildConsole(root) {
     outdir: 'bundle',
     write: false,
   });
-  const assets = outputFiles.map(({ path, text }) => [
-    basename(path),
-    { type: types[extname(path)], text },
-  ]);
+  const files = [
+    ...outputFiles.map(({ path, text }) => ({ path: basename(path), text })),
+    ...buildRunbooks(root),
+  ];
+  const assets = files.map(({ path, text }) => [path, { type: types[extname(path)], text }]);
   writeFileSync(
     join(root, 'dist', 'console', 'backend', 'assets.js'),
     `export const assets = new Map(${JSON.stringify(assets)});\n`,

@@ -17,6 +17,7 @@ const sources = [
   'testing',
   'streams',
   'console',
+  'docs/operations',
   'cli',
   'examples',
   'bench',

@@ -18,7 +18,7 @@ export { openSecurity } from './node/security.js';
 export type { ConsoleHandler } from './observe/console-routes.js';
 export { consolePath, isConsoleRequest, routeUpgrades } from './observe/console-routes.js';
 export type { Access } from './access/access.js';
-export { coversStream, defaultLog, seesLog } from './access/client-rules.js';
+export { coversLog, coversStream, defaultLog, seesLog } from './access/client-rules.js';
 export type { Allowed, Visitor } from './access/visitor.js';
 export { NodeThread } from './node/node-thread.js';
 export type { NodeOptions } from './settings/options.js';

@@ -2,9 +2,12 @@
 import type { ClusterStatus } from '../../client/calls.js';
 import type { Client } from '../../client/client.js';
 import { archiveIn, checkArchive } from '../../client/log-checks.js';
+import type { Retention } from '../../common/wording.js';
+import { conditionOf, roleOf } from '../../common/wording.js';
 import type { LogInfo } from '../../proto/logs.js';
+import type { Route } from '../../streams/stream-command.js';
 import { problemsOf } from './cluster-problems.js';
-import type { ArchiveLag, LogRow, NodeRow, Overview, Retention } from './console-messages.js';
+import type { ArchiveLag, LogRow, NodeRow, Overview } from './console-messages.js';
 
 const timeoutMs = 2000;
 
@@ -42,11 +45,16 @@ export class ClusterSurvey {
   }
 
   /** Includes the default log, whose status every client may request, and the named logs that are visible. */
-  async overview(isVisible: (log: string) => boolean): Promise<Overview> {
+  async overview(isVisible: (log: string) => boolean, routes: readonly Route[]): Promise<Overview> {
     const survey = await this.#survey.get(surveyAgeMsMax, () => this.#load());
     const visible = {
       ...survey,
-      logs: survey.logs.filter(({ name }) => name === '' || isVisible(name)),
+      logs: survey.logs
+        .filter(({ name }) => name === '' || isVisible(name))
+        .map((log) => ({
+          ...log,
+          prefix: routes.find(({ logs }) => logs.includes(log.name))?.prefix,
+        })),
     };
     return { ...visible, problems: problemsOf(visible) };
   }
@@ -92,11 +100,9 @@ export class ClusterSurvey {
 }
 
 function nodeRow(node: ClusterStatus['nodes'][number], leader: string | undefined): NodeRow {
-  const { id, address, votes } = node;
+  const { id, address } = node;
   if (!node.reachable) return { id, address, role: 'unreachable' };
   const { version, admitted, stalled, repairs, resources } = node;
-  const isDeposed = node.role === 'leader' && id !== leader;
-  const role = isDeposed ? 'follower' : node.role;
   return {
     ...resources,
     id,
@@ -104,7 +110,7 @@ function nodeRow(node: ClusterStatus['nodes'][number], leader: string | undefine
     version,
     admitted,
     stalled,
-    role: votes ? role : 'learner',
+    role: roleOf(node, leader ?? null),
     repairedBytes: repairs.bytes,
   };
 }
@@ -120,10 +126,12 @@ function defaultLogRow(status: ClusterStatus, retention: Retention): LogRow {
   const sizes = reachable.map(
     (node) => node.commitOffset - (node.archive?.localOffset ?? node.firstOffset),
   );
+  const leader = reachable.find(({ id, role }) => id === status.leader && role === 'leader')?.id;
+  const replicas = status.nodes.map((node) => ({ running: node.reachable }));
   return {
     name: '',
-    state: 'ready',
-    leader: reachable.find(({ id, role }) => id === status.leader && role === 'leader')?.id,
+    state: conditionOf({ state: 'ready', leader, replicas }),
+    leader,
     commitOffset,
     bytes: Math.max(0, ...sizes),
     replicas: status.nodes.map((node) => ({
@@ -149,7 +157,7 @@ function namedLogRow(
   const commitOffset = commitOffsetOf(replicas);
   return {
     name,
-    state,
+    state: conditionOf({ state, leader, replicas }),
     leader,
     commitOffset,
     bytes: Math.max(0, ...replicas.map((replica) => replica.commitOffset - replica.firstOffset)),

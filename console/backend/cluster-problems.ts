@@ -35,7 +35,7 @@ const nodeRules: readonly Rule<NodeRow>[] = [
     severity: 'warning',
     title: 'Node unreachable',
     remedy: 'Start the node, or check its network. Another failure may stop appends.',
-    runbook: 'docs/operations/troubleshooting.md#no-leader',
+    runbook: 'docs/operations/troubleshooting.md#unreachable-node',
     applies: ({ role }) => role === 'unreachable',
   },
   {
@@ -87,13 +87,13 @@ const logRules: readonly Rule<LogRow>[] = [
     title: 'No leader',
     remedy: 'Appends fail until a majority of the replicas is running and connected.',
     runbook: 'docs/operations/troubleshooting.md#no-leader',
-    applies: ({ state, leader }) => state !== 'creating' && leader === undefined,
+    applies: ({ state }) => state === 'no leader',
   },
   {
     severity: 'warning',
     title: 'Replica failed',
     remedy: 'Correct the cause, and restart the node.',
-    runbook: 'docs/operations/troubleshooting.md#disk-failure-or-replacement',
+    runbook: 'docs/operations/troubleshooting.md#failed-replica-of-a-named-log',
     applies({ replicas }) {
       const failed = replicas.find(({ lagBytes, problem }) => lagBytes === undefined && problem);
       return failed && `${failed.node}: ${failed.problem}`;
@@ -103,9 +103,10 @@ const logRules: readonly Rule<LogRow>[] = [
     severity: 'warning',
     title: 'Replication is behind',
     remedy: 'Check the disk and network latency of the node that lags.',
-    runbook: 'docs/operations/monitoring.md#metrics',
+    runbook: 'docs/operations/troubleshooting.md#replication-lag',
     applies: ({ state, replicas }) =>
-      state === 'ready' && replicas.some(({ lagBytes = 0 }) => lagBytes > lagBytesMax),
+      (state === 'ready' || state === 'degraded') &&
+      replicas.some(({ lagBytes = 0 }) => lagBytes > lagBytesMax),
   },
   {
     severity: 'warning',

@@ -2,12 +2,19 @@
  * What the page and the server exchange over the WebSocket, as JSON. Both come from the same build, so this is not a
  * public interface. The page opens queries, and requests each further result when it has processed the previous one.
  */
+import type { DataKind } from '../../common/data-kind.js';
+import type { LogCondition, NodeRole, Retention } from '../../common/wording.js';
 
-/** Entries in one view of a log, and streams in one page of a search. */
+/** Entries in one view of a log, streams in one page of the list, and matches of one search. */
 export const rowsMax = 100;
 
 /** The part of an entry or stream that is displayed at a time. */
 export const sliceBytesMax = 64 * 1024;
+
+/** A search stops after the read that reaches this size. The user can continue it. */
+export const searchBytesMax = 64 * 2 ** 20;
+
+export const searchTextLengthMax = 256;
 
 /** The server sends a message at least this often. */
 export const heartbeatMs = 1000;
@@ -18,7 +25,11 @@ export interface Queries {
   cursors: { input: { log: string }; result: readonly CursorRow[] };
   /** Follows the log unless a position is given. */
   entries: { input: { log: string } & Position; result: EntryRange };
-  entry: { input: { log: string; offset: number; at: number }; result: Slice & { timeMs: number } };
+  entry: { input: { log: string; offset: number; at: number }; result: EntryDetails };
+  search: {
+    input: { log: string; text: string; from: number };
+    result: SearchProgress<EntryMatch, number>;
+  };
   streams: { input: { prefix: string; after?: string | undefined }; result: StreamPage };
   stream: { input: { path: string }; result: StreamDetails };
   streamData: {
@@ -26,6 +37,10 @@ export interface Queries {
     result: Slice & { nextOffset: string };
   };
   streamTail: { input: { path: string }; result: StreamUpdate };
+  streamSearch: {
+    input: { path: string; text: string } & StreamPlace;
+    result: SearchProgress<StreamMatch, StreamPlace>;
+  };
 }
 
 export type QueryName = keyof Queries;
@@ -72,7 +87,7 @@ export interface NodeRow {
   readonly id: string;
   readonly address?: string | undefined;
   /** In the default log. */
-  readonly role: 'leader' | 'follower' | 'candidate' | 'learner' | 'unreachable';
+  readonly role: NodeRole;
   readonly version?: string;
   readonly admitted?: boolean;
   readonly stalled?: string | undefined;
@@ -86,16 +101,11 @@ export interface NodeRow {
   readonly syncMicros?: number;
 }
 
-export interface Retention {
-  readonly retainBytes?: number | undefined;
-  readonly retainAgeMs?: number | undefined;
-  readonly retainFreeBytes?: number | undefined;
-  readonly archiveRetainAgeMs?: number | undefined;
-}
-
 export interface LogRow {
   readonly name: string;
-  readonly state: 'creating' | 'ready' | 'moving';
+  readonly state: LogCondition;
+  /** Of the streams that a shard serves. Absent unless this process serves streams. */
+  readonly prefix?: string | undefined;
   readonly leader?: string | undefined;
   readonly commitOffset: number;
   /** On the disk of the largest replica. */
@@ -153,8 +163,68 @@ export interface EntryRow {
   readonly offset: number;
   readonly timeMs: number;
   readonly bytes: number;
+  readonly kind: DataKind;
   /** The first bytes, in base64. */
   readonly preview: string;
+  readonly record?: RecordView | undefined;
+}
+
+export interface EntryDetails extends Slice {
+  readonly timeMs: number;
+  readonly kind: DataKind;
+  readonly record?: RecordView | undefined;
+}
+
+/** An entry that streams or a state machine wrote. */
+export interface RecordView {
+  /** The first ones of `count`. */
+  readonly operations: readonly OperationView[];
+  readonly count: number;
+}
+
+export interface OperationView {
+  readonly summary: string;
+  readonly kind: DataKind;
+  /** The first of its `bytes`, in base64. */
+  readonly data: string;
+  readonly bytes: number;
+}
+
+/** What a search has done since its previous result. */
+export interface SearchProgress<Match, Place> {
+  readonly matches: readonly Match[];
+  readonly scannedBytes: number;
+  /** A search starts again after a reconnection. */
+  readonly isFirst: boolean;
+  /** Where another search would continue. */
+  readonly next: Place;
+  /** `full` after `rowsMax` matches, and `limit` after `searchBytesMax`. */
+  readonly state: 'running' | 'complete' | 'full' | 'limit';
+}
+
+/** Control characters are escaped. */
+export interface Excerpt {
+  readonly before: string;
+  readonly match: string;
+  readonly after: string;
+}
+
+export interface EntryMatch {
+  readonly offset: number;
+  readonly timeMs: number;
+  /** The start of a slice that contains the match. */
+  readonly at: number;
+  readonly excerpt: Excerpt;
+}
+
+/** A position in the displayed form of the page that is read at the offset `from`. */
+export interface StreamPlace {
+  readonly from: string;
+  readonly at: number;
+}
+
+export interface StreamMatch extends StreamPlace {
+  readonly excerpt: Excerpt;
 }
 
 export interface Slice {
@@ -172,13 +242,21 @@ export interface StreamRow {
   readonly closed: boolean;
 }
 
+export interface ListedRow extends StreamRow {
+  /** Absent if a node of release 0.2.0 has listed the stream. */
+  readonly usage?: { readonly bytes: number; readonly usedMs: number; readonly hasTtl: boolean };
+  /** Absent for the default log, and for a client that may not know the name. */
+  readonly shard?: string | undefined;
+}
+
 export interface StreamPage {
-  readonly streams: readonly StreamRow[];
+  readonly streams: readonly ListedRow[];
   readonly hasMore: boolean;
 }
 
 export interface StreamDetails extends StreamRow {
   readonly firstOffset: string;
+  readonly shard?: string | undefined;
   readonly bytes: number;
   readonly ttlSeconds?: number | undefined;
   readonly expiresMs?: number | undefined;

@@ -1,14 +1,16 @@
 /** Each query of the page, with its input and the permission that the equivalent gRPC or HTTP request needs. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
+import type { Retention } from '../../common/wording.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Allowed, Visitor } from '../../server/index.js';
-import { defaultLog, seesLog } from '../../server/index.js';
+import { coversLog, defaultLog, seesLog } from '../../server/index.js';
 import type { Streams } from '../../streams/streams.js';
 import { ClusterSurvey } from './cluster-overview.js';
-import type { InputOf, QueryName, ResultOf, Retention } from './console-messages.js';
+import type { InputOf, Overview, QueryName, ResultOf } from './console-messages.js';
 import { LogBrowser } from './log-browser.js';
 import { StreamBrowser } from './stream-browser.js';
 
@@ -31,6 +33,8 @@ export interface Query<Result = unknown> {
   readonly isReader?: boolean;
   /** Counts against `bytesPerSecond`. */
   readonly isMetered?: boolean;
+  /** What was read for a result without being sent. It is metered too. */
+  scannedBytes?(result: Result): number;
 }
 
 /** Throws if the request is invalid. */
@@ -52,10 +56,12 @@ const inputTypes: {
   cursors: [{ log: text }, ['log']],
   entries: [{ log: text, from: offset, before: offset, timeMs: offset }, ['log']],
   entry: [{ log: text, offset, at: offset }, ['log', 'offset', 'at']],
+  search: [{ log: text, text, from: offset }, ['log', 'text', 'from']],
   streams: [{ prefix: text, after: text }, ['prefix']],
   stream: [{ path: text }, ['path']],
   streamData: [{ path: text, from: text, at: offset }, ['path', 'from', 'at']],
   streamTail: [{ path: text }, ['path']],
+  streamSearch: [{ path: text, text, from: text, at: offset }, ['path', 'text', 'from', 'at']],
 };
 
 export function queriesOn(sources: Sources): OpenQuery {
@@ -76,8 +82,18 @@ export function queriesOn(sources: Sources): OpenQuery {
 function logQueries({
   client,
   retention,
+  streams,
 }: Sources): QueryTable<Exclude<QueryName, `stream${string}`>> {
   const survey = new ClusterSurvey(client, retention);
+  const overviewFor = async (visitor: Visitor): Promise<Overview> => {
+    const rules = (): Allowed['rules'] => visitor.demand('status').rules;
+    // The routes are stream data.
+    const routes =
+      coversLog(rules(), 'read', defaultLog) && rules().rights.has('read')
+        ? await streams?.()?.[internal].routes()
+        : [];
+    return survey.overview((log) => seesLog(rules(), log), routes ?? []);
+  };
   const onLog = <Result>(
     name: string,
     visitor: Visitor,
@@ -90,11 +106,7 @@ function logQueries({
   return {
     overview: (_input, visitor) => ({
       authorize: () => visitor.demand('status'),
-      results: (signal) =>
-        polled(
-          () => survey.overview((log) => seesLog(visitor.demand('status').rules, log)),
-          signal,
-        ),
+      results: (signal) => polled(() => overviewFor(visitor), signal),
     }),
     cursors: ({ log }, visitor) =>
       onLog(log, visitor, (browser, signal) => polled(() => browser.cursors(), signal)),
@@ -106,6 +118,12 @@ function logQueries({
     entry: ({ log, offset, at }, visitor) => ({
       ...onLog(log, visitor, (browser) => single(() => browser.entry(offset, at))),
       isMetered: true,
+    }),
+    search: ({ log, text: wanted, from }, visitor) => ({
+      ...onLog(log, visitor, (browser) => browser.search(wanted, from)),
+      isReader: true,
+      isMetered: true,
+      scannedBytes: ({ scannedBytes }) => scannedBytes,
     }),
   };
 }
@@ -135,6 +153,8 @@ function streamQueries(sources: Sources): QueryTable<QueryName & `stream${string
     streamData: ({ path, from, at }, visitor) =>
       onPath(path, visitor, (browser) => single(() => browser.slice(path, from, at))),
     streamTail: ({ path }, visitor) => onPath(path, visitor, (browser) => browser.follow(path)),
+    streamSearch: ({ path, text: wanted, ...start }, visitor) =>
+      onPath(path, visitor, (browser) => browser.search(path, wanted, start)),
   };
 }
 

@@ -106,7 +106,8 @@ export class ConsoleSession {
       if (query.isMetered && waitMs > 0) await sleep(waitMs, undefined, { signal });
       signal.throwIfAborted();
       const { usage, rules } = query.authorize();
-      const bytes = this.#send({ type: 'result', id, result });
+      const bytes =
+        this.#send({ type: 'result', id, result }) + (query.scannedBytes?.(result) ?? 0);
       if (query.isMetered) usage.transferred(bytes, rules.limits);
       await new Promise<void>((resolve) => (running.onNext = resolve));
       signal.throwIfAborted();

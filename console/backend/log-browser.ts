@@ -8,13 +8,25 @@ import type { Entry } from '../../proto/entries.js';
 import { entriesOf } from '../../proto/entries.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Page } from '../../proto/service.js';
-import type { CursorRow, EntryRange, EntryRow, Position, ResultOf } from './console-messages.js';
-import { rowsMax, sliceBytesMax } from './console-messages.js';
+import type {
+  CursorRow,
+  EntryDetails,
+  EntryMatch,
+  EntryRange,
+  EntryRow,
+  Position,
+  ResultOf,
+} from './console-messages.js';
+import { rowsMax, searchBytesMax } from './console-messages.js';
+import { detailsOf, matchIn, rowOf } from './entry-views.js';
+import { TextFinder } from './text-finder.js';
 
-const previewBytesMax = 192;
 const pageBytes = 128 * 1024;
 const timeoutMs = 15_000;
 const tailIntervalMs = 200;
+
+/** A search reports its progress after this much. */
+const searchStepBytes = 2 ** 20;
 
 /** Read for one range, which then has fewer entries. A live tail reads at most this much per second. */
 const scannedBytesMax = 32 * 2 ** 20;
@@ -51,13 +63,66 @@ export class LogBrowser {
     }));
   }
 
-  async entry(offset: number, at: number): Promise<ResultOf<'entry'>> {
+  async entry(offset: number, at: number): Promise<EntryDetails> {
     const { entries } = await this.#read(offset, 1);
     const found = entries.find((entry) => entry.offset === offset);
     if (found === undefined)
       throw new LogLogError('OFFSET_INVALID', `no entry starts at offset ${offset}`);
-    const data = found.data.subarray(at, at + sliceBytesMax).toString('base64');
-    return { at, data, bytes: found.data.length, timeMs: found.time.getTime() };
+    return detailsOf(found, at);
+  }
+
+  /** Scans forwards to where the log ended when the search began. Reads only when the next result is requested. */
+  async *search(
+    text: string,
+    from: number,
+    bytesMax = searchBytesMax,
+  ): AsyncGenerator<ResultOf<'search'>, void> {
+    const finder = new TextFinder(text);
+    const range = { from, to: Infinity };
+    let room = rowsMax;
+    let totalBytes = 0;
+    for (let isFirst = true; ; isFirst = false) {
+      const step = await this.#searchStep(finder, range, room);
+      room -= step.matches.length;
+      totalBytes += step.scannedBytes;
+      const state = step.state === 'running' && totalBytes >= bytesMax ? 'limit' : step.state;
+      yield { ...step, isFirst, next: range.from, state };
+      if (state !== 'running') return;
+    }
+  }
+
+  /** Advances `range` past what it has searched. */
+  async #searchStep(
+    finder: TextFinder,
+    range: { from: number; to: number },
+    matchesMax: number,
+  ): Promise<Omit<ResultOf<'search'>, 'isFirst' | 'next'>> {
+    const matches: EntryMatch[] = [];
+    let scannedBytes = 0;
+    while (range.from < range.to && scannedBytes < searchStepBytes) {
+      const page = await this.#read(range.from, pageBytes).catch(firstOffsetIn);
+      if (typeof page === 'number') {
+        range.from = page;
+        continue;
+      }
+      if (range.to === Infinity) range.to = page.commitOffset;
+      for (const entry of page.entries.filter(({ offset }) => offset >= range.from)) {
+        const match = matchIn(entry, finder);
+        if (match === undefined) continue;
+        if (matches.length === matchesMax) {
+          scannedBytes += entry.offset - range.from;
+          range.from = entry.offset;
+          return { matches, scannedBytes, state: 'full' };
+        }
+        matches.push(match);
+      }
+      // This node lags behind the one that served the first page.
+      if (page.next <= range.from && range.from < range.to)
+        await sleep(tailIntervalMs, undefined, this.#call);
+      scannedBytes += Math.max(0, page.next - range.from);
+      range.from = Math.max(range.from, page.next);
+    }
+    return { matches, scannedBytes, state: range.from < range.to ? 'running' : 'complete' };
   }
 
   async *ranges({ from, before, timeMs }: Position): AsyncGenerator<EntryRange> {
@@ -152,11 +217,6 @@ export class LogBrowser {
       return { ...page, entries: batches.flatMap((batch) => [...entriesOf(batch)]) };
     });
   }
-}
-
-function rowOf({ offset, time, data }: Entry): EntryRow {
-  const preview = data.toString('base64', 0, previewBytesMax);
-  return { offset, timeMs: time.getTime(), bytes: data.length, preview };
 }
 
 /** Where the log starts according to OFFSET_TRIMMED. Rethrows any other error. */

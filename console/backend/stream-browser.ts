@@ -1,19 +1,27 @@
 /** Reads streams for one caller. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { internal } from '../../client/internal.js';
 import { shown } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Allowed } from '../../server/index.js';
-import { coversStream } from '../../server/index.js';
+import { coversStream, seesLog } from '../../server/index.js';
 import { endOfMessages } from '../../streams/json-messages.js';
+import { shardOf } from '../../streams/routes.js';
+import type { Route } from '../../streams/stream-command.js';
 import type { Streams } from '../../streams/streams.js';
 import type {
+  ListedRow,
   ResultOf,
   StreamDetails,
   StreamPage,
+  StreamPlace,
   StreamRow,
   StreamUpdate,
 } from './console-messages.js';
 import { rowsMax, sliceBytesMax } from './console-messages.js';
+import type { SearchedPage } from './stream-search.js';
+import { searchPages } from './stream-search.js';
+import { TextFinder } from './text-finder.js';
 
 /** A stream can only be read forwards. A longer one is followed from its tail, without its history. */
 const historyBytesMax = 4 * 2 ** 20;
@@ -36,11 +44,22 @@ export class StreamBrowser {
     return coversStream(this.#rules(), path);
   }
 
+  /** The name of the log that stores a sharded stream, if the caller may know it. */
+  #shardOf(routes: readonly Route[], path: string): string | undefined {
+    const log = shardOf(routes, path)?.log;
+    const rules = this.#rules();
+    return log !== undefined && rules.streams === undefined && seesLog(rules, log)
+      ? log
+      : undefined;
+  }
+
   async list(prefix: string, after: string | undefined): Promise<StreamPage> {
-    const found: StreamRow[] = [];
+    const found: ListedRow[] = [];
+    const routes = await this.#streams[internal].routes();
     const range = { prefix, limit: rowsMax + 1, ...(after !== undefined && { after }) };
-    for await (const stream of this.#streams.list(range)) {
-      if (this.#isVisible(stream.path)) found.push(stream);
+    for await (const stream of this.#streams[internal].listWithUsage(range)) {
+      if (this.#isVisible(stream.path))
+        found.push({ ...stream, shard: this.#shardOf(routes, stream.path) });
     }
     return { streams: found.slice(0, rowsMax), hasMore: found.length > rowsMax };
   }
@@ -53,6 +72,7 @@ export class StreamBrowser {
     const { source, expiresAt, ...details } = stream;
     return {
       ...details,
+      shard: this.#shardOf(await this.#streams[internal].routes(), stream.path),
       // HTTP does not expose consumers, so they are shown only to clients that can read the whole log.
       consumers: this.#rules().streams === undefined ? stream.consumers : [],
       expiresMs: expiresAt?.getTime(),
@@ -69,6 +89,23 @@ export class StreamBrowser {
       return { at, data, bytes: whole.length, nextOffset: page.nextOffset };
     }
     return { at: 0, data: '', bytes: 0, nextOffset: stream.nextOffset };
+  }
+
+  async *search(
+    path: string,
+    text: string,
+    start: StreamPlace,
+  ): AsyncGenerator<ResultOf<'streamSearch'>, void> {
+    const finder = new TextFinder(text);
+    yield* searchPages(this.#pages(await this.details(path), start.from), finder, start);
+  }
+
+  async *#pages(stream: StreamRow, first: string): AsyncGenerator<SearchedPage, void> {
+    let from = first;
+    for await (const page of this.#streams.read(stream.path, { from, signal: this.#signal })) {
+      yield { from, data: displayed(page.data, stream) };
+      from = page.nextOffset;
+    }
   }
 
   async *follow(path: string): AsyncGenerator<StreamUpdate> {

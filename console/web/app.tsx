@@ -14,7 +14,7 @@ import type { LinkState, Loading } from './server-link.js';
 import { link, useResults } from './server-link.js';
 import { onShortcut, ShortcutHelp } from './shortcuts.js';
 import { StreamInspector } from './stream-inspector.js';
-import { StreamSearch } from './stream-search.js';
+import { StreamsPage } from './streams-page.js';
 import { Badge, Empty, Pending } from './widgets.js';
 
 const themeKey = 'loglog.theme';
@@ -153,7 +153,7 @@ function View(props: Address & { history: Loading<RateHistory>; welcome: Welcome
         <EntriesPage key={parameters['name'] ?? ''} parameters={parameters} logs={logs ?? []} />
       );
     case 'streams':
-      return <StreamSearch parameters={parameters} permitted={welcome.streamPrefixes ?? []} />;
+      return <StreamsPage parameters={parameters} permitted={welcome.streamPrefixes ?? []} />;
     case 'stream':
       return <StreamInspector key={parameters['path']} parameters={parameters} />;
     default:

@@ -1,7 +1,8 @@
 /** The health of the cluster. */
 import type { VNode } from 'preact';
+import { formatSize } from '../../common/wording.js';
 import type { NodeRow, Overview, Problem } from '../backend/console-messages.js';
-import { absent, duration, size } from './display-units.js';
+import { absent, duration } from './display-units.js';
 import { archiveText } from './logs-page.js';
 import type { RateHistory } from './rate-history.js';
 import type { ChartKind } from './time-chart.js';
@@ -12,7 +13,7 @@ import { Badge, Fact } from './widgets.js';
 const throughput: ChartKind = {
   title: 'Throughput',
   series: [{ label: 'Committed', field: 'bytesPerSecond' }],
-  unit: (bytes) => `${size(bytes)}/s`,
+  unit: (bytes) => `${formatSize(bytes)}/s`,
   steps: Array.from({ length: 40 }, (_, power) => 2 ** power),
   rangeMin: 1024,
 };
@@ -32,6 +33,7 @@ const roleTones: Readonly<Record<NodeRow['role'], Tone>> = {
   follower: 'neutral',
   learner: 'neutral',
   candidate: 'warning',
+  joining: 'warning',
   unreachable: 'critical',
 };
 
@@ -51,7 +53,7 @@ export function ClusterPage({ history: { overview, samples } }: { history: RateH
           {nodes.find(({ role }) => role === 'leader')?.id ?? 'None'} <small>term {term}</small>
         </Fact>
         <Fact name="Logs">{logs.length}</Fact>
-        <Fact name="Data">{size(logs.reduce((sum, { bytes }) => sum + bytes, 0))}</Fact>
+        <Fact name="Data">{formatSize(logs.reduce((sum, { bytes }) => sum + bytes, 0))}</Fact>
         <Fact name="Archive lag">{archiveText(logs)}</Fact>
       </dl>
       <div class="columns">
@@ -84,14 +86,19 @@ export function ClusterPage({ history: { overview, samples } }: { history: RateH
   );
 }
 
+/** scripts/build-runbooks.mjs renders the pages. */
+function runbookUrl({ runbook }: Problem): string {
+  return runbook.replace('docs/operations/', 'runbooks/').replace('.md#', '.html#');
+}
+
 function ProblemNotice({ problem }: { problem: Problem }): VNode {
   return (
     <div class={`notice ${problem.severity}`} role="alert">
       <strong>{problem.title}</strong>
       <span class="grow">{problem.remedy}</span>
-      <span>
-        Runbook: <code>{problem.runbook}</code>
-      </span>
+      <a class="button" href={runbookUrl(problem)} target="_blank">
+        Open runbook
+      </a>
     </div>
   );
 }
@@ -109,7 +116,7 @@ function NodeLine({ node, overview }: { node: NodeRow; overview: Overview }): VN
       <td class="mono">{node.address ?? absent}</td>
       <td class="number">{replicas.length}</td>
       <td class="number">{overview.logs.filter(({ leader }) => leader === id).length}</td>
-      <td class="number">{lags.length === 0 ? absent : size(Math.max(...lags))}</td>
+      <td class="number">{lags.length === 0 ? absent : formatSize(Math.max(...lags))}</td>
       <td>
         {free === undefined || !total ? (
           absent
@@ -118,7 +125,7 @@ function NodeLine({ node, overview }: { node: NodeRow; overview: Overview }): VN
             <span class="meter">
               <i style={{ width: `${100 * (1 - free / total)}%` }} />
             </span>
-            {size(free)} free
+            {formatSize(free)} free
           </>
         )}
       </td>

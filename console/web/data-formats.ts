@@ -1,6 +1,15 @@
 /** User data as text, JSON or hex. */
+import type { DataKind } from '../../common/data-kind.js';
 
 export type Format = 'text' | 'json' | 'hex';
+
+/** What the user has selected. */
+export type Choice = Format | 'auto';
+
+export function formatFor(choice: Choice, kind: DataKind): Format {
+  if (choice !== 'auto') return choice;
+  return kind === 'binary' ? 'hex' : kind;
+}
 
 /** Deeper levels are not indented further: the output would grow quadratically. */
 const indentLevelsMax = 16;

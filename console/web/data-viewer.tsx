@@ -1,28 +1,41 @@
 /** Displays the bytes of an entry or stream. */
 import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
+import type { DataKind } from '../../common/data-kind.js';
+import { kindOf } from '../../common/data-kind.js';
+import { formatSize } from '../../common/wording.js';
 import type { Slice } from '../backend/console-messages.js';
 import { sliceBytesMax } from '../backend/console-messages.js';
-import type { Format } from './data-formats.js';
-import { asJson, asText, fromBase64, hexDump } from './data-formats.js';
-import { size } from './display-units.js';
+import type { Choice, Format } from './data-formats.js';
+import { asJson, asText, formatFor, fromBase64, hexDump } from './data-formats.js';
 import { linkWith } from './page-address.js';
 import { Action, Scroller } from './widgets.js';
 
-const labels: Readonly<Record<Format, string>> = { text: 'Text', json: 'JSON', hex: 'Hex' };
+export const kindLabels: Readonly<Record<DataKind, string>> = {
+  json: 'JSON',
+  text: 'text',
+  binary: 'binary',
+};
 
-export function formatOf(parameter: string | undefined): Format {
-  return parameter === 'json' || parameter === 'hex' ? parameter : 'text';
+const labels: Readonly<Record<Choice, string>> = {
+  auto: 'Auto',
+  text: 'Text',
+  json: 'JSON',
+  hex: 'Hex',
+};
+
+export function formatOf(parameter: string | undefined): Choice {
+  return parameter === 'text' || parameter === 'json' || parameter === 'hex' ? parameter : 'auto';
 }
 
-export function FormatChoice({ format }: { format: Format }): VNode {
+export function FormatChoice({ format }: { format: Choice }): VNode {
   return (
     <nav class="group" aria-label="Format">
       {Object.entries(labels).map(([each, label]) => (
         <a
           key={each}
           class="button"
-          href={linkWith({ format: each })}
+          href={linkWith({ format: each === 'auto' ? '' : each })}
           aria-current={each === format}
         >
           {label}
@@ -55,6 +68,15 @@ export function Data({
   }, [data, at, format]);
 }
 
+/** A stream's data is detected by its content, because the default content type says nothing. */
+export function StreamSlice({ slice, choice }: { slice: Slice; choice: Choice }): VNode {
+  const kind = useMemo(() => {
+    const data = fromBase64(slice.data);
+    return kindOf(data, data.length < slice.bytes);
+  }, [slice]);
+  return <SliceViewer slice={slice} format={formatFor(choice, kind)} />;
+}
+
 export function SliceViewer({ slice, format }: { slice: Slice; format: Format }): VNode {
   const { at, bytes } = slice;
   const data = useMemo(() => fromBase64(slice.data), [slice]);
@@ -68,7 +90,7 @@ export function SliceViewer({ slice, format }: { slice: Slice; format: Format })
       {data.length < bytes && (
         <div class="toolbar">
           <span class="muted grow">
-            {size(at)} to {size(end)} of {size(bytes)}
+            {formatSize(at)} to {formatSize(end)} of {formatSize(bytes)}
           </span>
           <div class="group">
             <Action href={at > 0 && linkWith({ at: Math.max(0, at - sliceBytesMax) })}>

@@ -1,14 +1,18 @@
 /** One log: its placement, cursors and entries. */
 import type { VNode } from 'preact';
+import { formatSize, retentionText, shardText } from '../../common/wording.js';
 import type { EntryRange, EntryRow, LogRow } from '../backend/console-messages.js';
 import { rowsMax } from '../backend/console-messages.js';
-import type { Format } from './data-formats.js';
-import { asHex, asText, fromBase64, visible } from './data-formats.js';
-import { FormatChoice, formatOf, SliceViewer } from './data-viewer.js';
-import { retentionText, size, timestamp } from './display-units.js';
+import type { Choice, Format } from './data-formats.js';
+import { asHex, asText, formatFor, fromBase64, visible } from './data-formats.js';
+import { FormatChoice, formatOf } from './data-viewer.js';
+import { timestamp } from './display-units.js';
+import { EntryPane } from './entry-pane.js';
+import { EntrySearch, linkToEntrySearch } from './entry-search.js';
 import { archiveText, LogState, logTitle, Placement } from './logs-page.js';
 import type { Address, Parameters } from './page-address.js';
 import { linkTo, linkWith, numberOf } from './page-address.js';
+import { SearchInput } from './search-results.js';
 import { useQuery, useResults } from './server-link.js';
 import { Action, Badge, Cursors, Empty, Fact, Pending, Scroller } from './widgets.js';
 
@@ -28,15 +32,10 @@ function linkToPosition(position: Parameters): string {
 export function EntriesPage(
   props: Pick<Address, 'parameters'> & { logs: readonly LogRow[] },
 ): VNode {
-  const { name = '', from, before, time, entry, at = '0' } = props.parameters;
-  const format = formatOf(props.parameters['format']);
+  const { parameters } = props;
+  const { name = '', find, from } = parameters;
   const log = props.logs.find((each) => each.name === name);
-  const isLive = (from ?? before ?? time) === undefined;
-  const timeMs = time === undefined ? undefined : Date.parse(time);
-  const input = { log: name, from: numberOf(from), before: numberOf(before), timeMs };
-  const loading = useResults('entries', input, withRange);
   const cursors = useQuery('cursors', { log: name });
-  const range = loading.value;
   return (
     <>
       <h1>
@@ -44,38 +43,43 @@ export function EntriesPage(
         {log && <LogState log={log} />}
       </h1>
       {log && <LogFacts log={log} />}
-      <section class="card fill">
-        <Toolbar range={range} isLive={isLive} format={format} />
-        <div class="panes">
-          <Scroller follows={isLive} page={range?.to} toEnd={before !== undefined}>
-            {range === undefined && <Pending of={loading} />}
-            {range && (
-              <EntryTable
-                range={range}
-                isLive={isLive}
-                format={format}
-                selected={numberOf(entry)}
-              />
-            )}
-            {range?.entries.length === 0 && (
-              <Empty title={isLive ? 'Waiting for entries' : 'No entries in this range'}>
-                {isLive && log && <code>loglog append {name && `--log ${name} `}hello</code>}
-              </Empty>
-            )}
-          </Scroller>
-          {entry !== undefined && (
-            <EntryPane
-              key={entry}
-              log={name}
-              offset={Number(entry)}
-              at={Number(at)}
-              format={format}
-            />
-          )}
-        </div>
-      </section>
+      {find === undefined ? (
+        <Entries parameters={parameters} exists={log !== undefined} />
+      ) : (
+        <EntrySearch key={`${from} ${find}`} parameters={parameters} />
+      )}
       <Cursors title="Cursor" rows={cursors.value ?? []} />
     </>
+  );
+}
+
+function Entries({ parameters, exists }: Pick<Address, 'parameters'> & { exists: boolean }): VNode {
+  const { name = '', from, before, time, entry } = parameters;
+  const format = formatOf(parameters['format']);
+  const isLive = (from ?? before ?? time) === undefined;
+  const timeMs = time === undefined ? undefined : Date.parse(time);
+  const input = { log: name, from: numberOf(from), before: numberOf(before), timeMs };
+  const loading = useResults('entries', input, withRange);
+  const range = loading.value;
+  const searchFrom = (from ?? time) === undefined ? undefined : range?.from;
+  return (
+    <section class="card fill">
+      <Toolbar range={range} isLive={isLive} format={format} searchFrom={searchFrom} />
+      <div class="panes">
+        <Scroller follows={isLive} page={range?.to} toEnd={before !== undefined}>
+          {range === undefined && <Pending of={loading} />}
+          {range && (
+            <EntryTable range={range} isLive={isLive} format={format} selected={numberOf(entry)} />
+          )}
+          {range?.entries.length === 0 && (
+            <Empty title={isLive ? 'Waiting for entries' : 'No entries in this range'}>
+              {isLive && exists && <code>loglog append {name && `--log ${name} `}hello</code>}
+            </Empty>
+          )}
+        </Scroller>
+        {entry !== undefined && <EntryPane key={entry} parameters={parameters} />}
+      </div>
+    </section>
   );
 }
 
@@ -85,7 +89,12 @@ function LogFacts({ log }: { log: LogRow }): VNode {
       <Fact name="Placement">
         <Placement log={log} />
       </Fact>
-      <Fact name="Size">{size(log.bytes)}</Fact>
+      {log.prefix !== undefined && (
+        <Fact name="Streams">
+          <a href={linkTo('streams', { prefix: log.prefix })}>{shardText(log.prefix)}</a>
+        </Fact>
+      )}
+      <Fact name="Size">{formatSize(log.bytes)}</Fact>
       <Fact name="Commit offset">{log.commitOffset}</Fact>
       <Fact name="Retention">{retentionText(log.retention)}</Fact>
       <Fact name="Archive lag">{archiveText([log])}</Fact>
@@ -96,10 +105,13 @@ function LogFacts({ log }: { log: LogRow }): VNode {
 interface RangeProps<Range> {
   readonly range: Range;
   readonly isLive: boolean;
-  readonly format: Format;
+  readonly format: Choice;
 }
 
-function Toolbar({ range, isLive, format }: RangeProps<EntryRange | undefined>): VNode {
+function Toolbar(
+  props: RangeProps<EntryRange | undefined> & { searchFrom: number | undefined },
+): VNode {
+  const { range, isLive, format, searchFrom } = props;
   return (
     <div class="toolbar">
       <Action
@@ -129,6 +141,7 @@ function Toolbar({ range, isLive, format }: RangeProps<EntryRange | undefined>):
           if (key === 'Enter') seek(currentTarget);
         }}
       />
+      <SearchInput linkFor={(text) => linkToEntrySearch(text, searchFrom)} />
       <span class="grow">{isLive && range && <Badge tone="good">following</Badge>}</span>
       <FormatChoice format={format} />
     </div>
@@ -157,7 +170,7 @@ function EntryTable(props: RangeProps<EntryRange> & { selected: number | undefin
       <thead>
         <tr>
           <th class="number">Offset</th>
-          <th>Time (UTC)</th>
+          <th class="time">Time (UTC)</th>
           <th class="number">Size</th>
           <th>Data</th>
         </tr>
@@ -170,9 +183,11 @@ function EntryTable(props: RangeProps<EntryRange> & { selected: number | undefin
                 {entry.offset}
               </a>
             </td>
-            <td class="muted">{timestamp(entry.timeMs)}</td>
-            <td class="number muted">{size(entry.bytes)}</td>
-            <td class="preview">{previewOf(entry, format)}</td>
+            <td class="muted time">{timestamp(entry.timeMs)}</td>
+            <td class="number muted">{formatSize(entry.bytes)}</td>
+            <td class="preview">
+              <Preview entry={entry} format={format} />
+            </td>
           </tr>
         ))}
       </tbody>
@@ -180,31 +195,24 @@ function EntryTable(props: RangeProps<EntryRange> & { selected: number | undefin
   );
 }
 
-function previewOf({ preview, bytes }: EntryRow, format: Format): string {
-  const data = fromBase64(preview);
-  return (format === 'hex' ? asHex(data) : asText(data)) + (data.length < bytes ? '…' : '');
+/** A record shows its first operation, unless the user has asked for the bytes. */
+function Preview({ entry, format }: { entry: EntryRow; format: Choice }): VNode {
+  const { record, kind, preview, bytes } = entry;
+  const operation = format === 'auto' || format === 'json' ? record?.operations[0] : undefined;
+  if (record === undefined || operation === undefined)
+    return <>{previewOf(preview, bytes, formatFor(format, kind))}</>;
+  return (
+    <>
+      <span class="summary">
+        {operation.summary}
+        {record.count > 1 && ` (and ${record.count - 1} more)`}
+      </span>{' '}
+      {previewOf(operation.data, operation.bytes, formatFor(format, operation.kind))}
+    </>
+  );
 }
 
-function EntryPane(props: { log: string; offset: number; at: number; format: Format }): VNode {
-  const { log, offset, at, format } = props;
-  const loading = useQuery('entry', { log, offset, at });
-  const entry = loading.value;
-  return (
-    <aside aria-label="Entry">
-      <div class="toolbar">
-        <h2>Entry {offset}</h2>
-        <span class="muted grow">
-          {entry && `${size(entry.bytes)} · ${timestamp(entry.timeMs)}`}
-        </span>
-        <Action href={linkWith({ entry: '', at: '' })} shortcut="Escape">
-          Close
-        </Action>
-      </div>
-      {entry === undefined ? (
-        <Pending of={loading} />
-      ) : (
-        <SliceViewer slice={entry} format={format} />
-      )}
-    </aside>
-  );
+function previewOf(base64: string, bytes: number, format: Format): string {
+  const data = fromBase64(base64);
+  return (format === 'hex' ? asHex(data) : asText(data)) + (data.length < bytes ? '…' : '');
 }

@@ -1,8 +1,10 @@
 /** The list of logs. */
 import type { VNode } from 'preact';
+import { formatSize, retentionText, shardText } from '../../common/wording.js';
 import type { LogRow } from '../backend/console-messages.js';
-import { duration, retentionText, size } from './display-units.js';
+import { duration } from './display-units.js';
 import { linkTo } from './page-address.js';
+import type { Tone } from './widgets.js';
 import { Badge } from './widgets.js';
 
 export function logTitle(name: string): string {
@@ -19,11 +21,16 @@ export function archiveText(logs: readonly LogRow[]): string {
   return lagMs === 0 ? 'Up to date' : duration(lagMs);
 }
 
-export function LogState({ log: { state, leader, replicas } }: { log: LogRow }): VNode {
-  if (state !== 'creating' && leader === undefined) return <Badge tone="critical">no leader</Badge>;
-  if (state !== 'ready') return <Badge tone="accent">{state}</Badge>;
-  const isDegraded = replicas.some(({ lagBytes }) => lagBytes === undefined);
-  return isDegraded ? <Badge tone="warning">degraded</Badge> : <Badge tone="good">ready</Badge>;
+const stateTones: Readonly<Record<LogRow['state'], Tone>> = {
+  ready: 'good',
+  creating: 'accent',
+  moving: 'accent',
+  degraded: 'warning',
+  'no leader': 'critical',
+};
+
+export function LogState({ log: { state } }: { log: LogRow }): VNode {
+  return <Badge tone={stateTones[state]}>{state}</Badge>;
 }
 
 export function Placement({ log: { replicas, leader } }: { log: LogRow }): VNode {
@@ -76,6 +83,9 @@ export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
                   <a class="row-link" href={linkTo('log', { name: log.name })}>
                     {logTitle(log.name)}
                   </a>
+                  {log.prefix !== undefined && (
+                    <span class="muted"> shard of {shardText(log.prefix)}</span>
+                  )}
                 </th>
                 <td>
                   <LogState log={log} />
@@ -83,7 +93,7 @@ export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
                 <td>
                   <Placement log={log} />
                 </td>
-                <td class="number">{size(log.bytes)}</td>
+                <td class="number">{formatSize(log.bytes)}</td>
                 <td class="number mono">{log.commitOffset}</td>
                 <td>{retentionText(log.retention)}</td>
                 <td>{archiveText([log])}</td>

@@ -8,7 +8,8 @@ const descriptions: readonly (readonly [keys: string, action: string])[] = [
   ['Esc', 'Close the entry, or leave a field'],
   ['n p', 'Next or previous page'],
   ['f', 'Follow or pause'],
-  ['/', 'Search, or go to an offset or time'],
+  ['/', 'Go to a prefix, offset or time'],
+  ['s', 'Search for text'],
   ['t', 'Switch the theme'],
 ];
 

@@ -1,20 +1,24 @@
 /** One stream: its metadata, consumers and data. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
+import { kindOf } from '../../common/data-kind.js';
+import { formatSize } from '../../common/wording.js';
 import type { StreamDetails, StreamUpdate } from '../backend/console-messages.js';
 import { sliceBytesMax } from '../backend/console-messages.js';
-import type { Format } from './data-formats.js';
-import { fromBase64, visible } from './data-formats.js';
-import { Data, FormatChoice, formatOf, SliceViewer } from './data-viewer.js';
-import { duration, size, timestamp } from './display-units.js';
+import type { Choice } from './data-formats.js';
+import { formatFor, fromBase64, visible } from './data-formats.js';
+import { Data, FormatChoice, formatOf, StreamSlice } from './data-viewer.js';
+import { duration, timestamp } from './display-units.js';
 import type { Address } from './page-address.js';
 import { linkTo, linkWith } from './page-address.js';
+import { SearchInput } from './search-results.js';
 import { useQuery, useResults } from './server-link.js';
-import { StreamState } from './stream-search.js';
+import { linkToStreamSearch, StreamMatches } from './stream-matches.js';
+import { StreamState } from './streams-page.js';
 import { Action, Badge, Cursors, Empty, Fact, Pending, Scroller } from './widgets.js';
 
 export function StreamInspector({ parameters }: Pick<Address, 'parameters'>): VNode {
-  const { path = '', from, at = '0' } = parameters;
+  const { path = '', from, at = '0', find, start, skip } = parameters;
   const format = formatOf(parameters['format']);
   const loading = useQuery('stream', { path });
   const stream = loading.value;
@@ -30,18 +34,29 @@ export function StreamInspector({ parameters }: Pick<Address, 'parameters'>): VN
         <>
           <dl class="card facts">
             <Fact name="Content type">{stream.contentType}</Fact>
-            <Fact name="Size">{size(stream.bytes)}</Fact>
+            <Fact name="Size">{formatSize(stream.bytes)}</Fact>
             <Fact name="Next offset">
               <span class="mono">{stream.nextOffset}</span>
             </Fact>
             <Fact name="Expires">{expiryText(stream)}</Fact>
+            {stream.shard !== undefined && (
+              <Fact name="Shard">
+                <a href={linkTo('log', { name: stream.shard })}>{stream.shard}</a>
+              </Fact>
+            )}
             {stream.source !== undefined && (
               <Fact name="Forked from">
                 <a href={linkTo('stream', { path: stream.source })}>{stream.source}</a>
               </Fact>
             )}
           </dl>
-          {from === undefined ? (
+          {find !== undefined ? (
+            <StreamMatches
+              key={`${start} ${skip} ${find}`}
+              stream={stream}
+              parameters={parameters}
+            />
+          ) : from === undefined ? (
             <Following stream={stream} format={format} />
           ) : (
             <Browsing stream={stream} format={format} from={from} at={Number(at)} />
@@ -60,7 +75,7 @@ function expiryText({ ttlSeconds, expiresMs }: StreamDetails): string {
 
 interface DataProps {
   readonly stream: StreamDetails;
-  readonly format: Format;
+  readonly format: Choice;
 }
 
 interface Latest {
@@ -89,6 +104,7 @@ function Following({ stream, format }: DataProps): VNode {
     withUpdate,
   );
   const latest = loading.value;
+  const kind = useMemo(() => (latest ? kindOf(latest.data, !latest.isWhole) : 'text'), [latest]);
   return (
     <section class="card fill">
       <div class="toolbar">
@@ -96,6 +112,7 @@ function Following({ stream, format }: DataProps): VNode {
           {isPaused ? 'Follow' : 'Pause'}
         </button>
         <Action href={linkWith({ from: stream.firstOffset })}>Oldest</Action>
+        <SearchInput linkFor={linkToStreamSearch} />
         {!isPaused && !stream.closed && <Badge tone="good">following</Badge>}
         <span class="muted grow">
           {latest?.isWhole === false && 'Select Oldest for earlier data.'}
@@ -107,7 +124,9 @@ function Following({ stream, format }: DataProps): VNode {
         {latest?.data.length === 0 && (
           <Empty title={stream.closed ? 'The stream is closed' : 'Waiting for data'} />
         )}
-        {latest && latest.data.length > 0 && <Data data={latest.data} at={0} format={format} />}
+        {latest && latest.data.length > 0 && (
+          <Data data={latest.data} at={0} format={formatFor(format, kind)} />
+        )}
       </Scroller>
     </section>
   );
@@ -129,13 +148,14 @@ function Browsing({ stream, format, from, at }: DataProps & { from: string; at: 
             Newer
           </Action>
         </div>
+        <SearchInput linkFor={linkToStreamSearch} />
         <span class="grow" />
         <FormatChoice format={format} />
       </div>
       {slice === undefined ? (
         <Pending of={loading} />
       ) : (
-        <SliceViewer slice={slice} format={format} />
+        <StreamSlice slice={slice} choice={format} />
       )}
     </section>
   );

@@ -1,9 +1,9 @@
 /** Elements that several views share. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
+import { formatSize } from '../../common/wording.js';
 import type { CursorRow } from '../backend/console-messages.js';
 import { visible } from './data-formats.js';
-import { size } from './display-units.js';
 import type { Loading } from './server-link.js';
 
 interface Parent {
@@ -121,7 +121,7 @@ export function Cursors({
             <tr key={name}>
               <td class="name">{visible(name)}</td>
               <td class="number mono">{offset}</td>
-              <td class="number">{size(lagBytes)}</td>
+              <td class="number">{formatSize(lagBytes)}</td>
             </tr>
           ))}
         </tbody>

@@ -10,7 +10,7 @@ import { queriesMax, sessionsMax } from '../../console/backend/console-session.j
 import { Streams } from '../../index.js';
 import { hashOf } from '../access/access-fixture.js';
 import { TestAuthority } from '../harness/certificates.js';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
 import { ConsoleSocket } from './console-socket.js';
 
 const denied = { code: 'PERMISSION_DENIED' };
@@ -23,6 +23,8 @@ const access = join(authority.directory, 'access.json');
 const clients: Record<string, object> = {
   reader: { rights: ['read'] },
   operator: { rights: ['admin', 'observe', 'append'] },
+  auditor: { rights: ['read'], logs: ['*'] },
+  monitor: { rights: ['observe'], logs: ['*'] },
   shop: { rights: ['read'], logs: ['orders'] },
   chat: { rights: ['read'], streams: ['chats/'] },
   limited: { rights: ['read'], limits: { streams: 1 } },
@@ -140,9 +142,10 @@ t.test('entries and cursors require the read permission on their log', async (t)
           socket.ask('entries', { log }),
           socket.ask('entry', { log, offset, at: 0 }),
           socket.ask('cursors', { log }),
+          socket.ask('search', { log, text: 'entry', from: 0 }),
         ]);
         const expected = log === readable ? { status: 'fulfilled' } : { reason: denied };
-        t.has(outcomes, [expected, expected, expected], `${name} on '${log}'`);
+        t.has(outcomes, [expected, expected, expected, expected], `${name} on '${log}'`);
       }
     }
   }
@@ -194,9 +197,36 @@ t.test('streams are restricted to the prefixes of the client', async (t) => {
     await t.rejects(socket.ask('stream', { path }), refused);
     await t.rejects(socket.ask('streamTail', { path }), refused);
     await t.rejects(socket.ask('streamData', { path, from: '-1', at: 0 }), refused);
+    await t.rejects(socket.ask('streamSearch', { path, text: 'a', from: '-1', at: 0 }), refused);
   }
   const operator = await ConsoleSocket.open(t, url, { ca, token: 'operator' });
   await t.rejects(operator.ask('streamTail', { path: 'chats/b' }), denied);
+});
+
+t.test('a stream has a size and time, and a shard for those who may know it', async (t) => {
+  const [shard] = await streams.shard('chats/room/', { logs: 1 });
+  const beforeMs = Date.now();
+  await streams.create('chats/room/1');
+  await streams.append('chats/room/1', 'hello');
+  const open = (token: string): Promise<ConsoleSocket> => ConsoleSocket.open(t, url, { ca, token });
+  const [row] = (await (await open('auditor')).ask('streams', { prefix: 'chats/room/' })).streams;
+  t.has(row, { shard, usage: { bytes: 5, hasTtl: false } });
+  t.ok(Number(row?.usage?.usedMs) >= beforeMs - 1000);
+  for (const token of ['reader', 'chat']) {
+    const socket = await open(token);
+    await socket.ask('streams', { prefix: 'chats/room/' });
+    await socket.ask('stream', { path: 'chats/room/1' });
+    t.notMatch(socket.transcript, shard, token);
+  }
+  const prefixFor = async (token: string): Promise<string | undefined> => {
+    const socket = await open(token);
+    const find = async () =>
+      (await socket.ask('overview', {})).logs.find(({ name }) => name === shard);
+    await until('the shard', async () => (await find()) !== undefined);
+    return (await find())?.prefix;
+  };
+  t.equal(await prefixFor('auditor'), 'chats/room/');
+  t.equal(await prefixFor('monitor'), undefined);
 });
 
 t.test('tails count against the limit of the client', async (t) => {

@@ -1,6 +1,7 @@
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { assets } from '../../console/backend/assets.js';
+import { kindOf } from '../../common/data-kind.js';
 import { problemsOf } from '../../console/backend/cluster-problems.js';
 import type { LogRow, NodeRow, Overview } from '../../console/backend/console-messages.js';
 import { asJson, asText, hexDump } from '../../console/web/data-formats.js';
@@ -49,13 +50,14 @@ t.test('each problem is detected and names a runbook that exists', async (t) => 
     'Certificate expires soon: n1': overviewOf({ certificateExpiryMs: 86_400_000 }, {}),
     'Node not admitted: n1': overviewOf({ admitted: false }, {}),
     'Corrupt data was repaired: n1': overviewOf({ repairedBytes: 1 }, {}),
-    'No leader: orders': overviewOf({}, { leader: undefined }),
+    'No leader: orders': overviewOf({}, { state: 'no leader' }),
     'Replica failed: orders': overviewOf({}, { replicas: [{ node: 'n1', problem: 'corrupt' }] }),
     'Replication is behind: orders': overviewOf(
       {},
       { replicas: [{ node: 'n1', lagBytes: 2 ** 27 }] },
     ),
     'Archiving fails: orders': overviewOf({}, { archive: { problem: 'denied' } }),
+    'Retention settings differ: orders': overviewOf({}, { retentionProblem: 'n2' }),
     'Archive is behind: orders': overviewOf({}, { archive: { lagMs: 3_600_000 } }),
   };
   for (const [title, overview] of Object.entries(cases)) {
@@ -64,12 +66,30 @@ t.test('each problem is detected and names a runbook that exists', async (t) => 
       problems.map((problem) => problem.title),
       [title],
     );
-    const [file = '', anchor = ''] = problems[0]?.runbook.split('#') ?? [];
+    const [, page, anchor] =
+      /^docs\/operations\/(.+)\.md#(.+)$/.exec(problems[0]?.runbook ?? '') ?? [];
     t.ok(
-      new RegExp(`^#+ ${anchor.replaceAll('-', '.')}$`, 'im').test(readText(file)),
-      `${file}#${anchor}`,
+      assets.get(`runbooks/${page}.html`)?.text.includes(` id="${anchor}">`),
+      `${page}#${anchor}`,
     );
   }
+});
+
+t.test('runbooks refer only to what the console serves', async (t) => {
+  const broken = [...assets]
+    .filter(([name]) => name.startsWith('runbooks/'))
+    .flatMap(([name, { text }]) =>
+      [...text.matchAll(/ (?:href|src)="([^"]*)"/g)].map(
+        ([, link = '']) => new URL(link, `http://node/${name}`),
+      ),
+    )
+    .filter(({ host, pathname, hash }) => {
+      const target = host === 'node' ? assets.get(pathname.slice(1) || 'index.html') : undefined;
+      return (
+        target === undefined || (hash !== '' && !target.text.includes(` id="${hash.slice(1)}"`))
+      );
+    });
+  t.same(broken.map(String), []);
 });
 
 t.test('rates follow the counters, ignore restarts, and have a bounded history', async (t) => {
@@ -104,4 +124,26 @@ t.test('formats preserve the data and reveal control characters', async (t) => {
   t.equal(asJson(Buffer.from('{"cut":')), undefined);
   t.equal(asText(Buffer.from('a\u202eb\0\n')), 'a\\u202eb\\u0000\n');
   t.match(hexDump(Buffer.from('A\0'), 256), /^000100 {2}41 00 +A\.$/);
+});
+
+t.test('JSON, text and binary data are told apart', async (t) => {
+  const cases = {
+    json: ['{"a":1}', ' [1,\n2]\n', '{"a":1}\r\n{"a":2}\r\n', '\ufeff{}', '{}\n'.repeat(30_000)],
+    text: ['', '42', '[info] started', '{"cut":', '{}\nplain', '\u001b[31mGrüße\u001b[0m\t✓'],
+    binary: ['a\0b', '\u0008\u0001\u0012\u0003tea', Buffer.of(0x89, 0x50), Buffer.of(0x61, 0xc3)],
+  };
+  for (const [kind, samples] of Object.entries(cases)) {
+    t.same(
+      samples.map((sample) => kindOf(Buffer.from(sample))),
+      samples.map(() => kind),
+    );
+  }
+  const noExcerptIsBinary = fc.property(
+    fc.string({ unit: 'grapheme' }),
+    fc.nat(40),
+    fc.nat(40),
+    (text, from, length) =>
+      kindOf(Buffer.from(text).subarray(from, from + length), true) !== 'binary',
+  );
+  t.doesNotThrow(() => fc.assert(noExcerptIsBinary));
 });

@@ -27,7 +27,7 @@ async function openPage(t: Test, url: string): Promise<{ page: Page; errors: str
   page.on('console', (message) => {
     if (/Content.Security.Policy|Trusted/.test(message.text())) errors.push(message.text());
   });
-  page.on('request', (request) => {
+  page.context().on('request', (request) => {
     if (!request.url().startsWith(url)) errors.push(request.url());
   });
   await page.goto(url);
@@ -146,6 +146,33 @@ t.test('the console of a development cluster', { skip }, async (t) => {
     t.equal(await page.locator('pre', { hasText: 'script' }).textContent(), `first ${markup}`);
   });
 
+  await t.test('searches a stream and its log, and decodes records', async (t) => {
+    const search = async (text: string): Promise<void> => {
+      await page.getByLabel('Search for text').fill(text);
+      await page.keyboard.press('Enter');
+      await page.getByText('searched to the end').waitFor();
+    };
+    await search('FIRST <script>');
+    t.same(await page.locator('mark').allTextContents(), ['first <script>']);
+    await page.getByLabel('Matches').getByRole('link').click();
+    t.equal(await page.locator('aside pre').textContent(), `first ${markup}`);
+
+    await page.goto(`${url}#/log`);
+    await page.getByText('streams: append chats/1').waitFor();
+    await search('<img');
+    await page.getByLabel('Matches').getByRole('link').click();
+    t.equal(await page.locator('aside .summary').textContent(), 'streams: append chats/1');
+    t.equal(await page.locator('aside pre').textContent(), markup);
+    t.equal(await page.locator('main script, main img').count(), 0);
+
+    await page.goto(`${url}#/log?name=orders&find=....`);
+    await page.getByRole('link', { name: 'Continue' }).click();
+    await page
+      .getByText(`${rowsMax + 1} ....`)
+      .first()
+      .waitFor();
+  });
+
   await t.test(
     'shows the death of the leader and its successor, with no gap in the tail',
     async (t) => {
@@ -169,14 +196,15 @@ t.test('the console of a development cluster', { skip }, async (t) => {
       );
       await cluster.getByRole('row', { name: `${leader} unreachable` }).waitFor();
       await cluster.getByRole('row', { name: new RegExp(`^(?!${leader})n\\d leader`) }).waitFor();
-      t.match(
-        await cluster
+      const [runbook] = await Promise.all([
+        cluster.waitForEvent('popup'),
+        cluster
           .getByRole('alert')
-          .getByText('troubleshooting.md#no-leader')
-          .first()
-          .textContent(),
-        /^docs/,
-      );
+          .filter({ hasText: 'Node unreachable' })
+          .getByRole('link')
+          .click(),
+      ]);
+      t.equal(await runbook.locator(':target').textContent(), 'Unreachable node');
     },
   );
   t.same(errors, []);

@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { EntryRange, Position } from '../../console/backend/console-messages.js';
+import type { EntryMatch, EntryRange, Position } from '../../console/backend/console-messages.js';
 import { rowsMax } from '../../console/backend/console-messages.js';
 import { LogBrowser } from '../../console/backend/log-browser.js';
 import { below, pick, seededRandom } from '../../testing/seeded-random.js';
@@ -72,4 +72,35 @@ t.test('an entry is found by its time and read in slices', async (t) => {
   t.same(offsetsOf(await rangeAt({ timeMs })), [offset]);
   t.has(await browser.entry(offset, 8), { data: btoa('entry'), bytes: 13 });
   await t.rejects(browser.entry(offset + 1, 0), { code: 'OFFSET_INVALID' });
+});
+
+t.test('a search finds every match once across its limits', async (t) => {
+  const { offset: from } = await client.append('the first NEEDLE, and a needle');
+  await client.append(Array.from({ length: rowsMax + 10 }, (_, index) => `needle ${index}`));
+  for (let i = 0; i < 3; i += 1) await client.append(Buffer.alloc(2 ** 20, 'x'));
+  await client.append(`${'x'.repeat(100_000)}Needle`);
+  const states: string[] = [];
+  const matches: EntryMatch[] = [];
+  for (let next = from; states.at(-1) !== 'complete';) {
+    for await (const progress of browser.search('needle', next, 2 * 2 ** 20)) {
+      if (progress.state !== 'running') states.push(progress.state);
+      matches.push(...progress.matches);
+      ({ next } = progress);
+    }
+  }
+  t.same(states, ['full', 'limit', 'complete']);
+  t.equal(new Set(matches.map(({ offset }) => offset)).size, rowsMax + 12);
+  t.equal(matches.length, rowsMax + 12);
+  t.same(matches[0]?.excerpt, { before: 'the first ', match: 'NEEDLE', after: ', and a needle' });
+  const { offset = 0, at = 0 } = matches.at(-1) ?? {};
+  t.match(atob((await browser.entry(offset, at)).data), /^x+Needle$/);
+});
+
+t.test('a search starts where a trimmed log does, and can be cancelled', async (t) => {
+  const cancellation = new AbortController();
+  const search = new LogBrowser(client, cancellation.signal).search('absent', 0);
+  t.has((await search.next()).value, { state: 'running', isFirst: true });
+  cancellation.abort();
+  await t.rejects(search.next(), { code: 'CANCELLED' });
+  await t.rejects(browser.search('', 0).next(), { code: 'INVALID_ARGUMENT' });
 });

@@ -1,7 +1,9 @@
-/** Finds streams by prefix. */
+/** The list of streams, by prefix. */
 import type { VNode } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
-import type { StreamRow } from '../backend/console-messages.js';
+import { formatSize } from '../../common/wording.js';
+import type { ListedRow, StreamRow } from '../backend/console-messages.js';
+import { absent, timestamp } from './display-units.js';
 import type { Address } from './page-address.js';
 import { linkTo, linkWith } from './page-address.js';
 import { useQuery } from './server-link.js';
@@ -14,7 +16,7 @@ export function StreamState({ stream: { closed } }: { stream: StreamRow }): VNod
 }
 
 /** `permitted` lists the prefixes of a client that is restricted to them. */
-export function StreamSearch(
+export function StreamsPage(
   props: Pick<Address, 'parameters'> & { permitted: readonly string[] },
 ): VNode {
   const { prefix = props.permitted[0] ?? '', after } = props.parameters;
@@ -78,7 +80,8 @@ function PrefixInput({ prefix }: { prefix: string }): VNode {
   );
 }
 
-function StreamTable({ streams }: { streams: readonly StreamRow[] }): VNode {
+function StreamTable({ streams }: { streams: readonly ListedRow[] }): VNode {
+  const hasShards = streams.some(({ shard }) => shard !== undefined);
   return (
     <table aria-label="Streams">
       <thead>
@@ -86,7 +89,9 @@ function StreamTable({ streams }: { streams: readonly StreamRow[] }): VNode {
           <th>Path</th>
           <th>State</th>
           <th>Content type</th>
-          <th class="number">Next offset</th>
+          <th class="number">Size</th>
+          <th>Last write (UTC)</th>
+          {hasShards && <th>Shard</th>}
         </tr>
       </thead>
       <tbody>
@@ -101,10 +106,19 @@ function StreamTable({ streams }: { streams: readonly StreamRow[] }): VNode {
               <StreamState stream={stream} />
             </td>
             <td class="name">{stream.contentType}</td>
-            <td class="number mono muted">{stream.nextOffset}</td>
+            <td class="number">{stream.usage ? formatSize(stream.usage.bytes) : absent}</td>
+            <td>{lastWriteText(stream)}</td>
+            {hasShards && <td class="mono muted">{stream.shard ?? absent}</td>}
           </tr>
         ))}
       </tbody>
     </table>
   );
+}
+
+/** A stream records one time, which the reads that renew a TTL advance as well. */
+function lastWriteText({ usage }: ListedRow): string {
+  if (usage === undefined) return absent;
+  const time = timestamp(usage.usedMs).slice(0, -'.000'.length);
+  return usage.hasTtl ? `${time} (or read)` : time;
 }

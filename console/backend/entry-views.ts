@@ -1,0 +1,62 @@
+/** An entry as the page shows it. The records of streams and state machines are decoded. */
+import { kindOf } from '../../common/data-kind.js';
+import type { Entry } from '../../proto/entries.js';
+import type { DecodedOperation } from '../../streams/entry-decoder.js';
+import { decodeEntry, summaryOf } from '../../streams/entry-decoder.js';
+import type { EntryDetails, EntryMatch, EntryRow, RecordView } from './console-messages.js';
+import { rowsMax, sliceBytesMax } from './console-messages.js';
+import type { TextFinder } from './text-finder.js';
+
+const previewBytesMax = 192;
+
+export function rowOf({ offset, time, data }: Entry): EntryRow {
+  return {
+    offset,
+    timeMs: time.getTime(),
+    bytes: data.length,
+    kind: kindOf(data),
+    preview: data.toString('base64', 0, previewBytesMax),
+    record: recordView(data, 1, previewBytesMax),
+  };
+}
+
+export function detailsOf({ time, data }: Entry, at: number): EntryDetails {
+  return {
+    at,
+    bytes: data.length,
+    data: data.toString('base64', at, at + sliceBytesMax),
+    timeMs: time.getTime(),
+    kind: kindOf(data),
+    record: recordView(data, rowsMax, sliceBytesMax),
+  };
+}
+
+/** The operations that are shown share `bytesMax` equally. */
+function recordView(entry: Buffer, countMax: number, bytesMax: number): RecordView | undefined {
+  const all = decodeEntry(entry);
+  if (all === undefined) return undefined;
+  const shown = all.slice(0, countMax);
+  const operations = shown.map((operation) => ({
+    summary: summaryOf(operation),
+    kind: kindOf(operation.data),
+    bytes: operation.data.length,
+    data: operation.data.toString('base64', 0, Math.floor(bytesMax / shown.length)),
+  }));
+  return { operations, count: all.length };
+}
+
+/** The first match in an entry. A record is searched as it is shown, without its framing. */
+export function matchIn({ offset, time, data }: Entry, finder: TextFinder): EntryMatch | undefined {
+  const operations = decodeEntry(data);
+  for (const text of operations?.map(searchable) ?? [data]) {
+    const [found] = finder.matchesIn(text);
+    if (found === undefined) continue;
+    const at = operations === undefined && data.length > sliceBytesMax ? found.start : 0;
+    return { offset, timeMs: time.getTime(), at, excerpt: found.excerpt };
+  }
+  return undefined;
+}
+
+function searchable(operation: DecodedOperation): Buffer {
+  return Buffer.concat([Buffer.from(`${summaryOf(operation)} `), operation.data]);
+}

@@ -1,0 +1,53 @@
+/** Searches the pages of a stream. A match may span appends and pages, as a word does in a stream of tokens. */
+import type { SearchProgress, StreamMatch, StreamPlace } from './console-messages.js';
+import { rowsMax, searchBytesMax } from './console-messages.js';
+import type { TextFinder } from './text-finder.js';
+
+export interface SearchedPage {
+  /** The offset from which the page was read. */
+  readonly from: string;
+  readonly data: Buffer;
+}
+
+/** `start` is in the first page. Reports once per page, and at the end. */
+export async function* searchPages(
+  pages: AsyncIterable<SearchedPage>,
+  finder: TextFinder,
+  start: StreamPlace,
+  bytesMax = searchBytesMax,
+): AsyncGenerator<SearchProgress<StreamMatch, StreamPlace>, void> {
+  /** The end of the earlier pages, where a match may have started, and the place of each of its bytes. */
+  let carried: Buffer = Buffer.alloc(0);
+  let places: StreamPlace[] = [];
+  let next = start;
+  let isFirst = true;
+  let count = 0;
+  let totalBytes = 0;
+  for await (const { from, data } of pages) {
+    const joined = Buffer.concat([carried, data]);
+    const placeOf = (index: number): StreamPlace =>
+      places[index] ?? { from, at: index - carried.length };
+    const skipped = isFirst ? Math.min(start.at, data.length) : 0;
+    const matches: StreamMatch[] = [];
+    const searchedTo = Math.max(skipped, joined.length - finder.bytes + 1);
+    for (const found of finder.matchesIn(joined, skipped)) {
+      if (count === rowsMax) {
+        const scannedBytes = found.at - skipped;
+        return yield { matches, scannedBytes, isFirst, next: placeOf(found.at), state: 'full' };
+      }
+      matches.push({ ...placeOf(found.start), excerpt: found.excerpt });
+      count += 1;
+    }
+    const scannedBytes = data.length - skipped;
+    totalBytes += scannedBytes;
+    // For a text of one byte, this is the end of the page.
+    next = placeOf(searchedTo);
+    places = Array.from({ length: joined.length - searchedTo }, (_, i) => placeOf(searchedTo + i));
+    carried = Buffer.from(joined.subarray(searchedTo));
+    const state = totalBytes >= bytesMax ? 'limit' : 'running';
+    yield { matches, scannedBytes, isFirst, next, state };
+    if (state === 'limit') return;
+    isFirst = false;
+  }
+  yield { matches: [], scannedBytes: 0, isFirst, next, state: 'complete' };
+}

@@ -1,0 +1,118 @@
+/** The text search of a log or stream. */
+import type { ComponentChildren, VNode } from 'preact';
+import { useLayoutEffect, useState } from 'preact/hooks';
+import { formatSize } from '../../common/wording.js';
+import type { Excerpt, SearchProgress } from '../backend/console-messages.js';
+import { rowsMax, searchTextLengthMax } from '../backend/console-messages.js';
+import type { Loading } from './server-link.js';
+import { Action, Badge, Empty, Pending, Scroller } from './widgets.js';
+
+/** Adds a result of the server to the earlier ones. */
+export function withProgress<Match, Place>(
+  progress: SearchProgress<Match, Place>,
+  previous: SearchProgress<Match, Place> | undefined,
+): SearchProgress<Match, Place> {
+  if (previous === undefined || progress.isFirst) return progress;
+  return {
+    ...progress,
+    matches: [...previous.matches, ...progress.matches],
+    scannedBytes: previous.scannedBytes + progress.scannedBytes,
+  };
+}
+
+/** `linkFor` returns the address of a search, or for empty text that of the view without one. */
+export function SearchInput(props: { text?: string; linkFor: (text: string) => string }): VNode {
+  const { text: searched = '', linkFor } = props;
+  const [text, setText] = useState(searched);
+  useLayoutEffect(() => setText(searched), [searched]);
+  return (
+    <input
+      type="search"
+      aria-label="Search for text"
+      aria-keyshortcuts="s"
+      placeholder="Search for text"
+      maxLength={searchTextLengthMax}
+      value={text}
+      onInput={({ currentTarget }) => setText(currentTarget.value)}
+      onKeyDown={({ key, currentTarget }) => {
+        if (key === 'Enter') location.assign(linkFor(currentTarget.value));
+      }}
+    />
+  );
+}
+
+interface StatusProps<Place> {
+  readonly loading: Loading<SearchProgress<unknown, Place>>;
+  readonly isStopped: boolean;
+  readonly onStop: () => void;
+  /** The address of the same search from another place, or without one from the start. */
+  readonly linkFrom: (place?: Place) => string;
+  /** Set unless the search began at the oldest data. */
+  readonly origin: string | false;
+}
+
+export function SearchStatus<Place>(props: StatusProps<Place>): VNode {
+  const { loading, isStopped, onStop, linkFrom, origin } = props;
+  const { matches = [], scannedBytes = 0, state = 'running', next } = loading.value ?? {};
+  const isRunning = state === 'running' && !isStopped && loading.failure === undefined;
+  const outcomes = {
+    running: isStopped ? 'stopped' : 'searching',
+    complete: 'searched to the end',
+    full: `limit of ${rowsMax} matches`,
+    limit: 'scan limit reached',
+  };
+  return (
+    <>
+      {isRunning && (
+        <button class="button" onClick={onStop}>
+          Stop
+        </button>
+      )}
+      {!isRunning && state !== 'complete' && next !== undefined && (
+        <Action href={linkFrom(next)} shortcut="n">
+          Continue
+        </Action>
+      )}
+      {origin && <Action href={linkFrom()}>From the start</Action>}
+      <span class="grow muted" aria-live="polite">
+        {loading.failure === undefined && (
+          <>
+            <Badge tone={state === 'complete' ? 'good' : isRunning ? 'accent' : 'warning'}>
+              {outcomes[state]}
+            </Badge>{' '}
+            {matches.length === 1 ? '1 match' : `${matches.length} matches`} in{' '}
+            {formatSize(scannedBytes)} {origin}
+          </>
+        )}
+      </span>
+    </>
+  );
+}
+
+export function Matches(props: {
+  loading: Loading<SearchProgress<unknown, unknown>>;
+  children: ComponentChildren;
+}): VNode {
+  const { value, failure } = props.loading;
+  return (
+    <Scroller>
+      {failure !== undefined && <Pending of={props.loading} />}
+      <table class="entries" aria-label="Matches">
+        {props.children}
+      </table>
+      {value?.matches.length === 0 && value.state !== 'running' && (
+        <Empty title={value.state === 'complete' ? 'No matches' : 'No matches so far'} />
+      )}
+    </Scroller>
+  );
+}
+
+export function Highlighted({ excerpt: { before, match, after } }: { excerpt: Excerpt }): VNode {
+  return (
+    <>
+      {before}
+      <mark>{match}</mark>
+      {after}
+    </>
+  );
+}

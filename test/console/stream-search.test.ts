@@ -1,0 +1,52 @@
+import t from 'tap';
+import type { StreamMatch, StreamPlace } from '../../console/backend/console-messages.js';
+import type { SearchedPage } from '../../console/backend/stream-search.js';
+import { searchPages } from '../../console/backend/stream-search.js';
+import { TextFinder } from '../../console/backend/text-finder.js';
+import { fc, runs } from '../harness/seeds.js';
+
+const matchesOf = (text: string, data: Buffer): string[] =>
+  [...new TextFinder(text).matchesIn(data)].map(({ at, excerpt }) => `${at} ${excerpt.match}`);
+
+t.test('text is literal, ignores case, and has byte positions in binary data', async (t) => {
+  t.same(matchesOf('über.*', Buffer.from('Überall\nÜBER.*')), ['9 ÜBER.*']);
+  t.same(matchesOf('привет', Buffer.from('ПРИВЕТ')), ['0 ПРИВЕТ']);
+  t.same(matchesOf('a\u001b', Buffer.of(0xff, 0xc3, 0x41, 0x1b)), ['2 A\\u001b']);
+});
+
+/** The offset of a page is its position in the stream. */
+async function* pagesOf(data: Buffer, from: number, bytes: number): AsyncGenerator<SearchedPage> {
+  for (let at = from; at < data.length; at += bytes)
+    yield { from: String(at), data: data.subarray(at, at + bytes) };
+}
+
+t.test('each match is found once, wherever pages and searches end', async (t) => {
+  const lines = fc.array(fc.constantFrom('Größe', 'x GRÖßE y', 'grö', 'ße', ''), {
+    maxLength: 400,
+    size: 'max',
+  });
+  const property = fc.asyncProperty(
+    lines,
+    fc.integer({ min: 1, max: 300 }),
+    fc.integer({ min: 20, max: 5000 }),
+    async (texts, pageBytes, bytesMax) => {
+      const data = Buffer.from(texts.join('\n'));
+      const matches: StreamMatch[] = [];
+      let next: StreamPlace = { from: '0', at: 0 };
+      for (let state = 'running'; state !== 'complete';) {
+        const pages = pagesOf(data, Number(next.from), pageBytes);
+        for await (const progress of searchPages(pages, new TextFinder('größe'), next, bytesMax)) {
+          matches.push(...progress.matches);
+          ({ next, state } = progress);
+        }
+      }
+      const starts = matches.map(({ from, at }) => Number(from) + at);
+      return (
+        starts.length === texts.filter((text) => /größe/i.test(text)).length &&
+        new Set(starts).size === starts.length &&
+        starts.every((start) => /^x? ?größe/i.test(data.toString('utf8', start, start + 9)))
+      );
+    },
+  );
+  await t.resolves(fc.assert(property, { numRuns: runs(25, 2000) }));
+});
