@@ -106,10 +106,12 @@ export class MemberRequests {
     const { voters } = this.#replica.membership;
     const leaving =
       change.type === 'voters' ? voters.filter((id) => !change.voters.includes(id)) : [change.id];
-    for (const id of leaving) {
+    // Draining one node at a time could move replicas back and forth between them.
+    const drained = leaving.filter((id) => this.#members.ids.includes(id));
+    for (const id of drained) {
       const names = heldBy(this.#store.tip.catalogue, id).map(({ name }) => name);
-      if (names.length === 0 || !this.#members.ids.includes(id)) continue;
-      const reason = `${id} still holds replicas of ${names.join(', ')}; run 'loglog logs drain ${id}' first`;
+      if (names.length === 0) continue;
+      const reason = `${id} still holds replicas of ${names.join(', ')}; run 'loglog logs drain ${drained.join()}' first`;
       return { type: 'rejected', reason };
     }
     return undefined;

@@ -62,6 +62,10 @@ t.test('an invalid change is rejected and writes nothing', async (t) => {
       /loglog logs move/,
     );
   }
+  await t.rejects(
+    site.run(site.admin.changeMembers({ type: 'voters', voters: ['n1'] })),
+    /run 'loglog logs drain n2,n3' first/,
+  );
   t.equal((await site.run(site.admin.end())).end, end);
 });
 

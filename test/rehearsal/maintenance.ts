@@ -52,8 +52,8 @@ export const maintenance: Record<string, Procedure> = {
     await stage.refused(`loglog members voters ${everyNode.join()}`, /n3/);
     await stage.retry(`loglog members add n3=${peerAddress}`);
     await stage.retry(`loglog members voters ${everyNode.join()}`);
-    await stage.refused(`loglog members voters ${voters.join()}`, /drain/);
-    for (const id of ['n4', 'n5']) await stage.retry(`loglog logs drain ${id}`);
+    await stage.refused(`loglog members voters ${voters.join()}`, /drain n4,n5/);
+    await stage.retry('loglog logs drain n4,n5');
     await stage.retry(`loglog members voters ${voters.join()}`);
     for (const id of ['n4', 'n5'])
       await stage.retry(`loglog members add ${id}=${stage.site.node(id).peerAddress}`);
