@@ -82,11 +82,11 @@ export const maintenance: Record<string, Procedure> = {
     await stage.clean();
     const port = await freeBasePort(1);
     const twin = site
-      .serveArguments('n4')
+      .serveArguments('n2')
       .join(' ')
-      .replace('n4/data', 'twin')
+      .replace('n2/data', 'twin')
       .replaceAll(/--(listen|http|streams) \S+/g, '--$1 127.0.0.1:0')
-      .replace(/--peer-listen \S+/, `--peer-listen ${localHost}:${port}`);
+      .concat(` --peer-listen ${localHost}:${port}`);
     await stage.refused(`timeout 90 "$NODE" "$MAIN" ${twin}`, /WRONG_NODE/);
     const { key, nodes } = await stage.logInfo('log3');
     const [id = ''] = nodes;
