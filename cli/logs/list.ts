@@ -4,6 +4,7 @@ import { replicaProblems } from '../../client/catalogue.js';
 import { internal } from '../../client/internal.js';
 import { conditionOf, formatSize, retentionText, shardText } from '../../common/wording.js';
 import type { Client, ListLogsReply, LogInfo } from '../../index.js';
+import { LogLogError } from '../../proto/errors.js';
 import { examples, orDeadline, timeoutOption, withClient } from '../command-options.js';
 import { listEvenWithoutQuorum } from '../log-selection.js';
 import { describeError, formatTable, warn } from '../output.js';
@@ -38,17 +39,14 @@ export function listSubcommand(): Command {
     );
 }
 
-/** The routes are part of the streams' state, so only a node that serves streams knows them. */
 async function withPrefixes(
   client: Client,
   list: ListLogsReply,
   timeoutMs: number,
 ): Promise<Listing> {
   if (!list.logs.some(({ owner }) => owner === 'streams')) return list;
-  const { Streams } = await import('../../index.js');
-  await using streams = await Streams.open(client, { replica: false });
   try {
-    const routes = await orDeadline(timeoutMs, 'the request', streams[internal].routes());
+    const routes = await routesOf(client, list, timeoutMs);
     const prefixOf = (name: string): string | undefined =>
       routes.find(({ logs }) => logs.includes(name))?.prefix;
     return { ...list, logs: list.logs.map((log) => ({ ...log, prefix: prefixOf(log.name) })) };
@@ -57,6 +55,19 @@ async function withPrefixes(
     warn(`cannot show the prefixes of the shards: ${message}`);
     return list;
   }
+}
+
+/** The routes are part of the streams' state, so only a node that serves streams knows them. */
+async function routesOf(
+  client: Client,
+  { nodes }: ListLogsReply,
+  timeoutMs: number,
+): Promise<readonly { prefix: string; logs: readonly string[] }[]> {
+  if (!nodes.some(({ reachable, services }) => reachable && services.includes('streams')))
+    throw new LogLogError('UNAVAILABLE', 'no node serves streams; start them with --streams');
+  const { Streams } = await import('../../index.js');
+  await using streams = await Streams.open(client, { replica: false });
+  return await orDeadline(timeoutMs, 'the request', streams[internal].routes());
 }
 
 function listLines({ logs, nodes, unregistered }: Listing): string[] {

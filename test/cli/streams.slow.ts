@@ -3,7 +3,7 @@ import t from 'tap';
 import { messageLines } from '../../cli/stream-data.js';
 import { internal } from '../../client/internal.js';
 import { Streams } from '../../index.js';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
 import { fc, runs } from '../harness/seeds.js';
 import { Printed, resultOf, Shell } from './shell.js';
 
@@ -80,6 +80,17 @@ t.test('the commands reach sharded streams through the nodes that serve them', a
   t.equal((await shell.json('logs', 'list')).logs[0].prefix, 'chats/');
   await shell.lines('logs', 'delete', 'streams-interrupted', '--yes');
   t.equal((await client.logs.list()).logs.length, 2);
+});
+
+t.test('logs are listed without prefixes if no node serves streams', async (t) => {
+  await using client = node.client();
+  await until(
+    'the streams to be withdrawn',
+    async () => (await client.logs.list()).nodes[0]?.services.length === 0,
+  );
+  const { status, stdout, stderr } = await shell.run(['logs', 'list']);
+  t.same([status, stdout.toString().match(/^streams-/gm)?.length], [0, 2]);
+  t.match(stderr, /^warning: .*no node serves streams/);
 });
 
 t.test('any JSON message is printed as one line', async (t) => {
