@@ -12,7 +12,7 @@ import { EntrySearch, linkToEntrySearch } from './entry-search.js';
 import { archiveText, LogState, logTitle, Placement } from './logs-page.js';
 import type { Address, Parameters } from './page-address.js';
 import { linkTo, linkWith, numberOf } from './page-address.js';
-import { SearchInput } from './search-results.js';
+import { Repeatable, SearchInput } from './search-results.js';
 import { useQuery, useResults } from './server-link.js';
 import { Action, Badge, Cursors, Empty, Fact, Pending, Scroller } from './widgets.js';
 
@@ -46,7 +46,9 @@ export function EntriesPage(
       {find === undefined ? (
         <Entries parameters={parameters} exists={log !== undefined} />
       ) : (
-        <EntrySearch key={`${from} ${find}`} parameters={parameters} />
+        <Repeatable key={`${from} ${find}`}>
+          <EntrySearch parameters={parameters} />
+        </Repeatable>
       )}
       <Cursors title="Cursor" rows={cursors.value ?? []} />
     </>

@@ -28,7 +28,7 @@ export function EntryPane({ parameters }: Pick<Address, 'parameters'>): VNode {
         </span>
         {find !== undefined && (
           <Action href={linkTo('log', { name, from: offset, entry: offset, format })}>
-            Show in log
+            In the log
           </Action>
         )}
         <Action href={linkWith({ entry: '', at: '' })} shortcut="Escape">

@@ -1,9 +1,11 @@
 /** The text search of a log or stream. */
 import type { ComponentChildren, VNode } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
+import { createContext } from 'preact';
+import { useContext, useLayoutEffect, useState } from 'preact/hooks';
 import { formatSize } from '../../common/wording.js';
 import type { Excerpt, SearchProgress } from '../backend/console-messages.js';
-import { rowsMax, searchTextLengthMax } from '../backend/console-messages.js';
+import { searchTextLengthMax } from '../backend/console-messages.js';
+import { linkWith } from './page-address.js';
 import type { Loading } from './server-link.js';
 import { Action, Badge, Empty, Pending, Scroller } from './widgets.js';
 
@@ -20,9 +22,27 @@ export function withProgress<Match, Place>(
   };
 }
 
+const RepeatSearch = createContext<() => void>(() => undefined);
+
+/** Starts the search inside it again when its text is submitted again, which does not change the address. */
+export function Repeatable({ children }: { children: ComponentChildren }): VNode {
+  const [run, setRun] = useState(0);
+  return (
+    <RepeatSearch.Provider key={run} value={() => setRun(run + 1)}>
+      {children}
+    </RepeatSearch.Provider>
+  );
+}
+
 /** `linkFor` returns the address of a search, or for empty text that of the view without one. */
 export function SearchInput(props: { text?: string; linkFor: (text: string) => string }): VNode {
   const { text: searched = '', linkFor } = props;
+  const repeat = useContext(RepeatSearch);
+  const submit = (wanted: string): void => {
+    const link = linkFor(wanted);
+    if (link === linkWith({})) repeat();
+    else location.assign(link);
+  };
   const [text, setText] = useState(searched);
   useLayoutEffect(() => setText(searched), [searched]);
   return (
@@ -35,7 +55,7 @@ export function SearchInput(props: { text?: string; linkFor: (text: string) => s
       value={text}
       onInput={({ currentTarget }) => setText(currentTarget.value)}
       onKeyDown={({ key, currentTarget }) => {
-        if (key === 'Enter') location.assign(linkFor(currentTarget.value));
+        if (key === 'Enter') submit(currentTarget.value);
       }}
     />
   );
@@ -58,7 +78,7 @@ export function SearchStatus<Place>(props: StatusProps<Place>): VNode {
   const outcomes = {
     running: isStopped ? 'stopped' : 'searching',
     complete: 'searched to the end',
-    full: `limit of ${rowsMax} matches`,
+    full: 'list is full',
     limit: 'scan limit reached',
   };
   return (
@@ -74,7 +94,7 @@ export function SearchStatus<Place>(props: StatusProps<Place>): VNode {
         </Action>
       )}
       {origin && <Action href={linkFrom()}>From the start</Action>}
-      <span class="grow muted" aria-live="polite">
+      <span class="outcome muted" aria-live="polite">
         {loading.failure === undefined && (
           <>
             <Badge tone={state === 'complete' ? 'good' : isRunning ? 'accent' : 'warning'}>
@@ -107,12 +127,17 @@ export function Matches(props: {
   );
 }
 
+/** In a narrow column, the start of the excerpt is clipped, so that the match stays in view. */
 export function Highlighted({ excerpt: { before, match, after } }: { excerpt: Excerpt }): VNode {
   return (
-    <>
-      {before}
-      <mark>{match}</mark>
-      {after}
-    </>
+    <div class="excerpt">
+      <span>
+        <bdi dir="ltr">{before}</bdi>
+      </span>
+      <span>
+        <mark>{match}</mark>
+        {after}
+      </span>
+    </div>
   );
 }

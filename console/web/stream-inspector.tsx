@@ -11,7 +11,7 @@ import { Data, FormatChoice, formatOf, StreamSlice } from './data-viewer.js';
 import { duration, timestamp } from './display-units.js';
 import type { Address } from './page-address.js';
 import { linkTo, linkWith } from './page-address.js';
-import { SearchInput } from './search-results.js';
+import { Repeatable, SearchInput } from './search-results.js';
 import { useQuery, useResults } from './server-link.js';
 import { linkToStreamSearch, StreamMatches } from './stream-matches.js';
 import { StreamState } from './streams-page.js';
@@ -51,11 +51,9 @@ export function StreamInspector({ parameters }: Pick<Address, 'parameters'>): VN
             )}
           </dl>
           {find !== undefined ? (
-            <StreamMatches
-              key={`${start} ${skip} ${find}`}
-              stream={stream}
-              parameters={parameters}
-            />
+            <Repeatable key={`${start} ${skip} ${find}`}>
+              <StreamMatches stream={stream} parameters={parameters} />
+            </Repeatable>
           ) : from === undefined ? (
             <Following stream={stream} format={format} />
           ) : (

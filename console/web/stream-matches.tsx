@@ -71,7 +71,7 @@ function MatchPane({ stream, parameters }: Props): VNode {
   return (
     <aside aria-label="Match">
       <div class="toolbar">
-        <h2 class="grow">From the match on</h2>
+        <h2 class="grow">Stream data</h2>
         <Action href={linkWith({ from: '', at: '' })} shortcut="Escape">
           Close
         </Action>

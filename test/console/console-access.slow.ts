@@ -28,6 +28,7 @@ const clients: Record<string, object> = {
   shop: { rights: ['read'], logs: ['orders'] },
   chat: { rights: ['read'], streams: ['chats/'] },
   limited: { rights: ['read'], limits: { streams: 1 } },
+  metered: { rights: ['read'], limits: { bytesPerSecond: 1024 } },
   'by-token': { rights: ['read'] },
   'by-certificate': { rights: ['read'] },
 };
@@ -235,6 +236,17 @@ t.test('tails count against the limit of the client', async (t) => {
   await t.rejects(socket.ask('entries', { log: '' }), { code: 'RESOURCE_EXHAUSTED' });
   socket.send({ type: 'cancel', id });
   await t.resolves(socket.ask('entries', { log: '' }));
+});
+
+t.test('a search is charged for what it scans', async (t) => {
+  const { offset: from } = await client.append(Buffer.alloc(2 ** 20, 'x'));
+  const socket = await ConsoleSocket.open(t, url, { ca, token: 'metered' });
+  const input = { log: '', text: 'absent', from };
+  t.ok((await socket.ask('search', input)).scannedBytes >= 2 ** 20);
+  const delayed = socket.start('search', input);
+  // Results that are not metered overtake the search, which waits for the quota.
+  for (let i = 0; i < 3; i += 1) await socket.ask('cursors', { log: '' });
+  t.notMatch(socket.transcript, `"id":${delayed},`);
 });
 
 t.test('revocation ends idle tails, and removal ends the connection', async (t) => {
