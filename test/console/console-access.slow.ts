@@ -28,7 +28,7 @@ const clients: Record<string, object> = {
   shop: { rights: ['read'], logs: ['orders'] },
   chat: { rights: ['read'], streams: ['chats/'] },
   limited: { rights: ['read'], limits: { streams: 1 } },
-  metered: { rights: ['read'], limits: { bytesPerSecond: 1024 } },
+  metered: { rights: ['read'], limits: { 'bytes-per-second': 1024 } },
   'by-token': { rights: ['read'] },
   'by-certificate': { rights: ['read'] },
 };
