@@ -1,6 +1,7 @@
 /** All mutants, and which plain tests are about the code that each changes. */
 import { accessMutations } from './access-mutants.js';
 import { clientMutations } from './client-mutants.js';
+import { embeddingMutations } from './embedding-mutants.js';
 import { incarnationMutations } from './incarnations-mutants.js';
 import { linkMutations } from './links-mutants.js';
 import { logMutations } from './log-mutants.js';
@@ -154,6 +155,16 @@ export const areas: readonly Area[] = [
     mutations: streamMutations,
     isCore: false,
     tests: ['streams/shards.test.js', 'streams/reducers.test.js'],
+  },
+  {
+    name: 'embedding',
+    mutations: embeddingMutations,
+    isCore: false,
+    tests: [
+      'streams/stored-as-given.test.js',
+      'streams/reducer-schedules.test.js',
+      'disk/volume-lock.test.js',
+    ],
   },
   {
     name: 'access',

@@ -93,6 +93,8 @@ export const rules = {
     'packs replace equal bytes, and stay in the log while they are in use',
   'shards are invisible': 'each stream is on one log, and behaves the same through every gateway',
   'trims preserve reduced state': 'or are refused, whichever reducers a gateway has',
+  'calls store what they were given': 'in the stream that they began with, or reject it',
+  'a directory has one process': 'also across containers, and without the native addon',
   'clients keep order': 'each entry once, under one sequence, to the current leader',
 } as const;
 
