@@ -48,6 +48,13 @@ export function isLocalFailure(error: unknown): boolean {
   return syscall !== undefined && localCodes.test(String(code));
 }
 
+/** LevelDB reports the cause only as text, in the words of the operating system. */
+export function isDiskFull(error: unknown): boolean {
+  return /No space left on device|Dis[ck] quota exceeded|not enough space on the disk/.test(
+    String(error),
+  );
+}
+
 export function asStoreFailure(error: unknown): StoreFailure {
   return error instanceof StoreFailure ? error : new StoreFailure(error);
 }

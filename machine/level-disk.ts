@@ -149,9 +149,11 @@ async function openDatabase(directory: string): Promise<Database> {
     const { cause } = error as Error;
     if (isCorruption(cause)) throw corrupt(directory, cause);
     const code = isLocked(cause) ? 'DIRECTORY_IN_USE' : 'DISK_FAILED';
-    throw new LogLogError(code, `state in ${directory} cannot be opened: ${String(cause)}`, {
-      cause,
-    });
+    const remedy = isLocked(cause)
+      ? ''
+      : '; check its disk space and permissions, or move the directory away to rebuild it from the log';
+    const message = `state in ${directory} cannot be opened: ${String(cause)}${remedy}`;
+    throw new LogLogError(code, message, { cause });
   }
   return database;
 }

@@ -7,6 +7,7 @@ import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
 import { systemClock } from '../common/system.js';
+import { isDiskFull } from '../machine/failures.js';
 import { LevelDisk } from '../machine/level-disk.js';
 import type { OpeningLimits } from '../machine/machine-options.js';
 import { opening } from '../machine/machine-options.js';
@@ -40,9 +41,9 @@ import { handleFetch, requestHandler } from './http/http.js';
 import { checkOrigins } from './http/origins.js';
 import { RequestBodies } from './http/request-bodies.js';
 import type { ListedStream, ListedWithUsage } from './service/lookup-operations.js';
-import { openGateway } from './service/open-gateway.js';
 import type { Reducer } from './service/reducer.js';
 import { checkedReducers } from './service/reducer.js';
+import { RootGateway } from './service/root-gateway.js';
 import { StreamService } from './service/stream-service.js';
 import { createShards, deleteUnusedShard, enableShardTiering } from './shards/create-shards.js';
 import type { ShardDisks } from './shards/hosted-shards.js';
@@ -227,7 +228,7 @@ export class Streams {
     } catch (error) {
       // Programs that never asked for a directory keep working. The log has all of the data.
       const { code, message: reason } = asLogLogError(error);
-      if (!unusableStore.has(code)) throw error;
+      if (!unusableStore.has(code) && !isDiskFull(error)) throw error;
       const streams = await Streams.#open(log, options);
       streams.#http.logger?.warn(
         { code, reason },
@@ -250,7 +251,8 @@ export class Streams {
       ...(directory !== undefined && { directory }),
       ...(logger !== undefined && { logger }),
     };
-    const root = options.replica === false ? undefined : await openGateway(log, settings, machine);
+    const root =
+      options.replica === false ? undefined : await RootGateway.open(log, settings, machine);
     const disks = directory === undefined ? undefined : shardDisks(directory);
     const backend = new StreamBackend(log, root, settings, disks);
     const service = new StreamService(backend.router.perform, backend.client.environment, reducers);

@@ -2,6 +2,7 @@
 import { deferred, Scope, sleep, timeoutMsMax, untilAborted } from '../../client/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
+import { isDiskFull } from '../../machine/failures.js';
 import { KeyValueStore } from '../../machine/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
 import type { StateDisk } from '../../machine/state-disk.js';
@@ -102,7 +103,7 @@ export class HostedShards {
   #start(log: string, id: string): void {
     const { client, closing } = this.#host;
     const scope = new Scope(client.environment.clock, 'the shard', {}, closing);
-    const ended = this.#run(log, id, scope.signal)
+    const ended = this.#run(log, id, scope)
       .catch((error: unknown) => this.#pauseAfter(error, scope.signal, log))
       .finally(() => {
         scope.end();
@@ -112,7 +113,8 @@ export class HostedShards {
     this.#running.set(id, { scope, ended });
   }
 
-  async #run(log: string, id: string, signal: AbortSignal): Promise<void> {
+  async #run(log: string, id: string, scope: Scope): Promise<void> {
+    const { signal } = scope;
     const { disks, logger, hotBytes } = this.#host;
     const client = this.#host.client[internal].openLog(log);
     const settings = { logger, cacheBytes, hotBytes: Math.ceil(hotBytes / this.#logs.length) };
@@ -124,6 +126,8 @@ export class HostedShards {
         [opening]: { signal, timeoutMs: timeoutMsMax },
         ...(logger !== undefined && { logger }),
       });
+      // The next poll opens the store again.
+      gateway.parts.machine.on('stopped', (reason) => isDiskFull(reason) && scope.abort(reason));
       await this.#serve(log, gateway, signal);
       await gateway.close();
     } finally {

@@ -9,7 +9,7 @@ import { routesIn, routesKey } from '../routes.js';
 import type { Gateway } from '../service/gateway.js';
 import type { GatewaySettings } from '../service/open-gateway.js';
 import type { Perform } from '../service/operations.js';
-import { performOn } from '../service/operations.js';
+import type { RootGateway } from '../service/root-gateway.js';
 import { Forwarder } from './forwarder.js';
 import type { ShardDisks } from './hosted-shards.js';
 import { HostedShards } from './hosted-shards.js';
@@ -21,7 +21,7 @@ export class StreamBackend {
   readonly client: Client;
   readonly router: ShardRouter;
   readonly #log: MachineLog;
-  readonly #root: Gateway | undefined;
+  readonly #root: RootGateway | undefined;
   readonly #scope: Scope;
   readonly #shards: HostedShards | undefined;
   readonly #unregister: (() => void) | undefined;
@@ -29,17 +29,17 @@ export class StreamBackend {
   /** Without `root`, the gateway of the default log, every operation is forwarded. */
   constructor(
     log: MachineLog,
-    root: Gateway | undefined,
+    root: RootGateway | undefined,
     settings: GatewaySettings,
     disks: ShardDisks | undefined,
   ) {
-    const client = root?.parts.client ?? ('client' in log ? log.client() : log);
+    const client = 'client' in log ? log.client() : log;
     this.client = client;
     this.#log = log;
     this.#root = root;
     this.#scope = new Scope(client.environment.clock, 'the streams', {});
     const closing = this.#scope.signal;
-    const local = root && performOn(root);
+    const local = root?.perform;
     const hosted = (name: string | undefined): Perform | undefined =>
       name === undefined ? local : this.#shards?.get(name);
     const forwarder = new Forwarder(client, hosted, closing);
@@ -65,15 +65,18 @@ export class StreamBackend {
       );
     }
     // A machine that stops reports that itself, and the known routes remain valid.
-    this.#followRoutes(root).catch(() => {});
+    root.forEachGateway((gateway) => void this.#followRoutes(gateway).catch(() => {}));
   }
 
   async close(): Promise<void> {
     this.#unregister?.();
     this.#scope.abort(new LogLogError('CLOSED', 'the streams are closed'));
     await this.#shards?.closed();
-    if (this.#root !== undefined) await this.#root.close();
-    else if (this.client !== this.#log) await this.client.close();
+    try {
+      await this.#root?.close();
+    } finally {
+      if (this.client !== this.#log) await this.client.close();
+    }
   }
 
   async #followRoutes({ parts: { machine } }: Gateway): Promise<void> {
