@@ -1,6 +1,7 @@
 /** A node inside the application's process. */
 import { EventEmitter } from 'node:events';
 import { join, resolve } from 'node:path';
+import { workerData } from 'node:worker_threads';
 import type { CallOptions } from '../client/call-scope.js';
 import { callOptionTypes } from '../client/call-scope.js';
 import type { Client } from '../client/client.js';
@@ -104,6 +105,7 @@ export class Node extends EventEmitter<NodeEvents> {
    * ```
    */
   static async start(given: NodeOptions | DeprecatedNodeOptions): Promise<Node> {
+    checkNotInNodeThread();
     const options = await currentOptions(given);
     // Starting reports options that are not an object.
     if (Object(options) !== options || options.logger !== undefined) return Node.#start(options);
@@ -290,4 +292,13 @@ export class Node extends EventEmitter<NodeEvents> {
     else if (event.type === 'degraded') this.emit('degraded', event.reason);
     else this.emit('recovered');
   }
+}
+
+/** Node.js runs the preloads of NODE_OPTIONS in every thread, so each node would start another. */
+function checkNotInNodeThread(): void {
+  if (!('relayPort' in Object(workerData))) return;
+  throw new LogLogError(
+    'CONFIG_INVALID',
+    "a module that NODE_OPTIONS preloads also runs in the node's worker thread; start the node only if isMainThread",
+  );
 }

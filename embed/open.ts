@@ -2,6 +2,7 @@
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
 import type { Streams } from '../streams/streams.js';
+import { sameDirectoryIn } from './data-directory.js';
 import type { Node } from './embedded-node.js';
 import type { OpenOptions, OpenSettings } from './open-settings.js';
 import { settingsOf } from './open-settings.js';
@@ -59,7 +60,10 @@ export async function open<States = Record<string, unknown>>(
   if (options.temporary) return (await start(settings, options, () => {})).instance;
   const { backend } = settings;
   // Clients are shared only if their credentials are the same, too.
-  const key = 'node' in backend ? backend.node.directory : signatureOf(backend);
+  const key =
+    'node' in backend
+      ? sameDirectoryIn(registry.instances, backend.node.directory)
+      : signatureOf(backend);
   for (;;) {
     const existing = registry.instances.get(key);
     if (existing === undefined) break;
@@ -99,6 +103,7 @@ async function start(
   const shared: Shared = {
     instance: { streams, client, node, close, [Symbol.asyncDispose]: close },
     async update(later) {
+      if (running.failure !== undefined) throw running.failure;
       const changed = changedOptions(options, later);
       if (changed.length > 0)
         logger.warn({ changed }, 'open was called again with other options; restart to apply them');

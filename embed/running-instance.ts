@@ -1,6 +1,4 @@
 /** Starts the node or client and the streams behind `open`, and closes them in order. */
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Scope, sleep, timeoutMsMax } from '../client/call-scope.js';
 import type { Client } from '../client/client.js';
@@ -8,12 +6,16 @@ import { connect } from '../client/connect.js';
 import { internal } from '../client/internal.js';
 import type { Logger } from '../common/logger.js';
 import { systemClock } from '../common/system.js';
+import { isDiskFull } from '../machine/failures.js';
 import { opening } from '../machine/machine-options.js';
+import type { ErrorCode } from '../proto/errors.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import type { NodeOptions } from '../server/index.js';
 import { isolatedLogger } from '../server/index.js';
+import { canRetryOpening } from '../streams/service/root-gateway.js';
 import type { StreamsOptions } from '../streams/streams.js';
 import { Streams } from '../streams/streams.js';
+import { createTemporary, onceDeleted } from './data-directory.js';
 import { Node } from './embedded-node.js';
 import type { OpenSettings } from './open-settings.js';
 import { processWarnings } from './process-warnings.js';
@@ -23,11 +25,24 @@ const retryMs = 1000;
 /** For each of the two waits in `close`: for stream writes, and for appends of the client. */
 const drainMs = 1000;
 
+const nameAdvice =
+  'with open, the names come from the options id and clusterName, or LOGLOG_ID and LOGLOG_CLUSTER_NAME';
+
+/** The messages of a node name the flags of `serve`. */
+const adviceByCode: Partial<Record<ErrorCode, string>> = {
+  DIRECTORY_IN_USE:
+    'to share one node, give its process the option listen, and the others the option cluster',
+  WRONG_CLUSTER: nameAdvice,
+  WRONG_NODE: nameAdvice,
+};
+
 export class RunningInstance {
   readonly node: Node | undefined;
   readonly client: Client;
   readonly streams: Streams;
   readonly logger: Logger;
+  /** Set if the instance has closed itself. */
+  failure: LogLogError | undefined;
   readonly #cleanup: Cleanup;
 
   /** Leaves nothing open if it fails. */
@@ -40,9 +55,12 @@ export class RunningInstance {
     const cleanup = new Cleanup();
     try {
       let node: Node | undefined;
+      let directory: string | undefined;
       let store: StreamsOptions = { replica: false };
       if ('node' in backend) {
-        const directory = isTemporary ? await temporaryDirectory(cleanup) : backend.node.directory;
+        const temporary = isTemporary ? await createTemporary() : undefined;
+        cleanup.add(() => temporary?.remove());
+        directory = temporary?.directory ?? backend.node.directory;
         node = await startNode({ ...backend.node, directory }, logger, cleanup);
         store = { directory: join(directory, 'streams') };
       }
@@ -56,7 +74,9 @@ export class RunningInstance {
       const streams = await openStreams(node ?? client, options);
       cleanup.add(() => streams.close());
       cleanup.add(() => streams[internal].drain(drainMs));
-      return new RunningInstance({ node, client, streams, logger }, cleanup);
+      const instance = new RunningInstance({ node, client, streams, logger }, cleanup);
+      if (directory !== undefined) instance.#closeIfDeleted(directory);
+      return instance;
     } catch (error) {
       fallback.started();
       await cleanup.run().catch(() => undefined);
@@ -76,7 +96,20 @@ export class RunningInstance {
   }
 
   close(): Promise<void> {
-    return this.#cleanup.run();
+    const closing = this.#cleanup.run();
+    // Nothing can be saved to a deleted directory.
+    return this.failure === undefined ? closing : closing.catch(() => undefined);
+  }
+
+  /** The node would go on acknowledging appends to its open files. */
+  #closeIfDeleted(directory: string): void {
+    const stopWatching = onceDeleted(directory, () => {
+      const problem = `data directory ${directory} was deleted or moved while in use; put it back if its data is needed, and restart`;
+      this.failure = new LogLogError('DISK_FAILED', problem);
+      this.logger.error({ directory }, 'the data directory was deleted or moved; closing');
+      void this.close();
+    });
+    this.#cleanup.add(stopWatching);
   }
 }
 
@@ -104,19 +137,11 @@ class Cleanup {
   }
 }
 
-async function temporaryDirectory(cleanup: Cleanup): Promise<string> {
-  const parent = await mkdtemp(join(tmpdir(), 'loglog-'));
-  cleanup.add(() => rm(parent, { recursive: true, force: true }));
-  return join(parent, 'data');
-}
-
 async function startNode(options: NodeOptions, logger: Logger, cleanup: Cleanup): Promise<Node> {
   const node = await Node.start({ ...options, logger: withoutAdviceToGrow(logger) }).catch(
     (error: unknown) => {
-      if (!(error instanceof LogLogError) || error.code !== 'DIRECTORY_IN_USE') throw error;
-      const advice =
-        'to share one node, give its process the option listen, and the others the option cluster';
-      throw new LogLogError(error.code, `${error.message}; ${advice}`);
+      if (!(error instanceof LogLogError) || !(error.code in adviceByCode)) throw error;
+      throw new LogLogError(error.code, `${error.message}; ${adviceByCode[error.code]}`, error);
     },
   );
   const scope = new Scope(systemClock, 'growing the cluster', {});
@@ -163,18 +188,24 @@ async function growFromOne(
   }
 }
 
-/** Waits for a quorum, and for a new node to receive its streams, as `serve` does. */
+/** Waits for a quorum, for disk space, and for a new node to receive its streams, as `serve` does. */
 async function openStreams(log: Node | Client, options: StreamsOptions): Promise<Streams> {
   const scope = new Scope(systemClock, 'opening the streams', {});
   let failure: LogLogError | undefined;
   if (log instanceof Node) void log.failed.then((error) => scope.abort((failure = error)));
+  let hasWarned = false;
   const limits = { [opening]: { signal: scope.signal, timeoutMs: timeoutMsMax } };
   for (;;) {
     try {
       return await Streams.open(log, { ...options, ...limits });
     } catch (error) {
       if (failure !== undefined) throw failure;
-      if (!(log instanceof Node) || asLogLogError(error).retry === 'no') throw error;
+      if (!(log instanceof Node) || !canRetryOpening(error)) throw error;
+      if (isDiskFull(error) && !hasWarned) {
+        const { message: reason } = asLogLogError(error);
+        options.logger?.warn({ reason }, 'the stream store needs disk space; waiting');
+        hasWarned = true;
+      }
       await sleep(systemClock, retryMs, scope.signal);
     }
   }
