@@ -185,7 +185,9 @@ export function checkedPath(path: string): string {
       `a stream path must be a non-empty string without . or .. segments, got ${shown(path)}`,
     );
   }
-  const escaped = isPlainName(path) ? path : path.replace(/[^!-~]+|["#<>?\\`{}]/g, normalizedName);
+  const escaped = isPlainName(path)
+    ? path
+    : path.replace(/[^!-~]+|["#<>?\\\x60{}]/g, normalizedName);
   if (escaped.length <= textBytesMax) return escaped;
   throw invalid(`the stream path exceeds the limit of ${textBytesMax} bytes`);
 }
