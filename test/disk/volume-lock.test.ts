@@ -11,6 +11,12 @@ import { temporaryDirectory } from '../harness/temporary.js';
 
 const moduleUrl = new URL('../../server/disk/system-disk.js', import.meta.url).href;
 
+/** The lock is taken in child processes, so a mutant has to be loaded there. */
+const mutantFlags =
+  process.env['LOGLOG_MUTANT'] === undefined
+    ? []
+    : ['--import', new URL('../mutants/hooks.js', import.meta.url).href];
+
 interface Host {
   readonly addon: boolean;
   readonly platform?: string;
@@ -37,7 +43,7 @@ async function contend(
     const lock = await systemDisk.lock(${JSON.stringify(directory)}).catch((error) => error);
     console.log(lock.code === undefined ? 'locked' : lock.code + ' ' + lock.message);
     if (lock.code === undefined) process.stdin.resume().on('end', () => lock.release());`;
-  const args = ['--input-type=module', '--eval', source];
+  const args = [...mutantFlags, '--input-type=module', '--eval', source];
   const child = owned(t, spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] }));
   const [line] = await once(child.stdout, 'data');
   return { result: String(line).trim(), child };
