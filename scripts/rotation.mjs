@@ -7,6 +7,7 @@ export const groups = [
     'examples/',
     'project/bundles.slow',
     'project/package.slow',
+    'project/tutorial.slow',
     'console/console-pages.slow',
   ],
   [
