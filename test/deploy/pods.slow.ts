@@ -168,6 +168,10 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
   await exec('loglog logs drain loglog-3');
   await exec('loglog members remove loglog-3');
   await stopAdded();
+  await until(
+    'a healthy cluster',
+    async () => (await resultOf(runIn('loglog-0', ['loglog', 'health']))).status === 0,
+  );
   const entries: string[] = [];
   for (const log of logs) {
     for await (const { data } of client.log(log).read()) entries.push(data.toString());

@@ -2,6 +2,7 @@
 import t from 'tap';
 import { until } from '../harness/embedded-cluster.js';
 import { Deployment } from './deployment.js';
+import { Procedure } from './procedure.js';
 
 t.test('adoption restores the routes of sharded streams', async (t) => {
   const site = await Deployment.plan(t, 3);
@@ -18,18 +19,20 @@ t.test('adoption restores the routes of sharded streams', async (t) => {
   const paths = ['app/chats/1/a', 'jobs/1'];
   for (const path of paths) await until(path, async () => (await create(path, path)).ok);
 
+  const restore = new Procedure(t, site, 'named-logs.md: Restore only the default log');
+  restore.values.set('--replace', '--replace --timeout 2m').set('list chats/', 'list app/chats/');
+  await restore.run(1);
   await site.stop(...site.ids);
-  await site.run(`
-    find n?/data -mindepth 1 -maxdepth 1 ! -name logs -exec rm -r {} +
-    loglog restore backup --data n1/data --id n1 --cluster-name orders`);
+  for (const id of site.ids) await restore.run(2, id);
+  await restore.run(3);
   site.node('n1').flags['peers'] = `n1=${site.node('n1').peerAddress}`;
   await site.start('n1');
-  await site.add('n1', 'n2', 'n3');
-  await site.retry('loglog members voters n1,n2,n3; loglog upgrade finalize');
+  await site.join('n1', 'n2', 'n3');
+  await restore.retry(5);
   await site.retry('test "$(loglog logs list | grep -c unregistered)" = 9');
   await until('a stream too early', async () => (await create('jobs/1', 'too early')).ok);
 
-  const adopt = 'loglog logs adopt --all --replace --timeout 2m';
+  const adopt = restore.commands(6);
   const first = await site.attempt(adopt);
   t.match(first, { status: 6, stderr: /under 'jobs\/' are intact.* stream jobs\/1 exists; save/ });
   await untilReadable('app/chats/1/a');
@@ -48,5 +51,6 @@ t.test('adoption restores the routes of sharded streams', async (t) => {
   await request('jobs/1', { method: 'DELETE' });
   t.equal(await site.run(adopt), "restored the route of prefix 'jobs/'");
   await untilReadable('jobs/1');
+  t.notMatch(await restore.retry(7, /^app\/chats\/1\/a\t/m), 'unregistered');
   t.same((await site.run('loglog streams list | cut -f 1')).split('\n'), paths);
 });

@@ -149,10 +149,9 @@ export class Deployment {
     await Promise.all(starts);
   }
 
-  /** Starts nodes with `--join`, and adds them as learners. */
-  async add(through: string, ...ids: readonly string[]): Promise<void> {
-    const nodes = ids.map((id) => this.node(id));
-    for (const { flags, peerAddress } of nodes) {
+  /** Starts nodes with `--join` instead of `--peers`. */
+  async join(through: string, ...ids: readonly string[]): Promise<void> {
+    for (const { flags, peerAddress } of ids.map((id) => this.node(id))) {
       Object.assign(flags, {
         peers: undefined,
         'peer-listen': peerAddress,
@@ -160,8 +159,12 @@ export class Deployment {
       });
     }
     await this.start(...ids);
-    for (const { id, peerAddress } of nodes)
-      await this.retry(`loglog members add ${id}=${peerAddress}`);
+  }
+
+  /** Starts nodes with `--join`, and adds them as learners. */
+  async add(through: string, ...ids: readonly string[]): Promise<void> {
+    await this.join(through, ...ids);
+    for (const id of ids) await this.retry(`loglog members add ${id}=${this.node(id).peerAddress}`);
   }
 
   async stop(...ids: readonly string[]): Promise<void> {

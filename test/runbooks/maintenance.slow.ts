@@ -6,6 +6,7 @@ import { connect } from '../../index.js';
 import { until } from '../harness/embedded-cluster.js';
 import { get } from '../observe/metrics.js';
 import { Deployment } from './deployment.js';
+import { Procedure } from './procedure.js';
 
 const nextRelease = new URL('../harness/next-release.js', import.meta.url).href;
 
@@ -67,19 +68,22 @@ t.test('back up, trim, restore, and export entries', async (t) => {
     `loglog backup outdated; ${Deployment.appendKibibytes(512)}; loglog backup backup`,
   );
   const offset = await site.run('loglog append last');
-  await site.run(
-    'loglog backup backup; loglog verify backup; loglog cat --frame u32 > backup.u32; loglog trim end',
-  );
-  await site.healthy(({ firstOffset }) => firstOffset > 0);
+  await site.run('loglog cat --frame u32 > backup.u32');
+  const trim = new Procedure(t, site, 'retention.md: Manual trimming');
+  trim.values.set('1048576', 'end');
+  for (const step of [1, 2, 3]) await trim.run(step);
+  const { nodes } = await site.healthy(({ firstOffset }) => firstOffset > 0);
+  t.match(await trim.run(4), ` ${nodes[0]?.firstOffset} `);
   t.match(await site.attempt('loglog cat --from 0'), { status: 8, stderr: 'OFFSET_TRIMMED' });
   t.match(await site.attempt('loglog backup outdated'), { status: 8, stderr: 'OFFSET_TRIMMED' });
 
+  const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore a backup');
+  await restore.run(1);
   await site.stop('n1');
-  await site.run(
-    'rm -r n1/data; loglog restore backup --data n1/data --id n1 --cluster-name orders-2',
-  );
-  Object.assign(site.node('n1').flags, { 'cluster-name': 'orders-2', peers: undefined });
-  await site.start('n1');
+  await site.run('mv n1/data old');
+  await restore.run(3);
+  await restore.serve(4);
+  t.match(await restore.retry(5), /last$/);
   t.equal(await site.run(`loglog cat --from ${offset}`), 'last');
   t.match(await site.attempt('loglog cat --frame u32 | cmp - backup.u32'), { status: 0 });
 

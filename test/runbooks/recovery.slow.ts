@@ -2,6 +2,7 @@
 import t from 'tap';
 import { canMount } from '../nemesis/namespace.js';
 import { Deployment } from './deployment.js';
+import { Procedure } from './procedure.js';
 
 const skip = !(await canMount()) && 'needs user namespaces';
 
@@ -37,8 +38,11 @@ t.test('one node fails at a time', async (t) => {
     t.equal((await site.process('n2').ended).how, 'exit status 1');
     t.match(site.log('n2'), 'DISK_FAILED');
     await site.inject('n2', {});
-    await site.run('rm -r n2/data');
+    const replacement = new Procedure(t, site, 'troubleshooting.md: Disk failure or replacement');
+    t.match(await site.attempt(replacement.commands(1)), { status: 3, stderr: 'n2' });
+    await replacement.run(3, 'n2');
     await site.start('n2');
+    await replacement.retry(5);
     await site.healthy();
     t.equal(await entriesOn('n2'), 'first\nsecond\nthird');
   });
@@ -76,13 +80,20 @@ t.test('a majority is lost permanently', async (t) => {
 
   // As after an atomic snapshot of the file system, the directory was not closed cleanly.
   await site.killAll();
-  t.match(await site.run('loglog survey n1/data n2/data'), 'n2/data');
-  await site.run('loglog recover --data n2/data --id n2 --accept-loss-of orders');
+  const recovery = new Procedure(t, site, 'backup-and-recovery.md: Recover from quorum loss');
+  t.match(await recovery.run(1), 'n2/data');
+  await recovery.run(2, 'n2');
   site.node('n2').flags['peers'] = `n2=${site.node('n2').peerAddress}`;
   await site.start('n2');
-  await site.run('loglog append new; rm -r n1/data n3/data');
-  await site.add('n2', 'n1', 'n3');
-  await site.retry('loglog members voters n1,n2,n3');
+  await site.run('loglog append new');
+  for (const id of ['n1', 'n3']) await recovery.run(4, id);
+  await site.join('n2', 'n1', 'n3');
+  await recovery.retry(5);
+  t.same((await recovery.retry(6)).match(/leader|voter/g)?.toSorted(), [
+    'leader',
+    'voter',
+    'voter',
+  ]);
   await site.healthy();
   await site.process('n2').kill();
   await site.run('loglog append without-n2');
