@@ -107,7 +107,11 @@ async function openStreams(
       return await Streams.open(log, options);
     } catch (error) {
       if (!(error instanceof LogLogError) || error.retry === 'no') throw error;
-      options.logger.warn({ reason: error.message }, 'waiting for a leader to open streams');
+      const { code, message: reason } = error;
+      // The log stays available, and a store that is repaired or moved away needs no restart.
+      if (code === 'DISK_FAILED' || code === 'DATA_CORRUPT')
+        options.logger.warn({ code, reason }, 'cannot open the stream store; retrying');
+      else options.logger.warn({ reason }, 'waiting for a leader to open streams');
       await sleep(retryMs);
     }
   }

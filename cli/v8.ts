@@ -7,8 +7,7 @@ import { runInNewContext } from 'node:vm';
  * megabytes passing through the 15 MB heap of a node, that took a third of the processor time. So
  * the heap may grow tenfold first. And V8 optimises a function after it has run often, which takes
  * seconds at a few hundred appends per second, so fewer runs have to do. Versions of V8 differ in
- * their flags, and complain about those that they do not know. Results of each flag are in
- * docs/internals/design.md.
+ * their flags, and complain about those that they do not know.
  */
 export function v8Flags(version: string): readonly string[] {
   const major = Number.parseInt(version, 10);
