@@ -17,6 +17,7 @@ import { readFile, realpath, rm, rmdir, stat, statfs, writeFile } from 'node:fs/
 import { createRequire } from 'node:module';
 import type { Server } from 'node:net';
 import { connect, createServer } from 'node:net';
+import { arch, platform } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
 import type { DirectoryLock } from './disk.js';
@@ -176,9 +177,10 @@ function loadTryLock(): TryLock | undefined {
     // webpack drops the next block, in which it would fail on the binary. In a CommonJS bundle `import.meta` is empty.
     if (typeof __webpack_require__ !== 'function' && import.meta.url !== undefined) {
       // File tracers, such as that of Next.js, recognize only this form, and miss the package's own search for its binary.
+      // The tracer of webpack builds can evaluate `platform()`, but not `process.platform`.
       const require = createRequire(import.meta.url);
       require.resolve(
-        `fs-native-extensions/prebuilds/${process.platform}-${process.arch}/fs-native-extensions.node`,
+        `fs-native-extensions/prebuilds/${platform()}-${arch()}/fs-native-extensions.node`,
       );
       return (require('fs-native-extensions') as { tryLock: TryLock }).tryLock;
     }

@@ -1,6 +1,6 @@
 /** The Next.js example, from development to three standalone servers, always with the same data. */
 import { spawnSync } from 'node:child_process';
-import { appendFile, cp, readFile, rm, writeFile } from 'node:fs/promises';
+import { appendFile, cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
@@ -27,9 +27,9 @@ function configure(options: object): Promise<void> {
   return writeFile(join(directory, 'next.config.mjs'), `export default ${all};\n`);
 }
 
-async function build(t: Test, options: object): Promise<void> {
+async function build(t: Test, options: object, ...flags: string[]): Promise<void> {
   await configure(options);
-  const building = new HostProcess(t, directory, [...next, 'build']);
+  const building = new HostProcess(t, directory, [...next, 'build', ...flags]);
   t.equal(await building.exited, 0, 'builds', { output: building.output });
   t.notMatch(building.output, /warning/i);
 }
@@ -121,6 +121,12 @@ t.test('production', async (t) => {
 
 const withoutNamespaces =
   spawnSync('unshare', ['-rn', 'true']).status !== 0 && 'network namespaces are unavailable';
+
+t.test('a standalone build with webpack includes the addon of the lock', async (t) => {
+  await build(t, { ...external, output: 'standalone' }, '--webpack');
+  const prebuilds = join(directory, '.next/standalone/node_modules/fs-native-extensions/prebuilds');
+  t.same(await readdir(prebuilds), [`${process.platform}-${process.arch}`]);
+});
 
 t.test('standalone', async (t) => {
   await build(t, { ...external, output: 'standalone' });
