@@ -155,7 +155,7 @@ t.test('Windows', { skip }, async (t) => {
         (node) => node.reachable && (node.archive?.archivedOffset ?? 0) >= end,
       ),
     );
-    t.match(dev.output(), /ended: exit status 1[^]*^ +node Z:\\\S+main.js serve/m);
+    t.match(dev.output(), /ended: exit status 1[^]*^ +node "Z:\\\S+main.js" serve/m);
 
     await run(t, main, 'backup', 'backup', ...cluster);
     for (const [name, source] of [
