@@ -82,7 +82,7 @@ async function withFreePorts(page: string): Promise<string> {
 function comparable(command: string, output: string): string {
   const isVarying = command.startsWith('loglog ');
   if (!isVarying && !command.startsWith('start ')) return output;
-  const text = isVarying ? output.replace(/\d+/g, '0').replace(/ +/g, ' ') : output;
+  const text = isVarying ? output.replace(/\d+(\.\d+)?/g, '0').replace(/ +/g, ' ') : output;
   return text.split('\n').toSorted().join('\n');
 }
 
