@@ -98,6 +98,9 @@ const variables: Readonly<Record<string, Variable>> = {
 /** With any of these, LOGLOG_CLUSTER is meant for the command line in the node's container. */
 const nodeVariables = ['LOGLOG_ID', 'LOGLOG_LISTEN', 'LOGLOG_PEERS', 'LOGLOG_JOIN'];
 
+/** A quarter of the default of `serve`: the memory is the application's, and the stream store has its own cache. */
+const recentBytesDefault = 8 * 2 ** 20;
+
 export type Backend =
   | { readonly node: NodeOptions }
   | { readonly cluster: string | readonly string[]; readonly identity: ConnectOptions };
@@ -134,6 +137,7 @@ export function settingsOf(
   if (directory === '') throw invalid('directory is empty; omit it, or give a path');
   const { serverName: _, ...tls } = options.tls ?? {};
   const node = {
+    recentBytesMax: recentBytesDefault,
     ...picked(options, nodeOptionTypes),
     id,
     clusterName,

@@ -56,6 +56,12 @@ export function rawOf(store: KeyValues): RawKeyValues {
 /** Written and not read for long, beyond this: the next read comes from the disk. */
 const cacheBytesMax = 32 * 2 ** 20;
 
+/**
+ * After a command that has added this much, batches are a quarter of their usual size. Bulk data is rarely overwritten,
+ * so it gains nothing from waiting, and LevelDB keeps several copies of each batch in memory.
+ */
+const bulkBytesMin = 256 * 2 ** 10;
+
 /** Stands for a value in the disk snapshot, so that deleting much data during a copy needs no memory. */
 const inSnapshot: unique symbol = Symbol('inSnapshot');
 
@@ -84,6 +90,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   #dirtyBytes = 0;
   /** So much is written at a time, and twice as much makes the machine wait for the disk. */
   readonly #dirtyBytesMax: number;
+  #wasBulk = false;
   /** Being written. */
   #leaving: ReadonlySet<string> = new Set();
   #writing: Promise<void> | null = null;
@@ -183,8 +190,10 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   transact<Result>(change: () => Result): Result {
     const undo = new Map<string, StoredValue | undefined>();
     this.#undo = undo;
+    const dirtyBytes = this.#dirtyBytes;
     try {
       const result = change();
+      this.#wasBulk = this.#dirtyBytes - dirtyBytes >= bulkBytesMin;
       // `apply` may have caught the error of a read, and taken a path that other replicas do not take.
       if (this.#failure !== null) throw this.#failure;
       this.#lastUndo = undo;
@@ -206,11 +215,12 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     if (this.#failure !== null) throw this.#failure;
     this.applied = offset;
     this.metadata = metadata;
-    if (this.#disk === null || this.#dirtyBytes < this.#dirtyBytesMax) return undefined;
+    const batchBytes = this.#wasBulk ? this.#dirtyBytesMax / 4 : this.#dirtyBytesMax;
+    if (this.#disk === null || this.#dirtyBytes < batchBytes) return undefined;
     const isLate = this.#writing !== null;
     const written = this.#write();
     written.catch(() => undefined); // the next call throws it
-    return isLate && this.#dirtyBytes >= 2 * this.#dirtyBytesMax ? written : undefined;
+    return isLate && this.#dirtyBytes >= 2 * batchBytes ? written : undefined;
   }
 
   copy(): Generator<Buffer, void> {

@@ -37,7 +37,7 @@ t.test('every node setting of serve has the same variable and value', async (t) 
 });
 
 t.test('variables override options, and choose between a node and a client', async (t) => {
-  const node = { id: 'n1', clusterName: 'loglog', directory: '/app/data' };
+  const node = { id: 'n1', clusterName: 'loglog', directory: '/app/data', recentBytesMax: 2 ** 23 };
   const options = { directory: 'data' };
   t.strictSame(backendOf(options, { LOGLOG_ID: ' ' }), { node });
   t.strictSame(backendOf(options, { LOGLOG_DATA: '/v' }), { node: { ...node, directory: '/v' } });
