@@ -101,7 +101,7 @@ export class RunningInstance {
     return this.failure === undefined ? closing : closing.catch(() => undefined);
   }
 
-  /** The node would go on acknowledging appends to its open files. */
+  /** The node would keep acknowledging appends to its open files. */
   #closeIfDeleted(directory: string): void {
     const stopWatching = onceDeleted(directory, () => {
       const problem = `data directory ${directory} was deleted or moved while in use; put it back if its data is needed, and restart`;

@@ -26,6 +26,9 @@ import { attempt, codeOf, toDiskError } from './system-errors.js';
 
 const lockAnswerMsMax = 1000;
 
+/** Outlasts the lock of a killed process whose record does not match, as on file systems without creation times. */
+const untilExpired = { retries: 12, factor: 1, minTimeout: 1000 };
+
 /** Errors of a directory that may still be readable, such as a mounted snapshot. */
 const unwritable: ReadonlySet<string> = new Set(['EROFS', 'EACCES', 'EPERM', 'ENOSPC', 'EDQUOT']);
 
@@ -263,7 +266,9 @@ async function lockByFile(directory: string, hasVolumeLock: boolean): Promise<Di
   const recorded = await readFile(record, 'utf8').catch(() => undefined);
   if (hasVolumeLock && recorded === (await identity())) await rmdir(sibling).catch(() => undefined);
   // By default, a process that loses this lock ends with an uncaught error.
-  const options = hasVolumeLock ? { onCompromised: () => undefined } : {};
+  const options = hasVolumeLock
+    ? { onCompromised: () => undefined, retries: recorded === undefined ? 0 : untilExpired }
+    : {};
   const unlockSibling = await lockfile.lock(directory, options).catch((error: unknown) => {
     throw codeOf(error) === 'ELOCKED' ? inUse(directory, 'another process') : error;
   });
