@@ -7,6 +7,7 @@ import { exitCodes } from '../../cli/output.js';
 import { errorCodes } from '../../proto/errors.js';
 import * as limits from '../../proto/limits.js';
 import { codeOf, sourceFiles } from './imports.js';
+import { linksIn, proseOf } from './markdown.js';
 import { filesBelow, readText, repositoryRoot } from './repository.js';
 
 const documents = [
@@ -27,10 +28,6 @@ function anchorOf(heading: string): string {
     .replaceAll(' ', '-');
 }
 
-function proseOf(markdown: string): string {
-  return markdown.replace(/^```[^]*?^```$/gm, '');
-}
-
 function anchorsIn(markdown: string): Set<string> {
   const headings = proseOf(markdown).matchAll(/^#+ (.+)$/gm);
   return new Set([...headings].map(([, heading = '']) => anchorOf(heading)));
@@ -38,16 +35,12 @@ function anchorsIn(markdown: string): Set<string> {
 
 /** Links of a document to files or headings of this repository that are not there. */
 function brokenLinks(path: string): string[] {
-  const links = proseOf(readText(path)).matchAll(/\]\((?<link>[^)\s]+)\)/g);
-  return [...links]
-    .map(({ groups }) => groups?.['link'] ?? '')
-    .filter((link) => !/^[a-z]+:/.test(link))
-    .filter((link) => {
-      const [file = '', anchor] = link.split('#');
-      const target = file === '' ? path : join(dirname(path), file);
+  return linksIn(path)
+    .filter(({ target, anchor }) => {
       if (!existsSync(join(repositoryRoot, target))) return true;
       return anchor !== undefined && !anchorsIn(readText(target)).has(anchor);
-    });
+    })
+    .map(({ link }) => link);
 }
 
 t.test('every document is there and its links lead somewhere', async (t) => {

@@ -8,6 +8,7 @@ import t from 'tap';
 import { freeBasePort, localHost } from '../../cli/local-cluster.js';
 import { s3Variables } from '../harness/seaweed.js';
 import { installPacked } from '../harness/installed-package.js';
+import { linksIn } from './markdown.js';
 import { filesBelow, readText } from './repository.js';
 import { runSnippet, snippetsIn } from './snippets.js';
 
@@ -32,6 +33,17 @@ t.test('the packed package installs, and the examples in the documents run with 
     /^(dist\/test|test|common|proto|server|client|machine|streams|testing|cli)\//.test(path),
   );
   t.same(strays, [], 'neither tests nor sources are');
+
+  // Only the internals and the link for contributors may need a clone.
+  const deadLinks = paths
+    .filter((path) => path.endsWith('.md') && !path.startsWith('docs/internals/'))
+    .flatMap((page) => linksIn(page).map(({ target }) => ({ page, target })))
+    .filter(({ target }) => !paths.some((path) => `${path}/`.startsWith(join(target, '/'))));
+  t.same(
+    deadLinks,
+    [{ page: 'README.md', target: 'CONTRIBUTING.md' }],
+    'links stay in the package',
+  );
 
   const pages = ['README.md', ...filesBelow('docs', '.md')];
   const snippets = pages.flatMap((page) =>
