@@ -290,7 +290,7 @@ export interface UnreachableNode {
 
 export interface ClusterStatus {
   readonly clusterId: string;
-  /** Null when none of the nodes that answered knows a leader. */
+  /** Null when none of the nodes that answered knows a leader, or the leader has stepped down. */
   readonly leader: string | null;
   /** The highest that a node that answered knows. */
   readonly term: number;
@@ -387,5 +387,8 @@ function newestLeader(nodes: readonly (ReachableNode | UnreachableNode)[]): Know
     const isNewer = term > newest.term || (term === newest.term && newest.id === undefined);
     if (isNewer) newest = leader === undefined ? { term } : { id: leader.id, term };
   }
-  return newest;
+  // Followers name a leader that has stepped down until their election timeout expires.
+  const own = nodes.find(({ id }) => id === newest.id);
+  const hasSteppedDown = own?.reachable && own.term === newest.term && own.role !== 'leader';
+  return hasSteppedDown ? { term: newest.term } : newest;
 }

@@ -77,6 +77,22 @@ t.test('a leader whose disk is slower than the others makes appends wait', async
   await cluster.close();
 });
 
+t.test('status does not name a leader that has stepped down', async (t) => {
+  const { cluster, leader, client } = await started();
+  const { term } = await leader.status();
+  leader.diskDelayMs = () => 3000;
+  await cluster.clock.run(client.append('synced by the followers only'));
+  while ((await leader.status()).role === 'leader') await cluster.clock.pass(10);
+  const { nodes, ...status } = await cluster.clock.run(client.status());
+  const named = nodes.filter((node) => node.reachable && node.leader.leader?.id === leader.id);
+  t.equal(named.length, 2, 'the followers have not noticed yet');
+  t.match(status, { leader: null, term });
+  leader.diskDelayMs = () => 0;
+  await agree(t, cluster);
+  await cluster.clock.run(client.close());
+  await cluster.close();
+});
+
 t.test('a leader with a full disk rejects appends until it has room', async (t) => {
   const { cluster, leader, client } = await started();
   leader.disk.full = true;
