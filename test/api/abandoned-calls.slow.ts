@@ -9,6 +9,7 @@ import { grpcStatus } from '../../proto/errors.js';
 import { errorFromGrpc } from '../../proto/grpc.js';
 import { loglogMethods } from '../../proto/methods.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { stableElectionTimeoutMs } from '../harness/stable-leader.js';
 import { serve } from './grpc-fixture.js';
 import {
   callHeaders,
@@ -73,7 +74,7 @@ t.test('short reads do not exhaust the stream resets that HTTP/2 allows', async 
 });
 
 t.test('calls survive a connection that is terminated for too many resets', async (t) => {
-  const cluster = await EmbeddedCluster.start(t, 1);
+  const cluster = await EmbeddedCluster.start(t, 1, { electionTimeoutMs: stableElectionTimeoutMs });
   const client = await cluster.client();
   const { end: offset } = await client.append('first');
   const poll = { offset, limit: 1, waitMs: 60_000 };

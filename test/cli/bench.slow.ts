@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../index.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
+import { stableLeaderFlags } from '../harness/stable-leader.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { resultOf, Shell } from './shell.js';
 
@@ -18,17 +19,17 @@ function benchDirectories(): string[] {
 }
 
 t.test('with a running cluster', async (t) => {
-  const { addresses } = await ProcessCluster.start(t, 3);
+  const { addresses } = await ProcessCluster.start(t, 3, stableLeaderFlags);
   const shell = new Shell(addresses);
 
   await t.test('bench append reports throughput, latency and what the nodes used', async (t) => {
-    const args = ['append', '--seconds', '1', '--size', '100', '--concurrency', '16'];
+    const args = ['append', '--seconds', '3', '--size', '100', '--concurrency', '16'];
     const { check, nodes, batches, ...report } = await shell.json('bench', ...args);
     t.match(report, {
       bench: 'append',
       entryBytes: 100,
       concurrency: 16,
-      seconds: 1,
+      seconds: 3,
       entries: Number,
       entriesPerSecond: Number,
       megabytesPerSecond: Number,
@@ -48,7 +49,7 @@ t.test('with a running cluster', async (t) => {
   });
 
   await t.test('bench append checks entries that are smaller than their counter', async (t) => {
-    const args = ['append', '--seconds', '1', '--size', '1', '--concurrency', 'max'];
+    const args = ['append', '--seconds', '3', '--size', '1', '--concurrency', 'max'];
     const { check, ...report } = await shell.json('bench', ...args);
     t.match(report, { concurrency: 'max', entryBytes: 1 });
     t.ok(check.appended > 256, 'one byte counts to 256');

@@ -6,11 +6,12 @@ import t from 'tap';
 import { frameEntry } from '../../cli/frames.js';
 import { entryBytesMax } from '../../proto/limits.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
+import { stableLeaderFlags } from '../harness/stable-leader.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { linesOf, resultOf, Shell } from './shell.js';
 
-const cluster = await ProcessCluster.start(t, 3);
+const cluster = await ProcessCluster.start(t, 3, stableLeaderFlags);
 const shell = new Shell(cluster.addresses);
 const random = seededRandom(1);
 

@@ -2,6 +2,7 @@
 import t from 'tap';
 import { entryBytesMax, LogLogError } from '../../index.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { stableElectionTimeoutMs } from '../harness/stable-leader.js';
 
 const local = async (cluster: EmbeddedCluster) => cluster.node('n1').client();
 
@@ -29,7 +30,10 @@ async function failure(call: Promise<unknown>): Promise<LogLogError> {
 
 for (const [name, { thread, open }] of Object.entries(transports)) {
   t.test(name, async (t) => {
-    const cluster = await EmbeddedCluster.start(t, 3, { thread });
+    const cluster = await EmbeddedCluster.start(t, 3, {
+      thread,
+      electionTimeoutMs: stableElectionTimeoutMs,
+    });
     const client = await open(cluster);
     t.teardown(() => client.close());
 

@@ -7,8 +7,11 @@ import { LogLogError } from '../../index.js';
 import type { WriteBatch } from '../../proto/service.js';
 import { everything, EmbeddedCluster } from '../harness/embedded-cluster.js';
 import { dataBatch } from '../harness/raw-streams.js';
+import { stableElectionTimeoutMs } from '../harness/stable-leader.js';
 import { forge } from './forgery.js';
 import { RawConnection } from './raw-connection.js';
+
+const stable = { electionTimeoutMs: stableElectionTimeoutMs };
 
 /** What the leader of the moment answers to a batch sent again. */
 async function retry(t: Test, cluster: EmbeddedCluster, epoch: number, batch: WriteBatch) {
@@ -20,7 +23,7 @@ async function retry(t: Test, cluster: EmbeddedCluster, epoch: number, batch: Wr
 }
 
 t.test('a retry gets the original offset, whatever has happened since', async (t) => {
-  const cluster = await EmbeddedCluster.start(t, 3);
+  const cluster = await EmbeddedCluster.start(t, 3, stable);
   const first = await cluster.leader();
   const writer = new RawConnection(t, first.address).writer();
   const epoch = await writer.opened();
@@ -47,7 +50,7 @@ t.test('a retry gets the original offset, whatever has happened since', async (t
 });
 
 t.test('other bytes with the checksum of the first are no retry', async (t) => {
-  const cluster = await EmbeddedCluster.start(t, 1);
+  const cluster = await EmbeddedCluster.start(t, 1, stable);
   const connection = new RawConnection(t, (await cluster.leader()).address);
   const writer = connection.writer();
   const epoch = await writer.opened();
@@ -63,7 +66,7 @@ t.test('other bytes with the checksum of the first are no retry', async (t) => {
 });
 
 t.test('a session that was fenced off stays so on every later leader', async (t) => {
-  const cluster = await EmbeddedCluster.start(t, 3);
+  const cluster = await EmbeddedCluster.start(t, 3, stable);
   const before = new RawConnection(t, (await cluster.leader()).address);
   const producer = 'billing';
   const old = before.writer({ producer, session: 1 });
@@ -78,7 +81,7 @@ t.test('a session that was fenced off stays so on every later leader', async (t)
 });
 
 t.test('a leader that no quorum confirms rejects nothing for the sake of its state', async (t) => {
-  const cluster = await EmbeddedCluster.start(t, 3, { electionTimeoutMs: 1000 });
+  const cluster = await EmbeddedCluster.start(t, 3, stable);
   const client = await cluster.client();
   await client.append('something');
   const leader = await cluster.leader();

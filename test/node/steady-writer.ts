@@ -1,26 +1,20 @@
 /**
- * A program that appends one entry after the other, and measures how long each takes: it shows what other processes
- * notice. Arguments: addresses of nodes. It ends when it gets a message, and replies with what it has measured.
+ * Appends one entry after another, and prints their number. It fails if an append misses its deadline.
+ * Arguments: the duration in milliseconds, and the addresses of the nodes.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../index.js';
 
-export interface Measured {
-  readonly count: number;
-  readonly longestMs: number;
-}
+const pauseMs = 10;
 
-const client = await connect(process.argv.slice(2));
-let isOver = false;
-process.once('message', () => (isOver = true));
-let [count, longestMs] = [0, 0];
-while (!isOver) {
-  const beganMs = performance.now();
+const [durationMs, ...addresses] = process.argv.slice(2);
+const client = await connect(addresses);
+const endMs = performance.now() + Number(durationMs);
+let count = 0;
+while (performance.now() < endMs) {
   await client.append(`entry ${count}`);
-  // The first has to find the leader, and compiles the code.
-  if (count > 20) longestMs = Math.max(longestMs, performance.now() - beganMs);
   count += 1;
-  if (count === 40) process.send?.('writing');
+  await sleep(pauseMs);
 }
 await client.close();
-process.send?.({ count, longestMs } satisfies Measured);
-process.disconnect();
+console.log(count);

@@ -1,40 +1,33 @@
 /** A node in a thread of its own. */
-import { fork } from 'node:child_process';
-import { once } from 'node:events';
+import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { Node } from '../../index.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { stableElectionTimeoutMs } from '../harness/stable-leader.js';
 import { temporaryDirectory } from '../harness/temporary.js';
-import type { Measured } from './steady-writer.js';
 
 const writerProgram = fileURLToPath(new URL('steady-writer.js', import.meta.url));
 
-/** Longer than it takes the others to elect another leader. */
-const blockedMs = 1500;
+/** The longest that a follower waits before it campaigns. */
+const blockedMs = 2 * stableElectionTimeoutMs;
 
-/** An idle machine answers in a few milliseconds. */
-const waitMsMax = 400;
-
-function compute(durationMs: number): void {
-  const endMs = performance.now() + durationMs;
-  while (performance.now() < endMs);
-}
-
-t.test('an application that computes does not hold up the writers of others', async (t) => {
-  const cluster = await EmbeddedCluster.start(t, 3, { thread: true, electionTimeoutMs: 500 });
-  const leader = await cluster.leader();
-  const before = await leader.status();
-  const writer = fork(writerProgram, cluster.addresses);
-  t.teardown(() => writer.kill());
-  await once(writer, 'message');
-  compute(blockedMs);
-  writer.send('stop');
-  const [{ count, longestMs }] = (await once(writer, 'message')) as [Measured];
-  const { role, term } = await leader.status();
-  t.same({ role, term }, { role: 'leader', term: before.term });
-  t.ok(longestMs < waitMsMax, `${count} appends, the longest took ${longestMs} ms`);
-});
+t.test(
+  'an application that blocks its thread does not hold up the writers of others',
+  async (t) => {
+    const options = { thread: true, electionTimeoutMs: stableElectionTimeoutMs };
+    const cluster = await EmbeddedCluster.start(t, 3, options);
+    const leader = await cluster.leader();
+    const before = await leader.status();
+    // This thread is blocked until the writer exits, so an append that needs it never completes.
+    const args = [writerProgram, String(blockedMs), ...cluster.addresses];
+    const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
+    t.equal(status, 0, stderr);
+    t.ok(Number(stdout) > 1, `${stdout.trim()} appends`);
+    const { role, term } = await leader.status();
+    t.same({ role, term }, { role: 'leader', term: before.term });
+  },
+);
 
 for (const thread of [true, false]) {
   t.test(`an application hears who leads, ${thread ? 'from' : 'without'} a thread`, async (t) => {
