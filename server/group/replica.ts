@@ -151,6 +151,9 @@ export class Replica {
   /** Gives the core an event; `batches` are those whose marks are in it. */
   step(event: Event, batches: readonly Batch[] = []): void {
     if (this.#state === 'stopped') return;
+    // Queued ticks would count against the timeouts that start after the save. On a slow disk, each new leader would
+    // step down before its first sync, and each candidate would give up before its first reply.
+    if (event.type === 'tick' && this.#state === 'saving') return;
     const droppable = event.type === 'tick' || event.type === 'message';
     if (droppable && this.#queue.length >= eventsMax) return;
     this.#queue.push({ event, batches });
