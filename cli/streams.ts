@@ -59,7 +59,7 @@ function upgradeCommand(): Command {
   return streamsSubcommand('upgrade', 'loglog streams upgrade')
     .summary('enable the stream features of this release')
     .description(
-      'Enable consumer groups and batched appends for streams that an earlier release has used. This cannot be undone. ' +
+      'Enable stream limits, consumer groups and batched appends for streams that an earlier release has used. This cannot be undone. ' +
         'Upgrade every application that opens the streams first: earlier releases stop with FORMAT_UNKNOWN.',
     )
     .action((options: StreamsCommandOptions) =>

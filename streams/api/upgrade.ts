@@ -6,61 +6,65 @@ import { holdMs } from '../service/gateway.js';
 import type { StreamService } from '../service/stream-service.js';
 import { hostsOf } from '../shards/forwarder.js';
 import { RelayClient } from '../shards/relay-client.js';
-import { groupsVersion } from '../state/stream-command.js';
+import { groupsVersion, limitsVersion } from '../state/stream-command.js';
 
-const earlierRelease = /^0\.[12]\./;
+/** The highest version of the streams that a release supports, or 1 for any below `groupsVersion`. */
+function versionOf(release: string): number {
+  if (/^0\.[12]\./.test(release)) return 1;
+  return release.startsWith('0.3.') ? groupsVersion : limitsVersion;
+}
 
 /** The default log comes first, so its version records the operator's decision. Repeating the call completes it. */
 export async function upgradeStreams(service: StreamService): Promise<void> {
-  if (!(await isUpgraded(service))) {
+  if ((await currentVersion(service)) < limitsVersion) {
     await checkNodes(service.client, service.closing);
-    await service.perform('upgrade', {});
+    await service.perform('upgrade', { version: limitsVersion });
   }
   await upgradeShards(service);
 }
 
-/** Brings the shards to the version of the default log. False if that is not upgraded. */
+/** Brings the shards to the version of the default log. False if that does not support groups. */
 export async function upgradeShards(service: StreamService): Promise<boolean> {
-  if (!(await isUpgraded(service))) return false;
+  const version = await currentVersion(service);
+  if (version < groupsVersion) return false;
   const logs = (await service.router.refresh()).flatMap((route) => route.logs);
-  await Promise.all(logs.map((log) => service.router.on(log)('upgrade', {})));
+  await Promise.all(logs.map((log) => service.router.on(log)('upgrade', { version })));
   return true;
 }
 
-/** Unused streams of a cluster that never ran an earlier release have nothing to roll back to. */
+/** Unused streams start with the version of the oldest release that the cluster has run, which a rollback may need. */
 export async function upgradeIfNew({ store, parts: { machine, client } }: Gateway): Promise<void> {
-  const isUnused = (): boolean => store.size === 0 && machine.version < groupsVersion;
-  if (!isUnused()) return;
+  const isUnusedBelow = (version: number): boolean => store.size === 0 && machine.version < version;
+  if (!isUnusedBelow(limitsVersion)) return;
   const nodes = (await client.status()).nodes.filter((node) => node.reachable);
-  const isNew =
-    nodes.some(({ bootstrapRelease }) => bootstrapRelease !== undefined) &&
-    !nodes.some(({ version }) => earlierRelease.test(version));
-  if (!isNew || !isUnused()) return;
-  await machine.upgrade({ timeoutMs: holdMs }).catch((error: unknown) => {
+  const bootstrapped = nodes.flatMap(({ bootstrapRelease }) => bootstrapRelease ?? []);
+  const releases = [...bootstrapped, ...nodes.map((node) => node.version)];
+  const version = Math.min(...releases.map(versionOf));
+  if (bootstrapped.length === 0 || !isUnusedBelow(version)) return;
+  await machine.upgrade({ timeoutMs: holdMs, version }).catch((error: unknown) => {
     // A read-only gateway leaves it to the others.
     if (asLogLogError(error).code !== 'PERMISSION_DENIED') throw error;
   });
 }
 
-/** Throws unless the log that has the path is upgraded. */
+/** Throws unless the log that has the path is at the `required` version or a later one. */
 export async function checkUpgraded(
   service: StreamService,
   feature: string,
   path?: string,
+  required: number = groupsVersion,
 ): Promise<void> {
-  if (await isUpgraded(service, path)) return;
+  if ((await currentVersion(service, path)) >= required) return;
   const message = `${feature} requires upgraded streams; after upgrading every node and application, run 'loglog streams upgrade' or call streams.upgrade()`;
   throw new LogLogError('PROTOCOL_VERSION', message);
 }
 
-async function isUpgraded(service: StreamService, path?: string): Promise<boolean> {
+/** 1 for a gateway that is too old to report it. */
+async function currentVersion(service: StreamService, path?: string): Promise<number> {
   try {
-    return (
-      (await service.perform('version', path === undefined ? {} : { path })).version >=
-      groupsVersion
-    );
+    return (await service.perform('version', path === undefined ? {} : { path })).version;
   } catch (error) {
-    if (isEarlierGateway(error)) return false;
+    if (isEarlierGateway(error)) return 1;
     throw error;
   }
 }
@@ -71,7 +75,7 @@ async function checkNodes(client: Client, signal: AbortSignal): Promise<void> {
     new LogLogError('CHANGE_REJECTED', `cannot upgrade the streams: ${reason}`);
   for (const node of (await client.status({ signal })).nodes) {
     if (!node.reachable) throw refusal(`node ${node.id} is unreachable; start or remove it first`);
-    if (earlierRelease.test(node.version))
+    if (versionOf(node.version) < limitsVersion)
       throw refusal(`node ${node.id} runs LogLog ${node.version}; upgrade it first`);
   }
   const relay = new RelayClient(client, signal);
@@ -81,7 +85,7 @@ async function checkNodes(client: Client, signal: AbortSignal): Promise<void> {
     } catch (error) {
       if (!isEarlierGateway(error)) throw error;
       throw refusal(
-        `node ${node} does not support their version ${groupsVersion}; upgrade it first`,
+        `node ${node} does not support their version ${limitsVersion}; upgrade it first`,
       );
     }
   }

@@ -8,7 +8,7 @@ import { Watchers } from './watchers.js';
 import { WorkTurns } from './work-turns.js';
 import type { Applied } from '../state/apply.js';
 import { applyCommand } from '../state/apply.js';
-import { groupsVersion, machineName } from '../state/stream-command.js';
+import { limitsVersion, machineName } from '../state/stream-command.js';
 import { ColdReads } from '../tiering/cold-reads.js';
 import { Packer } from '../tiering/packer.js';
 
@@ -35,7 +35,7 @@ export async function openGateway(
   const machine = await Machine.open<Applied>(shared, {
     ...options,
     name: machineName,
-    version: groupsVersion,
+    version: limitsVersion,
     apply(command) {
       const applied = applyCommand(command);
       turns.applied(command.time.getTime(), applied);

@@ -13,7 +13,7 @@ import type {
   CreateCommand,
   RouteCommand,
 } from '../state/stream-command.js';
-import { encodeCommand } from '../state/stream-command.js';
+import { encodeCommand, groupsVersion } from '../state/stream-command.js';
 import { activeStreamAt, isJson } from '../state/stream-record.js';
 import type { AtPath, Gateway } from './gateway.js';
 import { holdMs } from './gateway.js';
@@ -102,9 +102,12 @@ export async function work(
   return { ...result, applied: machine.applied };
 }
 
-/** Raises the log's streams to the version of this release. */
-export async function upgrade(gateway: Gateway, _request: object): Promise<Reply> {
-  await gateway.parts.machine.upgrade({ timeoutMs: holdMs });
+/** Raises the version of the log's streams. Callers of release 0.3.0 send no version, and mean their own. */
+export async function upgrade(
+  gateway: Gateway,
+  { version = groupsVersion }: { readonly version?: number },
+): Promise<Reply> {
+  await gateway.parts.machine.upgrade({ timeoutMs: holdMs, version });
   return { code: 'DONE' };
 }
 

@@ -150,6 +150,9 @@ export const extendedVersion = 2;
 /** The machine version that adds batches, consumer groups and writer leases. It stops replicas of 0.2.0. */
 export const groupsVersion = 3;
 
+/** The machine version that adds limits per stream, and removes more of what is no longer needed. It stops replicas of 0.3.0. */
+export const limitsVersion = 4;
+
 type AnyCommand =
   StreamCommand | BatchCommand | GroupCommand | WorkCommand | PackCommand | ExtendedCommand;
 

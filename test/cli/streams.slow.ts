@@ -51,6 +51,7 @@ t.test('tail and cat decode or hide records', async (t) => {
   t.same(decoded.slice(0, 3), [
     '[streams: upgrade version=2]',
     '[streams: upgrade version=3]',
+    '[streams: upgrade version=4]',
     '[streams: create orders contentType=application/json]',
   ]);
   t.ok(decoded.includes('three'));

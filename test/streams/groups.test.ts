@@ -270,7 +270,7 @@ t.test(
     await pause(100);
     await using replica = await Machine.open(admin, {
       name: 'streams',
-      version: 3,
+      version: 4,
       apply: applyCommand,
     });
     t.equal(
