@@ -2,9 +2,13 @@
  * A disk in memory that fails on demand. Power cuts keep any subset of the sectors that were being
  * written and of the directory operations that were not synced. A disk whose process has ended
  * never answers again, so nothing of that process goes on; the next one is given the survivor.
+ *
+ * As on some kernels, a write in blocks that extends a file completes before it is durable (direct-file.ts).
  */
 import { basename, dirname, normalize } from 'node:path';
 import { assert, LogLogError } from '../proto/errors.js';
+import type { UnsyncedFile } from '../server/disk/direct-file.js';
+import { DirectFile } from '../server/disk/direct-file.js';
 import type { Disk, DiskFile, WriteUnit } from '../server/disk/disk.js';
 import { blockBytes } from '../server/disk/disk.js';
 import type { DirectoryChange } from './memory-directory.js';
@@ -15,7 +19,7 @@ import { seededRandom } from './seeded-random.js';
 import type { WriteFault } from './write-faults.js';
 import { WriteFaults } from './write-faults.js';
 
-export type DiskOperation = keyof Disk | keyof DiskFile | 'release';
+export type DiskOperation = keyof Disk | keyof UnsyncedFile | 'release';
 
 export interface MemoryDiskOptions {
   /** Decides what power cuts keep. */
@@ -257,7 +261,14 @@ export class MemoryDisk implements Disk {
 
   /** `written` is the unit of writes, if the file is open for writing. */
   #handle(file: MemoryFile, path: string, written: WriteUnit | undefined): DiskFile {
+    const handle = this.#unsyncedHandle(file, path, written);
+    return written === 'blocks' ? new DirectFile(handle) : handle;
+  }
+
+  #unsyncedHandle(file: MemoryFile, path: string, written: WriteUnit | undefined): UnsyncedFile {
     let open = true;
+    /** For each completed write that awaits a sync, the function that makes it durable. */
+    const extensions: (() => void)[] = [];
     const check = (usable: boolean) => {
       if (!open || !usable) throw failure('EBADF', path);
     };
@@ -278,12 +289,20 @@ export class MemoryDisk implements Disk {
           const unitBytes = written === 'blocks' ? blockBytes : 1;
           const isWhole = position % unitBytes === 0 && bytes.length % unitBytes === 0;
           assert(isWhole, 'whole blocks are written');
+          const needsSync = written === 'blocks' && position + bytes.length > file.length;
           const end = this.#write(file, path, { type: 'write', bytes, position });
           return () => {
             // The real disk may take the bytes at any time until the write ends.
             assert(isMadeOf(bytes, parts), 'no buffer changes while it is written');
-            end();
+            if (needsSync) extensions.push(end);
+            else end();
           };
+        }),
+      sync: () =>
+        change('sync', () => {
+          check(written !== undefined);
+          const ends = extensions.splice(0);
+          return () => ends.forEach((end) => end());
         }),
       truncate: (length) =>
         change('truncate', () => {

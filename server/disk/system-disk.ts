@@ -5,6 +5,8 @@ import { mkdir, open, readdir, rename, rm, stat, statfs, unlink } from 'node:fs/
 import { dirname, resolve, toNamespacedPath } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AlignedMemory } from './aligned-memory.js';
+import type { UnsyncedFile } from './direct-file.js';
+import { DirectFile } from './direct-file.js';
 import type { Disk, DiskFile, WriteUnit } from './disk.js';
 import { blockBytes } from './disk.js';
 import { spaceOf } from '../../common/file-system-space.js';
@@ -15,8 +17,8 @@ const onLinux = process.platform === 'linux';
 const onWindows = process.platform === 'win32';
 
 /**
- * On Linux a write with O_DSYNC is durable when it returns. Elsewhere the flag is missing or stops
- * at the drive's cache, and every write is followed by fdatasync.
+ * On Linux a write with O_DSYNC is durable when it returns, except as direct-file.ts describes. Elsewhere the flag
+ * is missing or stops at the drive's cache, and every write is followed by fdatasync.
  */
 const durableWrites = onLinux ? constants.O_DSYNC : 0;
 
@@ -124,9 +126,12 @@ async function openFile(
       `open ${path}`,
       withDescriptor(options, () => openDirect(path)),
     );
-    if (direct === undefined) options.onCached?.(path);
-    else await handle.close();
-    return new SystemFile(path, direct ?? handle, alignedMemory);
+    if (direct === undefined) {
+      options.onCached?.(path);
+      return new SystemFile(path, handle, alignedMemory);
+    }
+    await handle.close();
+    return new DirectFile(new SystemFile(path, direct, alignedMemory));
   } catch (error) {
     await handle.close();
     throw error;
@@ -148,7 +153,7 @@ async function openDirect(path: string): Promise<FileHandle | undefined> {
   }
 }
 
-class SystemFile implements DiskFile {
+class SystemFile implements UnsyncedFile {
   readonly #path: string;
   readonly #handle: FileHandle;
   /** For O_DIRECT. */
@@ -189,7 +194,11 @@ class SystemFile implements DiskFile {
       at += bytesWritten;
       rest = withoutFirst(rest, bytesWritten);
     }
-    if (durableWrites === 0) await attempt(`sync ${this.#path}`, this.#handle.datasync());
+    if (durableWrites === 0) await this.sync();
+  }
+
+  sync(): Promise<void> {
+    return attempt(`sync ${this.#path}`, this.#handle.datasync());
   }
 
   async truncate(length: number): Promise<void> {
