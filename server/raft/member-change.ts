@@ -14,8 +14,8 @@ import { findMember, wasMember } from './membership.js';
 import { findProgress, progressOf } from './peer-progress.js';
 import { isQuorum } from './quorum.js';
 import { membershipOf } from './raft-log.js';
-import { membersMax, peerVersions, votersMax } from './types.js';
-import type { ChangeState, MemberChange, Membership, NodeId } from './types.js';
+import { firstIncarnation, membersMax, peerVersions, votersMax } from './types.js';
+import type { ChangeState, Member, MemberChange, Membership, NodeId } from './types.js';
 
 type Problem = Extract<ChangeState, { readonly reason: string }>;
 
@@ -39,7 +39,8 @@ function begin(core: Core, change: MemberChange): ChangeState {
     return unready('another membership change or leadership transfer is in progress');
   }
   const isOfVoters = wanted.previousVoters.length > 0;
-  const problem = isOfVoters ? unreadiness(core, role, wanted) : undefined;
+  const absent = (change.type === 'voters' && change.absent) || [];
+  const problem = isOfVoters ? unreadiness(core, role, wanted, absent) : undefined;
   if (problem !== undefined) return unready(problem);
   changeMembership(core, wanted);
   return { type: 'pending' };
@@ -84,7 +85,7 @@ function wantedBy(
   const { members, voters } = target;
   switch (change.type) {
     case 'add':
-      return withMember(core, target, change.id, change.address);
+      return withMember(core, target, change);
     case 'remove':
       if (voters.includes(change.id)) {
         return rejected(`${change.id} votes; replace it, or name the voters without it`);
@@ -110,8 +111,7 @@ function wantedBy(
 function withMember(
   core: Core,
   target: Membership,
-  id: NodeId,
-  address: string,
+  { id, address, isAbsent = false }: Extract<MemberChange, { type: 'add' }>,
 ): Membership | Problem {
   const { members } = target;
   const known = findMember(target, id);
@@ -121,6 +121,7 @@ function withMember(
     return { ...target, members: members.map((member) => (member === known ? moved : member)) };
   }
   if (members.length >= membersMax) return rejected(`a cluster has at most ${membersMax} nodes`);
+  if (isAbsent) return withLearner(target, { id, incarnation: firstIncarnation, address });
   const link = findLink(core, id);
   if (link === undefined || !link.up || link.metTick === null) {
     return unready(`${id} does not respond at ${address}`);
@@ -129,7 +130,11 @@ function withMember(
   if (wasMember(core.state.log.memberships, id, link.incarnation)) {
     return unready(`${id} was a member before, and is not ready to join again yet`);
   }
-  const added = [...members, { id, incarnation: link.incarnation, address }];
+  return withLearner(target, { id, incarnation: link.incarnation, address });
+}
+
+function withLearner(target: Membership, learner: Member): Membership {
+  const added = [...target.members, learner];
   return { ...target, members: added.toSorted((a, b) => (a.id < b.id ? -1 : 1)) };
 }
 
@@ -154,22 +159,28 @@ function withVoters(
  * Raises the version if every member speaks the newest one. A node that did not would stop when it finds
  * the new version in its log. That still happens to one that goes back to the older release right now;
  * it continues with the newer one.
+ *
+ * A `supportedVersion` needs no confirmation, so only a member that is known to lack it prevents the change.
  */
 function withNewestVersion(
   core: Core,
   leader: Leader,
   target: Membership,
-  versionMax = Infinity,
+  supportedVersion: number | undefined,
 ): Membership | Problem {
   const { id: ownId } = core.options;
   const versionOf = (id: NodeId) =>
     id === ownId ? peerVersions.max : (findLink(core, id)?.version ?? 0);
   const ids = target.members.map(({ id }) => id);
-  const newest = Math.min(versionMax, Math.max(...ids.map(versionOf)));
+  const newest = Math.min(supportedVersion ?? Infinity, Math.max(...ids.map(versionOf)));
   if (newest <= target.version) return target;
   for (const id of ids) {
-    if (id !== ownId && !isHeardPeer(core, leader, id)) return unready(`${id} does not respond`);
     const version = versionOf(id);
+    if (supportedVersion !== undefined) {
+      if (version === 0) continue;
+    } else if (id !== ownId && !isHeardPeer(core, leader, id)) {
+      return unready(`${id} does not respond`);
+    }
     if (version < newest) {
       return unready(`${id} supports peer protocol ${version} only; upgrade it first`);
     }
@@ -181,11 +192,11 @@ function withNewestVersion(
  * Why the new voters cannot take over yet. If one that lacks the log voted, the cluster would wait
  * for it with every append until it has caught up.
  */
-function unreadiness(core: Core, leader: Leader, wanted: Membership) {
+function unreadiness(core: Core, leader: Leader, wanted: Membership, absent: readonly NodeId[]) {
   const { voters, previousVoters } = wanted;
   const isHeard = (id: NodeId) => id === core.options.id || isHeardPeer(core, leader, id);
   for (const id of voters) {
-    if (previousVoters.includes(id)) continue;
+    if (previousVoters.includes(id) || absent.includes(id)) continue;
     if (!isHeard(id)) return `${id} does not respond`;
     const { matchOffset } = progressOf(leader.peers, id);
     // A burst within the last election timeout may be more than the node can store, so it must also have all that

@@ -68,15 +68,30 @@ export const membersMax = 16;
 
 /** What an operator can ask for. To ask again for what is there already changes nothing. */
 export type MemberChange =
-  /** A learner, or another address of a member. */
-  | { readonly type: 'add'; readonly id: NodeId; readonly address: string }
+  /**
+   * A learner, or another address of a member. With `isAbsent`, a node that is down and is not a founder is listed like
+   * a founder that has lost its disk: it counts only after it has returned and been admitted.
+   */
+  | {
+      readonly type: 'add';
+      readonly id: NodeId;
+      readonly address: string;
+      readonly isAbsent?: boolean;
+    }
   /** A learner. */
   | { readonly type: 'remove'; readonly id: NodeId }
   /** A learner votes in place of another node, which leaves. */
   | { readonly type: 'replace'; readonly id: NodeId; readonly by: NodeId }
-  /** These vote, and other voters leave. */
-  | { readonly type: 'voters'; readonly voters: readonly NodeId[] }
-  /** Raises the version to the newest that the members speak, or only to the `version` that a feature needs. */
+  /** These vote, and other voters leave. New voters must have caught up, except the `absent` ones. */
+  | {
+      readonly type: 'voters';
+      readonly voters: readonly NodeId[];
+      readonly absent?: readonly NodeId[];
+    }
+  /**
+   * Raises the version to the newest that the members speak. A `version` is one that the log has supported since
+   * it was created: it is raised no further, and members that are down do not delay the change.
+   */
   | { readonly type: 'finalize'; readonly version?: number };
 
 /** How far a change is; one that is pending goes on by itself, also under another leader. */

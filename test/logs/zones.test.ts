@@ -92,7 +92,6 @@ t.test('a move within a zone survives the loss of that zone at any moment', asyn
 
 t.test('a log that is created while a zone is down is reported, and spread later', async (t) => {
   const site = await zoned('abcab');
-  await site.run(site.admin.changeMembers({ type: 'finalize' }));
   site.cluster.node('n3').kill();
   await site.pass(3000);
   await site.create('x');

@@ -16,10 +16,12 @@ export const logMutations: readonly Mutation[] = [
     'Math.min(batchEnd(last), this.#truncateTo ?? Infinity)',
     'batchEnd(last)',
   ]),
-  breaks('durable means synced', 'extension-unsynced', 'trusts O_DSYNC when a write extends the file', [
-    'if (isOverwrite) return; await this.#file.sync();',
-    'if (isOverwrite) return;',
-  ]),
+  breaks(
+    'durable means synced',
+    'extension-unsynced',
+    'trusts O_DSYNC when a write extends the file',
+    ['if (isOverwrite) return; await this.#file.sync();', 'if (isOverwrite) return;'],
+  ),
   breaks(
     'durable means synced',
     'segment-not-in-directory',

@@ -111,7 +111,7 @@ export const memberMutations: readonly Mutation[] = [
   changesNothing('members-by-age', 'lists members in the order in which they joined', [
     'added.toSorted((a, b) => (a.id < b.id ? -1 : 1))',
     'added',
-    'withMember',
+    'withLearner',
   ]),
   breaks(
     'learners only receive',

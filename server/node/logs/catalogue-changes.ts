@@ -112,6 +112,8 @@ function create(change: ChangeOf<'create'>, context: ChangeContext): LogRecord[]
   const target = nodes === undefined ? placement.choose(count) : placement.check(nodes);
   const { leaders } = reports;
   const leads = (id: NodeId): number => leaders.filter(({ node }) => node === id).length;
+  const { candidates } = placement;
+  const isAbsent = (id: NodeId): number => Number(!candidates.includes(id));
   const record: LogRecord = {
     key: context.drawKey(),
     name,
@@ -121,7 +123,7 @@ function create(change: ChangeOf<'create'>, context: ChangeContext): LogRecord[]
     replicaCount,
     target,
     // The first holder bootstraps the log and becomes its leader.
-    holders: target.toSorted((a, b) => leads(a) - leads(b)),
+    holders: target.toSorted((a, b) => isAbsent(a) - isAbsent(b) || leads(a) - leads(b)),
     retention,
     ...(owner !== undefined && { owner }),
     ...unstamped,

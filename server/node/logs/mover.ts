@@ -73,7 +73,7 @@ export class Mover {
     if (term === null) return false;
     const record = findRecord((await this.#parts.catalogue.tryCurrent()) ?? [], this.#key);
     if (!this.#isDue(record) || replica.leadingTerm !== term) return false;
-    const change = this.#nextChange(record.target);
+    const change = this.#nextChange(record.target, this.#absentOf(record));
     // A new log is empty, and starts even if a minority of its nodes is full.
     const obstacle = record.state === 'creating' ? undefined : this.#obstacleTo(change);
     if (change.type === 'add' && obstacle === undefined) this.#group.expect(change);
@@ -103,14 +103,25 @@ export class Mover {
     return capacity.quota.checkVoters(change.voters);
   }
 
-  #nextChange(target: readonly NodeId[]): MemberChange {
+  /** The nodes that a creation does not wait for: a minority that is down, if no other nodes could replace them. */
+  #absentOf({ state, target }: LogRecord): NodeId[] {
+    if (state !== 'creating') return [];
+    const reachable = this.#parts
+      .reports()
+      .nodes.flatMap((node) => (node.reachable ? node.id : []));
+    const absent = target.filter((id) => !reachable.includes(id));
+    return reachable.length < target.length && absent.length < target.length / 2 ? absent : [];
+  }
+
+  #nextChange(target: readonly NodeId[], absent: readonly NodeId[]): MemberChange {
     const { members, voters, previousVoters, version } = this.#group.control.replica.membership;
     if (version < logsVersion) return { type: 'finalize', version: logsVersion };
     const ids = members.map(({ id }) => id);
     const abandoned = ids.find((id) => ![...target, ...voters, ...previousVoters].includes(id));
     if (abandoned !== undefined) return { type: 'remove', id: abandoned };
     const id = target.find((each) => !ids.includes(each));
-    if (id !== undefined) return { type: 'add', id, address: this.#parts.addresses.get(id) ?? '' };
-    return { type: 'voters', voters: target };
+    if (id === undefined) return { type: 'voters', voters: target, absent };
+    const address = this.#parts.addresses.get(id) ?? '';
+    return { type: 'add', id, address, isAbsent: absent.includes(id) };
   }
 }

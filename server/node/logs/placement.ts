@@ -34,10 +34,14 @@ export class Placement {
       .toSorted((a, b) => this.#loadOf(a) - this.#loadOf(b));
   }
 
+  /** If too few nodes are reachable, a minority of the replicas goes to nodes that are down. */
   choose(count: number): NodeId[] {
     const { candidates } = this;
-    if (candidates.length >= count)
-      return new Zones(this.#nodes).spread([], candidates, count).toSorted();
+    const zones = new Zones(this.#nodes);
+    if (candidates.length >= count) return zones.spread([], candidates, count).toSorted();
+    const absent = this.#absentCandidates(count);
+    if (candidates.length > count / 2 && candidates.length + absent.length >= count)
+      return zones.spread(candidates, absent, count).toSorted();
     const problems = this.#nodes.flatMap((node) => this.#problemOf(node) ?? []);
     const transient = problems.filter(({ code }) => code === 'UNAVAILABLE').length;
     const reasons = problems.map(({ message }) => `; ${message}`).join('');
@@ -64,6 +68,15 @@ export class Placement {
       if (problem !== undefined) throw problem;
     }
     return wanted.toSorted();
+  }
+
+  /** A node that is down does not report its services, so it cannot take a log that has an owner. */
+  #absentCandidates(count: number): NodeId[] {
+    const down = this.#nodes.filter(({ reachable }) => !reachable).map(({ id }) => id);
+    if (this.#owner !== undefined || this.#nodes.length - down.length >= count) return [];
+    return down
+      .filter((id) => this.#loadOf(id) < replicasPerNodeMax)
+      .toSorted((a, b) => this.#loadOf(a) - this.#loadOf(b));
   }
 
   #loadOf(id: NodeId): number {
