@@ -11,6 +11,7 @@ import {
   nameBytesMax,
   tokenBytesMax,
 } from '../proto/limits.js';
+import { ownedCopy } from '../proto/owned-bytes.js';
 
 /** Strings are sent as UTF-8. */
 export type Bytes = Uint8Array | string;
@@ -39,7 +40,7 @@ export function checkLimit(name: string, limit: number): number {
 
 export function checkToken(token: Bytes): Buffer {
   const bytes = toBytes(token);
-  if (bytes.length <= tokenBytesMax) return Buffer.from(bytes);
+  if (bytes.length <= tokenBytesMax) return ownedCopy(bytes);
   throw new LogLogError(
     'INVALID_ARGUMENT',
     `fencing token must have at most ${tokenBytesMax} bytes, got ${bytes.length}`,

@@ -3,6 +3,7 @@
  * value is JSON (u8), the key and the value.
  */
 import { LogLogError } from '../proto/errors.js';
+import { ownedCopy } from '../proto/owned-bytes.js';
 import type { StoredValue } from './state-disk.js';
 
 const headBytes = 9;
@@ -34,7 +35,7 @@ export async function* decodeRecords(
       const isText = rest.readUInt8(8) === 1;
       yield [
         key,
-        isText ? rest.toString('utf8', valueAt, end) : Buffer.from(rest.subarray(valueAt, end)),
+        isText ? rest.toString('utf8', valueAt, end) : ownedCopy(rest.subarray(valueAt, end)),
       ];
       rest = rest.subarray(end);
     }

@@ -2,6 +2,7 @@
 import { types } from 'node:util';
 import { shown } from '../common/option-types.js';
 import { LogLogError } from '../proto/errors.js';
+import { ownedCopy } from '../proto/owned-bytes.js';
 import type { StoredValue } from './state-disk.js';
 
 /** A value of JSON, or bytes. Changing one does not change the store. */
@@ -26,7 +27,7 @@ export function checkedKey(key: unknown): string {
 
 /** JSON as text, bytes as they are. */
 export function storedOf(key: string, value: Value): StoredValue {
-  if (types.isUint8Array(value)) return Buffer.from(value);
+  if (types.isUint8Array(value)) return ownedCopy(value);
   const text = JSON.stringify(value) as string | undefined;
   if (text !== undefined) return text;
   throw new LogLogError('INVALID_ARGUMENT', `value of ${shown(key)} is neither JSON nor bytes`);

@@ -9,6 +9,7 @@ import type { ServerHttp2Stream } from 'node:http2';
 import type { ErrorCode } from '../../proto/errors.js';
 import { LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
+import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { ConnectionMemory, Lease } from './memory-budget.js';
 
 /** The largest batch or page, with the message around it. */
@@ -43,7 +44,8 @@ export class MessageReader {
   readonly #arrived: Lease;
   /** The rest of a chunk, if reading stopped within it. */
   #unread = nothing;
-  readonly #prefix = Buffer.allocUnsafe(prefixBytes); // pooled, unlike `alloc`
+  /** Not pooled, because a call can last for hours (owned-bytes.ts). */
+  readonly #prefix = Buffer.alloc(prefixBytes);
   #prefixFilled = 0;
   #message: Buffer | undefined;
   #messageFilled = 0;
@@ -72,7 +74,7 @@ export class MessageReader {
       if (!this.#isClosed) {
         this.#unread = chunk;
         this.#read();
-        if (this.#unread.length > 0) this.#unread = Buffer.from(this.#unread); // as in #watchArrivals
+        if (this.#unread.length > 0) this.#unread = ownedCopy(this.#unread); // as in #watchArrivals
       }
       this.#countArrived();
     });
@@ -125,7 +127,7 @@ export class MessageReader {
     const push = stream.push.bind(stream);
     stream.push = (chunk: Buffer | null, encoding?: BufferEncoding) => {
       if (chunk === null || this.#isFlowing || this.#isClosed) return push(chunk, encoding);
-      const hasRoom = push(Buffer.from(chunk), encoding);
+      const hasRoom = push(ownedCopy(chunk), encoding);
       this.#countArrived();
       if (this.#memory.isOverdrawn) this.#failOverdrawn();
       return hasRoom;
@@ -152,7 +154,7 @@ export class MessageReader {
   #read(): void {
     while (this.#isFlowing) {
       if (this.#message === undefined) {
-        this.#prefixFilled += this.#take(this.#prefix, this.#prefixFilled);
+        this.#takePrefix();
         if (this.#prefixFilled < prefixBytes) return;
         this.#begin();
       } else {
@@ -163,9 +165,18 @@ export class MessageReader {
     }
   }
 
+  /** `copy` would move the prefix out of the JavaScript heap, at the cost of an allocation per call. */
+  #takePrefix(): void {
+    const count = Math.min(prefixBytes - this.#prefixFilled, this.#unread.length);
+    for (let i = 0; i < count; i += 1) this.#prefix[this.#prefixFilled + i] = this.#unread[i] ?? 0;
+    this.#prefixFilled += count;
+    this.#unread = this.#unread.subarray(count);
+  }
+
   #take(target: Buffer, at: number): number {
     const copied = this.#unread.copy(target, at);
-    this.#unread = this.#unread.subarray(copied);
+    // Even an empty view would keep the chunk in memory until the next one arrives.
+    this.#unread = copied === this.#unread.length ? nothing : this.#unread.subarray(copied);
     return copied;
   }
 
@@ -183,7 +194,8 @@ export class MessageReader {
     const cost = messageOverheadBytes + this.#copies * bytes;
     if (bytes <= smallBytesMax) {
       this.#lease.resize(cost);
-      this.#message = Buffer.allocUnsafe(bytes);
+      const hasArrived = this.#unread.length >= bytes;
+      this.#message = hasArrived ? Buffer.allocUnsafe(bytes) : Buffer.allocUnsafeSlow(bytes);
       if (this.#memory.isOverdrawn) this.#failOverdrawn();
       return;
     }

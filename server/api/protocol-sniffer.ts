@@ -28,6 +28,8 @@ export function sniffProtocol(socket: Socket, onHttp2: (socket: Socket) => void)
     if (protocol === 'http2') {
       socket.pause();
       socket.unshift(seen);
+      // The listeners above keep this scope for as long as the connection lasts.
+      seen = Buffer.alloc(0);
       onHttp2(socket);
     } else if (protocol === 'http1') {
       explainHttp1(socket);

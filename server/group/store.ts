@@ -8,6 +8,7 @@ import type { Batch, BatchHeader } from '../../proto/batch.js';
 import { batchEnd, genesisChain, nextChain } from '../../proto/batch.js';
 import type { Clock } from '../../common/clock.js';
 import { asLogLogError, assert, LogLogError } from '../../proto/errors.js';
+import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { BaseFile } from '../log/base.js';
 import { beginInstall, finishInstall, loadBase } from '../log/base.js';
 import { dropCheckpointsAfter, loadCheckpoint, saveCheckpoint } from '../log/checkpoint.js';
@@ -362,5 +363,5 @@ async function fits(write: () => Promise<void>): Promise<boolean> {
 }
 
 function meaningOf(header: BatchHeader, body: Buffer): Uncommitted {
-  return { header, body: needsBody(header) ? Buffer.from(body) : nothing };
+  return { header, body: needsBody(header) ? ownedCopy(body) : nothing };
 }

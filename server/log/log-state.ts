@@ -8,6 +8,7 @@ import { batchEnd, noProducer } from '../../proto/batch.js';
 import { checkEntries } from '../../proto/entries.js';
 import { assert } from '../../proto/errors.js';
 import { entryLengthBytes, tokenBytesMax } from '../../proto/limits.js';
+import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { MembershipAt, TermStart } from '../raft/types.js';
 import { AppendKeys } from './append-keys.js';
 import type { ArchiveState } from './archive-state.js';
@@ -238,7 +239,7 @@ export class LogState {
       lastTerm: count('lastTerm'),
       lastTimeMs: count('lastTimeMs'),
       dataEnd: count('dataEnd'),
-      token: fields['token'] === null ? null : Buffer.from(text('token'), 'hex'),
+      token: fields['token'] === null ? null : ownedCopy(Buffer.from(text('token'), 'hex')),
       terms: asList(fields['terms'], "the log's terms").map(termStartFromJson),
       memberships: asList(fields['memberships'], "the log's memberships").map(membershipAtFromJson),
       trim: fields['trim'] === null ? null : trimFromJson(fields['trim']),
@@ -269,5 +270,5 @@ function tokenIn(body: Buffer): Buffer | null {
   const entries = checkEntries(body);
   assert(entries.ok && entries.count === 1, 'a fence batch has one entry');
   assert(body.length <= entryLengthBytes + tokenBytesMax, 'a fencing token is short');
-  return body.length === entryLengthBytes ? null : Buffer.from(body.subarray(entryLengthBytes));
+  return body.length === entryLengthBytes ? null : ownedCopy(body.subarray(entryLengthBytes));
 }

@@ -19,6 +19,7 @@ import { join } from 'node:path';
 import type { BatchHeader } from '../../proto/batch.js';
 import { batchEnd } from '../../proto/batch.js';
 import { assert } from '../../proto/errors.js';
+import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { Disk, DiskFile } from '../disk/disk.js';
 import { blockBytes } from '../disk/disk.js';
 import type { DiskSpace } from '../disk/disk-space.js';
@@ -286,7 +287,7 @@ async function readBlockStart(
     const bytes = await readSegment(file, baseOffset, from, endOffset - offset);
     const { next } = wholeBatches(bytes, baseOffset, offset, endOffset - offset);
     if (next !== endOffset) throw corrupt(baseOffset, next, 'the batch is truncated');
-    return Buffer.from(bytes.subarray(-count));
+    return ownedCopy(bytes.subarray(-count));
   } finally {
     await file.close();
   }

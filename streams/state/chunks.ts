@@ -120,7 +120,7 @@ function joinLastChunk(store: RawKeyValues, id: number, bytes: Buffer): boolean 
 
 function newChunk(bytes: Buffer, endsAppend: boolean): Buffer {
   const headBytes = endsAppend ? 8 : 4;
-  const chunk = Buffer.allocUnsafe(headBytes + bytes.length);
+  const chunk = Buffer.allocUnsafeSlow(headBytes + bytes.length);
   chunk.writeUInt32LE(endsAppend ? 1 : 0, 0);
   if (endsAppend) chunk.writeUInt32LE(bytes.length, 4);
   chunk.set(bytes, headBytes);

@@ -1,6 +1,7 @@
 /** A dead letter is a parked cursor with a copy of one append, so its stream can continue, and be trimmed or deleted. */
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { rawOf } from '../../machine/key-value-store.js';
+import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { Cursor } from './group-cursors.js';
 import { addToTally, keyOf, replaceCursor, tallyOf } from './group-cursors.js';
 import type { Group } from './groups.js';
@@ -36,7 +37,7 @@ export function addLetter(
   const letter = { contentType, end: parked.position + bytes.length };
   const cursor: Cursor = { ...parked, mark: undefined, singleUntil: undefined, letter };
   replaceCursor(store, group, undefined, cursor);
-  rawOf(store).adopt(dataKey(group, cursor), Buffer.concat([marker, bytes]));
+  rawOf(store).adopt(dataKey(group, cursor), ownedCopy(Buffer.concat([marker, bytes])));
   addToTally(store, group, { letters: 1, letterBytes: bytes.length });
   return true;
 }

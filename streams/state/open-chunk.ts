@@ -36,7 +36,7 @@ export class OpenChunk implements DecodedValue {
     const bytes = this.#bytes + append.length;
     let buffer = this.#buffer;
     if (bytes > buffer.length) {
-      buffer = Buffer.allocUnsafe(Math.min(2 * bytes, capacityMax));
+      buffer = Buffer.allocUnsafeSlow(Math.min(2 * bytes, capacityMax));
       this.#buffer.copy(buffer, 0, 0, this.#bytes);
     }
     buffer.set(append, this.#bytes);
@@ -45,7 +45,7 @@ export class OpenChunk implements DecodedValue {
   }
 
   encode(): Buffer {
-    const chunk = Buffer.allocUnsafe(this.length);
+    const chunk = Buffer.allocUnsafeSlow(this.length);
     chunk.writeUInt32LE(this.#count, 0);
     for (let i = 0; i < this.#count; i += 1) chunk.writeUInt32LE(this.#ends[i] ?? 0, 4 * (1 + i));
     this.#buffer.copy(chunk, 4 * (1 + this.#count), 0, this.#bytes);

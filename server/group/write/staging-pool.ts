@@ -11,6 +11,7 @@ import { isSameBody, sumsOf } from '../../../proto/batch.js';
 import type { Clock } from '../../../common/clock.js';
 import { assert, LogLogError } from '../../../proto/errors.js';
 import { headerBytes } from '../../../proto/limits.js';
+import { ownedCopy } from '../../../proto/owned-bytes.js';
 import type { StagedBody, StagedCounters } from '../../../proto/service.js';
 import type { LogSettings } from '../../settings/log-settings.js';
 import { stagedOverheadBytes } from '../../settings/options.js';
@@ -373,10 +374,7 @@ export function keyOf(batch: { producer: ProducerId; epoch: number; sequence: nu
 
 /** A body is often a view of the message that it came in, and would keep all of it in memory. */
 function unpinned(body: Buffer): Buffer {
-  if (body.buffer.byteLength <= 2 * body.length) return body;
-  const copy = Buffer.allocUnsafeSlow(body.length);
-  body.copy(copy);
-  return copy;
+  return body.buffer.byteLength <= 2 * body.length ? body : ownedCopy(body);
 }
 
 function heldEnd({ offset, upload }: Candidate): number {
