@@ -1,6 +1,9 @@
-/** `loglog streams list`, `append`, `tail` and `delete`. */
+/** `loglog streams list`, `show`, `append`, `tail` and `delete`. */
 import { Command, Option } from 'commander';
+import { formatDuration } from '../common/parse/duration.js';
+import { parseAge, parseBytes } from '../common/parse/setting-values.js';
 import { printable } from '../common/printable.js';
+import { formatSize } from '../common/wording.js';
 import type { Client, StreamChunk, StreamInfo } from '../index.js';
 import { LogLogError, Streams } from '../index.js';
 import type { ClusterOptions, JsonOption } from './command-options.js';
@@ -15,12 +18,15 @@ import {
 import type { YesOption } from './confirmation.js';
 import { confirmDeletion, yesOption } from './confirmation.js';
 import { entriesOf } from './frames.js';
-import { Output, printLines } from './output.js';
+import { formatTable, Output, printLines, warn } from './output.js';
 
 export type StreamsCommandOptions = ClusterOptions & JsonOption;
 
 interface AppendOptions extends StreamsCommandOptions {
   readonly create?: string;
+  readonly maxBytes?: number;
+  /** In seconds. */
+  readonly maxAge?: number;
   readonly expect?: string;
   readonly close?: true;
 }
@@ -67,11 +73,50 @@ export function listSubcommand(): Command {
     );
 }
 
+export function showSubcommand(): Command {
+  return streamsSubcommand('show', 'loglog streams show notes')
+    .summary('show the size, offsets and limits of a stream')
+    .description('Print the settings of a stream, its size and its first and next offsets.')
+    .argument('<path>', 'the stream')
+    .action((path: string, options: StreamsCommandOptions) =>
+      withStreams(options, async (streams) => {
+        const stream = await existing(streams, path, "see 'loglog streams list'");
+        await printLines(
+          ...(options.json ? [printable(JSON.stringify(stream))] : streamLines(stream)),
+        );
+      }),
+    );
+}
+
+function streamLines(stream: StreamInfo): string[] {
+  const { maxBytes, maxAgeSeconds, ttlSeconds, error } = stream;
+  const duration = (seconds: number | undefined): string | undefined =>
+    seconds === undefined ? undefined : formatDuration(seconds * 1000);
+  const facts = {
+    stream: stream.path,
+    'content type': stream.contentType,
+    status: !stream.closed ? 'open' : error === undefined ? 'closed' : `closed (${error})`,
+    size: formatSize(stream.bytes),
+    'first offset': stream.firstOffset,
+    'next offset': stream.nextOffset,
+    'size limit': maxBytes === undefined ? 'none' : formatSize(maxBytes),
+    'age limit': duration(maxAgeSeconds) ?? 'none',
+    TTL: duration(ttlSeconds),
+    expires: stream.expiresAt?.toISOString(),
+    'forked from': stream.source,
+  };
+  const rows = Object.entries(facts).flatMap(([name, value]) =>
+    value === undefined ? [] : [[name, printable(value)]],
+  );
+  return formatTable(rows, 2);
+}
+
 export function appendSubcommand(): Command {
   return streamsSubcommand(
     'append',
     'loglog streams append notes --create text/plain hello',
     'loglog streams append orders < orders.jsonl',
+    'loglog streams append recent --create text/plain --max-bytes 1MiB --max-age 1d hello',
   )
     .summary('append to a stream and print its tail offset')
     .description(
@@ -80,11 +125,26 @@ export function appendSubcommand(): Command {
     .argument('<path>', 'the stream')
     .argument('[lines...]', 'lines to append (default: read standard input)')
     .option('--create <content-type>', 'create the stream if it does not exist')
+    .option(
+      '--max-bytes <size>',
+      'with --create: drop the oldest appends beyond this size',
+      parseBytes,
+    )
+    .option('--max-age <duration>', 'with --create: drop appends at this age', parseMaxAge)
     .option('--expect <offset>', 'append only if the stream ends at this offset')
     .option('--close', 'close the stream afterwards')
     .action((path: string, lines: string[], options: AppendOptions) =>
       withStreams(options, (streams) => append(streams, path, lines, options)),
     );
+}
+
+function parseMaxAge(text: string): number {
+  const seconds = parseAge(text) / 1000;
+  if (Number.isInteger(seconds)) return seconds;
+  throw new LogLogError(
+    'INVALID_ARGUMENT',
+    `invalid age '${text}': use a whole number of seconds, such as 90s or 30d`,
+  );
 }
 
 export function tailSubcommand(): Command {
@@ -157,9 +217,16 @@ async function append(
   lines: readonly string[],
   options: AppendOptions,
 ): Promise<void> {
-  const { create: contentType, expect, close = false } = options;
-  if (contentType !== undefined && (await streams.inspect(path)) === undefined)
-    await streams.create(path, { contentType });
+  const { create: contentType, maxBytes, maxAge: maxAgeSeconds, expect, close = false } = options;
+  const hasLimits = (maxBytes ?? maxAgeSeconds) !== undefined;
+  if (hasLimits && contentType === undefined)
+    throw new LogLogError(
+      'INVALID_ARGUMENT',
+      '--max-bytes and --max-age require --create, because limits are set when a stream is created',
+    );
+  // An existing stream must have the limits that were asked for.
+  if (contentType !== undefined && (hasLimits || (await streams.inspect(path)) === undefined))
+    await streams.create(path, { contentType, maxBytes, maxAgeSeconds });
   const stream = await existing(
     streams,
     path,
@@ -202,7 +269,7 @@ async function tail(streams: Streams, path: string, options: TailOptions): Promi
   const stream = await existing(streams, path, "see 'loglog streams list'");
   const consumer =
     options.consumer === undefined ? undefined : streams.consumer(path, options.consumer);
-  const saved = await consumer?.position();
+  const saved = usablePosition(stream, await consumer?.position(), options);
   const from = saved ?? (given === 'start' ? '-1' : given === 'end' ? stream.nextOffset : given);
   // Otherwise the next run would skip to a later end.
   if (saved === undefined) await consumer?.save(from);
@@ -220,6 +287,21 @@ async function tail(streams: Streams, path: string, options: TailOptions): Promi
     if (output.closed) break;
     await consumer?.save(chunk.nextOffset);
   }
+}
+
+/** A consumer whose data is gone continues only where `--from` says. */
+function usablePosition(
+  { path, firstOffset }: StreamInfo,
+  saved: string | undefined,
+  { consumer, from }: TailOptions,
+): string | undefined {
+  if (saved === undefined || saved >= firstOffset) return saved;
+  if (from === undefined) {
+    const message = `consumer ${consumer} has missed data that stream ${path} no longer has; add --from start to continue at the oldest data`;
+    throw new LogLogError('OFFSET_TRIMMED', message);
+  }
+  warn(`consumer ${consumer} has missed data that the stream no longer has; continuing at --from`);
+  return undefined;
 }
 
 function jsonLine(stream: StreamInfo, { data, nextOffset }: StreamChunk): string {

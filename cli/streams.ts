@@ -9,6 +9,7 @@ import {
   appendSubcommand,
   deleteSubcommand,
   listSubcommand,
+  showSubcommand,
   streamsSubcommand,
   tailSubcommand,
   withStreams,
@@ -19,6 +20,7 @@ export function streamsCommand(): Command {
     .summary('read, write and administer streams')
     .description('Read, write and administer the named streams of a cluster.')
     .addCommand(listSubcommand())
+    .addCommand(showSubcommand())
     .addCommand(appendSubcommand())
     .addCommand(tailSubcommand())
     .addCommand(deleteSubcommand())

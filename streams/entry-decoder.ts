@@ -110,9 +110,18 @@ function streamAction(command: StreamCommand, bytes: Buffer): Action {
 function streamDetails(command: StreamCommand, bytes: Buffer): object {
   switch (command.op) {
     case 'create': {
-      const { contentType, source, ttlSeconds, expiresMs, isClosed } = command;
+      const { contentType, source, ttlSeconds, expiresMs, maxBytes, maxAgeSeconds, isClosed } =
+        command;
       const expiresAt = expiresMs === undefined ? undefined : new Date(expiresMs).toISOString();
-      return { contentType, source, ttlSeconds, expiresAt, close: isClosed || undefined };
+      return {
+        contentType,
+        source,
+        ttlSeconds,
+        expiresAt,
+        maxBytes,
+        maxAgeSeconds,
+        close: isClosed || undefined,
+      };
     }
     case 'append': {
       const { producer, ifMatch: expect, trimBefore, closes, error } = command;

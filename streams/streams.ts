@@ -192,6 +192,7 @@ export class Streams {
    *
    * ```js
    * await streams.create('chats/42', { contentType: 'text/plain', ttlSeconds: 3600 });
+   * await streams.create('metrics', { maxBytes: 2 ** 20, maxAgeSeconds: 86_400 });
    * ```
    */
   create(path: string, options: StreamCreateOptions = {}): Promise<StreamCreated> {

@@ -271,6 +271,8 @@ export interface StreamDetails extends StreamRow {
   readonly bytes: number;
   readonly ttlSeconds?: number | undefined;
   readonly expiresMs?: number | undefined;
+  readonly maxBytes?: number | undefined;
+  readonly maxAgeSeconds?: number | undefined;
   readonly source?: string | undefined;
   /** Set if the stream was closed because its leased writer failed. */
   readonly error?: string | undefined;

@@ -40,6 +40,12 @@ export function StreamInspector({ parameters }: Pick<Address, 'parameters'>): VN
               <span class="mono">{stream.nextOffset}</span>
             </Fact>
             <Fact name="Expires">{expiryText(stream)}</Fact>
+            {stream.maxBytes !== undefined && (
+              <Fact name="Size limit">{formatSize(stream.maxBytes)}</Fact>
+            )}
+            {stream.maxAgeSeconds !== undefined && (
+              <Fact name="Age limit">{duration(stream.maxAgeSeconds * 1000)}</Fact>
+            )}
             {stream.shard !== undefined && (
               <Fact name="Shard">
                 <a href={linkTo('log', { name: stream.shard })}>{stream.shard}</a>

@@ -7,6 +7,8 @@ import { LogLogError } from '../../proto/errors.js';
 import type { ConsumerInfo, ListedStream } from '../service/lookup-operations.js';
 import {
   appendBytesMax,
+  isLimit,
+  limitsMax,
   nameBytesMax,
   textBytesMax,
   ttlSecondsMax,
@@ -22,7 +24,15 @@ export interface StreamLifetime {
   readonly expiresAt?: Date | undefined;
 }
 
-export interface StreamCreateOptions extends StreamLifetime {
+/** Beyond these, the oldest appends are dropped. They cannot be changed, and forks inherit them. */
+export interface StreamLimits {
+  /** The stream keeps its newest appends that fit into this size. A larger append is rejected. */
+  readonly maxBytes?: number | undefined;
+  /** Appends are dropped at this age, or up to a sixteenth of it later. */
+  readonly maxAgeSeconds?: number | undefined;
+}
+
+export interface StreamCreateOptions extends StreamLifetime, StreamLimits {
   /** `application/octet-stream` by default. `application/json` preserves message boundaries. */
   readonly contentType?: string | undefined;
   /** The stream is closed with an error unless a pipe with `leaseMs` starts within this time. */
@@ -102,7 +112,7 @@ export interface StreamState<State = unknown> extends StreamPosition {
   readonly version: number;
 }
 
-export interface StreamInfo extends ListedStream, StreamLifetime {
+export interface StreamInfo extends ListedStream, StreamLifetime, StreamLimits {
   /** The first offset that has not been trimmed. */
   readonly firstOffset: string;
   /** The size from there to the tail. */
@@ -157,6 +167,11 @@ const lifetimeTypes: OptionTypes<StreamLifetime> = {
   },
 };
 
+const limitType = (name: keyof StreamLimits) => ({
+  what: `an integer from 1 to ${limitsMax[name]}`,
+  accepts: (value: unknown): boolean => isLimit(name, value),
+});
+
 export const createTypes: OptionTypes<StreamCreateOptions> = {
   // It becomes a response header.
   contentType: {
@@ -165,6 +180,8 @@ export const createTypes: OptionTypes<StreamCreateOptions> = {
       typeof value === 'string' && value.length <= textBytesMax && /^[\w.+-]+\/[ -~]+$/.test(value),
   },
   leaseMs: leaseType,
+  maxBytes: limitType('maxBytes'),
+  maxAgeSeconds: limitType('maxAgeSeconds'),
   ...lifetimeTypes,
 };
 

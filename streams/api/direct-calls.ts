@@ -29,7 +29,7 @@ import {
   isRaw,
 } from './call-arguments.js';
 import { callError, unlessMissing } from './call-errors.js';
-import { checkUpgraded } from './upgrade.js';
+import { checkSupportsLimits, checkUpgraded } from './upgrade.js';
 
 const noBytes: Buffer = Buffer.alloc(0);
 
@@ -73,9 +73,10 @@ export function fork(
 async function submitCreate(
   service: StreamService,
   path: string,
-  { contentType, ttlSeconds, expiresAt, at, leaseMs }: StreamCreateOptions & StreamForkOptions,
+  options: StreamCreateOptions & StreamForkOptions,
   source?: string,
 ): Promise<StreamCreated> {
+  const { contentType, ttlSeconds, expiresAt, at, leaseMs, maxBytes, maxAgeSeconds } = options;
   if (ttlSeconds !== undefined && expiresAt !== undefined)
     throw invalid('use ttlSeconds or expiresAt, not both');
   await service.checkNotReserved(path);
@@ -87,10 +88,13 @@ async function submitCreate(
     isClosed: false,
     ttlSeconds,
     expiresMs: expiresAt?.getTime(),
+    maxBytes,
+    maxAgeSeconds,
     leaseMs,
     source,
     anchor: at === 'now' ? undefined : at,
   };
+  await checkSupportsLimits(service, command);
   const reply = accepted(await service.perform('create', { path, command, bytes: noBytes }));
   return { created: reply.code === 'CREATED', nextOffset: tailOffset(reply) };
 }
@@ -155,7 +159,7 @@ export function inspect(service: StreamService, name: string): Promise<StreamInf
     const { stream, firstOffset, nextOffset, consumers } = await service.perform('inspect', {
       path,
     });
-    const { contentType, ttlSeconds, expiresMs, source, error } = stream;
+    const { contentType, ttlSeconds, expiresMs, maxBytes, maxAgeSeconds, source, error } = stream;
     return {
       path,
       contentType,
@@ -165,6 +169,8 @@ export function inspect(service: StreamService, name: string): Promise<StreamInf
       closed: stream.isClosed,
       ...(ttlSeconds !== undefined && { ttlSeconds }),
       ...(expiresMs !== undefined && { expiresAt: new Date(expiresMs) }),
+      ...(maxBytes !== undefined && { maxBytes }),
+      ...(maxAgeSeconds !== undefined && { maxAgeSeconds }),
       ...(source !== undefined && { source: source.path }),
       ...(error !== undefined && { error }),
       consumers,

@@ -5,6 +5,7 @@ import { checkOptions } from '../../common/option-types.js';
 import { withOutcome } from '../../proto/errors.js';
 import { asArray, jsonDepthMax, messagesIn, withoutByteOrderMark } from '../state/json-messages.js';
 import { accepted, isAccepted, Rejected, tailOffset } from '../state/rejected.js';
+import { characterBytesMax, incompleteBytes } from '../service/live-page.js';
 import type { Place } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { AppendCommand } from '../state/stream-command.js';
@@ -18,6 +19,9 @@ import { checkUpgraded } from './upgrade.js';
 
 /** The source is paused while this much is waiting. */
 const batchBytesMax = 256 * 2 ** 10;
+
+/** A size limit drops whole appends, so each is a small part of it. */
+const batchesPerLimit = 16;
 
 const renewalsPerLease = 3;
 
@@ -73,6 +77,8 @@ class Pipe {
   readonly #path: string;
   readonly #streamId: number;
   readonly #contentType: string;
+  readonly #maxBytes: number;
+  readonly #batchBytesMax: number;
   /** Makes retries exact. A conditional pipe has none, and expects the end of its previous append. */
   readonly #producer: string | undefined;
   readonly #leaseMs: number | undefined;
@@ -99,6 +105,8 @@ class Pipe {
     this.#path = path;
     this.#streamId = start.stream.id;
     this.#contentType = start.stream.contentType;
+    this.#maxBytes = start.stream.maxBytes ?? Infinity;
+    this.#batchBytesMax = Math.min(batchBytesMax, Math.ceil(this.#maxBytes / batchesPerLimit));
     this.#producer =
       expect === undefined ? `pipe-${service.random.bytes(12).toString('hex')}` : undefined;
     this.#nextOffset = expect ?? start.offset;
@@ -141,18 +149,34 @@ class Pipe {
   async #read(source: OpenSource): Promise<void> {
     try {
       for (let step = await source.next(); !step.done; step = await source.next()) {
-        const bytes = this.#encode(step.value);
-        if (this.#batchBytes + bytes.length > batchBytesMax) await this.#sending;
-        if (this.#hasFailed) return;
-        if (bytes.length === 0) continue;
-        this.#batch.push(bytes);
-        this.#batchBytes += bytes.length;
-        this.#sending ??= this.#send();
+        for (const bytes of this.#piecesOf(this.#encode(step.value))) {
+          if (this.#batchBytes + bytes.length > this.#batchBytesMax) await this.#sending;
+          if (this.#hasFailed) return;
+          if (bytes.length === 0) continue;
+          this.#batch.push(bytes);
+          this.#batchBytes += bytes.length;
+          this.#sending ??= this.#send();
+        }
       }
       checkWellFormed(this.#halfCharacter);
     } finally {
       await this.#sending;
     }
+  }
+
+  /** The chunks of a file or socket can exceed the stream's size limit. JSON that does is rejected. */
+  #piecesOf(bytes: Buffer): Buffer[] {
+    if (bytes.length <= this.#maxBytes || isJson(this.#contentType)) return [bytes];
+    const length = Math.min(this.#maxBytes, Math.max(this.#batchBytesMax, characterBytesMax));
+    const pieces: Buffer[] = [];
+    for (let rest = bytes; rest.length > 0;) {
+      const piece = rest.subarray(0, length);
+      const end =
+        piece.length - incompleteBytes({ contentType: this.#contentType }, piece) || piece.length;
+      pieces.push(rest.subarray(0, end));
+      rest = rest.subarray(end);
+    }
+    return pieces;
   }
 
   #encode(item: StreamContent): Buffer {

@@ -6,7 +6,9 @@ import { holdMs } from '../service/gateway.js';
 import type { StreamService } from '../service/stream-service.js';
 import { hostsOf } from '../shards/forwarder.js';
 import { RelayClient } from '../shards/relay-client.js';
+import type { CreateCommand } from '../state/stream-command.js';
 import { groupsVersion, limitsVersion } from '../state/stream-command.js';
+import { hasLimits } from '../state/stream-record.js';
 
 /** The highest version of the streams that a release supports, or 1 for any below `groupsVersion`. */
 function versionOf(release: string): number {
@@ -57,6 +59,15 @@ export async function checkUpgraded(
   if ((await currentVersion(service, path)) >= required) return;
   const message = `${feature} requires upgraded streams; after upgrading every node and application, run 'loglog streams upgrade' or call streams.upgrade()`;
   throw new LogLogError('PROTOCOL_VERSION', message);
+}
+
+/** Before version 4, `apply` would create the stream and ignore its limits. */
+export async function checkSupportsLimits(
+  service: StreamService,
+  command: CreateCommand,
+): Promise<void> {
+  if (hasLimits(command))
+    await checkUpgraded(service, 'a size or age limit', command.path, limitsVersion);
 }
 
 /** 1 for a gateway that is too old to report it. */

@@ -16,8 +16,8 @@ export function cacheHeaders(
   if (permission !== 'public') {
     return { 'cache-control': 'private, no-cache', vary: 'Accept-Encoding, Authorization, Cookie' };
   }
-  // A cached response would neither renew the TTL nor expire with the stream.
-  const expires = (stream.ttlSeconds ?? stream.expiresMs) !== undefined;
+  // A cached response would neither renew the TTL nor expire with the stream or its data.
+  const expires = (stream.ttlSeconds ?? stream.expiresMs ?? stream.maxAgeSeconds) !== undefined;
   const freshness = isReusable && !expires ? 'max-age=60, stale-while-revalidate=300' : 'no-cache';
   return { 'cache-control': `public, ${freshness}`, vary: 'Accept-Encoding' };
 }

@@ -19,6 +19,8 @@ const exposedHeaders = [
   'Stream-Error',
   'Stream-TTL',
   'Stream-Expires-At',
+  'Stream-Max-Bytes',
+  'Stream-Max-Age',
   'Stream-SSE-Data-Encoding',
   'Producer-Epoch',
   'Producer-Seq',

@@ -3,8 +3,14 @@ import type { IncomingMessage } from 'node:http';
 import { parseIsoTime, parseRfc3339 } from '../../common/parse/time.js';
 import { Rejected } from '../state/rejected.js';
 import type { AppendCommand, CreateCommand } from '../state/stream-command.js';
-import type { ProducerRequest } from '../state/stream-record.js';
-import { nameBytesMax, textBytesMax, ttlSecondsMax } from '../state/stream-limits.js';
+import type { Limits, ProducerRequest } from '../state/stream-record.js';
+import {
+  isLimit,
+  limitsMax,
+  nameBytesMax,
+  textBytesMax,
+  ttlSecondsMax,
+} from '../state/stream-limits.js';
 
 /** The path of a URL below the base: `chat/1` of `/v1/stream/chat/1`. Undefined if it is elsewhere. */
 export function pathBelow(base: string, pathname: string): string | undefined {
@@ -42,6 +48,8 @@ export function createCommand(request: IncomingMessage, base: string, path: stri
     contentType: header(request, 'content-type'),
     isClosed: closes(request),
     ...lifetime(request),
+    maxBytes: limitIn(request, 'Stream-Max-Bytes', 'maxBytes'),
+    maxAgeSeconds: limitIn(request, 'Stream-Max-Age', 'maxAgeSeconds'),
     source: from === undefined ? undefined : sourcePath(base, from),
     anchor,
     skip: skip === undefined ? undefined : Number(skip),
@@ -131,6 +139,17 @@ function lifetime(request: IncomingMessage): Pick<CreateCommand, 'ttlSeconds' | 
   throw new Rejected(
     'INVALID_ARGUMENT',
     `Stream-Expires-At must be a valid RFC 3339 timestamp with a time zone, such as ${example}, got '${expires}'`,
+  );
+}
+
+function limitIn(request: IncomingMessage, name: string, field: keyof Limits): number | undefined {
+  const text = header(request, name.toLowerCase());
+  if (text === undefined) return undefined;
+  if (isWhole(text) && isLimit(field, Number(text))) return Number(text);
+  const unit = field === 'maxBytes' ? 'bytes' : 'seconds';
+  throw new Rejected(
+    'INVALID_ARGUMENT',
+    `${name} must be an integer number of ${unit} from 1 to ${limitsMax[field]}, got '${text}'`,
   );
 }
 

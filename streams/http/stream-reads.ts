@@ -68,7 +68,7 @@ function readData(given: ReadRequest): Promise<Answer | undefined> {
 
 export async function head(given: ReadRequest): Promise<Answer> {
   const tail = await locate(given, 'now', false);
-  const { contentType, ttlSeconds, expiresMs } = tail.stream;
+  const { contentType, ttlSeconds, expiresMs, maxBytes, maxAgeSeconds } = tail.stream;
   return {
     status: 200,
     headers: {
@@ -77,6 +77,8 @@ export async function head(given: ReadRequest): Promise<Answer> {
       ...(expiresMs !== undefined
         ? { 'stream-expires-at': new Date(expiresMs).toISOString() }
         : ttlSeconds !== undefined && { 'stream-ttl': String(ttlSeconds) }),
+      ...(maxBytes !== undefined && { 'stream-max-bytes': String(maxBytes) }),
+      ...(maxAgeSeconds !== undefined && { 'stream-max-age': String(maxAgeSeconds) }),
     },
   };
 }
@@ -137,7 +139,7 @@ async function longPoll(given: ReadRequest, offset: string): Promise<Answer | un
           headers: { 'content-type': stream.contentType, ...rangeHeaders(page, isUpToDate) },
         }
       : dataAnswer(given, offset, page, {
-          from: start.position,
+          from: page.position - bytes.length,
           body: pageBody(stream, bytes),
           isUpToDate,
           isReusable: true,

@@ -46,7 +46,7 @@ export class Followers {
     if (this.#shutdowns.size >= watchersMax) throw tooManyReaders();
     const release = this.renewals.hold(path, start.stream);
     const [previous = ''] = start.offset.split('_');
-    let { stream, position } = start;
+    let { stream, position, isAtStart } = start;
     let leave: (() => void) | undefined;
     const stop = (): void => {
       leave?.();
@@ -63,11 +63,11 @@ export class Followers {
         const { id, tail, isClosed } = stream;
         // A linearizable read cannot use an operation that began before it.
         const kind = mode === 'last' ? (this.#lastUnshared += 1) : mode;
-        const key = `${kind} ${id} ${tail} ${isClosed} ${position} ${previous} ${bytesMax} ${perAppend} ${path}`;
+        const key = `${kind} ${id} ${tail} ${isClosed} ${position} ${previous} ${bytesMax} ${perAppend} ${isAtStart} ${path}`;
         const waiter: Waiter = deferred();
         leave = this.#join(
           key,
-          { path, id, tail, from: position, previous, bytesMax, mode, perAppend },
+          { path, id, tail, from: position, previous, bytesMax, mode, perAppend, isAtStart },
           waiter,
         );
         page = await waiter.promise;
@@ -75,6 +75,7 @@ export class Followers {
       }
       if (this.#isClosed) throw shuttingDown();
       if (page !== undefined) ({ stream, position } = page);
+      isAtStart = undefined;
       return page;
     };
     return { next, interrupt: () => leave?.(), stop };

@@ -19,6 +19,7 @@ import { issuedOffset } from '../state/stream-page.js';
 import { expectedSequence } from '../state/stream-producers.js';
 import type { StreamRecord } from '../state/stream-record.js';
 import {
+  ageDeadlineMs,
   deadlineMs,
   isOffsetOf,
   offsetToken,
@@ -28,6 +29,7 @@ import {
 import type { ColdReads } from '../tiering/cold-reads.js';
 import type { Packer } from '../tiering/packer.js';
 import { AppendBatcher } from './append-batcher.js';
+import type { Sweeper } from './sweeper.js';
 import type { Watchers } from './watchers.js';
 import type { WorkTurns } from './work-turns.js';
 
@@ -54,6 +56,7 @@ export interface GatewayParts {
   readonly turns: WorkTurns;
   readonly cold: ColdReads;
   readonly packer: Packer;
+  readonly sweeper: Sweeper;
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly logger: Logger | undefined;
@@ -120,6 +123,7 @@ export class Gateway {
   async close(): Promise<void> {
     this.parts.watchers.close();
     this.parts.packer.close();
+    this.parts.sweeper.close();
     await this.parts.machine.close();
   }
 
@@ -185,7 +189,11 @@ export class Gateway {
   async current(path: string, isRead: boolean): Promise<StreamRecord> {
     await this.barrier();
     const stream = existingStream(this.store, path);
-    if (!this.needsTouch(stream, isRead)) return stream;
+    if (!this.needsTouch(stream, isRead)) {
+      // A read-only gateway serves aged appends until another drops them.
+      if (this.parts.sweeper.nowMs >= ageDeadlineMs(stream)) await this.parts.sweeper.touch(path);
+      return stream;
+    }
     return accepted(await this.submit({ op: 'touch', path, isRead })).stream ?? stream;
   }
 

@@ -151,12 +151,18 @@ export async function groupLag(gateway: Gateway, request: GroupIdentity): Promis
   const group = existingGroup(store, request);
   const nowMs = Math.max(turns.logMs, clock.wallMs());
   const lag = { pending: 0, leased: 0, parked: 0, retrying: 0, pendingBytes: 0, oldestWaitMs: 0 };
+  // The tally has trimmed data only after the next claim. It is read first, so that none is counted twice.
+  let { missedBytes } = tallyOf(store, group);
   let count = 0;
   for (const [, cursor] of store.entries<Cursor>({ prefix: cursorPrefix(group) })) {
     if (cursor.letter === undefined) {
       const { start, tail } = streamOf(store, cursor);
       const isLeased = cursor.fence !== undefined && cursor.dueMs > nowMs;
       lag.pendingBytes += tail - Math.max(cursor.position, start);
+      // A worker may have the data that it has leased, and a parked append may still be discarded.
+      const next =
+        cursor.queue === 'parked' ? (cursor.failure?.end ?? cursor.position) : cursor.position;
+      if (!isLeased) missedBytes += Math.max(0, start - next);
       lag[cursor.queue === 'parked' ? 'parked' : isLeased ? 'leased' : 'pending'] += 1;
       if (cursor.queue !== 'parked') {
         if (cursor.attempts > (isLeased ? 1 : 0)) lag.retrying += 1;
@@ -168,7 +174,7 @@ export async function groupLag(gateway: Gateway, request: GroupIdentity): Promis
     // The cursors of a deleted group outlive their streams.
     existingGroup(store, request);
   }
-  const { missedBytes, letters } = tallyOf(store, group);
+  const { letters } = tallyOf(store, group);
   return { ...lag, deadLetters: letters, missedBytes, scanning: group.scanFrom !== undefined };
 }
 

@@ -9,12 +9,15 @@ import { readPage } from '../state/stream-page.js';
 import type { StreamRecord } from '../state/stream-record.js';
 import { mediaType } from '../state/stream-record.js';
 
+/** The length of the longest UTF-8 sequence. */
+export const characterBytesMax = 4;
+
 export interface LivePage extends Page {
   /** True if at most an incomplete character follows the page. */
   readonly isUpToDate: boolean;
 }
 
-export function isText({ contentType }: StreamRecord): boolean {
+export function isText({ contentType }: Pick<StreamRecord, 'contentType'>): boolean {
   return mediaType(contentType).startsWith('text/');
 }
 
@@ -41,7 +44,7 @@ export function readLivePage(
 }
 
 /** The length of the incomplete UTF-8 sequence at the end of `bytes`; 0 unless the stream is UTF-8 text. */
-export function incompleteBytes(stream: StreamRecord, bytes: Buffer): number {
+export function incompleteBytes(stream: Pick<StreamRecord, 'contentType'>, bytes: Buffer): number {
   if (!isText(stream) || /charset=(?!"?utf-?8)/i.test(stream.contentType)) return 0;
   for (let length = 1; length <= Math.min(3, bytes.length); length += 1) {
     const byte = bytes[bytes.length - length] ?? 0;

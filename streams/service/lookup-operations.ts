@@ -6,7 +6,7 @@ import { checkUnrouted, isNewRoute, routesIn } from '../state/routes.js';
 import type { Checkpoint, Route } from '../state/stream-command.js';
 import { issuedOffset } from '../state/stream-page.js';
 import type { StreamRecord } from '../state/stream-record.js';
-import { streamAt, streamKey } from '../state/stream-record.js';
+import { deadlineMs, streamAt, streamKey } from '../state/stream-record.js';
 import type { AtPath, Gateway } from './gateway.js';
 import { storedPath, storedPrefixes } from './stored-names.js';
 
@@ -166,8 +166,9 @@ export async function list(
       ...gateway.store.entries<StreamRecord>({ prefix, from, limit: limit - found.length }),
     );
   }
+  const { nowMs } = gateway.parts.sweeper;
   const streams = found
-    .filter(([, { isGone }]) => !isGone)
+    .filter(([, stream]) => !stream.isGone && deadlineMs(stream) > nowMs)
     .map(([key, stream]) => ({
       path: key.slice(streamKey('').length),
       contentType: stream.contentType,

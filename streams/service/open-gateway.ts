@@ -4,6 +4,7 @@ import type { MachineOptions, OpeningLimits } from '../../machine/machine-option
 import type { MachineLog } from '../../machine/machine.js';
 import { Machine } from '../../machine/machine.js';
 import { Gateway } from './gateway.js';
+import { Sweeper } from './sweeper.js';
 import { Watchers } from './watchers.js';
 import { WorkTurns } from './work-turns.js';
 import type { Applied } from '../state/apply.js';
@@ -32,6 +33,7 @@ export async function openGateway(
   const watchers = new Watchers(clock);
   const turns = new WorkTurns(clock);
   let packer: Packer | undefined = undefined;
+  let sweeper: Sweeper | undefined = undefined;
   const machine = await Machine.open<Applied>(shared, {
     ...options,
     name: machineName,
@@ -41,11 +43,13 @@ export async function openGateway(
       turns.applied(command.time.getTime(), applied);
       watchers.notify(applied.changed);
       packer?.applied(applied);
+      sweeper?.applied(command.time.getTime(), applied);
       return applied;
     },
   });
   const cold = new ColdReads(machine, client, settings.cacheBytes);
   packer = new Packer({ machine, client, cold, hotBytes: settings.hotBytes, logger });
+  sweeper = new Sweeper({ machine, turns, clock, random, logger });
   return new Gateway({
     logger: settings.logger,
     client,
@@ -54,6 +58,7 @@ export async function openGateway(
     turns,
     cold,
     packer,
+    sweeper,
     clock,
     random,
   });

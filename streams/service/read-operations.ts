@@ -2,14 +2,18 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { StreamData } from '../state/chunks.js';
 import { Rejected } from '../state/rejected.js';
-import { issuedOffset, positionOf, readBytes, readPage } from '../state/stream-page.js';
+import { issuedOffset, positionOf, readBytes, readPage, trimmed } from '../state/stream-page.js';
 import type { StreamRecord } from '../state/stream-record.js';
-import { deadlineMs, isOffsetOf, offsetToken, streamAt } from '../state/stream-record.js';
+import {
+  ageDeadlineMs,
+  deadlineMs,
+  hasLimits,
+  isOffsetOf,
+  offsetToken,
+  streamAt,
+} from '../state/stream-record.js';
 import type { AtPath, Gateway } from './gateway.js';
-import { incompleteBytes, isText, readLivePage } from './live-page.js';
-
-/** The length of the longest UTF-8 sequence. */
-const characterBytesMax = 4;
+import { characterBytesMax, incompleteBytes, isText, readLivePage } from './live-page.js';
 
 /** How long one `page` waits for data. */
 const waitMs = 15_000;
@@ -31,6 +35,8 @@ export interface Place {
   readonly stream: StreamRecord;
   readonly position: number;
   readonly offset: string;
+  /** The reader asked for the start of a stream with limits, which may move before its first page. */
+  readonly isAtStart?: boolean | undefined;
 }
 
 export interface AtOffset extends AtPath {
@@ -53,7 +59,8 @@ export async function locate(
   await gateway.current(path, isRead);
   return gateway.read(path, (data, stream) => {
     const position = startOf(data, stream, offset);
-    return { stream, position, offset: issuedOffset(data, stream, position, offset) };
+    const isAtStart = (offset === '-1' && hasLimits(stream)) || undefined;
+    return { stream, position, offset: issuedOffset(data, stream, position, offset), isAtStart };
   });
 }
 
@@ -96,7 +103,7 @@ export function slice(
   }));
 }
 
-export interface PageRequest extends Continued {
+export interface PageRequest extends Continued, Pick<Place, 'isAtStart'> {
   /** The stream id of the reader's first offset; see `issuedOffset`. */
   readonly previous: string;
   readonly bytesMax: number;
@@ -126,14 +133,17 @@ export async function page(
   const { clock, watchers, machine } = gateway.parts;
   if (mode === 'last') await gateway.current(path, false);
   const beganMs = clock.monotonicMs();
-  for (;;) {
+  const read = request.perAppend === true ? appendsIn : pageIn;
+  for (let next = request; ;) {
     const { applied } = machine;
-    const found = await continueRead(gateway, request, (data, stream) =>
-      (request.perAppend === true ? appendsIn : pageIn)(data, stream, request),
+    const found = await continueRead(gateway, next, (data, stream) =>
+      read(data, stream, next.from < stream.start ? { ...next, from: stream.start } : next),
     );
     const { stream } = found;
     if (mode !== 'wait' || found.bytes.length > 0 || stream.isClosed || signal?.aborted)
       return found;
+    // A reader that waits must learn of what is dropped meanwhile.
+    next = { ...request, from: found.position, isAtStart: false };
     const endMs =
       beganMs + (signal === undefined || deadlineMs(stream) < Infinity ? shortWaitMs : waitMs);
     const nowMs = clock.monotonicMs();
@@ -200,15 +210,17 @@ function appendsIn(
 
 async function continueRead<Result>(
   gateway: Gateway,
-  { path, id, tail, from }: Continued,
+  { path, id, tail, from, isAtStart }: Continued & Pick<Place, 'isAtStart'>,
   attempt: (data: StreamData, stream: StreamRecord) => Result,
 ): Promise<Result> {
   const known = streamAt(gateway.store, path);
   // This replica may be behind the one that the read started on.
   if (known?.id !== id || known.tail < tail) await gateway.barrier();
   return gateway.read(path, (data, stream) => {
-    if (stream.id === id && stream.start <= from && stream.tail >= tail)
+    if (stream.id === id && (stream.start <= from || isAtStart === true) && stream.tail >= tail)
       return attempt(data, stream);
+    if (stream.id === id && stream.start > from && hasLimits(stream))
+      throw trimmed(stream, offsetToken(stream, from));
     throw new Rejected(
       'OFFSET_TRIMMED',
       'the stream was deleted or trimmed during the read; read again from -1',
@@ -230,6 +242,7 @@ function rangeEnd(data: StreamData, stream: StreamRecord, limit: number): number
 function mayBeSettled(gateway: Gateway, { path, offset, bytesMax }: CatchUpRequest): boolean {
   const stream = streamAt(gateway.store, path);
   if (stream === undefined || stream.isGone || gateway.needsTouch(stream, true)) return false;
+  if (gateway.parts.sweeper.nowMs >= ageDeadlineMs(stream)) return false;
   // Other tokens mean something else when the stream has been created again.
   return (
     isOffsetOf(stream, offset) && offset < offsetToken(stream, Math.max(0, stream.tail - bytesMax))

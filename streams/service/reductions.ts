@@ -8,7 +8,7 @@ import { ValueCache } from '../../machine/value-cache.js';
 import { LogLogError } from '../../proto/errors.js';
 import { asArray } from '../state/json-messages.js';
 import { accepted, hasCode, Rejected } from '../state/rejected.js';
-import { isJson, padded } from '../state/stream-record.js';
+import { hasLimits, isJson, padded } from '../state/stream-record.js';
 import type { ReducerInput } from './lookup-operations.js';
 import type { Perform } from './operations.js';
 import type { Reducer, SavedState } from './reducer.js';
@@ -89,6 +89,8 @@ export class Reductions {
       const { stream, saved, nextOffset } = input;
       if (!isJson(stream.contentType))
         throw failed(path, `reducers require application/json, but it is ${stream.contentType}`);
+      if (hasLimits(stream))
+        throw failed(path, 'its size or age limit drops the input; use a stream without limits');
       if (prefix !== undefined && reducer) {
         const { state } = await this.#reduce({ ...input, path, prefix, reducer }, stream.tail);
         return { state, nextOffset, version: reducer.version };
@@ -106,6 +108,7 @@ export class Reductions {
     if (prefix === undefined) return;
     await this.#withInput(path, async (input) => {
       const { stream, saved } = input;
+      if (hasLimits(stream)) return;
       // A stream that was trimmed before it had a reducer has no state to lose.
       if (!isJson(stream.contentType) || (stream.start > 0 && saved === undefined)) return;
       const position = await this.#trimPosition(path, offset);

@@ -12,12 +12,12 @@ import { applyWork } from './leases.js';
 import { applyPack, isTiered, tieringKey } from './packing.js';
 import type { Reply } from './rejected.js';
 import { isAccepted, Rejected } from './rejected.js';
-import { sweep } from './removal.js';
 import { applyRoute } from './routes.js';
 import type { Step } from './stream-changes.js';
 import { existingStream, replyTo } from './stream-changes.js';
 import type { BatchCommand, ExtendedCommand } from './stream-command.js';
-import { decodeCommand, extendedVersion, groupsVersion } from './stream-command.js';
+import { decodeCommand, extendedVersion, groupsVersion, limitsVersion } from './stream-command.js';
+import { sweepAfter, sweepBefore, sweepCommand } from './sweep.js';
 
 export interface Applied {
   readonly reply: Reply;
@@ -29,6 +29,8 @@ export interface Applied {
   readonly addedBytes: number;
   /** For a pack, the gateway that wrote it. */
   readonly packer?: number;
+  /** Set for the command of a sweeper. */
+  readonly isSweep?: true;
   readonly work?: WorkResult;
   /** For `work`: who has claimed, and whether it asked for more than it received. */
   readonly turn?: {
@@ -55,13 +57,21 @@ export function applyCommand({
 }: Command & { readonly version?: number }): Applied {
   const { command, bytes } = decodeCommand(entry);
   const timeMs = time.getTime();
-  const begin = (): Step => ({
-    store,
-    timeMs,
-    id: offset + 1,
-    bytes,
-    changed: sweep(store, timeMs),
-  });
+  const isSweep = command.op === 'touch' && command.path === sweepCommand.path;
+  const withSweep = (work: (step: Step) => Applied): Applied => {
+    const step: Step = {
+      store,
+      isLimitsVersion: version >= limitsVersion,
+      timeMs,
+      id: offset + 1,
+      bytes,
+      changed: [],
+    };
+    sweepBefore(step, isSweep);
+    const applied = work(step);
+    sweepAfter(step, applied.addedBytes);
+    return applied;
+  };
   switch (command.op) {
     case 'pack': {
       // Before tiering is enabled, no cursor protects the pack from trimming.
@@ -74,23 +84,28 @@ export function applyCommand({
     case 'route':
     case 'tier':
       if (version < extendedVersion) return notUpgraded;
-      return { reply: applyExtended(store, command), changed: [], addedBytes: 0 };
+      return { reply: applyExtended(store, command, version), changed: [], addedBytes: 0 };
     case 'batch':
-      return version < groupsVersion ? notUpgraded : applyBatch(begin(), command);
+      return version < groupsVersion ? notUpgraded : withSweep((step) => applyBatch(step, command));
     case 'group':
     case 'work':
       return version < groupsVersion
         ? notUpgraded
-        : applyToGroup(begin(), command, tokenAt(timeMs, offset));
-    default: {
-      const step = begin();
-      const reply = replyTo(step, command);
-      return { reply, changed: step.changed, addedBytes: isAccepted(reply) ? bytes.length : 0 };
-    }
+        : withSweep((step) => applyToGroup(step, command, tokenAt(timeMs, offset)));
+    default:
+      return withSweep((step) => {
+        const reply = replyTo(step, command);
+        const applied = {
+          reply,
+          changed: step.changed,
+          addedBytes: isAccepted(reply) ? bytes.length : 0,
+        };
+        return isSweep ? { ...applied, isSweep } : applied;
+      });
   }
 }
 
-function applyExtended(store: KeyValues, command: ExtendedCommand): Reply {
+function applyExtended(store: KeyValues, command: ExtendedCommand, version: number): Reply {
   try {
     if ('id' in command && existingStream(store, command.path).id !== command.id) {
       throw new Rejected(
@@ -100,7 +115,7 @@ function applyExtended(store: KeyValues, command: ExtendedCommand): Reply {
     }
     if (command.op === 'consumer') applyConsumer(store, command);
     else if (command.op === 'checkpoint') applyCheckpoint(store, command.id, command.checkpoint);
-    else if (command.op === 'bind') applyBinding(store, command);
+    else if (command.op === 'bind') applyBinding(store, command, version);
     else if (command.op === 'route') applyRoute(store, command.route);
     else store.set(tieringKey, true);
     return done;
@@ -111,12 +126,12 @@ function applyExtended(store: KeyValues, command: ExtendedCommand): Reply {
 }
 
 function applyBatch(
-  { store, timeMs, id, bytes: payload, changed }: Step,
+  { store, isLimitsVersion, timeMs, id, bytes: payload, changed }: Step,
   batch: BatchCommand,
 ): Applied {
   let addedBytes = 0;
   const replies = appendsIn(batch, payload).map(({ command, bytes }) => {
-    const reply = replyTo({ store, timeMs, id, bytes, changed }, command);
+    const reply = replyTo({ store, isLimitsVersion, timeMs, id, bytes, changed }, command);
     if (isAccepted(reply)) addedBytes += bytes.length;
     return reply;
   });

@@ -6,6 +6,7 @@ import type { KeyValues } from '../../machine/key-value-store.js';
 import { groupsIn, trimsUnder } from './groups.js';
 import { Rejected } from './rejected.js';
 import type { BindCommand, Checkpoint } from './stream-command.js';
+import { limitsVersion } from './stream-command.js';
 import { dataPrefix } from './stream-record.js';
 
 const bindingsMax = 256;
@@ -40,7 +41,11 @@ export function boundPrefixes(store: KeyValues): string[] {
   return store.get<string[]>(bindingsKey) ?? [];
 }
 
-export function applyBinding(store: KeyValues, { prefix, isBound }: BindCommand): void {
+export function applyBinding(
+  store: KeyValues,
+  { prefix, isBound }: BindCommand,
+  version: number,
+): void {
   const others = boundPrefixes(store).filter((each) => each !== prefix);
   if (isBound && others.length >= bindingsMax) {
     throw new Rejected(
@@ -56,5 +61,7 @@ export function applyBinding(store: KeyValues, { prefix, isBound }: BindCommand)
       `consumer group ${name} trims the input of the reducer for '${prefix}'; use another prefix, or run 'loglog groups delete ${name}'`,
     );
   }
-  store.set(bindingsKey, isBound ? [...others, prefix] : others);
+  const prefixes = isBound ? [...others, prefix] : others;
+  if (prefixes.length === 0 && version >= limitsVersion) store.delete(bindingsKey);
+  else store.set(bindingsKey, prefixes);
 }

@@ -9,6 +9,7 @@
  */
 import type { KeyValues, RawKeyValues } from '../../machine/key-value-store.js';
 import { rawOf } from '../../machine/key-value-store.js';
+import { assert } from '../../proto/errors.js';
 import type { Extent } from './extents.js';
 import { ColdData, extentIn } from './extents.js';
 import { OpenChunk } from './open-chunk.js';
@@ -43,7 +44,7 @@ export const chunkKey = (id: number, position: number): string =>
 /** Adds one append at `tail`, the end of the stream. */
 export function appendBytes(store: KeyValues, id: number, tail: number, bytes: Buffer): void {
   const end = tail + bytes.length;
-  if (joinLastChunk(rawOf(store), id, bytes)) return;
+  if (joinLastChunk(rawOf(store), id, tail, bytes)) return;
   for (let start = tail; start < end; start += chunkBytesMax) {
     const piece = bytes.subarray(start - tail, start - tail + chunkBytesMax);
     rawOf(store).adopt(chunkKey(id, start), newChunk(piece, start + piece.length === end));
@@ -76,9 +77,25 @@ function unpacked(store: StreamData, key: string, value: Buffer): Buffer {
   return chunk;
 }
 
-export function firstChunkStart(store: KeyValues, id: number): number | undefined {
-  const key = rawOf(store).firstKey(chunkPrefix(id));
-  return key === undefined ? undefined : startIn(key);
+/** The start of the first chunk or extent that has bytes at or after the position. */
+export function chunkStartFrom(store: KeyValues, id: number, position: number): number | undefined {
+  const prefix = chunkPrefix(id);
+  const before = rawOf(store).keyBefore(chunkKey(id, position + 1));
+  if (before?.startsWith(prefix) && chunkEnd(store, before) > position) return startIn(before);
+  for (const [key] of store.entries({ prefix, from: chunkKey(id, position), limit: 1 }))
+    return startIn(key);
+  return undefined;
+}
+
+/** The position after the chunk or extent with this key. */
+export function chunkEnd(store: KeyValues, key: string): number {
+  const value = rawOf(store).cached(key);
+  assert(value instanceof OpenChunk || Buffer.isBuffer(value), 'the key is that of a chunk');
+  return startIn(key) + lengthOf(value);
+}
+
+function lengthOf(chunk: OpenChunk | Buffer): number {
+  return chunk instanceof OpenChunk ? chunk.streamBytes : streamBytesIn(chunk);
 }
 
 /** The start of the last chunk or extent that begins before the position. */
@@ -98,7 +115,7 @@ export function chunkStartBefore(
 }
 
 /** False if the stream has no chunk, or the append does not fit into the last one. */
-function joinLastChunk(store: RawKeyValues, id: number, bytes: Buffer): boolean {
+function joinLastChunk(store: RawKeyValues, id: number, tail: number, bytes: Buffer): boolean {
   if (bytes.length > joinedBytesMax) return false;
   const prefix = chunkPrefix(id);
   // A colon sorts after all digits.
@@ -111,6 +128,8 @@ function joinLastChunk(store: RawKeyValues, id: number, bytes: Buffer): boolean 
       : undefined;
   if (last === undefined) return false;
   if (last.length - 4 + bytes.length > joinedBytesMax) return false;
+  // The chunks after one that a fork needs may have been removed.
+  if (startIn(key) + lengthOf(last) !== tail) return false;
   const open = (last instanceof OpenChunk ? last : OpenChunk.of(last)).with(bytes, joinedBytesMax);
   // A chunk that cannot take another such append is kept in its smaller, encoded form.
   const isFull = open.length - 4 + bytes.length > joinedBytesMax;

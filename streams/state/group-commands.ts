@@ -14,6 +14,7 @@ import {
 } from './groups.js';
 import { acknowledge } from './progress.js';
 import { Rejected } from './rejected.js';
+import type { Removal } from './removal.js';
 import { removeAllData } from './removal.js';
 import type { StreamRecord } from './stream-record.js';
 import { streamKey } from './stream-record.js';
@@ -51,8 +52,7 @@ export type GroupChange = CreateGroup | GroupInstalled | DeleteGroup | ResolveFa
 
 export type GroupCommand = GroupChange & { readonly op: 'group' };
 
-export interface GroupStep {
-  readonly store: KeyValues;
+export interface GroupStep extends Removal {
   readonly timeMs: number;
   readonly id: number;
   /** Of this command; see `tokenAt`. */

@@ -48,7 +48,7 @@ export interface Tally {
   readonly letterBytes: number;
 }
 
-export const cursorPrefix = (group: Group): string => `${dataPrefix(group.id)}c/`;
+export const cursorPrefix = (group: Pick<Group, 'id'>): string => `${dataPrefix(group.id)}c/`;
 export const queuePrefix = (group: Group, queue: Queue): string =>
   `${dataPrefix(group.id)}${queue}/`;
 const tallyKey = (group: Group): string => `${dataPrefix(group.id)}t`;

@@ -11,6 +11,7 @@ import { addToTally, cursorAt, headOf, replaceCursor } from './group-cursors.js'
 import type { Group, GroupIdentity } from './groups.js';
 import { existingGroup } from './groups.js';
 import { acknowledge, streamOf } from './progress.js';
+import { hasLimits } from './stream-record.js';
 
 /** Of one command. */
 export const claimsMax = 1024;
@@ -66,6 +67,12 @@ export interface WorkResult {
   /** Indexes of the settlements that had no effect, because their lease has ended. */
   readonly lost: readonly number[];
   readonly due: DueWork;
+  /** What the claims have skipped in streams with limits, if anything. */
+  readonly droppedBytes?: number;
+}
+
+interface ClaimStep extends GroupStep {
+  droppedBytes: number;
 }
 
 export function applyWork(step: GroupStep, command: WorkCommand, payload: Buffer): WorkResult {
@@ -91,10 +98,13 @@ export function applyWork(step: GroupStep, command: WorkCommand, payload: Buffer
   }
   const claims: Claim[] = [];
   const limit = Math.min(command.claims, claimsMax);
+  const claiming = { ...step, droppedBytes: 0 };
   if (command.takesSuspect)
-    claims.push(...claim(step, group, command, 'suspect', Math.min(1, limit)));
-  claims.push(...claim(step, group, command, 'ready', limit - claims.length));
-  return { fence, claims, lost, due: dueWork(store, group, timeMs) };
+    claims.push(...claim(claiming, group, command, 'suspect', Math.min(1, limit)));
+  claims.push(...claim(claiming, group, command, 'ready', limit - claims.length));
+  const { droppedBytes } = claiming;
+  const result = { fence, claims, lost, due: dueWork(store, group, timeMs) };
+  return droppedBytes === 0 ? result : { ...result, droppedBytes };
 }
 
 export function dueWork(store: KeyValues, group: Group, timeMs: number): DueWork {
@@ -158,7 +168,7 @@ function settle(
 }
 
 function claim(
-  step: GroupStep,
+  step: ClaimStep,
   group: Group,
   command: WorkCommand,
   queue: Queue,
@@ -188,15 +198,18 @@ function claim(
 
 /** Where the next lease of a stream begins. Undefined if nothing is left. */
 function resumed(
-  { store, timeMs }: GroupStep,
+  step: ClaimStep,
   group: Group,
   { attemptsMax }: WorkCommand,
   cursor: Cursor,
 ): Cursor | undefined {
-  const { start, tail } = streamOf(store, cursor);
+  const { store, timeMs } = step;
+  const stream = streamOf(store, cursor);
+  const { start, tail } = stream;
   const position = Math.max(cursor.position, start);
   const missedBytes = position - cursor.position;
   if (missedBytes > 0) addToTally(store, group, { missedBytes });
+  if (hasLimits(stream)) step.droppedBytes += missedBytes;
   if (position >= tail) return undefined;
   const next: Cursor = {
     ...cursor,

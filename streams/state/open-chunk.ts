@@ -27,6 +27,10 @@ export class OpenChunk implements DecodedValue {
     this.#bytes = bytes;
   }
 
+  get streamBytes(): number {
+    return this.#bytes;
+  }
+
   get length(): number {
     return 4 * (1 + this.#count) + this.#bytes;
   }

@@ -5,7 +5,7 @@
 import { crc32 } from 'node:zlib';
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { rawOf } from '../../machine/key-value-store.js';
-import { chunkKey, chunkStartBefore, streamBytesIn } from './chunks.js';
+import { chunkKey, chunkStartFrom, streamBytesIn } from './chunks.js';
 import { addExtent, removeData } from './extents.js';
 import type { PackCommand, PackItem } from './stream-command.js';
 import type { StreamRecord } from './stream-record.js';
@@ -20,6 +20,11 @@ export function isTiered(store: KeyValues): boolean {
 /** Before this position, the stream's data is packed, belongs to its source, or is being removed. */
 export function hotStart({ packed, source, forks, start }: StreamRecord): number {
   return Math.max(packed ?? source?.cut ?? 0, forks === 0 ? start : 0);
+}
+
+/** Where packing continues. Beyond `hotStart`, a stream with forks lacks what it has trimmed and they do not need. */
+export function firstHotChunk(store: KeyValues, stream: StreamRecord): number | undefined {
+  return chunkStartFrom(store, stream.id, hotStart(stream));
 }
 
 export function checksumOf(values: readonly Buffer[]): number {
@@ -56,7 +61,7 @@ export function applyPack(
 
 /** If an earlier item was ignored, its chunks must not end up below `packed`, where no packer looks. */
 function leavesHotData(store: KeyValues, stream: StreamRecord, from: number): boolean {
-  return from > hotStart(stream) && chunkStartBefore(store, stream.id, from) !== undefined;
+  return from > hotStart(stream) && (firstHotChunk(store, stream) ?? from) < from;
 }
 
 /** Undefined if the values have changed since the item was built. */

@@ -5,12 +5,12 @@ import type { Cursor } from './group-cursors.js';
 import { cursorAt, replaceCursor } from './group-cursors.js';
 import type { Group } from './groups.js';
 import { groupsCovering, hasScanned } from './groups.js';
+import type { Removal } from './removal.js';
 import { removeShortBeginning } from './removal.js';
 import type { StreamRecord } from './stream-record.js';
 import { activeStreamAt, padded, writeActiveStream } from './stream-record.js';
 
-interface Step {
-  readonly store: KeyValues;
+interface Step extends Removal {
   readonly changed: string[];
 }
 
@@ -34,7 +34,8 @@ export function acknowledge(step: Step, group: Group, before: Cursor, after: Cur
   if (position > before.position) trimAcknowledged(step, before.path, stream);
 }
 
-function trimAcknowledged({ store, changed }: Step, path: string, stream: StreamRecord): void {
+export function trimAcknowledged(step: Step, path: string, stream: StreamRecord): void {
+  const { store, changed } = step;
   const groups = groupsCovering(store, path);
   if (!groups.some(({ trim }) => trim) || !groups.every((group) => hasScanned(group, path))) return;
   const positions = groups.map(
@@ -44,6 +45,6 @@ function trimAcknowledged({ store, changed }: Step, path: string, stream: Stream
   if (start <= stream.start) return;
   const trimmed = { ...stream, start };
   writeActiveStream(store, path, trimmed);
-  removeShortBeginning(store, trimmed);
+  removeShortBeginning(step, trimmed);
   changed.push(path);
 }

@@ -1,32 +1,40 @@
-/**
- * How streams end: deleted, expired or trimmed. Their data goes bit by bit, some with every command, because a command
- * that removes a long stream at once would keep all others waiting.
- */
+/** How streams end: deleted, expired or trimmed. This releases their keys under `old/`, and sweep.ts removes them. */
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { rawOf } from '../../machine/key-value-store.js';
-import { chunkKey, chunkPrefix, chunkStartBefore } from './chunks.js';
+import { chunkKey, chunkPrefix } from './chunks.js';
 import { removeData } from './extents.js';
 import { noteRemoval } from './group-cursors.js';
+import { withinLimits } from './retention.js';
+import type { Range } from './shared-ranges.js';
+import { neededFrom, sharedKey } from './shared-ranges.js';
 import type { StreamRecord } from './stream-record.js';
-import { dataPrefix, deadlineMs, padded, streamAt, streamKey } from './stream-record.js';
-
-/** Keys that one command removes: more than the longest append makes. */
-const removedMax = 512;
+import { ageDeadlineMs, deadlineMs, padded, streamAt, streamKey } from './stream-record.js';
 
 /** More than a lease of a consumer group usually covers. */
 const shortChunksMax = 64;
 
-/** Streams whose time one command checks. */
-const checkedMax = 16;
+export const oldPrefix = 'old/';
+export const duePrefix = 'due/';
 
-const oldPrefix = 'old/';
-const duePrefix = 'due/';
+const dueKey = (timeMs: number, id: number): string =>
+  `${duePrefix}${padded(timeMs)}/${padded(id)}`;
+
+export interface Removal {
+  readonly store: KeyValues;
+  /** False below machine version 4, where replicas of earlier releases must arrive at the same state. */
+  readonly isLimitsVersion: boolean;
+}
 
 /** Removes the stream, or hides it while it has forks. Then the last of them takes it along. */
-export function removeStream(store: KeyValues, path: string, stream: StreamRecord): void {
+export function removeStream(step: Removal, path: string, stream: StreamRecord): void {
+  const { store, isLimitsVersion } = step;
   noteRemoval(store, path, stream);
+  // A stream from before version 4 has no `dueMs`. If it was used since, its key stays until that is due.
+  if (isLimitsVersion) store.delete(dueKey(stream.dueMs ?? deadlineMs(stream), stream.id));
   if (stream.forks > 0) {
-    store.set(streamKey(path), { ...stream, isGone: true } satisfies StreamRecord);
+    const gone = { ...stream, isGone: true, start: isLimitsVersion ? stream.tail : stream.start };
+    store.set(streamKey(path), gone satisfies StreamRecord);
+    removeBeginning(step, gone);
     return;
   }
   store.delete(streamKey(path));
@@ -35,9 +43,9 @@ export function removeStream(store: KeyValues, path: string, stream: StreamRecor
   if (stream.source === undefined || source === undefined) return;
   const rest: StreamRecord = { ...source, forks: source.forks - 1 };
   store.set(streamKey(stream.source.path), rest);
-  if (rest.forks > 0) return;
-  if (rest.isGone) removeStream(store, stream.source.path, rest);
-  else removeBeginning(store, rest);
+  store.delete(sharedKey(source.id, stream.id));
+  if (rest.isGone && rest.forks === 0) removeStream(step, stream.source.path, rest);
+  else removeBeginning(step, rest);
 }
 
 /** Every key under `data/ID/`. */
@@ -45,18 +53,31 @@ export function removeAllData(store: KeyValues, id: number): void {
   store.set(oldPrefix + padded(id), null);
 }
 
-/** What was trimmed. Forks may need it. */
-export function removeBeginning(store: KeyValues, { id, start, forks }: StreamRecord): void {
-  if (forks === 0 && start > 0) store.set(oldPrefix + padded(id), start);
+/** What was trimmed and no fork needs, also in the sources of the stream. */
+export function removeBeginning(step: Removal, stream: StreamRecord): void {
+  const { store, isLimitsVersion } = step;
+  const { id, start, forks } = stream;
+  if (start === 0 || (forks > 0 && !isLimitsVersion)) return;
+  const from = neededFrom(store, stream);
+  if (from === undefined) return;
+  store.set(oldPrefix + padded(id), start);
+  const source = stream.source && streamAt(store, stream.source.path);
+  if (source === undefined) return;
+  const key = sharedKey(source.id, id);
+  const shared = store.get<Range>(key);
+  if (shared === undefined || shared[0] >= Math.min(from, shared[1])) return;
+  store.set(key, [from, shared[1]] satisfies Range);
+  removeBeginning(step, source);
 }
 
 /**
- * Like `removeBeginning`, for a command that can trim many streams, where the sweep handles one per command. A trim of
- * a few chunks is completed at once.
+ * Like `removeBeginning`, for a command that can trim many streams. Before version 4 the sweep handles one per command,
+ * so a trim of a few chunks is completed at once.
  */
-export function removeShortBeginning(store: KeyValues, stream: StreamRecord): void {
+export function removeShortBeginning(step: Removal, stream: StreamRecord): void {
+  const { store, isLimitsVersion } = step;
   const { id, start, forks } = stream;
-  if (forks > 0) return;
+  if (forks > 0 || isLimitsVersion) return removeBeginning(step, stream);
   const kept = rawOf(store).keyBefore(chunkKey(id, start + 1)) ?? '';
   const prefix = chunkPrefix(id);
   for (let left = shortChunksMax; left > 0; left -= 1) {
@@ -64,65 +85,45 @@ export function removeShortBeginning(store: KeyValues, stream: StreamRecord): vo
     if (key === undefined || key >= kept) return;
     removeData(store, key);
   }
-  removeBeginning(store, stream);
+  removeBeginning(step, stream);
 }
 
-/** The stream has to be looked at when its time has come. */
+/** Drops what exceeds the stream's limits, and schedules the next such time. The caller writes the result. */
+export function enforceLimits(
+  step: Removal,
+  path: string,
+  stream: StreamRecord,
+  timeMs: number,
+): StreamRecord {
+  const limited = withinLimits(step.store, stream, timeMs);
+  if (limited === stream) return stream;
+  if (limited.start > stream.start) removeBeginning(step, limited);
+  return scheduled(step.store, path, limited);
+}
+
+/** Before version 4: the stream has to be looked at when its time has come. */
 export function scheduleExpiry(store: KeyValues, path: string, stream: StreamRecord): void {
   const deadline = deadlineMs(stream);
-  if (deadline < Infinity) store.set(`${duePrefix}${padded(deadline)}/${padded(stream.id)}`, path);
+  if (deadline < Infinity) store.set(dueKey(deadline, stream.id), path);
+}
+
+/** From version 4 on: gives the stream one key under `due/` that is early enough. The caller writes the result. */
+export function scheduled(store: KeyValues, path: string, stream: StreamRecord): StreamRecord {
+  const dueMs = Math.min(deadlineMs(stream), ageDeadlineMs(stream));
+  if (dueMs >= (stream.dueMs ?? Infinity)) return stream;
+  if (stream.dueMs !== undefined) store.delete(dueKey(stream.dueMs, stream.id));
+  store.set(dueKey(dueMs, stream.id), path);
+  return { ...stream, dueMs };
 }
 
 /** True if the stream has expired. Whoever comes after the deadline finds nothing, also before the sweep. */
 export function expireStream(
-  store: KeyValues,
+  step: Removal,
   path: string,
   timeMs: number,
-  stream: StreamRecord | undefined = streamAt(store, path),
+  stream: StreamRecord | undefined = streamAt(step.store, path),
 ): boolean {
   if (stream === undefined || stream.isGone || deadlineMs(stream) > timeMs) return false;
-  removeStream(store, path, stream);
+  removeStream(step, path, stream);
   return true;
-}
-
-export function isSweepDue(store: KeyValues, timeMs: number): boolean {
-  if (rawOf(store).firstKey(oldPrefix) !== undefined) return true;
-  const first = rawOf(store).firstKey(duePrefix);
-  return first !== undefined && first < duePrefix + padded(timeMs + 1);
-}
-
-/** Every command does a little of what is due. Returns the paths of streams that have expired. */
-export function sweep(store: KeyValues, timeMs: number): string[] {
-  if (!isSweepDue(store, timeMs)) return [];
-  removeOld(store);
-  const range = { prefix: duePrefix, to: duePrefix + padded(timeMs + 1), limit: checkedMax };
-  const due = [...store.entries<string>(range)];
-  for (const [key] of due) store.delete(key);
-  const expired = due.map(([, path]) => path).filter((path) => expireStream(store, path, timeMs));
-  for (const [key, path] of due) {
-    // It was used since. Moving the key with every use would cost more.
-    const stream = streamAt(store, path);
-    if (stream?.isGone === false && key.endsWith(padded(stream.id)))
-      scheduleExpiry(store, path, stream);
-  }
-  return expired;
-}
-
-function removeOld(store: KeyValues): void {
-  const [first] = store.entries<number | null>({ prefix: oldPrefix, limit: 1 });
-  if (first === undefined) return;
-  const [key, end] = first;
-  const id = Number(key.slice(oldPrefix.length));
-  const range =
-    end === null
-      ? { prefix: dataPrefix(id) }
-      : { prefix: chunkPrefix(id), to: firstKeptKey(store, id, end) };
-  const keys = [...store.entries({ ...range, limit: removedMax })].map(([each]) => each);
-  for (const each of keys) removeData(store, each);
-  if (keys.length < removedMax) store.delete(key);
-}
-
-/** A chunk that also has bytes after `end` stays. */
-function firstKeptKey(store: KeyValues, id: number, end: number): string {
-  return chunkPrefix(id) + padded(chunkStartBefore(store, id, end + 1) ?? 0);
 }

@@ -12,8 +12,19 @@ import { noteAppend } from './group-cursors.js';
 import { messagesIn } from './json-messages.js';
 import type { Reply } from './rejected.js';
 import { Rejected } from './rejected.js';
-import { expireStream, removeBeginning, removeStream, scheduleExpiry } from './removal.js';
+import type { Removal } from './removal.js';
+import {
+  enforceLimits,
+  expireStream,
+  removeBeginning,
+  removeStream,
+  scheduled,
+  scheduleExpiry,
+} from './removal.js';
+import { checkFits, checkLimits, checkSameLimits, initialLimits } from './retention-checks.js';
 import { checkUnrouted } from './routes.js';
+import type { Range } from './shared-ranges.js';
+import { sharedKey } from './shared-ranges.js';
 import type {
   AppendCommand,
   CreateCommand,
@@ -40,8 +51,7 @@ const contentTypeDefault = 'application/octet-stream';
 type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] };
 
 /** One command at its place in the log. */
-export interface Step {
-  readonly store: KeyValues;
+export interface Step extends Removal {
   readonly timeMs: number;
   /** A number that no other stream has. */
   readonly id: number;
@@ -60,11 +70,11 @@ export function replyTo(step: Step, command: StreamCommand): Reply {
   const { store, timeMs } = step;
   step.changed.push(command.path);
   const stored = activeStreamAt(store, command.path);
-  const found = expireStream(store, command.path, timeMs, stored)
+  const found = expireStream(step, command.path, timeMs, stored)
     ? streamAt(store, command.path)
     : stored;
   if (command.op === 'create' && command.source !== undefined) {
-    expireStream(store, command.source, timeMs);
+    expireStream(step, command.source, timeMs);
   }
   try {
     return carryOut(step, command, found);
@@ -87,7 +97,7 @@ function carryOut(step: Step, command: StreamCommand, found: StreamRecord | unde
     case 'touch':
       return { code: 'DONE', stream: touch(step, command, existing(found)) };
     case 'delete':
-      removeStream(store, path, existing(found));
+      removeStream(step, path, existing(found));
       return { code: 'DONE' };
     default:
       throw new LogLogError(
@@ -117,20 +127,17 @@ function write(store: KeyValues, path: string, stream: StreamRecord): StreamReco
 }
 
 /** Only this ends a writer's lease, so a late renewal succeeds unless a reader has been waiting. */
-function touch(
-  { store, timeMs }: Step,
-  { path, isRead }: TouchCommand,
-  stream: StreamRecord,
-): StreamRecord {
-  const used = isRead ? { ...stream, usedMs: timeMs } : stream;
+function touch(step: Step, { path, isRead }: TouchCommand, stream: StreamRecord): StreamRecord {
+  const { store, timeMs } = step;
+  const used = enforceLimits(step, path, isRead ? { ...stream, usedMs: timeMs } : stream, timeMs);
   const { leaseEndMs = Infinity, ...unleased } = used;
   if (leaseEndMs <= timeMs)
     return write(store, path, { ...unleased, isClosed: true, error: 'lease-expired' });
-  return isRead ? write(store, path, used) : stream;
+  return used === stream ? stream : write(store, path, used);
 }
 
 function create(step: Step, command: CreateCommand): Reply {
-  const { store, timeMs, id } = step;
+  const { store, timeMs, id, isLimitsVersion } = step;
   const {
     op: _,
     resolved: _resolved,
@@ -140,8 +147,9 @@ function create(step: Step, command: CreateCommand): Reply {
     leaseMs,
     ...wish
   } = command;
+  if (isLimitsVersion) checkLimits(command);
   const found = streamAt(store, path);
-  if (found !== undefined) return createAgain(found, command);
+  if (found !== undefined) return createAgain(found, command, isLimitsVersion);
   const source = wish.source === undefined ? undefined : sourceOf(store, command, wish.source);
   const contentType = wanted ?? source?.stream.contentType ?? contentTypeDefault;
   // The gateway did not know the type of the source.
@@ -150,12 +158,16 @@ function create(step: Step, command: CreateCommand): Reply {
   const cut = source?.cut ?? 0;
   const hasLifetime = wish.ttlSeconds !== undefined || wish.expiresMs !== undefined;
   const { ttlSeconds, expiresMs } = hasLifetime ? wish : (source?.stream ?? {});
+  const limits = isLimitsVersion ? initialLimits(store, command, contentType, source) : {};
+  checkFits(limits, bytes);
   if (bytes.length > 0) addData(step, path, id, cut, bytes);
   if (source !== undefined) {
     write(store, source.path, { ...source.stream, forks: source.stream.forks + 1 });
     inheritCheckpoint(store, source.stream.id, id, cut);
+    if (isLimitsVersion)
+      store.set(sharedKey(source.stream.id, id), [source.stream.start, cut] satisfies Range);
   }
-  const stream = write(store, path, {
+  const record: StreamRecord = {
     id,
     contentType,
     wish,
@@ -171,13 +183,21 @@ function create(step: Step, command: CreateCommand): Reply {
     isGone: false,
     producers: 0,
     leaseEndMs: leaseMs === undefined ? undefined : timeMs + leaseMs,
-  });
-  scheduleExpiry(store, path, stream);
-  return { code: 'CREATED', stream };
+    ...limits,
+  };
+  if (!isLimitsVersion) scheduleExpiry(store, path, record);
+  const stream = isLimitsVersion
+    ? enforceLimits(step, path, scheduled(store, path, record), timeMs)
+    : record;
+  return { code: 'CREATED', stream: write(store, path, stream) };
 }
 
 /** Fine if the same is asked for as then. The state of the stream since then does not matter, except for its end. */
-function createAgain(stream: StreamRecord, command: CreateCommand): Reply {
+function createAgain(
+  stream: StreamRecord,
+  command: CreateCommand,
+  isLimitsVersion: boolean,
+): Reply {
   if (stream.isGone) {
     throw new Rejected(
       'STREAM_CONFLICT',
@@ -195,6 +215,7 @@ function createAgain(stream: StreamRecord, command: CreateCommand): Reply {
     command.source === wish.source &&
     (anchor === undefined || anchor === wish.anchor) &&
     skip === (wish.skip ?? 0);
+  if (isSame && isLimitsVersion && command.source === undefined) checkSameLimits(stream, command);
   if (isSame) return { code: 'EXISTED', stream };
   throw new Rejected(
     'STREAM_CONFLICT',
@@ -269,6 +290,7 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
     const message = `sequence '${sequence}' must sort after '${stream.sequence}'; values are compared as strings, so pad numbers with zeros`;
     throw new Rejected('STREAM_CONFLICT', message, { stream });
   }
+  checkFits(stream, bytes);
   const start = positionFor(store, stream, command);
   if (bytes.length > 0) addData(step, path, stream.id, stream.tail, bytes);
   const isTrimmed = start > stream.start;
@@ -283,10 +305,11 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
   if (closes && error !== undefined) next.error = error;
   if (leaseMs !== undefined && leaseMs > 0 && !next.isClosed) next.leaseEndMs = timeMs + leaseMs;
   else if (closes || leaseMs === 0) delete next.leaseEndMs;
-  writeActiveStream(store, path, next);
-  if (isTrimmed) removeBeginning(store, next);
-  if (producer === undefined) return { code: 'DONE', stream: next };
-  return { code: bytes.length > 0 ? 'PRODUCED' : 'DONE', stream: next, producer };
+  if (isTrimmed) removeBeginning(step, next);
+  const limited = enforceLimits(step, path, next, timeMs);
+  writeActiveStream(store, path, limited);
+  if (producer === undefined) return { code: 'DONE', stream: limited };
+  return { code: bytes.length > 0 ? 'PRODUCED' : 'DONE', stream: limited, producer };
 }
 
 /** The request that closed the stream may come again, because its response was lost. */

@@ -45,7 +45,7 @@ export interface AppendCommand {
   readonly resolved?: ResolvedPosition | undefined;
 }
 
-/** Expires a stream or its writer's lease if that is due. With `isRead`, it also renews the stream's TTL. */
+/** Expires a stream, its aged appends or its writer's lease if that is due. With `isRead`, it also renews the stream's TTL. */
 export interface TouchCommand {
   readonly op: 'touch';
   readonly path: string;

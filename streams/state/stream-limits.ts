@@ -9,6 +9,16 @@ export const nameBytesMax = 256;
 /** About 317 years. */
 export const ttlSecondsMax = 9_999_999_999;
 
+/** The highest values of a stream's size and age limits. */
+export const limitsMax = {
+  maxBytes: Number.MAX_SAFE_INTEGER,
+  maxAgeSeconds: ttlSecondsMax,
+} as const;
+
+export function isLimit(name: keyof typeof limitsMax, value: unknown): boolean {
+  return Number.isInteger(value) && Number(value) >= 1 && Number(value) <= limitsMax[name];
+}
+
 /** An append must fit into one entry of the log. */
 export const appendBytesMax = 15 * 2 ** 20;
 

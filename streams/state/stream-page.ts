@@ -3,7 +3,7 @@ import type { StreamData } from './chunks.js';
 import { chunksBetween } from './chunks.js';
 import { Rejected } from './rejected.js';
 import type { StreamRecord } from './stream-record.js';
-import { isJson, isOffsetOf, offsetToken, streamAt } from './stream-record.js';
+import { hasLimits, isJson, isOffsetOf, offsetToken, streamAt } from './stream-record.js';
 
 /** A page is longer only if a single append is. */
 export const pageBytesMax = 2 ** 20;
@@ -45,6 +45,15 @@ export function readPage(
       break;
   }
   return { bytes: Buffer.concat(pieces, next - from), next, lengths };
+}
+
+/** The first end of an append at or after a position, which must be after the start of the stream. */
+export function appendEndFrom(store: StreamData, stream: StreamRecord, position: number): number {
+  for (const { ends } of piecesFrom(store, stream, position - 1)) {
+    const end = ends.find((each) => each >= position);
+    if (end !== undefined) return end;
+  }
+  return stream.tail;
 }
 
 /** The bytes between two positions, regardless of where appends end. */
@@ -108,12 +117,7 @@ export function positionOf(store: StreamData, stream: StreamRecord, token: strin
   }
   if (position > part.to)
     throw new Rejected('INVALID_ARGUMENT', `offset ${token} is beyond the end of the stream`);
-  if (position < stream.start) {
-    throw new Rejected(
-      'OFFSET_TRIMMED',
-      `the data at offset ${token} was trimmed; read again from -1`,
-    );
-  }
+  if (position < stream.start) throw trimmed(stream, token);
   if (isJson(stream.contentType) && !isBetweenAppends(store, stream, position)) {
     throw new Rejected(
       'INVALID_ARGUMENT',
@@ -121,6 +125,16 @@ export function positionOf(store: StreamData, stream: StreamRecord, token: strin
     );
   }
   return position;
+}
+
+export function trimmed(stream: StreamRecord, token: string): Rejected {
+  const cause = hasLimits(stream)
+    ? "trimmed or dropped by the stream's size or age limit"
+    : 'trimmed';
+  return new Rejected(
+    'OFFSET_TRIMMED',
+    `the data at offset ${token} was ${cause}; read again from -1`,
+  );
 }
 
 /** Its sources first, and itself last. */

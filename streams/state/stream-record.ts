@@ -8,7 +8,8 @@
  * | `data/ID/=PRODUCER`        | what a producer has appended last (stream-producers.ts)   |
  * | `data/ID/#CONSUMER`        | the position of a named consumer (consumers.ts)           |
  * | `data/ID/!`                | the reducer's state at the last trim (checkpoints.ts)     |
- * | `due/MILLISECONDS/ID`      | path of a stream that may expire at this time             |
+ * | `data/ID/>FORK`            | the range that a fork reads (shared-ranges.ts)            |
+ * | `due/MILLISECONDS/ID`      | path of a stream that may expire or age at this time      |
  * | `old/ID`                   | position before which the data can go; null: all          |
  * | `pack/OFFSET`              | number of extents that refer to the pack at this offset   |
  * | `reducers`                 | the prefixes that have a reducer                          |
@@ -26,8 +27,17 @@ export interface ProducerRequest {
   readonly sequence: number;
 }
 
+/** Machine version 4: the oldest appends are dropped beyond these (retention.ts). */
+export interface Limits {
+  readonly maxBytes?: number | undefined;
+  readonly maxAgeSeconds?: number | undefined;
+}
+
+/** The end of an append, and its log time. */
+export type Mark = readonly [end: number, timeMs: number];
+
 /** What creating a stream asked for. Asking for the same again is no error. */
-export interface Wish {
+export interface Wish extends Limits {
   readonly ttlSeconds?: number | undefined;
   readonly expiresMs?: number | undefined;
   /** The path of the stream that this one continues, as another version of it. */
@@ -41,7 +51,7 @@ export interface Wish {
 /** Why a stream was closed before it was complete. It is no message, which could disclose details to every reader. */
 export type StreamError = 'writer-failed' | 'lease-expired';
 
-export interface StreamRecord {
+export interface StreamRecord extends Limits {
   /** One more than the log offset where it was created. So it is new when the path is used again. */
   readonly id: number;
   readonly contentType: string;
@@ -75,6 +85,10 @@ export interface StreamRecord {
   readonly packed?: number;
   /** The last value of `packed` that was the tail at the time, and so is known to end an append. */
   readonly packedTail?: number | undefined;
+  /** Set if the stream has limits. In ascending order; the last is at the tail, unless the stream is empty. */
+  readonly marks?: readonly Mark[];
+  /** Machine version 4: the time in its key under `due/`, if it has one. */
+  readonly dueMs?: number;
 }
 
 const digits = 16;
@@ -94,10 +108,13 @@ export function activeStreamAt(store: KeyValues, path: string): StreamRecord | u
 
 /** The usual size of a decoded record, without its strings. */
 const recordBytes = 256;
+const markBytes = 32;
 
 /** `stream` must have no undefined field that a later write sets: replicas that parse it again would order it differently. */
 export function writeActiveStream(store: KeyValues, path: string, stream: StreamRecord): void {
-  const length = recordBytes + stream.contentType.length + (stream.sequence?.length ?? 0);
+  const { contentType, sequence = '', marks } = stream;
+  const length =
+    recordBytes + contentType.length + sequence.length + markBytes * (marks?.length ?? 0);
   rawOf(store).adopt(streamKey(path.toWellFormed()), new DecodedJson(stream, length));
 }
 
@@ -108,6 +125,15 @@ export const renewalFraction = 1 / 8;
 export function deadlineMs({ ttlSeconds, expiresMs, usedMs }: StreamRecord): number {
   if (expiresMs !== undefined) return expiresMs;
   return ttlSeconds === undefined ? Infinity : usedMs + ttlSeconds * 1000 * (1 + renewalFraction);
+}
+
+export function hasLimits({ maxBytes, maxAgeSeconds }: Limits): boolean {
+  return maxBytes !== undefined || maxAgeSeconds !== undefined;
+}
+
+/** When the age limit drops the next appends. */
+export function ageDeadlineMs({ marks, maxAgeSeconds = Infinity }: StreamRecord): number {
+  return (marks?.[0]?.[1] ?? Infinity) + maxAgeSeconds * 1000;
 }
 
 /** A token for clients. Tokens sort like positions, and belong to one stream. */

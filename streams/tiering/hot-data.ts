@@ -2,7 +2,7 @@
 import { sleep } from '../../client/call-scope.js';
 import type { Clock } from '../../common/clock.js';
 import type { KeyValues } from '../../machine/key-value-store.js';
-import { hotStart } from '../state/packing.js';
+import { firstHotChunk, hotStart } from '../state/packing.js';
 import { Rejected } from '../state/rejected.js';
 import type { StreamRecord } from '../state/stream-record.js';
 import { streamKey } from '../state/stream-record.js';
@@ -102,7 +102,9 @@ export class HotData {
     for (const [key, stream] of this.#store.entries<StreamRecord>({ prefix })) {
       const bytes = stream.tail - hotStart(stream);
       const isIdle = stream.usedMs < idleBeforeMs;
-      if (bytes > 0) streams.push({ path: key.slice(prefix.length), bytes, isIdle });
+      const isHot =
+        bytes > 0 && (stream.forks === 0 || firstHotChunk(this.#store, stream) !== undefined);
+      if (isHot) streams.push({ path: key.slice(prefix.length), bytes, isIdle });
       count += 1;
       if (count % streamsPerTurn === 0) await sleep(this.#clock, 0, this.#signal);
     }

@@ -4,13 +4,13 @@ import { rawOf } from '../../machine/key-value-store.js';
 import {
   chunkKey,
   chunkStartBefore,
-  firstChunkStart,
+  chunkStartFrom,
   mergedChunk,
   streamBytesIn,
 } from '../state/chunks.js';
 import type { Extent } from '../state/extents.js';
 import { encodeExtent, extentIn } from '../state/extents.js';
-import { checksumOf, hotStart } from '../state/packing.js';
+import { checksumOf, firstHotChunk, hotStart } from '../state/packing.js';
 import { streamAt } from '../state/stream-record.js';
 import type { ColdReads, Pack } from './cold-reads.js';
 import { chunkIn } from './cold-reads.js';
@@ -32,8 +32,7 @@ export function* hotItems(
   const stream = streamAt(store, path);
   if (stream === undefined || hotStart(stream) >= stream.tail) return;
   const { id, tail, usedMs, isClosed } = stream;
-  let from =
-    chunkStartBefore(store, id, hotStart(stream) + 1) ?? firstChunkStart(store, id) ?? tail;
+  let from = firstHotChunk(store, stream) ?? tail;
   const last = chunkStartBefore(store, id, tail) ?? tail;
   const end = last > from && !isClosed && nowMs - usedMs < busyMs ? last : tail;
   while (from < end) {
@@ -45,7 +44,7 @@ export function* hotItems(
       chunk,
       item: { path, id, from, to, length: chunk.length, replaces: checksumOf(values) },
     };
-    from = to;
+    from = chunkStartFrom(store, id, to) ?? end;
   }
 }
 
@@ -82,6 +81,8 @@ export async function mergedItem(
     const extent =
       start === undefined ? undefined : extentIn(rawOf(store).borrow(chunkKey(id, start)));
     if (extent === undefined || extent.length >= smallExtentBytes) break;
+    // The extents in between were trimmed.
+    if (start !== from - extent.streamBytes) break;
     if (length > 0 && (extent.length > 2 * length || length + extent.length > packBytesMax)) break;
     extents.unshift(extent);
     from -= extent.streamBytes;

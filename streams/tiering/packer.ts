@@ -10,7 +10,6 @@ import type { Machine } from '../../machine/machine.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { livePacks } from '../state/extents.js';
 import { isTiered } from '../state/packing.js';
-import { isSweepDue } from '../state/removal.js';
 import type { Applied } from '../state/apply.js';
 import { encodeCommand } from '../state/stream-command.js';
 import type { ColdReads } from './cold-reads.js';
@@ -30,8 +29,7 @@ const turnMs = 2000;
 /** Reads from the log that merging and repacking issue at a time. */
 const concurrentReads = 16;
 
-/** Limits of one round of maintenance. */
-const sweepsMax = 1000;
+/** The limit of one round of maintenance. */
 const repacksMax = 4096;
 
 /** Streams that wait for a merge. Others are merged after their next pack. */
@@ -160,29 +158,12 @@ export class Packer {
 
   async #maintain(): Promise<void> {
     const { machine } = this.#parts;
-    await this.#sweep();
     await this.#saveCursor();
     if (this.#isSnapshotDue) await machine.snapshot();
     this.#isSnapshotDue = false;
     await this.#merge();
     // Last, because a lost pack makes it fail in every round, until its streams are deleted.
     await this.#repack();
-  }
-
-  /** Deleted and expired data is removed by later commands, which an idle cluster lacks. */
-  async #sweep(): Promise<void> {
-    const { machine } = this.#parts;
-    const command = encodeCommand({ op: 'touch', path: '', isRead: false }, Buffer.alloc(0));
-    for (
-      let left = sweepsMax;
-      left > 0 && isSweepDue(machine.store, this.#clock.wallMs());
-      left -= 1
-    ) {
-      const { size } = machine.store;
-      await machine.submit(command);
-      // By the leader's clock, nothing may be due yet.
-      if (machine.store.size === size) return;
-    }
   }
 
   /** Later packs have higher offsets, so the position stays safe however late it is saved. */

@@ -20,6 +20,9 @@ const payloadBytesMax = 4 * 2 ** 20;
 /** The delay after the data of a lease could not be read. */
 const unreadableMs = 5000;
 
+/** A group that stays behind skips dropped data in every claim. */
+const droppedReportMs = 60_000;
+
 const nothingDue: DueWork = { ready: false, suspect: false };
 
 export interface LaneContext extends LeaseContext {
@@ -68,6 +71,7 @@ export class Lane {
   #renewal: Timer | undefined;
   #applied = 0;
   #hasReported = false;
+  #droppedReportedMs = -Infinity;
 
   constructor(context: LaneContext, log: string | undefined) {
     this.#context = context;
@@ -132,6 +136,7 @@ export class Lane {
       this.#state = 'idle';
       this.#backoff.reset();
       this.#hasReported = false;
+      if (result.droppedBytes !== undefined) this.#reportDropped(result.droppedBytes);
       this.#start(
         result.claims.map((claim) => new Lease(this.#context, claim, result.fence)),
         result.fence,
@@ -260,6 +265,14 @@ export class Lane {
         error = next;
       }
     }
+  }
+
+  #reportDropped(bytes: number): void {
+    const { clock, group, report } = this.#context;
+    if (clock.monotonicMs() - this.#droppedReportedMs < droppedReportMs) return;
+    this.#droppedReportedMs = clock.monotonicMs();
+    const message = `consumer group ${group.name} fell behind the size or age limit of a stream, and skipped ${bytes} bytes; add workers or use higher limits, and see 'loglog groups show ${group.name}' for the total`;
+    report(new LogLogError('OFFSET_TRIMMED', message));
   }
 
   /** Once per outage. */

@@ -48,7 +48,7 @@ t.test('tail and cat decode or hide records', async (t) => {
   await shell.append(['one', 'two', 'three'], '');
   await shell.lines('streams', 'append', 'orders', '{"item":"tea"}');
   const decoded = await shell.lines('tail', '--records', 'decode');
-  t.same(decoded.slice(0, 3), [
+  t.same(decoded.slice(0, 4), [
     '[streams: upgrade version=2]',
     '[streams: upgrade version=3]',
     '[streams: upgrade version=4]',
@@ -106,4 +106,32 @@ t.test('any JSON message is printed as one line', async (t) => {
       messages.map((each) => `${JSON.stringify(each)}\n`).join(''),
   );
   t.doesNotThrow(() => fc.assert(property, { numRuns: runs(200, 200) }));
+});
+
+t.test('limits are set at creation and shown, and a consumer that is behind is told', async (t) => {
+  const create = ['streams', 'append', 'recent', '--create', 'text/plain'];
+  const limited = [...create, '--max-bytes', '4', '--max-age', '1d'];
+  const tail = ['streams', 'tail', 'recent', '--consumer', 'c', '--no-follow'];
+  await shell.lines(...limited, 'a');
+  t.same(await shell.lines(...tail), ['a']);
+  await shell.lines(...limited, 'b', 'c', 'd');
+  t.has(await shell.json('streams', 'show', 'recent'), {
+    bytes: 4,
+    maxBytes: 4,
+    maxAgeSeconds: 86_400,
+  });
+  t.match(
+    (await shell.lines('streams', 'show', 'recent')).join('\n'),
+    /size limit +4 B\nage limit +1d/,
+  );
+  t.match(await shell.run(tail), { stderr: /OFFSET_TRIMMED.*add --from start/ });
+  t.same(await shell.lines(...tail, '--from', 'start'), ['c', 'd']);
+  for (const [flags, stderr] of [
+    [[...create, '--max-bytes', '5'], 'already exists with a size limit of 4 bytes'],
+    [[...create, '--max-bytes', '0'], 'invalid size'],
+    [[...create, '--max-age', '1500ms'], 'whole number of seconds'],
+    [['streams', 'append', 'recent', '--max-age', '1d'], 'require --create'],
+  ] as const)
+    t.match(await shell.run([...flags, 'e']), { stderr });
+  t.same(await shell.lines('streams', 'tail', 'recent', '--no-follow'), ['c', 'd']);
 });

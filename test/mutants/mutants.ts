@@ -15,6 +15,7 @@ import { repairMutations } from './repair-mutants.js';
 import { restoreMutations } from './restore-mutants.js';
 import { serverMutations } from './server-mutants.js';
 import { streamMutations } from './stream-mutants.js';
+import { streamSpaceMutations } from './stream-space-mutants.js';
 import { tieringMutations } from './tiering-mutants.js';
 import { archiveMutations } from './archive-mutants.js';
 import { trimmingMutations } from './trimming-mutants.js';
@@ -158,6 +159,12 @@ export const areas: readonly Area[] = [
     mutations: streamMutations,
     isCore: false,
     tests: ['streams/shards.test.js', 'streams/reducers.test.js'],
+  },
+  {
+    name: 'stream-space',
+    mutations: streamSpaceMutations,
+    isCore: false,
+    tests: ['streams/reclaiming.test.js', 'streams/limits.test.js', 'streams/sweeper.test.js'],
   },
   {
     name: 'groups',

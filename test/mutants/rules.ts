@@ -94,6 +94,9 @@ export const rules = {
   'replicas do not diverge silently': 'after a restore, a local failure, or a change of code',
   'tiering preserves streams':
     'packs replace equal bytes, and stay in the log while they are in use',
+  'limits drop the oldest appends': 'whole, no more and no fewer than they must',
+  'the store follows live streams':
+    'keys go when nothing needs them, also in an idle log, and no earlier',
   'shards are invisible': 'each stream is on one log, and behaves the same through every gateway',
   'a stream has one worker at a time': 'only its current lease moves a position',
   'every append is delivered': 'promptly and in order, until its group has acknowledged it',

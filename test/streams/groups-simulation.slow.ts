@@ -4,12 +4,10 @@ import t from 'tap';
 import { Streams } from '../../index.js';
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { applyCommand } from '../../streams/state/apply.js';
-import type { Cursor } from '../../streams/state/group-cursors.js';
-import { cursorPrefix, keyOf, queuePrefix, tallyOf } from '../../streams/state/group-cursors.js';
+import { keyOf, queuePrefix, tallyOf } from '../../streams/state/group-cursors.js';
 import type { Group } from '../../streams/state/groups.js';
 import { groupsIn } from '../../streams/state/groups.js';
-import type { Settlement } from '../../streams/state/leases.js';
-import { encodeCommand } from '../../streams/state/stream-command.js';
+import { encodeCommand, limitsVersion } from '../../streams/state/stream-command.js';
 import { dataPrefix, streamAt } from '../../streams/state/stream-record.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import type { Dice } from '../../testing/seeded-random.js';
@@ -18,12 +16,9 @@ import { simulate } from '../../testing/simulate.js';
 import { firstSeed, runs, seeds } from '../harness/seeds.js';
 import type { Handled } from './deliveries.js';
 import { checkDeliveries } from './deliveries.js';
-import { randomCommands } from './random-commands.js';
+import { cursorsOf, groupCommand, randomCommands } from './random-commands.js';
 import { ShardedCluster } from './sharded-cluster.js';
 import { all, codeOf, json } from './simulated-streams.js';
-
-const cursorsOf = (store: KeyValues, group: Group) =>
-  [...store.entries<Cursor>({ prefix: cursorPrefix(group) })].map(([, cursor]) => cursor);
 
 function checkGroup(store: KeyValues, group: Group): void {
   const cursors = cursorsOf(store, group);
@@ -53,62 +48,6 @@ function checkGroup(store: KeyValues, group: Group): void {
   );
 }
 
-/** `store` may be behind, so tokens and fences are often stale. */
-function groupCommand({ below, pick }: Dice, store: KeyValues): Buffer {
-  const noBytes = Buffer.alloc(0);
-  const name = pick(['', 'text/', 'json/a']);
-  const group = groupsIn(store).find((each) => each.name === name);
-  if (group === undefined) {
-    const settings = {
-      prefix: name,
-      onFailure: 'skip',
-      trim: name === 'text/',
-      skipsExisting: below(2) === 0,
-    } as const;
-    return encodeCommand({ op: 'group', action: 'create', name, ...settings }, noBytes);
-  }
-  const { token } = group;
-  const cursors = cursorsOf(store, group);
-  if (below(60) === 0)
-    return encodeCommand({ op: 'group', action: 'delete', name, token }, noBytes);
-  if (below(6) === 0) {
-    const selected = cursors.map((cursor) => [keyOf(cursor), cursor.position] as const);
-    return encodeCommand(
-      { op: 'group', action: pick(['retry', 'discard'] as const), name, token, cursors: selected },
-      noBytes,
-    );
-  }
-  let letterBytes = 0;
-  const settlements = cursors.map((cursor): Settlement => {
-    const end = cursor.letter?.end ?? streamAt(store, cursor.path)?.tail ?? 0;
-    const lease = {
-      key: keyOf(cursor),
-      fence: cursor.fence ?? 'stale',
-      position: cursor.position,
-      attempts: below(3),
-    };
-    if (below(2) === 0 || end === cursor.position)
-      return {
-        ...lease,
-        outcome: pick(['renew', 'release'] as const),
-        position: pick([end, cursor.position]),
-      };
-    const hasLetter = below(2) === 0 || undefined;
-    if (hasLetter) letterBytes += end - cursor.position;
-    return { ...lease, outcome: 'park', failure: { error: 'no', end }, hasLetter };
-  });
-  const limits = {
-    leaseMs: below(2000),
-    attemptsMax: 3,
-    claims: below(4),
-    takesSuspect: below(2) === 0,
-  };
-  return encodeCommand(
-    { op: 'work', name, token, worker: 1, settlements, ...limits },
-    Buffer.alloc(letterBytes),
-  );
-}
-
 t.test(
   'cursors match their streams on every replica, through snapshots, trims, deletes and restores',
   async (t) => {
@@ -118,7 +57,7 @@ t.test(
     await simulate({
       machine: () => ({
         name: 'streams',
-        apply: (command) => applyCommand({ ...command, version: 3 }),
+        apply: (command) => applyCommand({ ...command, version: limitsVersion }),
       }),
       command(dice) {
         if (latest === undefined)

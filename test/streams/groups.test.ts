@@ -273,11 +273,7 @@ t.test(
       version: 4,
       apply: applyCommand,
     });
-    t.equal(
-      [...replica.store.entries({ prefix: 'data/' })].length,
-      paths.length,
-      'the last chunks remain',
-    );
+    t.same([...replica.store.entries({ prefix: 'data/' })], []);
   }),
 );
 

@@ -1,6 +1,12 @@
-/** Random stream commands that often succeed: forks, trims, producers and expiry, on text and JSON. */
+/** Random commands that often succeed: forks, trims, producers and expiry, on text and JSON, and the work of groups. */
 import type { KeyValues } from '../../machine/key-value-store.js';
+import type { Cursor } from '../../streams/state/group-cursors.js';
+import { cursorPrefix, keyOf } from '../../streams/state/group-cursors.js';
+import type { Group } from '../../streams/state/groups.js';
+import { groupsIn } from '../../streams/state/groups.js';
+import type { Settlement } from '../../streams/state/leases.js';
 import type { StreamCommand } from '../../streams/state/stream-command.js';
+import { encodeCommand } from '../../streams/state/stream-command.js';
 import { offsetToken, streamAt } from '../../streams/state/stream-record.js';
 import type { Dice } from '../../testing/seeded-random.js';
 
@@ -34,4 +40,63 @@ export function randomCommands({ below, pick }: Dice) {
       bytes,
     ];
   };
+}
+
+export const cursorsOf = (store: KeyValues, group: Group) =>
+  [...store.entries<Cursor>({ prefix: cursorPrefix(group) })].map(([, cursor]) => cursor);
+
+/** `store` may be behind, so tokens and fences are often stale. */
+export function groupCommand({ below, pick }: Dice, store: KeyValues): Buffer {
+  const noBytes = Buffer.alloc(0);
+  const name = pick(['', 'text/', 'json/a']);
+  const group = groupsIn(store).find((each) => each.name === name);
+  if (group === undefined) {
+    const settings = {
+      prefix: name,
+      onFailure: 'skip',
+      trim: name === 'text/',
+      skipsExisting: below(2) === 0,
+    } as const;
+    return encodeCommand({ op: 'group', action: 'create', name, ...settings }, noBytes);
+  }
+  const { token } = group;
+  const cursors = cursorsOf(store, group);
+  if (below(60) === 0)
+    return encodeCommand({ op: 'group', action: 'delete', name, token }, noBytes);
+  if (below(6) === 0) {
+    const selected = cursors.map((cursor) => [keyOf(cursor), cursor.position] as const);
+    return encodeCommand(
+      { op: 'group', action: pick(['retry', 'discard'] as const), name, token, cursors: selected },
+      noBytes,
+    );
+  }
+  let letterBytes = 0;
+  const settlements = cursors.map((cursor): Settlement => {
+    const end = cursor.letter?.end ?? streamAt(store, cursor.path)?.tail ?? 0;
+    const lease = {
+      key: keyOf(cursor),
+      fence: cursor.fence ?? 'stale',
+      position: cursor.position,
+      attempts: below(3),
+    };
+    if (below(2) === 0 || end === cursor.position)
+      return {
+        ...lease,
+        outcome: pick(['renew', 'release'] as const),
+        position: pick([end, cursor.position]),
+      };
+    const hasLetter = below(2) === 0 || undefined;
+    if (hasLetter) letterBytes += end - cursor.position;
+    return { ...lease, outcome: 'park', failure: { error: 'no', end }, hasLetter };
+  });
+  const limits = {
+    leaseMs: below(2000),
+    attemptsMax: 3,
+    claims: below(4),
+    takesSuspect: below(2) === 0,
+  };
+  return encodeCommand(
+    { op: 'work', name, token, worker: 1, settlements, ...limits },
+    Buffer.alloc(letterBytes),
+  );
 }

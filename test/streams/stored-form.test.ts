@@ -8,6 +8,7 @@ import { KeyValueStore } from '../../machine/key-value-store.js';
 import { applyCommand } from '../../streams/state/apply.js';
 import { encodeCommand } from '../../streams/state/stream-command.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
+import { LocalStreams } from './local-streams.js';
 import { randomCommands } from './random-commands.js';
 
 /** Computed with version 0.1.0. */
@@ -25,4 +26,19 @@ t.test('commands produce the store of version 0.1.0, byte for byte', async (t) =
     if (step % 50 === 0) for (const record of store.copy()) hash.update(record);
   }
   t.equal(hash.digest('hex'), expected);
+});
+
+/** Computed with version 0.3.0. */
+const expectedAtVersion3 = 'cb17faa250ee4188b982a4c4a1788f35fd5173d4878b35ac5bcac6e78a7c72f3';
+
+t.test('at machine version 3, commands produce the store and replies of 0.3.0', async (t) => {
+  const streams = await LocalStreams.open(3);
+  const step = streams.churn(diceOf(seededRandom(1)));
+  const hash = createHash('sha256');
+  for (let count = 1; count <= 4000; count += 1) {
+    const { reply, work } = step();
+    hash.update(JSON.stringify([reply, work]));
+    if (count % 20 === 0) for (const record of streams.store.copy()) hash.update(record);
+  }
+  t.equal(hash.digest('hex'), expectedAtVersion3);
 });

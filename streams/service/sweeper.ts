@@ -1,0 +1,167 @@
+/**
+ * Expired streams, aged appends and deleted data are removed by later commands (state/sweep.ts), which an idle log
+ * lacks. Every gateway runs a sweeper that submits them. It waits a random time first, and leaves the work to any other
+ * that has begun meanwhile.
+ */
+import { Scope, sleep } from '../../client/call-scope.js';
+import type { Clock, RandomSource } from '../../common/clock.js';
+import type { Logger } from '../../common/logger.js';
+import type { Machine } from '../../machine/machine.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import type { Applied } from '../state/apply.js';
+import { oldPrefix } from '../state/removal.js';
+import type { TouchCommand } from '../state/stream-command.js';
+import { encodeCommand, limitsVersion } from '../state/stream-command.js';
+import { nextSweepMs, sweepCommand } from '../state/sweep.js';
+import type { WorkTurns } from './work-turns.js';
+
+/** The longest sleep. Looking at two keys is cheaper than following commands, snapshots and changes of the clock. */
+const pollMs = 1000;
+
+/** The random wait. In a busy log, ordinary commands do the work during it. */
+const deferralMsMin = 100;
+const deferralMsMax = 1000;
+
+/** After a failure or a command without effect, the pause doubles up to this. */
+const retryMsMax = 60_000;
+
+/** A read-only gateway leaves the work to the others, but may be granted the permission. */
+const deniedMs = 3_600_000;
+
+/** Before version 4 a command removes one stream, so several are sent at once while each removes only a few keys. */
+const commandsMax = 256;
+const fewKeys = 64;
+
+export interface SweeperParts {
+  readonly machine: Machine<Applied>;
+  readonly turns: WorkTurns;
+  readonly clock: Clock;
+  readonly random: RandomSource;
+  readonly logger: Logger | undefined;
+}
+
+export class Sweeper {
+  readonly #parts: SweeperParts;
+  readonly #scope: Scope;
+  /** The sweep commands of all gateways that this replica has applied, and the log time of the last. */
+  #sweeps = 0;
+  #sweptMs = 0;
+  /** How far the leader's clock was ahead of this one at the last own command. */
+  #skewMs = 0;
+  /** Monotonic. Until then, this gateway is taken to be read-only. */
+  #deniedUntilMs = -Infinity;
+  /** By path, the commands in flight that readers wait for. */
+  readonly #touches = new Map<string, Promise<void>>();
+
+  constructor(parts: SweeperParts) {
+    this.#parts = parts;
+    this.#scope = new Scope(parts.clock, 'the stream sweeper', {});
+    void this.#run();
+  }
+
+  /** An estimate of the time that a command would get now. That of the last command may be long ago. */
+  get nowMs(): number {
+    const { clock, turns } = this.#parts;
+    return Math.max(turns.logMs, clock.wallMs() + this.#skewMs);
+  }
+
+  applied(timeMs: number, { isSweep }: Applied): void {
+    if (isSweep !== true) return;
+    this.#sweeps += 1;
+    this.#sweptMs = timeMs;
+  }
+
+  /** Drops the aged appends of one stream before it is read. Concurrent calls share a command. Never rejects. */
+  async touch(path: string): Promise<void> {
+    if (this.#isDenied) return;
+    const touch =
+      this.#touches.get(path) ??
+      this.#submit({ op: 'touch', path, isRead: false })
+        .catch((error: unknown) => this.#failed(error))
+        .finally(() => this.#touches.delete(path));
+    this.#touches.set(path, touch);
+    await touch;
+  }
+
+  close(): void {
+    this.#scope.abort(new LogLogError('CLOSED', 'the streams are closed'));
+  }
+
+  get #isDenied(): boolean {
+    return this.#parts.clock.monotonicMs() < this.#deniedUntilMs;
+  }
+
+  #failed(error: unknown): void {
+    const { clock, logger } = this.#parts;
+    const { code } = asLogLogError(error);
+    if (code === 'CLOSED') return this.close();
+    if (code === 'PERMISSION_DENIED') this.#deniedUntilMs = clock.monotonicMs() + deniedMs;
+    logger?.debug({ err: error }, 'sweeping the streams failed');
+  }
+
+  async #run(): Promise<void> {
+    const { clock } = this.#parts;
+    let pauseMs = 0;
+    while (this.#scope.reason === undefined) {
+      const longerMs = Math.min(2 * pauseMs + pollMs, retryMsMax);
+      try {
+        if (pauseMs > 0) await sleep(clock, pauseMs, this.#scope.signal);
+        await this.#untilOwnTurn();
+        pauseMs = (await this.#sweep()) ? 0 : longerMs;
+      } catch (error) {
+        this.#failed(error);
+        pauseMs = longerMs;
+      }
+    }
+  }
+
+  /** Resolves when work is due that no other gateway is doing. */
+  async #untilOwnTurn(): Promise<void> {
+    const { machine, clock, random } = this.#parts;
+    const { signal } = this.#scope;
+    for (;;) {
+      const nowMs = this.nowMs;
+      const leftMs = this.#isDenied ? Infinity : nextSweepMs(machine.store) - nowMs;
+      if (leftMs > 0) {
+        await sleep(clock, Math.ceil(Math.min(leftMs, pollMs)), signal);
+        continue;
+      }
+      const sweeps = this.#sweeps;
+      await sleep(
+        clock,
+        deferralMsMin + random.fraction() * (deferralMsMax - deferralMsMin),
+        signal,
+      );
+      if (nextSweepMs(machine.store) > nowMs) continue;
+      // A replica that is behind would repeat what the others have done.
+      await machine.barrier({ signal });
+      if (this.#sweeps === sweeps && nextSweepMs(machine.store) <= nowMs) return;
+    }
+  }
+
+  /** Does what is due now. False if nothing was by the leader's clock. */
+  async #sweep(): Promise<boolean> {
+    const { machine, random } = this.#parts;
+    const firstMs = nextSweepMs(machine.store);
+    let untilMs = Infinity;
+    for (let count = 1; nextSweepMs(machine.store) <= untilMs;) {
+      const [sweeps, keys] = [this.#sweeps, machine.store.size];
+      await Promise.all(Array.from({ length: count }, () => this.#submit(sweepCommand)));
+      untilMs = Math.min(untilMs, this.#sweptMs);
+      // Of gateways that have begun together, one remains.
+      if (this.#sweeps - sweeps > count && random.fraction() < 0.5) break;
+      const isLight =
+        machine.version < limitsVersion && keys - machine.store.size < count * fewKeys;
+      const limit = isLight ? Math.min(2 * count, commandsMax) : 1;
+      count = Math.max(1, [...machine.store.entries({ prefix: oldPrefix, limit })].length);
+    }
+    return firstMs <= untilMs;
+  }
+
+  /** Every command of the sweeper goes through here. */
+  async #submit(command: TouchCommand): Promise<void> {
+    const { machine, clock, turns } = this.#parts;
+    await machine.submit(encodeCommand(command, Buffer.alloc(0)));
+    this.#skewMs = turns.logMs - clock.wallMs();
+  }
+}

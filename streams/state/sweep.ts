@@ -1,0 +1,177 @@
+/**
+ * The work that commands do besides their own: expiring streams, dropping aged appends, and removing the keys that
+ * removal.ts has released. Each does a bounded part, because removing a long stream at once would keep all others
+ * waiting. In an idle log, service/sweeper.ts submits commands for this alone.
+ */
+import type { KeyValues } from '../../machine/key-value-store.js';
+import { rawOf } from '../../machine/key-value-store.js';
+import { chunkEnd, chunkKey, chunkPrefix, chunkStartBefore } from './chunks.js';
+import { removeData } from './extents.js';
+import type { Cursor } from './group-cursors.js';
+import { cursorPrefix } from './group-cursors.js';
+import { trimAcknowledged } from './progress.js';
+import type { Removal } from './removal.js';
+import {
+  duePrefix,
+  enforceLimits,
+  expireStream,
+  oldPrefix,
+  scheduled,
+  scheduleExpiry,
+} from './removal.js';
+import { unsharedBefore } from './shared-ranges.js';
+import type { TouchCommand } from './stream-command.js';
+import { dataPrefix, padded, streamAt, streamKey } from './stream-record.js';
+
+/** No stream has the empty path, so this command only sweeps, at every machine version. */
+export const sweepCommand: TouchCommand = { op: 'touch', path: '', isRead: false };
+
+/** Keys that one command removes: more than the longest append makes. */
+const removedMax = 512;
+
+/** From version 4 on, one command removes about so many bytes, and twice what it adds. The store reads them all. */
+const removedBytesMax = 4 * 2 ** 20;
+
+/** Streams whose time one command checks. */
+const checkedMax = 16;
+
+/** From version 4 on, for `sweepCommand`. */
+const checkedBySweepMax = 128;
+
+interface SweepStep extends Removal {
+  readonly timeMs: number;
+  /** Receives the paths of streams that have expired or were trimmed. */
+  readonly changed: string[];
+}
+
+/** What a command may still remove. */
+interface Budget {
+  keys: number;
+  bytes: number;
+}
+
+/** The log time from which a command has something to sweep: 0 if it has now, Infinity if never. */
+export function nextSweepMs(store: KeyValues): number {
+  if (rawOf(store).firstKey(oldPrefix) !== undefined) return 0;
+  const key = rawOf(store).firstKey(duePrefix);
+  return key === undefined ? Infinity : Number(key.split('/')[1]);
+}
+
+/** Precedes the work of a command. */
+export function sweepBefore(step: SweepStep, isSweepCommand: boolean): void {
+  if (!step.isLimitsVersion) {
+    removeOldOfOne(step.store);
+    expireDue(step);
+    return;
+  }
+  for (const [key, path] of takeDue(step, isSweepCommand ? checkedBySweepMax : checkedMax))
+    checkTimes(step, path, Number(key.split('/')[2]));
+}
+
+/** Follows the work of a command, so that a small deletion or trim is complete at once. */
+export function sweepAfter(step: SweepStep, addedBytes: number): void {
+  if (!step.isLimitsVersion) return;
+  const { store } = step;
+  const budget = { keys: removedMax, bytes: removedBytesMax + 2 * addedBytes };
+  while (!isSpent(budget)) {
+    const key = rawOf(store).firstKey(oldPrefix);
+    if (key === undefined) return;
+    const id = Number(key.slice(oldPrefix.length));
+    const end = store.get<number | null>(key) ?? null;
+    const isDone =
+      end === null ? removeEverything(step, id, budget) : removeTrimmed(store, id, end, budget);
+    if (isDone) store.delete(key);
+    budget.keys -= 1;
+  }
+}
+
+function isSpent({ keys, bytes }: Budget): boolean {
+  return keys <= 0 || bytes <= 0;
+}
+
+function removeKey(store: KeyValues, key: string, budget: Budget): void {
+  budget.keys -= 1;
+  // Not the length of a decoded value, which differs between replicas.
+  budget.bytes -= rawOf(store).borrow(key)?.length ?? 0;
+  removeData(store, key);
+}
+
+/** Of a stream or a group. False if keys remain. */
+function removeEverything(step: SweepStep, id: number, budget: Budget): boolean {
+  const { store } = step;
+  const [prefix, cursors] = [dataPrefix(id), cursorPrefix({ id })];
+  for (;;) {
+    const key = rawOf(store).firstKey(prefix);
+    if (key === undefined) return true;
+    if (isSpent(budget)) return false;
+    const cursor = key.startsWith(cursors) ? store.get<Cursor>(key) : undefined;
+    removeKey(store, key, budget);
+    if (cursor === undefined || cursor.letter !== undefined) continue;
+    // The deleted group may have been the last that held back the trim of another.
+    const stream = streamAt(store, cursor.path);
+    if (stream?.id === cursor.id && !stream.isGone) trimAcknowledged(step, cursor.path, stream);
+  }
+}
+
+/** The chunks before `end` of which no fork reads a byte. False if some remain. */
+function removeTrimmed(store: KeyValues, id: number, end: number, budget: Budget): boolean {
+  for (const [from, to] of unsharedBefore(store, id, end)) {
+    const first = chunkKey(id, from);
+    let key = rawOf(store).keyBefore(chunkKey(id, to)) ?? '';
+    if (key >= first && chunkEnd(store, key) > to) key = rawOf(store).keyBefore(key) ?? '';
+    for (; key >= first; key = rawOf(store).keyBefore(key) ?? '') {
+      if (isSpent(budget)) return false;
+      removeKey(store, key, budget);
+    }
+  }
+  return true;
+}
+
+/** Deletes and returns the first keys under `due/` whose time has come, with their paths. */
+function takeDue({ store, timeMs }: SweepStep, limit: number): [string, string][] {
+  const first = rawOf(store).firstKey(duePrefix);
+  if (first === undefined) return [];
+  const to = duePrefix + padded(timeMs + 1);
+  const due = first < to ? [...store.entries<string>({ prefix: duePrefix, to, limit })] : [];
+  for (const [key] of due) store.delete(key);
+  return due;
+}
+
+/** The stream may have been used since its key was written. Moving the key with every use would cost more. */
+function checkTimes(step: SweepStep, path: string, id: number): void {
+  const { store, timeMs } = step;
+  const found = streamAt(store, path);
+  if (found?.id !== id || found.isGone) return;
+  step.changed.push(path);
+  if (expireStream(step, path, timeMs, found)) return;
+  const { dueMs: _, ...unscheduled } = found;
+  const stream = enforceLimits(step, path, unscheduled, timeMs);
+  store.set(streamKey(path), scheduled(store, path, stream));
+}
+
+/** Before version 4. */
+function expireDue(step: SweepStep): void {
+  const { store, timeMs } = step;
+  const due = takeDue(step, checkedMax);
+  for (const [, path] of due) if (expireStream(step, path, timeMs)) step.changed.push(path);
+  for (const [key, path] of due) {
+    const stream = streamAt(store, path);
+    if (stream?.isGone === false && key.endsWith(padded(stream.id)))
+      scheduleExpiry(store, path, stream);
+  }
+}
+
+/** Before version 4, a command removes keys of one stream, and never its last chunk before the stream itself. */
+function removeOldOfOne(store: KeyValues): void {
+  const key = rawOf(store).firstKey(oldPrefix);
+  if (key === undefined) return;
+  const id = Number(key.slice(oldPrefix.length));
+  const end = store.get<number | null>(key) ?? null;
+  const range =
+    end === null
+      ? { prefix: dataPrefix(id) }
+      : { prefix: chunkPrefix(id), to: chunkKey(id, chunkStartBefore(store, id, end + 1) ?? 0) };
+  const keys = Array.from(store.entries({ ...range, limit: removedMax }), ([each]) => each);
+  for (const each of keys) removeData(store, each);
+  if (keys.length < removedMax) store.delete(key);
+}
