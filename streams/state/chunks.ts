@@ -87,6 +87,20 @@ export function chunkStartFrom(store: KeyValues, id: number, position: number): 
   return undefined;
 }
 
+/** The first end of an append at or after the position, if the chunk that reaches it is hot and has one. */
+export function endInChunk(store: KeyValues, id: number, position: number): number | undefined {
+  const key = rawOf(store).keyBefore(chunkKey(id, position));
+  const value = key?.startsWith(chunkPrefix(id)) ? rawOf(store).borrow(key) : undefined;
+  if (key === undefined || value === undefined || extentIn(value) !== undefined) return undefined;
+  const start = startIn(key);
+  const count = value.readUInt32LE(0);
+  for (let i = 1; i <= count; i += 1) {
+    const end = start + value.readUInt32LE(4 * i);
+    if (end >= position) return end;
+  }
+  return undefined;
+}
+
 /** The position after the chunk or extent with this key. */
 export function chunkEnd(store: KeyValues, key: string): number {
   const value = rawOf(store).cached(key);

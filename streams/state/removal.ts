@@ -1,7 +1,7 @@
 /** How streams end: deleted, expired or trimmed. This releases their keys under `old/`, and sweep.ts removes them. */
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { rawOf } from '../../machine/key-value-store.js';
-import { chunkKey, chunkPrefix } from './chunks.js';
+import { chunkEnd, chunkKey, chunkPrefix } from './chunks.js';
 import { removeData } from './extents.js';
 import { noteRemoval } from './group-cursors.js';
 import { withinLimits } from './retention.js';
@@ -60,7 +60,9 @@ export function removeBeginning(step: Removal, stream: StreamRecord): void {
   if (start === 0 || (forks > 0 && !isLimitsVersion)) return;
   const from = neededFrom(store, stream);
   if (from === undefined) return;
-  store.set(oldPrefix + padded(id), start);
+  // Most appends to a stream at its size limit free no whole chunk.
+  if (!isLimitsVersion || hasChunkBefore(store, id, start))
+    store.set(oldPrefix + padded(id), start);
   const source = stream.source && streamAt(store, stream.source.path);
   if (source === undefined) return;
   const key = sharedKey(source.id, id);
@@ -68,6 +70,11 @@ export function removeBeginning(step: Removal, stream: StreamRecord): void {
   if (shared === undefined || shared[0] >= Math.min(from, shared[1])) return;
   store.set(key, [from, shared[1]] satisfies Range);
   removeBeginning(step, source);
+}
+
+function hasChunkBefore(store: KeyValues, id: number, position: number): boolean {
+  const first = rawOf(store).firstKey(chunkPrefix(id));
+  return first !== undefined && chunkEnd(store, first) <= position;
 }
 
 /**

@@ -7,6 +7,7 @@
  * data, and uses a mark only where that is tiered.
  */
 import type { KeyValues } from '../../machine/key-value-store.js';
+import { endInChunk } from './chunks.js';
 import { ColdData } from './extents.js';
 import { appendEndFrom } from './stream-page.js';
 import type { Mark, StreamRecord } from './stream-record.js';
@@ -49,7 +50,7 @@ function boundaryFrom(
   position: number,
 ): number {
   try {
-    return appendEndFrom(store, stream, position);
+    return endInChunk(store, stream.id, position) ?? appendEndFrom(store, stream, position);
   } catch (error) {
     if (!(error instanceof ColdData)) throw error;
     return marks.find(([end]) => end >= position)?.[0] ?? stream.tail;

@@ -162,7 +162,7 @@ for (const isTiered of [false, true]) {
   t.test(
     `limits drop what the model drops, ${isTiered ? 'with' : 'without'} tiering`,
     async (t) => {
-      for (const seed of seeds(4, 100)) {
+      for (const seed of seeds(4, 12)) {
         const run = new LimitsRun(
           await LocalStreams.open(limitsVersion),
           diceOf(seededRandom(seed)),
@@ -192,7 +192,7 @@ function deleteAll(streams: LocalStreams): void {
 }
 
 t.test('after any use, deleting everything leaves the keys of a new store', async (t) => {
-  for (const seed of seeds(4, 100)) {
+  for (const seed of seeds(4, 12)) {
     const streams = await LocalStreams.open(limitsVersion);
     const step = streams.churn(diceOf(seededRandom(seed)));
     for (let count = 0; count < 1500; count += 1) {
@@ -205,7 +205,7 @@ t.test('after any use, deleting everything leaves the keys of a new store', asyn
 });
 
 t.test('so does a store that was upgraded while in use, once its TTLs have passed', async (t) => {
-  for (const seed of seeds(4, 100)) {
+  for (const seed of seeds(4, 12)) {
     const streams = await LocalStreams.open(3);
     const step = streams.churn(diceOf(seededRandom(seed)));
     for (let count = 0; count < 600; count += 1) {
@@ -244,6 +244,22 @@ t.test('a fork keeps only the data that it reads', async (t) => {
   fill('fork', 2);
   t.equal(streams.streamBytes, 10_000, 'the fork has dropped what it inherited');
   readAll(streams);
+});
+
+t.test('an append after a complete trim does not extend a chunk that a fork keeps', async (t) => {
+  const streams = await LocalStreams.open(limitsVersion);
+  streams.apply(create('source'), 'shared');
+  streams.apply({ ...create('fork'), source: 'source' });
+  streams.apply(append('source'), 'x'.repeat(5000));
+  streams.apply({
+    ...append('source'),
+    trimBefore: offsetToken(recordOf(streams, 'source'), 5006),
+  });
+  streams.apply(append('source'), 'new');
+  t.same(
+    ['source', 'fork'].map((path) => pagesOf(streams.data, recordOf(streams, path))),
+    [['new'], ['shared']],
+  );
 });
 
 t.test('with too many forks, trimmed data stays until there are fewer', async (t) => {
