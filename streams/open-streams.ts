@@ -13,7 +13,7 @@ import { asLogLogError } from '../proto/errors.js';
 import { callError } from './api/call-errors.js';
 import { upgradeIfNew } from './api/upgrade.js';
 import type { HttpContext } from './http/http-context.js';
-import { RequestBodies } from './http/request-bodies.js';
+import { HttpMemory } from './http/http-memory.js';
 import { checkedReducers } from './service/reducer.js';
 import { RootGateway } from './service/root-gateway.js';
 import { StreamService } from './service/stream-service.js';
@@ -97,7 +97,14 @@ async function openWith(
     await service.close();
     throw callError(error);
   }
-  return { service, bodies: new RequestBodies(), longPollMs, catchUpBytesMax, authorize, logger };
+  return {
+    service,
+    memory: new HttpMemory(service.clock),
+    longPollMs,
+    catchUpBytesMax,
+    authorize,
+    logger,
+  };
 }
 
 function shardDisks(directory: string): ShardDisks {

@@ -41,7 +41,7 @@ export async function* read<Message>(
       // A read that is up to date before the tail has an incomplete character left.
       const page: StreamPage | undefined = await (follow
         ? nextLive(service, follower, perAppend)
-        : follower.next(isUpToDate ? 'last' : 'now', perAppend));
+        : follower.next(isUpToDate ? 'last' : 'now', { perAppend }));
       if (page === undefined) break;
       const { stream, position } = page;
       for (const chunk of chunksIn<Message>(page, perAppend)) {
@@ -90,7 +90,7 @@ async function nextLive(
 ): Promise<StreamPage | undefined> {
   for (;;) {
     try {
-      return await follower.next('wait', perAppend);
+      return await follower.next('wait', { perAppend });
     } catch (rejection) {
       const error = callError(rejection);
       if (!(error instanceof LogLogError) || !['DEADLINE', 'UNAVAILABLE'].includes(error.code))

@@ -5,7 +5,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { Rejected } from '../state/rejected.js';
 import type { StreamService } from '../service/stream-service.js';
 import { FetchRequest } from './fetch-adapter.js';
-import type { RequestBodies } from './request-bodies.js';
+import type { HttpMemory } from './http-memory.js';
 
 /** What `authorize` decides about. */
 export interface StreamAccess {
@@ -26,7 +26,7 @@ export type Permission = boolean | 'public';
 
 export interface HttpContext {
   readonly service: StreamService;
-  readonly bodies: RequestBodies;
+  readonly memory: HttpMemory;
   readonly longPollMs: number;
   readonly catchUpBytesMax: number;
   /** A hot reload replaces it. */

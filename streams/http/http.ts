@@ -13,6 +13,7 @@ import type { HttpContext, StreamAccess } from './http-context.js';
 import { accessOf, demand } from './http-context.js';
 import type { AllowedOrigins } from './origins.js';
 import { allowedMethods, applyCors, preflight, requestOrigin } from './origins.js';
+import { withBody } from './request-bodies.js';
 import { appendCommand, createCommand, pathBelow } from './request-headers.js';
 import type { Answer, Responder } from './responses.js';
 import { answerOf, closeConnection, send } from './responses.js';
@@ -90,7 +91,7 @@ async function respond(given: StreamRequest): Promise<void> {
     if (reply.code === 'CLOSED')
       answer = { ...answer, headers: { ...answer.headers, ...closeConnection(request) } };
   }
-  if (answer !== undefined && !response.headersSent) return send(response, answer);
+  if (answer !== undefined && !response.headersSent) return send(context.memory, response, answer);
 }
 
 /** A path without a query, escapes or dot segments, which URL parsing would leave unchanged. */
@@ -164,7 +165,7 @@ async function create(given: StreamRequest, access: StreamAccess): Promise<Answe
     const isOld = error instanceof LogLogError && error.code === 'PROTOCOL_VERSION';
     throw isOld ? new Rejected('STREAM_CONFLICT', error.message) : error;
   });
-  return context.bodies.with(request, async (body) => {
+  return withBody(context.memory, request, async (body) => {
     const reply = await service.perform('create', { path: access.path, command, bytes: body });
     const answer = answerOf(reply);
     if (reply.stream === undefined || !isAccepted(reply)) return answer;
@@ -175,7 +176,7 @@ async function create(given: StreamRequest, access: StreamAccess): Promise<Answe
 }
 
 function append({ context, request }: StreamRequest, path: string): Promise<Reply> {
-  return context.bodies.with(request, (body) =>
+  return withBody(context.memory, request, (body) =>
     context.service.append(appendCommand(request, path, body.length === 0), body),
   );
 }

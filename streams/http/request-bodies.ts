@@ -3,79 +3,82 @@ import type { IncomingMessage } from 'node:http';
 import { Rejected } from '../state/rejected.js';
 import { appendBytesMax } from '../state/stream-limits.js';
 import { FetchRequest } from './fetch-adapter.js';
+import type { HttpMemory, Transfer } from './http-memory.js';
+import { stallMsMax } from './http-memory.js';
 
-/** Above this, the sockets of new requests are not read until there is room. */
-const bytesAtOnce = 64 * 2 ** 20;
-
-/** Above this, those are rejected that are being read. Only many long ones at the same time come here. */
-const bytesMax = 2 * bytesAtOnce;
-
-const waitingMax = 10_000;
-
-export class RequestBodies {
-  #bytes = 0;
-  #waiting: (() => void)[] = [];
-
-  /** Calls `use` with the body. Its memory counts until that has resolved. */
-  async with<Result>(
-    request: IncomingMessage,
-    use: (body: Buffer) => Promise<Result>,
-  ): Promise<Result> {
-    if (Number(request.headers['content-length'] ?? 0) > appendBytesMax) throw tooLarge();
-    checkEncoding(request);
-    if (this.#bytes > bytesAtOnce) await this.#room();
-    const kept = keptBody(request);
-    const chunks: Buffer[] = [];
-    let length = 0;
-    let problem: Rejected | undefined;
-    const add = (chunk: Buffer): void => {
-      // The rest is read and dropped: a client that still sends does not read the response.
-      if (problem !== undefined) return;
-      length += chunk.length;
-      this.#bytes += chunk.length;
-      chunks.push(chunk);
-      if (length > appendBytesMax) problem = tooLarge();
-      else if (this.#bytes > bytesMax)
-        problem = new Rejected(
-          'UNAVAILABLE',
-          `concurrent request bodies exceed ${bytesMax} bytes; retry later`,
-        );
-      if (problem !== undefined) chunks.length = 0;
-    };
-    try {
-      if (kept === undefined) await readChunks(request, add);
-      else add(kept);
-      if (problem !== undefined) throw problem;
-      // An HTTP/2 request that was reset before reading began looks like one with an empty body.
-      if (request.aborted) throw aborted();
-      return await use((chunks.length === 1 && chunks.pop()) || Buffer.concat(chunks.splice(0)));
-    } finally {
-      this.#bytes -= length;
-      for (const go of this.#waiting.splice(0)) go();
-    }
-  }
-
-  async #room(): Promise<void> {
-    while (this.#bytes > bytesAtOnce) {
-      if (this.#waiting.length >= waitingMax)
-        throw new Rejected('UNAVAILABLE', `${waitingMax} requests are already queued; retry later`);
-      await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    }
+/** Calls `use` with the body. Its memory counts until that has resolved. */
+export async function withBody<Result>(
+  memory: HttpMemory,
+  request: IncomingMessage,
+  use: (body: Buffer) => Promise<Result>,
+): Promise<Result> {
+  if (Number(request.headers['content-length'] ?? 0) > appendBytesMax) throw tooLarge();
+  checkEncoding(request);
+  const kept = keptBody(request);
+  if (kept !== undefined && kept.length > appendBytesMax) throw tooLarge();
+  const upload = memory.open(kept?.length ?? 0);
+  try {
+    const chunks = kept === undefined ? await readChunks(memory, upload, request) : [kept];
+    memory.received(upload);
+    // An HTTP/2 request that was reset before reading began looks like one with an empty body.
+    if (request.aborted) throw aborted();
+    return await use((chunks.length === 1 && chunks.pop()) || Buffer.concat(chunks.splice(0)));
+  } finally {
+    memory.close(upload);
   }
 }
 
 /** Uses events, because an async iterator costs more than the rest of a small request. */
-function readChunks(request: IncomingMessage, add: (chunk: Buffer) => void): Promise<void> {
+function readChunks(
+  memory: HttpMemory,
+  upload: Transfer,
+  request: IncomingMessage,
+): Promise<Buffer[]> {
   return new Promise((resolve, reject) => {
-    if (request.readableEnded) return resolve();
+    const chunks: Buffer[] = [];
+    if (request.readableEnded) return resolve(chunks);
     if (request.destroyed) return reject(aborted());
-    const onClose = (): void => {
-      if (request.readableEnded) return;
-      request.off('data', add);
-      reject(aborted());
+    let problem: Error | undefined;
+    const resume = (): void => void request.resume();
+    // The rest is read and dropped: a client that still sends does not read the response.
+    const discard = (reason: Error): void => {
+      problem = reason;
+      chunks.length = 0;
+      memory.close(upload);
+      request.off('data', add).resume();
     };
-    request.on('data', add).on('end', resolve).on('error', onClose).on('close', onClose).resume();
+    const regulate = (): void => {
+      try {
+        if (!memory.mayRead(upload, resume)) request.pause();
+      } catch (error) {
+        discard(error as Rejected);
+      }
+    };
+    const add = (chunk: Buffer): void => {
+      chunks.push(chunk);
+      memory.grow(upload, chunk.length);
+      if (upload.bytes > appendBytesMax) discard(tooLarge());
+      else regulate();
+    };
+    const fail = (reason: Error): void => {
+      discard(reason);
+      reject(reason);
+    };
+    const onClose = (): void => {
+      if (!request.readableEnded) fail(aborted());
+    };
+    const onEnd = (): void => (problem === undefined ? resolve(chunks) : reject(problem));
+    upload.abort = () => fail(stalled());
+    request.on('data', add).on('end', onEnd).on('error', onClose).on('close', onClose).resume();
+    regulate();
   });
+}
+
+function stalled(): Rejected {
+  return new Rejected(
+    'UNAVAILABLE',
+    `the upload stalled for ${stallMsMax / 1000} s while memory was short, and nothing was stored; retry it`,
+  );
 }
 
 function aborted(): Rejected {

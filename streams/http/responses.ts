@@ -8,6 +8,14 @@ import { statusOf } from '../reply-status.js';
 import type { Reply } from '../state/rejected.js';
 import { tailOffset } from '../state/rejected.js';
 import type { Place } from '../service/read-operations.js';
+import type { HttpMemory, Transfer } from './http-memory.js';
+
+/** A shorter body fits into the send buffer of a socket, and costs less than its connection. */
+const countedBytesMin = 16 * 2 ** 10;
+
+/** What a streamed body keeps in memory: a piece that is being sent, the next one, and the state of zlib. */
+const streamingBytes = 128 * 2 ** 10;
+const gzipBytes = 256 * 2 ** 10;
 
 export type Headers = Record<string, string>;
 
@@ -23,7 +31,8 @@ export interface Responder extends Writable {
 export interface Answer {
   readonly status: number;
   readonly headers?: Headers | undefined;
-  readonly body?: Buffer | string | StreamedBody;
+  /** A function is called in the step that counts its result, so it can rely on the free memory. */
+  readonly body?: Buffer | string | StreamedBody | (() => Buffer | StreamedBody);
 }
 
 /** A body that is produced on demand. It is compressed if the headers have `content-encoding: gzip`. */
@@ -69,17 +78,47 @@ export function writeHead(
 
 /** For a streamed body, returns a promise that rejects if the body fails or the client disconnects. */
 export function send(
+  memory: HttpMemory,
   response: Responder,
-  { status, headers, body }: Answer,
+  { status, headers, body: given }: Answer,
 ): Promise<void> | undefined {
+  const body = typeof given === 'function' ? given() : given;
   const isGzip = headers?.['content-encoding'] === 'gzip';
   const length = typeof body === 'string' ? Buffer.byteLength(body) : (body?.length ?? 0);
   // In a response to HEAD, Content-Length would have to be that of GET.
   const hasLength = status !== 204 && status !== 304 && response.req.method !== 'HEAD' && !isGzip;
   writeHead(response, status, headers, hasLength ? length : undefined);
-  if (typeof body !== 'object' || Buffer.isBuffer(body)) return void response.end(body);
-  if (!isGzip) return pipeline(body.pieces, response);
-  return pipeline(body.pieces, createGzip({ level: constants.Z_BEST_SPEED }), response);
+  if (typeof body !== 'object' || Buffer.isBuffer(body)) {
+    if (length >= countedBytesMin) countUntilClosed(memory, response, length);
+    return void response.end(body);
+  }
+  const transfer = countUntilClosed(memory, response, streamingBytes + (isGzip ? gzipBytes : 0));
+  const pieces = advancing(memory, transfer, body.pieces);
+  if (!isGzip) return pipeline(pieces, response);
+  return pipeline(pieces, createGzip({ level: constants.Z_BEST_SPEED }), response);
+}
+
+/** Whether the client has left, so that no `close` event may follow. */
+export function isAbandoned(response: Responder): boolean {
+  return response.destroyed || response.req.socket.destroyed;
+}
+
+function countUntilClosed(memory: HttpMemory, response: Responder, bytes: number): Transfer {
+  const transfer = memory.open(bytes, () => response.destroy(new Error('the client has stalled')));
+  if (isAbandoned(response)) memory.close(transfer);
+  else response.once('close', () => memory.close(transfer));
+  return transfer;
+}
+
+async function* advancing(
+  memory: HttpMemory,
+  transfer: Transfer,
+  pieces: AsyncIterable<Buffer>,
+): AsyncGenerator<Buffer, void> {
+  for await (const piece of pieces) {
+    yield piece;
+    memory.advance(transfer, piece.length);
+  }
 }
 
 const producerHeaders = [

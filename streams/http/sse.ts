@@ -7,15 +7,17 @@ import { LogLogError } from '../../proto/errors.js';
 import { Rejected } from '../state/rejected.js';
 import type { Follower } from '../service/followers.js';
 import { isText } from '../service/live-page.js';
-import type { Place, StreamPage } from '../service/read-operations.js';
+import type { CatchUp, Place, StreamPage } from '../service/read-operations.js';
 import { isJson } from '../state/stream-record.js';
-import { dataFields } from './data-events.js';
+import { nextPage, piecesOf, rangeOf } from './catch-up-body.js';
+import { DataEncoder, dataFields } from './data-events.js';
 import type { HttpContext, StreamAccess } from './http-context.js';
 import { demand } from './http-context.js';
+import type { Transfer } from './http-memory.js';
 import type { Answer, Headers, Responder } from './responses.js';
-import { closeConnection, nextCursor, writeHead } from './responses.js';
+import { closeConnection, isAbandoned, nextCursor, writeHead } from './responses.js';
 
-/** An event is longer only if a single append is. A slow reader keeps one in memory. */
+/** An event is longer only if a single append is. A slow reader keeps one in memory, or a piece of a longer one. */
 const eventBytesMax = 64 * 2 ** 10;
 
 /** Then the client connects again. So caches can share the connections of new clients. */
@@ -51,10 +53,17 @@ export class SseReader {
   readonly #cursor: string;
   /** Undefined once the reader has stopped. */
   #follower: Follower | undefined;
-  #isFull = false;
+  /** The end of the last page. */
+  #place: Place;
+  /** The memory of the last write, until the client has taken it. */
+  #unsent: Transfer | undefined;
+  /** The rest of an event that is sent in pieces. */
+  #rest: AsyncGenerator<string, void> | undefined;
   /** Whether the last control event said so. */
   #isUpToDate = false;
   #hasBegun = false;
+  /** The response ends after `#rest`. */
+  #isLastEvent = false;
   #nextCheck: Timer | null = null;
   #checks = 0;
 
@@ -63,16 +72,19 @@ export class SseReader {
     response: Responder,
     access: StreamAccess,
     cursor: string | null,
+    place: Place,
   ) {
+    this.#place = place;
     this.#context = context;
     this.#response = response;
     this.#access = access;
     this.#cursor = nextCursor(context.service.clock, context.service.random, cursor);
   }
 
-  start(place: Place): void {
+  start(): void {
+    const place = this.#place;
     // The client may have left during `authorize`, and then no `close` event follows.
-    if (this.#response.destroyed || this.#response.req.socket.destroyed) return;
+    if (isAbandoned(this.#response)) return;
     const { clock, followers } = this.#context.service;
     this.#follower = followers.open(this.#access.path, place, eventBytesMax, () =>
       this.#disconnect(),
@@ -86,13 +98,14 @@ export class SseReader {
     const lifetime = clock.after(connectionMsMax, () => this.#disconnect());
     this.#response.once('close', () => {
       this.#stop();
+      this.#releaseUnsent();
       lifetime.cancel();
     });
     // A fast client drains within the same turn, and would otherwise hold the event loop until it has caught up.
     this.#response.on('drain', () =>
       clock.soon(() => {
-        if (!this.#isFull) return;
-        this.#isFull = false;
+        if (this.#unsent === undefined) return;
+        this.#releaseUnsent();
         this.#advance();
       }),
     );
@@ -100,45 +113,86 @@ export class SseReader {
     this.#advance();
   }
 
-  #advance(): void {
-    this.#follower
-      ?.next(this.#isUpToDate ? 'wait' : 'now')
-      .then((page) => page && this.#send(page))
-      .catch((error: unknown) => {
-        const isClosed = error instanceof LogLogError && error.code === 'CLOSED';
-        if (!(error instanceof Rejected) && !isClosed)
-          this.#context.logger?.warn({ reason: String(error) }, 'stream request failed');
-        // The client reconnects at its last position, and learns the reason from the status of that request.
-        this.#end();
-      });
+  get #isSending(): boolean {
+    return this.#unsent !== undefined || this.#rest !== undefined;
   }
 
-  #send(page: StreamPage): void {
-    if (this.#follower === undefined) return;
+  #advance(): void {
+    const follower = this.#follower;
+    if (follower === undefined) return;
+    const sent = this.#rest === undefined ? this.#sendPage(follower) : this.#sendPiece(this.#rest);
+    sent.catch((error: unknown) => {
+      const isClosed = error instanceof LogLogError && error.code === 'CLOSED';
+      if (!(error instanceof Rejected) && !isClosed)
+        this.#context.logger?.warn({ reason: String(error) }, 'stream request failed');
+      // The client reconnects at its last position, and learns the reason from the status of that request.
+      this.#end();
+    });
+  }
+
+  async #sendPage(follower: Follower): Promise<void> {
+    const { memory } = this.#context;
+    const page = await nextPage(memory, follower, this.#isUpToDate ? 'wait' : 'now', this.#place);
+    if (page === undefined || this.#follower === undefined) return;
+    const range = rangeOf(memory, page);
     const isOver = page.stream.isClosed && page.position === page.stream.tail;
-    if (page.bytes.length > 0 || !this.#isUpToDate || isOver) {
-      this.#isFull = !this.#response.write(this.#encode(page, isOver));
-    }
+    const isNews = page.bytes.length > 0 || !this.#isUpToDate || isOver;
+    const control = isNews ? this.#controlEvent(page, isOver) : '';
+    this.#place = { stream: page.stream, position: page.position, offset: page.offset };
     this.#isUpToDate = page.isUpToDate;
     this.#hasBegun = true;
+    if (range.bytes.length < range.position - range.from) {
+      this.#isLastEvent = isOver;
+      this.#rest = this.#eventPieces(range, new DataEncoder(page), control);
+      return this.#advance();
+    }
+    const fields = dataFields(page);
+    if (isNews)
+      this.#write(fields === '' ? control : `event: data\n${fields}${idField(page)}${control}`);
     if (isOver) this.#end();
-    else if (!this.#isFull) this.#advance();
+    else if (this.#unsent === undefined) this.#advance();
   }
 
-  /** The data event has its own id, because the connection can break before the control event that follows it. */
-  #encode(page: StreamPage, isOver: boolean): string {
-    const { offset, isUpToDate } = page;
-    const fields = dataFields(page);
+  async #sendPiece(rest: AsyncGenerator<string, void>): Promise<void> {
+    const { done, value } = await rest.next();
+    if (this.#follower === undefined) return;
+    if (done) this.#rest = undefined;
+    else this.#write(value);
+    if (done && this.#isLastEvent) this.#end();
+    else if (this.#unsent === undefined) this.#advance();
+  }
+
+  async *#eventPieces(
+    range: CatchUp,
+    encoder: DataEncoder,
+    control: string,
+  ): AsyncGenerator<string, void> {
+    yield 'event: data\ndata:';
+    for await (const piece of piecesOf(this.#context.service, this.#access.path, range))
+      yield encoder.write(piece);
+    yield `${encoder.end()}\n${idField(range)}${control}`;
+  }
+
+  #write(text: string): void {
+    if (this.#response.write(text)) return;
+    this.#unsent = this.#context.memory.open(text.length, () => this.#destroy());
+  }
+
+  #releaseUnsent(): void {
+    if (this.#unsent !== undefined) this.#context.memory.close(this.#unsent);
+    this.#unsent = undefined;
+  }
+
+  #controlEvent({ stream, offset, isUpToDate }: StreamPage, isOver: boolean): string {
     const control = JSON.stringify({
       streamNextOffset: offset,
       ...(isOver
-        ? { streamClosed: true, streamError: page.stream.error }
+        ? { streamClosed: true, streamError: stream.error }
         : { streamCursor: this.#cursor }),
       ...(isUpToDate && { upToDate: true }),
     });
-    const data = fields === '' ? '' : `event: data\n${fields}id:${offset}\n\n`;
     const id = isOver ? offset + finalIdSuffix : offset;
-    return `${data}event: control\ndata:${control}\nid:${id}\n${this.#hasBegun ? '' : retryField}\n`;
+    return `event: control\ndata:${control}\nid:${id}\n${this.#hasBegun ? '' : retryField}\n`;
   }
 
   #checkLater(): void {
@@ -146,29 +200,47 @@ export class SseReader {
     this.#nextCheck = clock.after(checkIntervalMs, () => {
       this.#checks += 1;
       // A reader that is behind is not silent.
-      if (!this.#isFull && this.#checks % checksPerComment === 0) this.#response.write(':\n\n');
+      if (!this.#isSending && this.#checks % checksPerComment === 0) this.#response.write(':\n\n');
       this.#checkLater();
       // A live read ends when its permission is revoked.
-      demand(this.#context, this.#access).catch(() => this.#end());
+      demand(this.#context, this.#access).catch(() => this.#endAfterEvent());
     });
   }
 
   #disconnect(): void {
     // Otherwise what a client does not take would stay in memory.
-    if (!this.#isFull) return this.#end();
+    if (this.#isSending) this.#destroy();
+    else this.#end();
+  }
+
+  #destroy(): void {
     this.#stop();
     this.#response.destroy();
   }
 
   #end(): void {
     if (this.#follower === undefined) return;
+    // A part of an event must not look complete.
+    if (this.#rest !== undefined) return this.#destroy();
     this.#stop();
     this.#response.end();
+  }
+
+  /** A client that exceeds its quota with one long event would otherwise never get past it. */
+  #endAfterEvent(): void {
+    if (this.#rest === undefined) this.#end();
+    else this.#isLastEvent = true;
   }
 
   #stop(): void {
     this.#follower?.stop();
     this.#follower = undefined;
     this.#nextCheck?.cancel();
+    void this.#rest?.return();
   }
+}
+
+/** Ends a data event. It has its own id, because the connection can break before the control event that follows it. */
+function idField({ offset }: Place): string {
+  return `id:${offset}\n\n`;
 }

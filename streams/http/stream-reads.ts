@@ -6,7 +6,7 @@ import type { Place, StreamPage } from '../service/read-operations.js';
 import { pageBytesMax } from '../state/stream-page.js';
 import { isJson, isOffsetOf } from '../state/stream-record.js';
 import { cacheHeaders, isNotModified, prefersGzip } from './caching.js';
-import { catchUpBody, pageBody, pieceBytes } from './catch-up-body.js';
+import { catchUpBody, nextPage, pageStart, pieceBytes, rangeOf } from './catch-up-body.js';
 import { FetchRequest } from './fetch-adapter.js';
 import type { HttpContext, Permission, StreamAccess } from './http-context.js';
 import { header } from './request-headers.js';
@@ -93,7 +93,7 @@ async function follow(given: ReadRequest, requested: string): Promise<Answer | u
   if (lastId !== offset && place.stream.isClosed && place.position === place.stream.tail) {
     return { status: 204, headers: positionHeaders(place) };
   }
-  new SseReader(context, response, access, query.get('cursor')).start(place);
+  new SseReader(context, response, access, query.get('cursor'), place).start();
   return undefined;
 }
 
@@ -126,7 +126,8 @@ function locate({ context, access }: ReadRequest, offset: string, isRead: boolea
 }
 
 async function longPoll(given: ReadRequest, offset: string): Promise<Answer | undefined> {
-  const { clock, random } = given.context.service;
+  const { service, memory } = given.context;
+  const { clock, random } = service;
   const endMs = clock.monotonicMs() + given.context.longPollMs;
   const start = await locate(given, offset, true);
   const page = await waitForPage(given, start, Math.max(0, endMs - clock.monotonicMs()));
@@ -139,8 +140,8 @@ async function longPoll(given: ReadRequest, offset: string): Promise<Answer | un
           headers: { 'content-type': stream.contentType, ...rangeHeaders(page, isUpToDate) },
         }
       : dataAnswer(given, offset, page, {
-          from: page.position - bytes.length,
-          body: pageBody(stream, bytes),
+          from: pageStart(page),
+          body: () => catchUpBody(service, given.access.path, rangeOf(memory, page)),
           isUpToDate,
           isReusable: true,
           isGzip: false,
@@ -161,9 +162,9 @@ async function waitForPage(
   const timer = context.service.clock.after(timeoutMs, () => follower.interrupt());
   try {
     for (;;) {
-      const page = await follower.next('wait');
+      const page = await nextPage(context.memory, follower, 'wait', start);
       // Reporting that there is no new data requires a linearizable read.
-      if (page === undefined) return await follower.next('last');
+      if (page === undefined) return await nextPage(context.memory, follower, 'last', start);
       if (page.bytes.length > 0 || page.stream.isClosed) return page;
     }
   } finally {

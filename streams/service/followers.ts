@@ -10,7 +10,10 @@ import { shuttingDown, tooManyReaders, watchersMax } from './watchers.js';
 /** A reader has a position and no queue, so a slow one holds at most a page. */
 export interface Follower {
   /** One call at a time. Resolves with undefined if it is interrupted, or the follower is stopped. */
-  next(mode: PageRequest['mode'], perAppend?: boolean): Promise<StreamPage | undefined>;
+  next(
+    mode: PageRequest['mode'],
+    options?: Pick<PageRequest, 'perAppend' | 'firstBytesMax'>,
+  ): Promise<StreamPage | undefined>;
   interrupt(): void;
   /** Must be called in the end. Until then, the stream's TTL is renewed. */
   stop(): void;
@@ -57,17 +60,18 @@ export class Followers {
       onShutdown?.();
     };
     this.#shutdowns.add(shutdown);
-    const next: Follower['next'] = async (mode, perAppend = false) => {
+    const next: Follower['next'] = async (mode, options = {}) => {
+      const { perAppend = false, firstBytesMax } = options;
       let page: StreamPage | undefined;
       if (this.#shutdowns.has(shutdown)) {
         const { id, tail, isClosed } = stream;
         // A linearizable read cannot use an operation that began before it.
         const kind = mode === 'last' ? (this.#lastUnshared += 1) : mode;
-        const key = `${kind} ${id} ${tail} ${isClosed} ${position} ${previous} ${bytesMax} ${perAppend} ${isAtStart} ${path}`;
+        const key = `${kind} ${id} ${tail} ${isClosed} ${position} ${previous} ${bytesMax} ${firstBytesMax} ${perAppend} ${isAtStart} ${path}`;
         const waiter: Waiter = deferred();
         leave = this.#join(
           key,
-          { path, id, tail, from: position, previous, bytesMax, mode, perAppend, isAtStart },
+          { path, id, tail, from: position, previous, bytesMax, mode, isAtStart, ...options },
           waiter,
         );
         page = await waiter.promise;

@@ -1,5 +1,6 @@
 /** Operations that read stream data. A read starts with `locate` or `catchUp`, and may continue on any replica. */
 import { isDeepStrictEqual } from 'node:util';
+import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { StreamData } from '../state/chunks.js';
 import { Rejected } from '../state/rejected.js';
 import { issuedOffset, positionOf, readBytes, readPage, trimmed } from '../state/stream-page.js';
@@ -111,11 +112,15 @@ export interface PageRequest extends Continued, Pick<Place, 'isAtStart'> {
   readonly mode: 'now' | 'wait' | 'last';
   /** Asks for `appends`. Release 0.2.0 ignores it. */
   readonly perAppend?: boolean;
+  /** Of a longer page, only the start is returned, and the reader fetches the rest with `slice`. Release 0.3.0 ignores it. */
+  readonly firstBytesMax?: number;
 }
 
 /** Whole appends that end at `position`. */
 export interface StreamPage extends Place {
   readonly bytes: Buffer;
+  /** How much of the page follows `bytes`; see `firstBytesMax`. */
+  readonly omittedBytes?: number;
   /** True if at most an incomplete character follows. */
   readonly isUpToDate: boolean;
   /** The page is text that starts with the LF of a CRLF. */
@@ -169,17 +174,20 @@ export async function renew(gateway: Gateway, { path }: AtPath): Promise<object>
 function pageIn(
   data: StreamData,
   stream: StreamRecord,
-  { from, previous, bytesMax, mode }: PageRequest,
+  { from, previous, bytesMax, mode, firstBytesMax = Infinity }: PageRequest,
 ): StreamPage {
   const whole = readLivePage(data, stream, from, bytesMax);
   // An incomplete character is acknowledged data too, and its remainder may never arrive.
   const { bytes, next } =
     mode === 'last' && whole.bytes.length === 0 ? readPage(data, stream, from) : whole;
+  const omittedBytes = bytes.length - firstBytesMax;
   return {
     stream,
     position: next,
     offset: issuedOffset(data, stream, next, previous),
-    bytes,
+    ...(omittedBytes > 0
+      ? { bytes: ownedCopy(bytes.subarray(0, firstBytesMax)), omittedBytes }
+      : { bytes }),
     isUpToDate: whole.isUpToDate,
     isInsideLineBreak:
       bytes[0] === lineFeed &&

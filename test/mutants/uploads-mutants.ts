@@ -73,7 +73,7 @@ export const uploadMutations: readonly Mutation[] = [
     'nobody waits for the slow',
     'boundless-queue',
     'queues however much a node does not take',
-    ['this.#queuedBytes + bytes <= stageQueueBytesMax', 'true'],
+    ['this.#queuedBytes + bytes <= stageQueueBytesMax', 'true', 'StageLink'],
   ),
   changesNothing('later-request', 'asks for a body again a little later', [
     'const requestAgainMs = 200;',

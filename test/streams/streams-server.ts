@@ -9,7 +9,7 @@ import type { StreamsOptions } from '../../index.js';
 import { Streams } from '../../index.js';
 import type { Gateway } from '../../streams/service/gateway.js';
 import { requestHandler } from '../../streams/http/http.js';
-import { RequestBodies } from '../../streams/http/request-bodies.js';
+import { HttpMemory } from '../../streams/http/http-memory.js';
 import { StreamService } from '../../streams/service/stream-service.js';
 import { RootGateway } from '../../streams/service/root-gateway.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
@@ -67,7 +67,7 @@ export async function serveTieredStreams(
   const { gateway } = root;
   const service = new StreamService(node, { ...settings, root });
   t.teardown(() => service.close());
-  const context = { ...settings, service, bodies: new RequestBodies() };
+  const context = { ...settings, service, memory: new HttpMemory(service.clock) };
   const handler = requestHandler(context, { base: '/v1/stream', origins: undefined });
   const pack = () => gateway.parts.packer.pack();
   const url = await serveListener(t, (request, response) => {
