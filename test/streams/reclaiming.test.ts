@@ -1,6 +1,7 @@
 /** What the store of the streams keeps and removes, compared with a model that keeps everything. */
 import assert from 'node:assert/strict';
 import t from 'tap';
+import { systemClock } from '../../common/system.js';
 import { encodeBatch } from '../../streams/state/append-batch.js';
 import { extentIn } from '../../streams/state/extents.js';
 import { groupsIn } from '../../streams/state/groups.js';
@@ -11,6 +12,7 @@ import { readBytes } from '../../streams/state/stream-page.js';
 import type { Limits, StreamRecord } from '../../streams/state/stream-record.js';
 import { offsetToken, streamAt } from '../../streams/state/stream-record.js';
 import { sweepCommand } from '../../streams/state/sweep.js';
+import { HotData } from '../../streams/tiering/hot-data.js';
 import type { Dice } from '../../testing/seeded-random.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { seeds } from '../harness/seeds.js';
@@ -260,6 +262,18 @@ t.test('an append after a complete trim does not extend a chunk that a fork keep
     ['source', 'fork'].map((path) => pagesOf(streams.data, recordOf(streams, path))),
     [['new'], ['shared']],
   );
+});
+
+t.test('removed data does not count as waiting for tiering', async (t) => {
+  const streams = await LocalStreams.open(limitsVersion);
+  streams.apply(create('source'), 'shared');
+  streams.apply({ ...create('fork'), source: 'source' });
+  streams.apply(append('source'), 'x'.repeat(5000));
+  streams.apply({ op: 'delete', path: 'source' });
+  const hot = new HotData(streams.store, systemClock, 1, new AbortController().signal);
+  t.equal((await hot.scan()).length, 1);
+  streams.pack('source');
+  t.same(await hot.scan(), []);
 });
 
 t.test('with too many forks, trimmed data stays until there are fewer', async (t) => {

@@ -127,6 +127,23 @@ t.test(
   }),
 );
 
+t.test(
+  'a schedule keeps no consumed tick, and leaves only its token when it is deleted',
+  simulated(async (t, { open, pause, admin }) => {
+    const streams = await open();
+    const { store } = await openGateway(admin, settings, {});
+    const keys = () => Array.from(store.entries(), ([key]) => key);
+    let ticks = 0;
+    await streams.schedule('s', '* * * * *', () => (ticks += 1), { onError() {} });
+    while (ticks < 2) await pause(1000);
+    await pause(1000);
+    t.same(keys(), ['groups', 'stream/__schedules/s/ticks']);
+    await streams.groups.delete('s');
+    await pause(75_000);
+    t.same(keys(), ['groups-deleted']);
+  }),
+);
+
 t.test('shards are swept too', async (t) => {
   const sharded = await ShardedCluster.start(1);
   const { cluster, admin } = sharded;
