@@ -37,11 +37,19 @@ export class StoreFailure extends LogLogError {
   }
 }
 
+/** The store does not hold what was written to it. It is rebuilt from the log. */
+export class StoreDamaged extends LogLogError {
+  constructor(cause: unknown) {
+    const message = `the state store of this replica is damaged: ${String(cause)}; it is being rebuilt from the log`;
+    super('DATA_CORRUPT', message, { cause });
+  }
+}
+
 const localCodes = /^(EIO|ENOSPC|EDQUOT|EROFS|EMFILE|ENFILE|ENOMEM|EBUSY)$/;
 
 /** Whether an error that passed through `apply` describes this host rather than the command. */
 export function isLocalFailure(error: unknown): boolean {
-  if (error instanceof StoreFailure) return true;
+  if (error instanceof StoreFailure || error instanceof StoreDamaged) return true;
   if (error instanceof LogLogError) return error.code === 'DISK_FAILED';
   // Without `syscall`, the code is the application's own.
   const { code, syscall } = Object(error) as NodeJS.ErrnoException;
@@ -55,6 +63,8 @@ export function isDiskFull(error: unknown): boolean {
   );
 }
 
-export function asStoreFailure(error: unknown): StoreFailure {
-  return error instanceof StoreFailure ? error : new StoreFailure(error);
+export function asStoreFailure(error: unknown): StoreFailure | StoreDamaged {
+  return error instanceof StoreFailure || error instanceof StoreDamaged
+    ? error
+    : new StoreFailure(error);
 }

@@ -16,7 +16,19 @@ export interface SqliteStatement {
   iterate(...values: unknown[]): Iterable<unknown>;
 }
 
-export type SqliteConstructor = new (path: string) => SqliteDatabase;
+export type SqliteConstructor = new (path: string, options?: object) => SqliteDatabase;
+
+/** Opening waits this long for a lock. Commands do not block the event loop: the machine retries them. */
+export const openTimeoutMs = 5000;
+
+export const headQuery =
+  'SELECT owner, applied, metadata FROM loglog_machine LEFT JOIN loglog_metadata USING (id)';
+
+export interface Head {
+  readonly owner: string;
+  readonly applied: number;
+  readonly metadata: string | null;
+}
 
 export async function findLibrary(): Promise<SqliteConstructor> {
   // Neither has to be there, so the compiler must not look for them.
@@ -29,6 +41,14 @@ export async function findLibrary(): Promise<SqliteConstructor> {
     });
   const { DatabaseSync, default: Database } = library as Record<string, SqliteConstructor>;
   return (DatabaseSync ?? Database) as SqliteConstructor;
+}
+
+export function openReadOnly(Database: SqliteConstructor, path: string): SqliteDatabase {
+  // better-sqlite3 rejects the spelling of node:sqlite, which ignores the other.
+  return new Database(
+    path,
+    'pragma' in Database.prototype ? { readonly: true } : { readOnly: true },
+  );
 }
 
 /** Primary result codes that depend on the host and not on the SQL (sqlite.org/rescode.html). */
@@ -54,6 +74,18 @@ export function localFailureOf(error: unknown): StoreFailure | undefined {
     return new StoreFailure(error, name === 'BUSY' || name === 'FULL');
   }
   return undefined;
+}
+
+/** Excludes SQLITE_CORRUPT_VTAB (267), which wrong use of a full-text index causes in an intact file. */
+export function isCorruption(error: unknown): boolean {
+  const { errcode = 0, code } = Object(error) as { errcode?: number; code?: unknown };
+  if (errcode === 267 || code === 'SQLITE_CORRUPT_VTAB') return false;
+  const primary = errcode % 256;
+  return (
+    primary === localResults.CORRUPT ||
+    primary === localResults.NOTADB ||
+    /^SQLITE_(CORRUPT|NOTADB)/.test(String(code))
+  );
 }
 
 /** Runs a call into SQLite, and may observe or prevent it. */

@@ -2,39 +2,48 @@
  * State in SQLite: `apply` changes tables. Each command is a transaction, which also records the offset. Node.js has
  * SQLite from 22.13 on; before that, the package better-sqlite3 has the same calls.
  */
-import { closeSync, openSync, readSync, renameSync, rmSync } from 'node:fs';
+import { renameSync, rmSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { LogLogError } from '../proto/errors.js';
-import { CommitRejected, StoreFailure } from './failures.js';
-import type { SqliteConstructor, SqliteDatabase, SqliteStatement } from './sqlite-database.js';
-import { findLibrary, interceptCalls, localFailureOf } from './sqlite-database.js';
+import { CommitRejected, StoreDamaged, StoreFailure } from './failures.js';
+import type {
+  Head,
+  SqliteConstructor,
+  SqliteDatabase,
+  SqliteStatement,
+} from './sqlite-database.js';
+import {
+  findLibrary,
+  headQuery,
+  interceptCalls,
+  isCorruption,
+  localFailureOf,
+  openTimeoutMs,
+} from './sqlite-database.js';
 import { digestOfRows } from './sqlite-digest.js';
+import {
+  closeUnchanged,
+  damageAtOpen,
+  piecesOf,
+  seal,
+  sealedPrefix,
+  structuralDamageOf,
+  unseal,
+} from './sqlite-integrity.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
 
 export type { SqliteDatabase };
 
-const pieceBytes = 2 ** 20;
+const inMemory = ':memory:';
 
 /** The state is written in order, and a power failure costs the last commands, which the log has. */
 const settings = 'PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL';
-
-/** Opening waits this long for a lock. Commands do not block the event loop: the machine retries them. */
-const openTimeoutMs = 5000;
 
 /** The metadata has a table of its own, because version 0.1.0 cannot write a head with more columns. */
 const schema = `
   CREATE TABLE IF NOT EXISTS loglog_machine (id INTEGER PRIMARY KEY, owner TEXT, applied INTEGER);
   CREATE TABLE IF NOT EXISTS loglog_metadata (id INTEGER PRIMARY KEY, metadata TEXT)`;
-
-const headQuery =
-  'SELECT owner, applied, metadata FROM loglog_machine LEFT JOIN loglog_metadata USING (id)';
-
-interface Head {
-  readonly owner: string;
-  readonly applied: number;
-  readonly metadata: string | null;
-}
 
 /**
  * Keeps the state of a machine in a SQLite database: the option `store` of `Machine.open`.
@@ -70,6 +79,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   readonly #path: string;
   readonly #owner: string;
   #database: SqliteDatabase;
+  #hasFileOpen = false;
   /** Sets the offset. */
   #record: SqliteStatement;
   /** What the database has committed. Entries that are not commands advance the offset only in memory. */
@@ -78,6 +88,12 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   #isInTransaction = false;
   /** The first local failure in this transaction, which `apply` may have caught. */
   #failure: StoreFailure | undefined;
+  /** Until `restore`, every call fails with it and nothing is written. */
+  #damage: StoreDamaged | undefined;
+  #onDamage: ((reason: LogLogError) => void) | undefined;
+  #sizeQueries: SqliteStatement[] | undefined;
+  /** The last size that could be measured. */
+  #bytes = 0;
 
   /** Throws CONFIG_INVALID without a library, and WRONG_CLUSTER for the state of another machine. */
   static async open(path: string, owner: string): Promise<SqliteStore> {
@@ -93,8 +109,10 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     this.#Database = Database;
     this.#path = path;
     this.#owner = owner;
-    if (path !== ':memory:') this.digest = () => this.#digest();
-    this.#database = this.#openDatabase();
+    if (path !== inMemory) this.digest = () => this.#digest();
+    const damage = path === inMemory ? undefined : damageAtOpen(Database, path, owner);
+    // An empty database stands in for a damaged one, whose files stay closed.
+    this.#database = this.#openDatabase(damage === undefined ? path : inMemory);
     const head = this.#database.prepare(headQuery).get() as Head | undefined;
     if (head !== undefined && head.owner !== owner) {
       this.#database.close();
@@ -104,6 +122,28 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     this.applied = head?.applied ?? 0;
     this.metadata = head?.metadata ? (JSON.parse(head.metadata) as StateMetadata) : initialMetadata;
     this.#record = this.#prepareRecord();
+    if (damage !== undefined) this.#reportDamage(damage);
+    else if (path !== inMemory) unseal(path);
+  }
+
+  get bytes(): number {
+    try {
+      this.#sizeQueries ??= ['page_count', 'freelist_count', 'page_size'].map((name) =>
+        this.#database.prepare(`PRAGMA ${name}`),
+      );
+      const [pages = 0, freePages = 0, pageBytes = 0] = this.#sizeQueries.map((query) =>
+        Number(Object.values(query.get() as object)[0]),
+      );
+      this.#bytes = (pages - freePages) * pageBytes;
+    } catch {
+      // The next command reports the failure.
+    }
+    return this.#bytes;
+  }
+
+  onDamage(listener: (reason: LogLogError) => void): void {
+    this.#onDamage = listener;
+    if (this.#damage !== undefined) listener(this.#damage);
   }
 
   get state(): SqliteDatabase {
@@ -114,6 +154,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     this.#begin();
     try {
       const result = change();
+      this.#checkIntact();
       if (this.#failure !== undefined) throw this.#failure;
       return result;
     } catch (error) {
@@ -123,25 +164,40 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
 
   advance(offset: number, metadata = this.metadata): undefined {
     if (this.#isInTransaction) this.#commit(offset, metadata);
+    else this.#checkIntact();
     this.applied = offset;
     this.metadata = metadata;
     return undefined;
   }
 
   copy(): Generator<Buffer, void> {
+    this.#checkIntact();
+    // The original is checked, because VACUUM can turn a damaged table into a valid one with other rows.
+    const damage = structuralDamageOf(this.#database);
+    if (damage !== undefined) throw this.#reportDamage(damage);
     const copy = `${this.#path}.copy`;
     rmSync(copy, { force: true });
-    this.#database.prepare('VACUUM INTO ?').run(copy);
-    return piecesOf(copy);
+    try {
+      this.#database.prepare('VACUUM INTO ?').run(copy);
+    } catch (error) {
+      rmSync(copy, { force: true });
+      throw error;
+    }
+    return removedAfterReading(copy);
   }
 
   /** A read transaction on a second connection keeps its view while commands are applied. */
   *#digest(): Generator<void, string> {
+    this.#checkIntact();
+    const database = this.#database;
     const reader = new this.#Database(this.#path);
     try {
       reader.exec('BEGIN');
       reader.prepare(headQuery).get();
       return yield* digestOfRows(reader);
+    } catch (error) {
+      // After a restore, the reader still has the replaced file.
+      throw database === this.#database ? this.#classified(error) : error;
     } finally {
       reader.close();
     }
@@ -154,11 +210,20 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     metadata = initialMetadata,
   ): Promise<void> {
     const restored = `${this.#path}.restored`;
-    await writeFile(restored, pieces, { flush: true });
+    try {
+      await writeFile(restored, pieces, { flush: true });
+      this.#checkSnapshot(restored);
+    } catch (error) {
+      rmSync(restored, { force: true });
+      throw error;
+    }
     this.#database.close();
     for (const suffix of ['', '-wal', '-shm']) rmSync(this.#path + suffix, { force: true });
+    unseal(this.#path);
     renameSync(restored, this.#path);
-    this.#database = this.#openDatabase();
+    this.#damage = undefined;
+    this.#sizeQueries = undefined;
+    this.#database = this.#openDatabase(this.#path);
     this.#record = this.#prepareRecord();
     this.#saved = undefined;
     this.applied = applied;
@@ -166,29 +231,72 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     await this.flush();
   }
 
-  async flush(): Promise<void> {
-    if (this.#saved?.applied === this.applied && this.#saved.metadata === this.metadata) return;
+  /** Versions up to 0.3.0 wrote snapshots without checking them. */
+  #checkSnapshot(path: string): void {
+    const snapshot = new this.#Database(path);
     try {
-      this.#begin();
-      this.#commit(this.applied, this.metadata);
-    } catch (error) {
-      // Every command is committed already. With an older offset, a restart only reads more of the log.
-      if (!(error instanceof StoreFailure && error.isTransient)) throw error;
+      const damage = structuralDamageOf(snapshot);
+      if (damage === undefined) return;
+      const message =
+        `the latest snapshot of ${this.#owner} is a damaged database: ${damage}; ` +
+        'call snapshot() on a replica that still has the state, or restore a backup';
+      throw new LogLogError('DATA_CORRUPT', message);
+    } finally {
+      snapshot.close();
     }
   }
 
+  async flush(): Promise<void> {
+    if (this.#damage !== undefined) return;
+    if (this.#saved?.applied === this.applied && this.#saved.metadata === this.metadata) return;
+    this.#saveHead('');
+  }
+
   async close(): Promise<void> {
+    let isSaved = false;
     try {
-      await this.flush();
+      isSaved = this.#damage === undefined && this.#saveHead(sealedPrefix);
     } finally {
-      this.#database.close();
+      if (this.#damage === undefined || !this.#hasFileOpen) this.#database.close();
+      else closeUnchanged(this.#Database, this.#path, this.#database);
     }
+    if (isSaved && this.#hasFileOpen) seal(this.#path, this.#owner);
+  }
+
+  /** Returns false after a transient failure. */
+  #saveHead(metadataPrefix: string): boolean {
+    try {
+      this.#begin();
+      this.#commit(this.applied, this.metadata, metadataPrefix);
+      return true;
+    } catch (error) {
+      // Every command is committed already. With an older offset, a restart only reads more of the log.
+      if (!(error instanceof StoreFailure && error.isTransient)) throw error;
+      return false;
+    }
+  }
+
+  #checkIntact(): void {
+    if (this.#damage !== undefined) throw this.#damage;
+  }
+
+  #classified(error: unknown): unknown {
+    return isCorruption(error) ? this.#reportDamage(String(error)) : error;
+  }
+
+  #reportDamage(finding: string): StoreDamaged {
+    if (this.#damage !== undefined) return this.#damage;
+    const damage = new StoreDamaged(`${this.#path}: ${finding}`);
+    this.#damage = damage;
+    this.#onDamage?.(damage);
+    return damage;
   }
 
   #begin(): void {
     try {
       this.#database.exec('BEGIN IMMEDIATE');
     } catch (error) {
+      this.#checkIntact();
       // Otherwise the application has a transaction open on this connection, which acts like a lock.
       throw (
         localFailureOf(error) ??
@@ -198,13 +306,13 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     this.#isInTransaction = true;
   }
 
-  #commit(applied: number, metadata: StateMetadata): void {
+  #commit(applied: number, metadata: StateMetadata, metadataPrefix = ''): void {
     try {
       this.#record.run(this.#owner, applied);
-      if (metadata !== this.#saved?.metadata) {
+      if (metadata !== this.#saved?.metadata || metadataPrefix !== '') {
         this.#database
           .prepare('INSERT OR REPLACE INTO loglog_metadata VALUES (1, ?)')
-          .run(JSON.stringify(metadata));
+          .run(metadataPrefix + JSON.stringify(metadata));
       }
       this.#database.exec('COMMIT');
     } catch (cause) {
@@ -215,12 +323,15 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   }
 
   /** Ends a transaction that `cause` has failed. Returns the local failure, if there was one. */
-  #rollBack(cause: unknown): StoreFailure | undefined {
-    const failure = this.#failure ?? localFailureOf(cause);
+  #rollBack(cause: unknown): StoreFailure | StoreDamaged | undefined {
+    // Some calls of better-sqlite3 are not intercepted.
+    this.#classified(cause);
+    const failure = this.#damage ?? this.#failure ?? localFailureOf(cause);
     this.#failure = undefined;
     this.#isInTransaction = false;
     try {
-      this.#database.exec('ROLLBACK');
+      // Bypasses the interceptor, which refuses every call to a damaged database.
+      (this.#Database.prototype as SqliteDatabase).exec.call(this.#database, 'ROLLBACK');
     } catch (error) {
       // After some errors SQLite has rolled back already.
       if (String(error).includes('no transaction is active')) return failure;
@@ -230,19 +341,20 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   }
 
   #intercept(call: () => unknown): unknown {
-    if (!this.#isInTransaction) return call();
+    this.#checkIntact();
     // SQLite may have rolled back, and would commit each further statement on its own.
     if (this.#failure !== undefined) throw this.#failure;
     try {
       return call();
     } catch (error) {
-      this.#failure ??= localFailureOf(error);
-      throw error;
+      if (this.#isInTransaction) this.#failure ??= localFailureOf(error);
+      throw this.#classified(error);
     }
   }
 
-  #openDatabase(): SqliteDatabase {
-    const database = new this.#Database(this.#path);
+  #openDatabase(path: string): SqliteDatabase {
+    const database = new this.#Database(path);
+    this.#hasFileOpen = path !== inMemory;
     database.exec(`PRAGMA busy_timeout = ${openTimeoutMs}`);
     database.exec(settings);
     database.exec(schema);
@@ -256,18 +368,10 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   }
 }
 
-/** Of a file, which is removed then. */
-function* piecesOf(path: string): Generator<Buffer, void> {
-  const file = openSync(path, 'r');
+function* removedAfterReading(path: string): Generator<Buffer, void> {
   try {
-    for (;;) {
-      const piece = Buffer.allocUnsafe(pieceBytes);
-      const length = readSync(file, piece);
-      if (length === 0) return;
-      yield piece.subarray(0, length);
-    }
+    yield* piecesOf(path);
   } finally {
-    closeSync(file);
-    rmSync(path);
+    rmSync(path, { force: true });
   }
 }

@@ -1,4 +1,5 @@
 /** Where a machine keeps its state, and what that state reflects. */
+import type { LogLogError } from '../proto/errors.js';
 
 /** What a state was derived from, besides its offset. */
 export interface StateMetadata {
@@ -7,7 +8,12 @@ export interface StateMetadata {
   /** The version of the state: 1 until `Machine.upgrade` raises it. */
   readonly version: number;
   /** The last snapshot in the log, so that a restart does not write another one early. */
-  readonly snapshot?: { readonly offset: number; readonly bytes: number };
+  readonly snapshot?: {
+    readonly offset: number;
+    readonly bytes: number;
+    /** The time of the first change since, or 0 if there is none. Absent before version 0.4.0. */
+    readonly changedMs?: number;
+  };
 }
 
 export const initialMetadata: StateMetadata = { version: 1 };
@@ -22,6 +28,13 @@ export interface StateStore<State> {
    * new store. A store without it cannot be versioned, and must be deleted after a restore or recovery.
    */
   readonly metadata?: StateMetadata;
+  /** The approximate size of a snapshot. Without it, deleting much of the state frees no log until more is written. */
+  readonly bytes?: number;
+  /**
+   * A store that verifies its content calls the listener when it finds damage, or at once if it has found some. The
+   * machine then rebuilds it with `restore`. Until then, the store must neither change its files nor return their content.
+   */
+  onDamage?(listener: (reason: LogLogError) => void): void;
   /** Whatever `change` throws, the state is as before. */
   transact<Result>(change: () => Result): Result;
   /**
