@@ -97,12 +97,17 @@ export interface RetentionOptions {
   readonly retainFree?: number;
 }
 
+const retentionGroup = 'Retention (by default, your own entries are kept forever):';
+
+export function keepHistoryOption(): Option {
+  const what = 'also keep the superseded entries of streams and state machines';
+  return new Option('--keep-history', what).helpGroup(retentionGroup);
+}
+
 /** For nodes: which old entries are removed. By the names that `Node.start` has for them. */
 export function retentionOptions() {
   const option = (flags: string, what: string, parse: (text: string) => number) =>
-    new Option(flags, what)
-      .argParser(parse)
-      .helpGroup('Retention (by default, entries are kept forever):');
+    new Option(flags, what).argParser(parse).helpGroup(retentionGroup);
   return {
     retainBytes: option('--retain-bytes <size>', 'maximum log size, such as 100GB', parseBytes),
     retainAgeMs: option('--retain-age <duration>', 'maximum entry age, such as 30d', parseAge),

@@ -23,6 +23,7 @@ const commands = new Map<string, () => Promise<Command>>([
   ['members', async () => (await import('./members.js')).membersCommand()],
   ['transfer', async () => (await import('./status.js')).transferCommand()],
   ['trim', async () => (await import('./status.js')).trimCommand()],
+  ['reclaim', async () => (await import('./reclaim.js')).reclaimCommand()],
   ['cursors', async () => (await import('./status.js')).cursorsCommand()],
   ['upgrade', async () => (await import('./status.js')).upgradeCommand()],
   ['streams', async () => (await import('./streams.js')).streamsCommand()],

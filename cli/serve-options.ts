@@ -6,6 +6,7 @@ import { defaults, parseZone } from '../server/index.js';
 import { archiveOptions } from './archive-options.js';
 import type { LogLevel } from './command-options.js';
 import {
+  keepHistoryOption,
   logLevelOption,
   parseAddress,
   parseAddresses,
@@ -99,6 +100,7 @@ export const nodeOptions: NamedOptions = {
   access: security('--access <file>', 'access control file with clients and their permissions'),
   insecure: security('--insecure', 'allow connections without TLS or authentication'),
   ...retentionOptions(),
+  keepHistory: keepHistoryOption(),
   ...archiveOptions(),
   ...Object.fromEntries(
     tuning.map(([name, ...described]) => [name, tuningOption(name, ...described)]),

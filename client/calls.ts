@@ -203,7 +203,7 @@ const boundsTimeoutMs = 2000;
 const recentMs = 5000;
 
 /** How far the log can be read. */
-export interface ReadableEnd extends InLineage {
+export interface ReadableEnd extends InLineage, Pick<EndReply, 'reclaimed'> {
   readonly end: number;
   /** A leader says so. Otherwise the log may go on, on nodes that cannot be reached. */
   readonly isConfirmed: boolean;

@@ -14,7 +14,13 @@ import type {
 } from '../proto/service.js';
 import type { Bytes } from './arguments.js';
 import { checkName, checkToken } from './arguments.js';
-import { changeMembers, transferLeadership, trimLog } from './operations.js';
+import {
+  changeMembers,
+  enableReclaiming,
+  reportState,
+  transferLeadership,
+  trimLog,
+} from './operations.js';
 import type { ClusterStatus } from './calls.js';
 import { clusterStatus, LogBounds, routeTo } from './calls.js';
 import type { Environment } from './cluster-view.js';
@@ -46,6 +52,7 @@ import {
   Writer,
   writerOptionTypes,
 } from './writer.js';
+import type { ReportStateReply, ReportStateRequest } from '../proto/space.js';
 
 /** Framed bytes of all appends of a client; further appends wait. */
 const appendsBytesInFlightMax = 16 * 2 ** 20;
@@ -76,7 +83,7 @@ export function defaultLogView({ seeds, clusterId, ...environment }: ClientOptio
   return new ClusterView({ ...environment, transport }, seeds, clusterId);
 }
 
-/** What sharded streams need beyond the public API. */
+/** What machines and sharded streams need beyond the public API. */
 export interface ClientInternals {
   /** The id of the node that runs in this process. */
   readonly localNode: string | undefined;
@@ -86,6 +93,7 @@ export interface ClientInternals {
   deleteLog(name: string, owner: string, limits?: Limits): Promise<void>;
   /** Requires the permission on the log of this client. */
   relay(call: RelayCall, limits?: Limits): Promise<Buffer>;
+  reportState(request: ReportStateRequest, limits: Limits): Promise<ReportStateReply>;
 }
 
 /**
@@ -146,6 +154,10 @@ export class Client {
         this.#within('deleting the log', limits, (signal) => deleteLog(root, name, owner, signal)),
       relay: (call, limits = {}) =>
         this.#within('relaying a call', limits, (signal) => relay(root, cluster, call, signal)),
+      reportState: (request, limits) =>
+        this.#within('reporting the size of the state', limits, (signal) =>
+          reportState(cluster, request, signal),
+        ),
     };
   }
 
@@ -377,6 +389,22 @@ export class Client {
     checkOptions('trim', options, callOptionTypes);
     return this.#within('trimming the log', options, (signal) =>
       trimLog(this.#cluster, before, signal),
+    );
+  }
+
+  /**
+   * Lets all logs of the cluster remove the entries of streams and state machines that snapshots have superseded. New
+   * clusters do so from the start. It finalizes the upgrade to this release, which rules out a rollback, and rejects
+   * with CHANGE_REJECTED while a node is not upgraded or has `keepHistory`. Calling it again is harmless.
+   *
+   * ```js
+   * await client.reclaim();
+   * ```
+   */
+  async reclaim(options: CallOptions = {}): Promise<void> {
+    checkOptions('reclaim', options, callOptionTypes);
+    await this.#within('turning reclaiming on', options, (signal) =>
+      enableReclaiming(this.#named.root, signal),
     );
   }
 

@@ -38,6 +38,13 @@ export class HistoryGuard {
     this.#lineage = lineage ?? this.#lineage;
     this.#chain = batches.at(-1)?.header.chain ?? this.#chain;
   }
+
+  /** Throws HISTORY_CHANGED unless the lineage is unchanged. The hash chain proves nothing across a gap. */
+  skip(lineage: number | undefined, offset: number): void {
+    this.checkRequired(lineage, offset);
+    if (lineagesDiffer(this.#lineage, lineage)) throw changed(offset, this.#lineage, lineage);
+    this.#chain = undefined;
+  }
 }
 
 function changed(offset: number, expected?: number, found?: number): LogLogError {

@@ -2,9 +2,15 @@
 import type { MemberChange, TransferReply, TrimReply } from '../proto/service.js';
 import { ask } from './calls.js';
 import type { ClusterView } from './cluster-view.js';
+import type { ReportStateReply, ReportStateRequest } from '../proto/space.js';
 
 /** Of one attempt: the leader reads the segments that are to go. */
 const trimTimeoutMs = 60_000;
+
+/** Longer than the leader waits for an unreachable member before it rejects the upgrade. */
+const reclaimTimeoutMs = 15_000;
+
+const reportTimeoutMs = 2000;
 
 export async function transferLeadership(
   cluster: ClusterView,
@@ -35,6 +41,30 @@ export function trimLog(
     attemptTimeoutMs: trimTimeoutMs,
     finalCodes: ['OFFSET_BEYOND_END'],
     ask: (service, attempt) => service.trim({ before, ...cluster.identity() }, attempt),
+  });
+}
+
+export async function enableReclaiming(cluster: ClusterView, signal: AbortSignal): Promise<void> {
+  await ask(cluster, signal, {
+    what: 'turning reclaiming on',
+    route: { type: 'leader' },
+    attemptTimeoutMs: reclaimTimeoutMs,
+    ask: (service, attempt) => service.reclaim(cluster.identity(), attempt),
+  });
+}
+
+export function reportState(
+  cluster: ClusterView,
+  request: ReportStateRequest,
+  signal: AbortSignal,
+): Promise<ReportStateReply> {
+  return ask(cluster, signal, {
+    what: 'reporting the size of the state',
+    route: { type: 'leader' },
+    attemptTimeoutMs: reportTimeoutMs,
+    // Neither says anything about the node or the cluster: the leader is older, or the client is read-only.
+    finalCodes: ['PROTOCOL_VERSION', 'PERMISSION_DENIED'],
+    ask: (service, attempt) => service.reportState({ ...request, ...cluster.identity() }, attempt),
   });
 }
 

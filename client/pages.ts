@@ -23,6 +23,7 @@ import type { ClusterView } from './cluster-view.js';
 import { HistoryGuard } from './history-guard.js';
 import type { CallOptions } from './call-scope.js';
 import { Backoff, callOptionTypes, deferred, reasonOf, sleep, untilAborted } from './call-scope.js';
+import { coversGap } from '../proto/space.js';
 
 export interface PageOptions extends CallOptions {
   readonly offset: number;
@@ -278,6 +279,8 @@ interface FeedOptions {
   readonly verify: boolean;
   /** The lineage that `from` belongs to, if the caller knows it. */
   readonly lineage: number | undefined;
+  /** Whether to pass over a reclaimed part of the log, which had no entry of an application. */
+  readonly skipsReclaimed: boolean;
 }
 
 /** The pages from one offset on, from any node, with each batch exactly once. */
@@ -332,11 +335,12 @@ export class BatchFeed {
     }
   }
 
-  /** Throws if a leader has confirmed that the log does not contain the position of this feed. */
-  async #checkOffset(): Promise<void> {
+  /** Throws if a leader has confirmed that the log does not contain the position of this feed. Returns whether it ends there. */
+  async #checkOffset(): Promise<boolean> {
     const { end, lineage, isConfirmed } = await this.#bounds.readable(this.#signal);
     this.#history.checkRequired(lineage, this.#offset);
     if (isConfirmed && end < this.#offset) throw beyondEnd(this.#offset, end);
+    return isConfirmed && end === this.#offset;
   }
 
   close(): void {
@@ -353,12 +357,13 @@ export class BatchFeed {
       const batches = verifyPage(page, this.#offset);
       this.#history.accept(page.lineage, batches, this.#offset);
       // Either this node lags, or waiting would silently skip the entries up to the offset.
-      if (page.commitOffset < this.#offset) await this.#checkOffset();
+      const isAtEnd = page.commitOffset < this.#offset && (await this.#checkOffset());
       if (this.#options.verify) this.#chain = verifyChain(batches, this.#chain);
       const next = nextAfter(batches, page);
       // The caller gets what this client can read. The rest comes first in the next page, and is an error.
       if (next < page.next) this.close();
-      return { batches, next, commitOffset: page.commitOffset };
+      // A node that lags sends no further page when it reaches the end.
+      return { batches, next, commitOffset: isAtEnd ? next : page.commitOffset };
     }
     if (!this.#pages.hasBegun) {
       throw new LogLogError('UNAVAILABLE', `node ${this.#nodeId} does not respond`);
@@ -392,6 +397,21 @@ export class BatchFeed {
     return new TailPages(clock, service, { ...request, ...this.#cluster.identity() });
   }
 
+  /** Returns whether the feed has moved to the start of the log. */
+  async #skipReclaimed({ firstOffset }: LogLogError): Promise<boolean> {
+    if (!this.#options.skipsReclaimed || firstOffset === undefined) return false;
+    const known = await this.#bounds.readable(this.#signal);
+    const { reclaimed, lineage } = known.isConfirmed
+      ? known
+      : await this.#bounds.end(false, this.#signal);
+    if (!coversGap(reclaimed, this.#offset, firstOffset)) return false;
+    this.#history.skip(lineage, this.#offset);
+    this.close();
+    this.#offset = firstOffset;
+    this.#chain = undefined;
+    return true;
+  }
+
   /** Leaves the node, for another one if the route allows; throws if no retry can help. */
   async #recover(error: LogLogError): Promise<void> {
     if (this.#signal.aborted) throw reasonOf(this.#signal);
@@ -401,6 +421,7 @@ export class BatchFeed {
       this.#offset = error.firstOffset ?? this.#offset;
       return;
     }
+    if (error.code === 'OFFSET_TRIMMED' && (await this.#skipReclaimed(error))) return;
     this.#turns.noteFailure(this.#nodeId, error);
     this.close();
     this.#cluster.noteUnreachable(this.#nodeId);

@@ -53,6 +53,13 @@ export interface UnconfirmedEndOption {
   readonly [onUnconfirmedEnd]?: (end: number) => void;
 }
 
+/** The key of an option for state machines: fail with OFFSET_TRIMMED instead of passing over reclaimed entries. */
+export const withoutGaps: unique symbol = Symbol.for('@loglog/loglog without gaps');
+
+export interface GapOption {
+  readonly [withoutGaps]?: boolean;
+}
+
 const readOptionTypes: OptionTypes<ReadOptions> = {
   from: optionTypes.position,
   lineage: { ...optionTypes.offset, code: 'INVALID_ARGUMENT' },
@@ -141,7 +148,7 @@ export class Reader implements AsyncIterableIterator<Entry> {
 async function* pagesOf(
   cluster: ClusterView,
   bounds: LogBounds,
-  options: ReadOptions & UnconfirmedEndOption,
+  options: ReadOptions & UnconfirmedEndOption & GapOption,
   scope: Scope,
 ): AsyncGenerator<Iterator<Entry>, void, undefined> {
   const { signal } = scope;
@@ -174,7 +181,14 @@ async function* pagesOf(
     feed = new BatchFeed(
       cluster,
       bounds,
-      { from: begin, bytesMax, route, verify, lineage },
+      {
+        from: begin,
+        bytesMax,
+        route,
+        verify,
+        lineage,
+        skipsReclaimed: options[withoutGaps] !== true,
+      },
       signal,
     );
     for (let next = wanted.from; next < wanted.to && wanted.count > 0;) {

@@ -1,5 +1,5 @@
 /** Follows the log and applies a machine's entries to its store. Rebuilds the store when the log requires it. */
-import { Backoff, sleep } from '../client/call-scope.js';
+import { Backoff, Scope, sleep } from '../client/call-scope.js';
 import type { Client } from '../client/client.js';
 import type { Timer } from '../common/clock.js';
 import type { Entry } from '../proto/entries.js';
@@ -8,13 +8,14 @@ import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { lineagesDiffer } from '../proto/service.js';
 import type { Barrier } from './barrier.js';
 import type { CommandCodec, Sent } from './command.js';
-import { startsWith } from './command.js';
+import { startsWith } from '../proto/machine-entries.js';
 import type { Comparison } from './comparison.js';
 import {
   asStoreFailure,
   CommitRejected,
   FailedCommand,
   isLocalFailure,
+  StoreDamaged,
   StoreFailure,
 } from './failures.js';
 import type { MachineOptions } from './machine-options.js';
@@ -22,6 +23,8 @@ import type { Snapshots } from './snapshots.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
 import type { Watches } from './watches.js';
+import type { GapOption, ReadOptions } from '../client/reader.js';
+import { withoutGaps } from '../client/reader.js';
 
 /** Commands are applied for so long before other work of the process gets its turn. */
 const turnMsMax = 2;
@@ -35,6 +38,10 @@ const retriedCodes: ReadonlySet<ErrorCode> = new Set([
   'HISTORY_CHANGED',
   'OFFSET_BEYOND_END',
 ]);
+
+/** A disk that damages a store this often is not worth another rebuild. */
+const damagesMax = 3;
+const damageWindowMs = 600_000;
 
 export interface ApplierParts<Result, State> {
   readonly options: MachineOptions<Result, State>;
@@ -53,6 +60,7 @@ export interface ApplierParts<Result, State> {
   readonly appendSkip: (offset: number) => Promise<void>;
   /** A command of this session has been applied. */
   readonly onResult: (number: number, result: Result) => void;
+  readonly onRebuilt: () => void;
   readonly onWarning: (reason: LogLogError) => void;
   readonly onStopped: (reason: LogLogError) => void;
   readonly onResumed: () => void;
@@ -70,6 +78,11 @@ export class Applier<Result, State> {
   #warnedOffset = -1;
   #hasCaughtUp = false;
   #flushTimer: Timer | undefined;
+  /** Aborted to interrupt the reading of the log. */
+  #following: Scope | undefined;
+  /** The damage that the store is to be rebuilt for. */
+  #damage: LogLogError | undefined;
+  #damagedAtMs: number[] = [];
 
   constructor(parts: ApplierParts<Result, State>) {
     this.#parts = parts;
@@ -82,25 +95,51 @@ export class Applier<Result, State> {
     return this.#metadata.version;
   }
 
+  /** While it is, the store is outdated, incomplete or damaged. */
+  get isRebuilding(): boolean {
+    return this.#mustRebuild;
+  }
+
   /** Resolves when the machine is closed, or has stopped permanently. */
   async run(): Promise<void> {
-    const { signal, onStopped } = this.#parts;
+    const { store, signal, onStopped } = this.#parts;
     try {
+      store.onDamage?.((reason) => this.#damaged(reason));
       while (!signal.aborted) await this.#follow().catch((error: unknown) => this.#recover(error));
     } catch (error) {
       const reason = asLogLogError(error);
       // Closing the client before the machine is a shutdown, not a failure.
       if (!signal.aborted && reason.code !== 'CLOSED') onStopped(reason);
     } finally {
+      this.#following?.end();
       this.#stopBackgroundWork();
     }
   }
 
+  /** May be called from within any read of the store. */
+  #damaged(reason: LogLogError): void {
+    const { client, barrier, watches, onWarning } = this.#parts;
+    const nowMs = client.environment.clock.monotonicMs();
+    this.#damagedAtMs = [
+      ...this.#damagedAtMs.filter((atMs) => nowMs - atMs < damageWindowMs),
+      nowMs,
+    ];
+    this.#damage = reason;
+    this.#mustRebuild = true;
+    barrier.reset(0, this.#metadata.lineage);
+    watches.setRebuilding(true);
+    this.#following?.abort(new LogLogError('CLOSED', 'the store is damaged'));
+    queueMicrotask(() => onWarning(reason));
+  }
+
   async #follow(): Promise<void> {
-    await this.#synchronize();
-    const { client, store, snapshots, comparison } = this.#parts;
+    const { client, store, snapshots, comparison, signal } = this.#parts;
     const { clock } = client.environment;
+    this.#following?.end();
+    this.#following = new Scope(clock, 'following the log', {}, signal);
+    await this.#synchronize();
     const entries = this.#read(store.applied, (end) => {
+      if (this.#mustRebuild) return;
       this.#advance(end)?.catch(() => undefined); // the store fails again with the next command
       this.#hasCaughtUp = true;
       this.#backoff.reset();
@@ -109,6 +148,7 @@ export class Applier<Result, State> {
     });
     let turnEndMs = clock.monotonicMs() + turnMsMax;
     for await (const entry of entries) {
+      if (this.#mustRebuild) return;
       const written = this.#apply(entry);
       if (written !== undefined) await written;
       if (clock.monotonicMs() < turnEndMs) continue;
@@ -136,13 +176,16 @@ export class Applier<Result, State> {
     // A store of version 0.1.0 has no lineage, and adopts the current one.
     else this.#metadata = { ...this.#metadata, lineage: lineage ?? this.#metadata.lineage };
     this.#skipped ??= await snapshots.skippedSince(store.applied, { signal, lineage });
+    if (this.#mustRebuild) return;
     this.#checkVersion(this.version);
     barrier.reset(store.applied, this.#metadata.lineage);
     onResumed();
   }
 
   async #rebuild(lineage: number | undefined): Promise<void> {
-    const { barrier, snapshots, watches, signal } = this.#parts;
+    const { barrier, snapshots, watches, signal, onRebuilt } = this.#parts;
+    if (this.#damagedAtMs.length > damagesMax)
+      throw new StoreFailure(`it was damaged ${this.#damagedAtMs.length} times in a short time`);
     watches.setRebuilding(true);
     barrier.reset(0, lineage);
     this.#stopBackgroundWork();
@@ -151,15 +194,23 @@ export class Applier<Result, State> {
       .catch((error: unknown) => {
         throw this.#explained(error, lineage);
       });
-    this.#metadata = { lineage, version };
+    this.#metadata = { lineage, version, snapshot: snapshots.policy.last };
+    this.#damage = undefined;
     this.#skipped = skipped;
     this.#mustRebuild = false;
     watches.setRebuilding(false);
+    onRebuilt();
   }
 
   /** After a trim past the machine's cursor, a store of the old lineage may be the only copy of the state. */
   #explained(error: unknown, lineage: number | undefined): unknown {
     if (!(error instanceof LogLogError) || error.code !== 'OFFSET_TRIMMED') return error;
+    if (this.#damage !== undefined) {
+      const message =
+        `the state store is damaged (${String(this.#damage.cause)}) and cannot be rebuilt: ${error.message}; ` +
+        'its files are unchanged; call snapshot() on an intact replica, or restore a backup';
+      return new LogLogError('DATA_CORRUPT', message, { cause: error });
+    }
     if (!lineagesDiffer(this.#metadata.lineage, lineage)) return error;
     const message =
       `the store predates a restore or recovery and cannot be rebuilt: ${error.message}; ` +
@@ -171,6 +222,7 @@ export class Applier<Result, State> {
   async #recover(error: unknown): Promise<void> {
     const { client, store, signal, onWarning } = this.#parts;
     const failure = isLocalFailure(error) ? asStoreFailure(error) : asLogLogError(error);
+    if (failure instanceof StoreDamaged && this.#mustRebuild) return;
     if (failure instanceof FailedCommand) {
       return this.#untilSkipped(failure).catch((later: unknown) => this.#recover(later));
     }
@@ -208,9 +260,19 @@ export class Applier<Result, State> {
   }
 
   #read(from: number, onCaughtUp: (end: number) => void): AsyncIterable<Entry> {
-    const { client, node, signal } = this.#parts;
+    const { client, node } = this.#parts;
+    const { signal } = this.#following ?? this.#parts;
     const { lineage } = this.#metadata;
-    return client.read({ from, lineage, follow: true, node, signal, onCaughtUp });
+    const options: ReadOptions & GapOption = {
+      from,
+      lineage,
+      follow: true,
+      node,
+      signal,
+      onCaughtUp,
+      [withoutGaps]: true,
+    };
+    return client.read(options);
   }
 
   /** Returns a promise if the store must catch up with writing before the next entry. */
@@ -234,10 +296,12 @@ export class Applier<Result, State> {
       case 'piece':
       case 'end':
         snapshots.received(sent, entry);
-        if (sent.kind === 'end') this.#metadata = { ...this.#metadata, snapshot: snapshots.last };
+        if (sent.kind === 'end') this.#flushSoon();
+        break;
+      case undefined:
+        snapshots.policy.passed(entry);
         break;
       case 'skip': // a replica that needs it reads ahead
-      case undefined:
     }
     return this.#advance(entry.end);
   }
@@ -300,9 +364,10 @@ export class Applier<Result, State> {
   }
 
   #commit(entry: Entry, metadata: StateMetadata): Promise<void> | undefined {
-    const { options, client, comparison, watches } = this.#parts;
+    const { options, snapshots, comparison, watches } = this.#parts;
     comparison.changed();
-    this.#flushTimer ??= client.environment.clock.after(flushDelayMs, () => void this.#flush());
+    snapshots.policy.changed(entry);
+    this.#flushSoon();
     try {
       const written = this.#advance(entry.end, metadata);
       watches.committed();
@@ -314,11 +379,18 @@ export class Applier<Result, State> {
     }
   }
 
-  #advance(offset: number, metadata = this.#metadata): Promise<void> | undefined {
+  #advance(offset: number, given = this.#metadata): Promise<void> | undefined {
+    const snapshot = this.#parts.snapshots.policy.last;
+    const metadata = given.snapshot === snapshot ? given : { ...given, snapshot };
     const written = this.#parts.store.advance(offset, metadata);
     this.#metadata = metadata;
     this.#parts.barrier.advance(offset);
     return written;
+  }
+
+  #flushSoon(): void {
+    const { clock } = this.#parts.client.environment;
+    this.#flushTimer ??= clock.after(flushDelayMs, () => void this.#flush());
   }
 
   async #flush(): Promise<void> {
@@ -326,7 +398,7 @@ export class Applier<Result, State> {
     try {
       await this.#parts.store.flush();
     } catch (error) {
-      this.#parts.onWarning(asStoreFailure(error));
+      if (!(error instanceof StoreDamaged)) this.#parts.onWarning(asStoreFailure(error));
     }
   }
 

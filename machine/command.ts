@@ -15,14 +15,15 @@
  * A replica stops at an unknown kind of `LLm1`, because it would compute a different state. Advisory entries do not
  * affect the state, so it ignores unknown ones; version 0.1.0 ignores them all.
  */
-import { isUtf8 } from 'node:buffer';
 import { LogLogError } from '../proto/errors.js';
-
-const magic = Buffer.from('LLm1');
-const advisoryMagic = Buffer.from('LLa1');
-
-/** There is a cursor `machine/NAME`, and cursors have at most 256 bytes. */
-const nameBytesMax = 200;
+import {
+  advisoryMagic,
+  fieldsBytes,
+  machineNameBytesMax,
+  magic,
+  sessionBytes,
+  startsWith,
+} from '../proto/machine-entries.js';
 
 /** `begin`, `piece` and `end` make a snapshot. `skip` has an offset and `upgrade` a version, as decimal text. */
 const kinds = ['command', 'begin', 'piece', 'end', 'skip', 'upgrade'] as const;
@@ -30,7 +31,7 @@ const kinds = ['command', 'begin', 'piece', 'end', 'skip', 'upgrade'] as const;
 /** `digest` has the offset of its `compare` entry, a space, and the digest. */
 const advisoryKinds = ['compare', 'digest'] as const;
 
-export const sessionBytes = 8;
+export { sessionBytes };
 
 export interface Sent {
   readonly kind: (typeof kinds | typeof advisoryKinds)[number];
@@ -39,17 +40,22 @@ export interface Sent {
   readonly data: Buffer;
 }
 
-/** After the name. */
-const fieldsBytes = 1 + sessionBytes + 4;
-
-/** The machine that an entry is for. Undefined unless the entry has a complete header. */
-export function machineNameIn(entry: Buffer): string | undefined {
-  if (!startsWith(entry, magic) && !startsWith(entry, advisoryMagic)) return undefined;
-  const length = entry[magic.length] ?? 0;
-  const end = magic.length + 1 + length;
-  if (length === 0 || length > nameBytesMax || entry.length < end + fieldsBytes) return undefined;
-  const name = entry.subarray(end - length, end);
-  return isUtf8(name) ? name.toString() : undefined;
+/**
+ * What an entry of another writer means to a machine: a piece of a snapshot, a change (a command, or an entry of the
+ * application), or neither.
+ */
+export function foreignEntry(
+  entry: Buffer,
+): { machine: string; id: string } | 'change' | 'neither' {
+  const at = magic.length + 1 + (entry[magic.length] ?? 0);
+  if (entry.length < at + fieldsBytes) return 'change';
+  if (!startsWith(entry, magic)) return startsWith(entry, advisoryMagic) ? 'neither' : 'change';
+  const kind = kinds[entry.readUInt8(at)];
+  if (kind !== 'piece') return kind === 'command' ? 'change' : 'neither';
+  return {
+    machine: entry.toString('latin1', 0, at),
+    id: entry.toString('latin1', at, at + fieldsBytes),
+  };
 }
 
 /** The entries of one machine. */
@@ -61,8 +67,8 @@ export class CommandCodec {
   /** Throws INVALID_ARGUMENT for a name that is empty or too long. */
   constructor(name: string) {
     const bytes = Buffer.from(name);
-    if (bytes.length === 0 || bytes.length > nameBytesMax) {
-      const message = `name of a machine must have 1 to ${nameBytesMax} bytes, got ${bytes.length}`;
+    if (bytes.length === 0 || bytes.length > machineNameBytesMax) {
+      const message = `name of a machine must have 1 to ${machineNameBytesMax} bytes, got ${bytes.length}`;
       throw new LogLogError('INVALID_ARGUMENT', message);
     }
     this.#start = Buffer.concat([magic, Buffer.of(bytes.length), bytes]);
@@ -104,10 +110,4 @@ export class CommandCodec {
     const message = 'a later version of LogLog has written to this machine; upgrade this replica';
     throw new LogLogError('FORMAT_UNKNOWN', message);
   }
-}
-
-/** For a few bytes, a loop is faster than a call into native code. */
-export function startsWith(bytes: Buffer, prefix: Buffer): boolean {
-  for (let at = 0; at < prefix.length; at += 1) if (bytes[at] !== prefix[at]) return false;
-  return true;
 }

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { assert, LogLogError } from '../proto/errors.js';
 import type { CachedValue } from './decoded-values.js';
 import { DecodedJson, encoded } from './decoded-values.js';
-import { StoreFailure } from './failures.js';
+import { asStoreFailure, StoreDamaged } from './failures.js';
 import type { DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
 import type { KeyRange } from './sorted-keys.js';
 import { SortedKeys } from './sorted-keys.js';
@@ -110,15 +110,13 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   #lastUndo: ReadonlyMap<string, unknown> = new Map();
   /** At most a snapshot and a digest. */
   readonly #copies = new Set<Copying>();
+  #onDamage: (reason: LogLogError) => void = () => {};
+  /** Set from the discovery of damage until the store is rebuilt. Reading it would miss keys meanwhile. */
+  #damage: StoreDamaged | undefined;
 
   static async open(disk: StateDisk | null, cacheBytes = cacheBytesMax): Promise<KeyValueStore> {
     const keys = new SortedKeys();
-    try {
-      for await (const some of disk?.keys() ?? []) for (const key of some) keys.add(key);
-    } catch (error) {
-      await disk?.close();
-      throw error;
-    }
+    for (const key of disk?.keys() ?? []) keys.add(key);
     return new KeyValueStore(disk, keys, cacheBytes);
   }
 
@@ -132,13 +130,29 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     );
     this.applied = disk?.applied ?? 0;
     this.metadata = disk?.metadata ?? initialMetadata;
+    if (disk?.damage !== undefined) this.#fail(disk.damage);
+  }
+
+  get bytes(): number {
+    return this.#disk?.bytes ?? this.#values.bytes;
+  }
+
+  onDamage(listener: (reason: LogLogError) => void): void {
+    this.#onDamage = listener;
+    if (this.#damage !== undefined) listener(this.#damage);
+  }
+
+  allowValueFiles(): void {
+    this.#disk?.allowValueFiles?.();
   }
 
   get size(): number {
+    this.#checkIntact();
     return this.#keys.size;
   }
 
   has(key: string): boolean {
+    this.#checkIntact();
     const canonical = canonicalKey(key);
     return canonical !== undefined && this.#keys.has(canonical);
   }
@@ -150,7 +164,9 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
       return stored === undefined ? undefined : (valueOf(encoded(stored)) as Kind);
     } catch (cause) {
       // Only valid JSON was written.
-      throw cause instanceof SyntaxError ? this.#fail('a stored value is corrupt') : cause;
+      throw cause instanceof SyntaxError
+        ? this.#fail(new StoreDamaged('a value is not valid JSON'))
+        : cause;
     }
   }
 
@@ -165,6 +181,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
 
   *entries<Kind extends Value = Value>(range: Entries = {}): IterableIterator<[string, Kind]> {
     const { reverse = false, limit = Infinity } = range;
+    this.#checkIntact();
     const prefix = checkedKey(range.prefix ?? '');
     const first = checkedKey(range.from ?? '');
     const from = first > prefix ? first : prefix;
@@ -221,7 +238,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
       this.#lastUndo = undo;
       return result;
     } catch (error) {
-      for (const [key, before] of undo) this.#put(key, before);
+      if (this.#damage === undefined) for (const [key, before] of undo) this.#put(key, before);
       throw this.#failure ?? error;
     } finally {
       this.#undo = null;
@@ -247,6 +264,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   }
 
   copy(): Generator<Buffer, void> {
+    this.#checkIntact();
     const copying: Copying = {
       from: '',
       before: new Map(),
@@ -270,6 +288,9 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   *#copyRest(copying: Copying): Generator<Buffer, void> {
     try {
       for (;;) {
+        this.#checkIntact();
+        if (!this.#copies.has(copying))
+          throw new LogLogError('CANCELLED', 'the state was replaced while it was being copied');
         const key = lesser(this.#keys.next(copying.from), copying.changed.next(copying.from));
         if (key === undefined) return;
         const { before } = copying;
@@ -279,15 +300,12 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
           : (this.#values.peek(key) ?? this.#read(key));
         copying.from = `${key}\0`;
         before.delete(key);
-        if (value === undefined) continue;
-        yield encodeRecord(
-          key,
-          value === inSnapshot ? this.#read(key, copying.snapshot) : encoded(value),
-        );
+        const stored = value === inSnapshot ? this.#read(key, copying.snapshot) : value;
+        copying.snapshot?.passed(key);
+        if (stored !== undefined) yield encodeRecord(key, encoded(stored));
       }
     } finally {
-      this.#copies.delete(copying);
-      copying.snapshot?.close();
+      if (this.#copies.delete(copying)) copying.snapshot?.close();
     }
   }
 
@@ -302,7 +320,12 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     this.#values.clear();
     this.#dirty.clear();
     this.#added.clear();
-    await this.#writing;
+    this.#dirtyBytes = 0;
+    for (const { snapshot } of this.#copies) snapshot?.close();
+    this.#copies.clear();
+    await this.#writing?.catch(() => undefined);
+    this.#leaving = new Set();
+    if (this.#failure === this.#damage) this.#failure = null;
     await this.#disk?.clear();
     for await (const [key, value] of decodeRecords(pieces)) {
       this.#put(key, value);
@@ -312,6 +335,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     this.applied = applied;
     this.metadata = metadata;
     await this.flush();
+    this.#damage = undefined;
   }
 
   async flush(): Promise<void> {
@@ -323,7 +347,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
 
   async close(): Promise<void> {
     try {
-      await this.flush();
+      if (this.#damage === undefined) await this.flush();
     } finally {
       await this.#disk?.close();
     }
@@ -364,6 +388,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   }
 
   #stored(key: string): CachedValue | undefined {
+    this.#checkIntact();
     const cached = this.#values.get(key);
     if (cached !== undefined || this.#disk === null || !this.#keys.has(key)) return cached;
     const stored = this.#read(key);
@@ -379,13 +404,23 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     } catch (cause) {
       throw this.#fail(cause);
     }
-    if (stored === undefined) throw this.#fail('a key is missing on disk');
+    if (stored === undefined) throw this.#fail(new StoreDamaged('a value is missing'));
     return stored;
   }
 
+  #checkIntact(): void {
+    if (this.#damage !== undefined) throw this.#damage;
+  }
+
   #fail(cause: unknown): LogLogError {
-    this.#failure ??= new StoreFailure(cause);
-    return this.#failure;
+    if (this.#failure !== null) return this.#failure;
+    const failure = asStoreFailure(cause);
+    this.#failure = failure;
+    if (failure instanceof StoreDamaged) {
+      this.#damage = failure;
+      this.#onDamage(failure);
+    }
+    return failure;
   }
 
   /** One write at a time; what changes meanwhile is for the next. */

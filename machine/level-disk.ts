@@ -1,14 +1,32 @@
 /**
- * Keys and values in LevelDB, written in atomic, synced batches.
+ * Keys and values in LevelDB, written in atomic, synced batches. Large values are in files of their own.
  *
- * LevelDB drops corrupt blocks of its write-ahead log silently, and applies the batches after them. To detect that,
- * each batch adds a numbered marker and deletes the previous one: a lost batch leaves two markers behind.
+ * classic-level does not verify LevelDB's checksums, so every read is checked against checksum-index.ts. LevelDB also
+ * drops corrupt blocks of its write-ahead log silently, and applies the batches after them. To detect that in a store
+ * of an earlier release too, each batch adds a numbered marker and deletes the previous one: a lost batch leaves two.
  */
-import type { BatchOperation, ClassicLevel } from 'classic-level';
-import { LogLogError } from '../proto/errors.js';
-import type { DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
+import { join } from 'node:path';
+import type { BatchOperation } from 'classic-level';
+import { assert } from '../proto/errors.js';
+import { ChecksumIndex } from './checksum-index.js';
+import { StoreDamaged } from './failures.js';
+import { LevelCompaction } from './level-compaction.js';
+import type { Database } from './level-database.js';
+import { destroyDatabase, explainedByDamage, openDatabase } from './level-database.js';
+import {
+  checksumOf,
+  decodeHead,
+  decodeRecord,
+  encodeHead,
+  encodeInline,
+  encodeLocated,
+  formats,
+} from './level-records.js';
+import type { Change, DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
 import type { StateMetadata } from './state-store.js';
 import { initialMetadata } from './state-store.js';
+import type { Pin } from './value-files.js';
+import { ValueFiles } from './value-files.js';
 
 /** Whose state it is, and how far it goes: a key that is before those of the state. */
 const headKey = 'head';
@@ -16,198 +34,337 @@ const keyPrefix = 'k:';
 const markerPrefix = 'batch:';
 const markerRange = { gte: markerPrefix, lt: 'batch;' };
 
-/** Formats of the head. Version 0.1.0 ignores the version of the state, so it must not open one that was upgraded. */
-const formats = { initial: 1, upgraded: 2 } as const;
+/** Smaller values stay in LevelDB, which compresses them together. */
+const fileValueBytesMin = 8 * 2 ** 10;
 
-interface Head {
-  readonly format: number;
-  readonly owner: string;
-  readonly applied: number;
-  /** Absent if version 0.1.0 wrote the head. */
-  readonly metadata?: StateMetadata;
+/** abstract-level spreads the options into each operation, which is three times faster if they have its fields. */
+const batchOptions = {
+  sync: true,
+  type: 'put',
+  key: '',
+  value: undefined,
+  keyEncoding: 'utf8',
+  valueEncoding: 'buffer',
+};
+
+type Operation = BatchOperation<Database, string, Buffer>;
+type LevelSnapshot = ReturnType<Database['snapshot']>;
+
+interface Reader extends Pin {
+  /** The checksums that keys had when the snapshot was taken, if they have changed since. */
+  readonly before: Map<string, number | undefined>;
 }
 
-/** LevelDB maps each open table into memory. These are its minimums: 64 tables of 1 MiB. */
-const tableLimits = { maxOpenFiles: 74, maxFileSize: 2 ** 20 };
-
-/** The first byte of a value. */
-const kinds = { bytes: 0, json: 1 } as const;
-
-type Database = ClassicLevel<string, Buffer>;
-
 export class LevelDisk implements StateDisk {
-  readonly #database: Database;
+  applied = 0;
+  metadata: StateMetadata = initialMetadata;
+  damage: StoreDamaged | undefined;
+  readonly #directory: string;
   readonly #owner: string;
-  #lastBatch: number;
-  applied: number;
-  metadata: StateMetadata;
+  readonly #files: ValueFiles;
+  readonly #readers = new Set<Reader>();
+  /** Undefined if it is too damaged to be opened. */
+  #database: Database | undefined;
+  #compaction: LevelCompaction | undefined;
+  #index = new ChecksumIndex();
+  #lastBatch = 0;
+  #allowsValueFiles = false;
+  #hasValueFiles = false;
+  /** Writes, and the housekeeping between them, run one at a time. Never rejects. */
+  #last: Promise<unknown> = Promise.resolve();
+  #isTidying = false;
+  /** Why a batch has failed. */
+  #failure: Error | undefined;
+  #isClosed = false;
 
-  /** `owner` is the cluster and the machine. Throws WRONG_CLUSTER for the state of another, and DATA_CORRUPT. */
+  /**
+   * `owner` is the cluster and the machine. Throws WRONG_CLUSTER for the state of another. A damaged store opens empty,
+   * with `damage` set, and keeps its files until `clear`.
+   */
   static async open(directory: string, owner: string): Promise<LevelDisk> {
-    const database = await openDatabase(directory);
+    const disk = new LevelDisk(directory, owner);
     try {
-      const bytes = await database.get(headKey);
-      const head =
-        bytes === undefined
-          ? { format: formats.initial, owner, applied: 0 }
-          : checkedHead(bytes, owner, directory);
-      return new LevelDisk(database, head, await checkedMarker(database));
+      await disk.#load();
     } catch (error) {
-      await database.close();
-      throw isCorruption(error) ? corrupt(directory, error) : error;
-    }
-  }
-
-  private constructor(database: Database, head: Head, lastBatch: number) {
-    this.#database = database;
-    this.#owner = head.owner;
-    this.#lastBatch = lastBatch;
-    this.applied = head.applied;
-    this.metadata = head.metadata ?? initialMetadata;
-  }
-
-  async *keys(): AsyncGenerator<readonly string[], void> {
-    const keys = this.#database.keys({ gte: keyPrefix });
-    try {
-      for (;;) {
-        const some = await keys.nextv(10_000);
-        if (some.length === 0) return;
-        yield some.map((key) => key.slice(keyPrefix.length));
+      const explained = explainedByDamage(error);
+      if (!(explained instanceof StoreDamaged)) {
+        await disk.close();
+        throw error;
       }
-    } catch (error) {
-      throw isCorruption(error) ? corrupt(this.#database.location, error) : error;
-    } finally {
-      await keys.close();
+      disk.damage = explained;
+      disk.#index = new ChecksumIndex();
     }
+    return disk;
+  }
+
+  private constructor(directory: string, owner: string) {
+    this.#directory = directory;
+    this.#owner = owner;
+    this.#files = new ValueFiles(join(directory, 'values'));
+  }
+
+  get bytes(): number {
+    return this.#index.bytes;
+  }
+
+  allowValueFiles(): void {
+    this.#allowsValueFiles = true;
+  }
+
+  keys(): Iterable<string> {
+    return this.#index.keys.every(1);
+  }
+
+  read(key: string): StoredValue | undefined {
+    return this.#read(key, this.#index.checksumOf(key));
   }
 
   snapshot(): DiskSnapshot {
-    const snapshot = this.#database.snapshot();
-    return { read: (key) => this.read(key, snapshot), close: () => void snapshot.close() };
-  }
-
-  read(key: string, snapshot?: ReturnType<Database['snapshot']>): StoredValue | undefined {
-    // classic-level 3.0.0 truncates a string key if a multi-byte character crosses the end of its reused buffer.
-    const bytes = this.#database.getSync<Buffer, Buffer>(Buffer.from(keyPrefix + key), {
-      keyEncoding: 'buffer',
-      snapshot,
-    });
-    if (bytes === undefined) return undefined;
-    return bytes[0] === kinds.json ? bytes.toString('utf8', 1) : bytes.subarray(1);
+    const snapshot = this.#open.snapshot();
+    const reader: Reader = { lastFile: this.#files.lastFile, from: '', before: new Map() };
+    this.#readers.add(reader);
+    this.#files.pins.add(reader);
+    return {
+      read: (key) =>
+        this.#read(key, reader.before.get(key) ?? this.#index.checksumOf(key), snapshot),
+      passed(key) {
+        reader.from = key;
+        reader.before.delete(key);
+      },
+      close: () => {
+        this.#readers.delete(reader);
+        this.#files.pins.delete(reader);
+        void snapshot.close();
+        this.#tidySoon();
+      },
+    };
   }
 
   async write(
-    changes: readonly (readonly [key: string, value: StoredValue | undefined])[],
+    changes: readonly Change[],
     applied: number,
     metadata: StateMetadata = this.metadata,
   ): Promise<void> {
-    const format = metadata.version > 1 ? formats.upgraded : formats.initial;
-    const head: Head = { format, owner: this.#owner, applied, metadata };
+    await this.#exclusively(() => this.#write(changes, applied, metadata));
+    this.#tidySoon();
+  }
+
+  /** Deletes the files instead of the keys, which needs neither disk space nor an intact database. */
+  clear(): Promise<void> {
+    return this.#exclusively(async () => {
+      if (this.damage === undefined && this.applied === 0 && this.#index.keys.size === 0) return;
+      // First the head, so that no half of a state counts as one. If that fails, the sum reveals the half.
+      if (this.damage === undefined) await this.#write([], 0, initialMetadata).catch(() => {});
+      await this.#closeDatabase();
+      await destroyDatabase(this.#directory);
+      await this.#files.clear();
+      this.#index = new ChecksumIndex();
+      this.#allowsValueFiles ||= this.#hasValueFiles;
+      this.#hasValueFiles = false;
+      this.applied = 0;
+      this.metadata = initialMetadata;
+      this.damage = undefined;
+      this.#failure = undefined;
+      await this.#load();
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#last;
+    await this.#files.close();
+    await this.#closeDatabase();
+  }
+
+  get #open(): Database {
+    assert(this.#database !== undefined, 'a damaged store is cleared before it is used');
+    return this.#database;
+  }
+
+  async #closeDatabase(): Promise<void> {
+    await this.#compaction?.close();
+    await this.#database?.close();
+  }
+
+  /** Reads the whole database, and verifies it against the sum in its head. */
+  async #load(): Promise<void> {
+    const database = await openDatabase(this.#directory);
+    this.#database = database;
+    const bytes = await database.get(headKey);
+    const head = bytes && decodeHead(bytes, this.#owner, this.#directory);
+    this.#lastBatch = await checkedMarker(database);
+    await this.#files.load();
+    await this.#scan(database);
+    if (this.#index.sum !== (head?.sum ?? this.#index.sum))
+      throw new StoreDamaged('its content does not match its checksum');
+    if (head === undefined && this.#index.keys.size > 0)
+      throw new StoreDamaged('its head is missing');
+    this.applied = head?.applied ?? 0;
+    this.metadata = head?.metadata ?? initialMetadata;
+    this.#hasValueFiles = head?.format === formats.valueFiles;
+    this.#compaction = new LevelCompaction({
+      database,
+      keyPrefix,
+      keys: this.#index.keys,
+      liveBytes: () => this.#index.bytes - this.#files.liveBytes,
+      hasSnapshots: () => this.#readers.size > 0,
+    });
+    this.#tidySoon();
+  }
+
+  async #scan(database: Database): Promise<void> {
+    const entries = database.iterator({ gte: keyPrefix, highWaterMarkBytes: 2 ** 20 });
+    try {
+      for (let some = await entries.nextv(10_000); some.length > 0;) {
+        // LevelDB reads the next entries while these are verified.
+        const next = entries.nextv(10_000);
+        next.catch(() => undefined);
+        for (const [stored, bytes] of some) {
+          const key = stored.slice(keyPrefix.length);
+          const record = decodeRecord(key, bytes);
+          const { length } = 'bytes' in record ? record.bytes : record.location;
+          this.#index.set(key, record.checksum, length);
+          if ('location' in record && !this.#files.assign(key, record.location))
+            throw new StoreDamaged('a file of values is missing or incomplete');
+        }
+        some = await next;
+      }
+    } finally {
+      await entries.close();
+    }
+  }
+
+  #read(
+    key: string,
+    checksum: number | undefined,
+    snapshot?: LevelSnapshot,
+  ): StoredValue | undefined {
+    if (checksum === undefined) return undefined;
+    try {
+      // classic-level 3.0.0 truncates a string key if a multi-byte character crosses the end of its reused buffer.
+      const stored = this.#open.getSync<Buffer, Buffer>(Buffer.from(keyPrefix + key), {
+        keyEncoding: 'buffer',
+        snapshot,
+      });
+      const record = stored && decodeRecord(key, stored);
+      const bytes =
+        record && ('bytes' in record ? record.bytes : this.#files.read(record.location));
+      if (record === undefined || bytes === undefined) throw new StoreDamaged('a value is missing');
+      const found = 'bytes' in record ? record.checksum : checksumOf(key, record.isJson, bytes);
+      if (found !== checksum) throw new StoreDamaged('a value does not match its checksum');
+      return record.isJson ? bytes.toString() : bytes;
+    } catch (error) {
+      throw this.#noted(error);
+    }
+  }
+
+  #noted(error: unknown): unknown {
+    const explained = explainedByDamage(error);
+    if (explained instanceof StoreDamaged) this.damage ??= explained;
+    return explained;
+  }
+
+  #exclusively(work: () => Promise<void>): Promise<void> {
+    const done = this.#last
+      .then(work)
+      .catch((error: unknown) => Promise.reject(this.#noted(error)));
+    this.#last = done.catch(() => undefined);
+    return done;
+  }
+
+  async #write(
+    changes: readonly Change[],
+    applied: number,
+    metadata: StateMetadata,
+  ): Promise<void> {
+    if (this.#failure !== undefined) throw this.#failure;
+    const usesFiles = (this.#allowsValueFiles || this.#hasValueFiles) && this.#files.hasCapacity;
+    const values = changes.map(([key, value]) => {
+      const bytes = typeof value === 'string' ? Buffer.from(value) : value;
+      const isLarge = usesFiles && (bytes?.length ?? 0) >= fileValueBytesMin;
+      return { key, bytes, isJson: typeof value === 'string', isLarge };
+    });
+    // Nothing else has changed if this fails.
+    const large = values.flatMap(({ bytes, isLarge }) => (isLarge && bytes ? [bytes] : []));
+    const locations = (await this.#files.append(large)).values();
+    this.#hasValueFiles ||= large.length > 0;
     // Not a chained batch: its native memory is freed only by garbage collection, and V8 does not know its size.
-    const operations = changes.map(([key, value]) =>
-      operation(keyPrefix + key, value === undefined ? undefined : bytesOf(value)),
-    );
+    const operations = values.map(({ key, bytes, isJson, isLarge }) => {
+      const location = isLarge ? locations.next().value : undefined;
+      this.#files.assign(key, location);
+      if (bytes === undefined) {
+        this.#remember(key, this.#index.delete(key));
+        return operation(keyPrefix + key, undefined);
+      }
+      const checksum = checksumOf(key, isJson, bytes);
+      this.#remember(key, this.#index.set(key, checksum, bytes.length));
+      const record = location
+        ? encodeLocated(isJson, checksum, location)
+        : encodeInline(isJson, bytes);
+      return operation(keyPrefix + key, record);
+    });
+    await this.#commit(operations, applied, metadata);
+  }
+
+  async #commit(operations: Operation[], applied: number, metadata: StateMetadata): Promise<void> {
+    const plain = metadata.version > 1 ? formats.upgraded : formats.initial;
+    const format = this.#hasValueFiles ? formats.valueFiles : plain;
+    const head = { format, owner: this.#owner, applied, metadata, sum: this.#index.sum };
     operations.push(
-      operation(headKey, Buffer.from(JSON.stringify(head))),
+      operation(headKey, encodeHead(head)),
       operation(markerPrefix + this.#lastBatch, undefined),
       operation(markerPrefix + (this.#lastBatch + 1), Buffer.alloc(0)),
     );
     this.#lastBatch += 1;
-    await this.#database.batch(operations, { sync: true });
+    try {
+      await this.#open.batch(operations, batchOptions);
+    } catch (error) {
+      // The index is ahead of the database now, so no file may be deleted, and no head written.
+      this.#failure = error as Error;
+      throw error;
+    }
     this.applied = applied;
     this.metadata = metadata;
   }
 
-  async clear(): Promise<void> {
-    // First the head, so that no half of a state counts as one.
-    await this.write([], 0, initialMetadata);
-    await this.#database.clear({ gte: keyPrefix });
-    await flushWriteAheadLog(this.#database);
+  #remember(key: string, checksum: number | undefined): void {
+    for (const { from, before } of this.#readers)
+      if (key >= from && !before.has(key)) before.set(key, checksum);
   }
 
-  close(): Promise<void> {
-    return this.#database.close();
+  #tidySoon(): void {
+    if (this.#isClosed || this.damage !== undefined) return;
+    this.#compaction?.review();
+    if (this.#isTidying) return;
+    this.#isTidying = true;
+    // Whatever prevents it also fails a later write or read, which reports it.
+    this.#exclusively(() => this.#tidy()).catch(() => undefined);
   }
-}
 
-/** An optional dependency: state in memory does not need it. */
-async function openDatabase(directory: string): Promise<Database> {
-  const { ClassicLevel: Level } = await import('classic-level').catch((cause: unknown) => {
-    const message =
-      'a store on disk requires the package classic-level; install it, and exclude it from bundling ' +
-      "(in Next.js, set serverExternalPackages: ['@loglog/loglog'])";
-    throw new LogLogError('CONFIG_INVALID', message, { cause });
-  });
-  const database: Database = new Level(directory, {
-    keyEncoding: 'utf8',
-    valueEncoding: 'buffer',
-    ...tableLimits,
-  });
-  try {
-    await database.open();
-  } catch (error) {
-    const { cause } = error as Error;
-    if (isCorruption(cause)) throw corrupt(directory, cause);
-    const code = isLocked(cause) ? 'DIRECTORY_IN_USE' : 'DISK_FAILED';
-    const remedy = isLocked(cause)
-      ? ''
-      : '; check its disk space and permissions, or move the directory away to rebuild it from the log';
-    const message = `state in ${directory} cannot be opened: ${String(cause)}${remedy}`;
-    throw new LogLogError(code, message, { cause });
+  /** Deletes unused value files, and empties the sparsest one if there is much dead data. */
+  async #tidy(): Promise<void> {
+    this.#isTidying = false;
+    if (this.#failure !== undefined || this.damage !== undefined) return;
+    await this.#files.removeUnused();
+    const keys = this.#isClosed ? [] : this.#files.keysToMove();
+    if (keys.length === 0) return;
+    const changes = keys.map((key) => [key, this.read(key)] as const);
+    await this.#write(changes, this.applied, this.metadata);
+    this.#tidySoon();
   }
-  return database;
 }
 
 /** The number of the last batch. */
 async function checkedMarker(database: Database): Promise<number> {
   const [marker, another] = await database.keys({ ...markerRange, limit: 2 }).all();
-  if (another !== undefined) throw corrupt(database.location, 'LevelDB has lost a write');
+  if (another !== undefined) throw new StoreDamaged('LevelDB has lost a write');
   if (marker !== undefined) return Number(marker.slice(markerPrefix.length));
   await database.put(`${markerPrefix}0`, Buffer.alloc(0));
-  await flushWriteAheadLog(database);
+  // Moves writes that no marker protects into a table file. Any compaction begins with that.
+  await database.compactRange(markerRange.gte, markerRange.lt);
   return 0;
 }
 
-/** Moves writes that no marker protects into a table file. Any compaction begins with that. */
-function flushWriteAheadLog(database: Database): Promise<void> {
-  return database.compactRange(markerRange.gte, markerRange.lt);
-}
-
-function corrupt(directory: string, cause: unknown): LogLogError {
-  const message = `state in ${directory} is corrupt: ${String(cause)}; move the directory away to rebuild it from the log`;
-  return new LogLogError('DATA_CORRUPT', message, { cause });
-}
-
-function isCorruption(error: unknown): boolean {
-  return error instanceof SyntaxError || String(error).includes('Corruption');
-}
-
-function isLocked(cause: unknown): boolean {
-  return cause instanceof Error && 'code' in cause && cause.code === 'LEVEL_LOCKED';
-}
-
-function checkedHead(bytes: Buffer, owner: string, directory: string): Head {
-  const head = JSON.parse(bytes.toString()) as Head;
-  if (head.format !== formats.initial && head.format !== formats.upgraded) {
-    const message = `state in ${directory} has the unknown format ${head.format}; run a later version`;
-    throw new LogLogError('FORMAT_UNKNOWN', message);
-  }
-  if (head.owner !== owner) {
-    const message = `state in ${directory} belongs to ${head.owner}, and this is ${owner}; check the directory`;
-    throw new LogLogError('WRONG_CLUSTER', message);
-  }
-  return head;
-}
-
-function operation(
-  key: string,
-  value: Buffer | undefined,
-): BatchOperation<Database, string, Buffer> {
+function operation(key: string, value: Buffer | undefined): Operation {
   return value === undefined ? { type: 'del', key } : { type: 'put', key, value };
-}
-
-function bytesOf(value: StoredValue): Buffer {
-  const isText = typeof value === 'string';
-  const kind = Buffer.of(isText ? kinds.json : kinds.bytes);
-  return Buffer.concat([kind, isText ? Buffer.from(value) : value]);
 }

@@ -8,6 +8,8 @@ import type { KeyValues } from './key-value-store.js';
 import { KeyValueStore } from './key-value-store.js';
 import { LevelDisk } from './level-disk.js';
 import type { StateStore } from './state-store.js';
+import type { internal } from '../client/internal.js';
+import type { Neighbors } from './admission.js';
 
 /** One command, as every node sees it. */
 export interface Command<State = KeyValues> {
@@ -52,8 +54,8 @@ export interface MachineOptions<Result, State = KeyValues> {
   /** Where this node keeps the state. Without it, the state is in memory, and a restart reads the log again. */
   readonly directory?: string;
   /**
-   * How much the log grows before a snapshot is written into it; 64 MiB by default. A state of more than a
-   * quarter of that gets fewer snapshots.
+   * How much superseded log it takes to write a snapshot at once; by default the segment size, from 1 to 64 MiB.
+   * Larger states wait for more. Infinity turns automatic snapshots off.
    */
   readonly snapshotBytes?: number;
   /** Opens another kind of state, given whose it is. */
@@ -65,6 +67,15 @@ export const opening: unique symbol = Symbol('opening');
 
 export interface OpeningLimits {
   readonly [opening]?: CallOptions;
+}
+
+/** Further options for the machines of this package. */
+export interface HostOptions {
+  readonly [internal]?: {
+    readonly neighbors?: Neighbors | undefined;
+    /** Called when the store has been replaced, and anything in it may have changed. */
+    readonly onRebuilt?: () => void;
+  };
 }
 
 /** An upgrade appends one entry per version, so versions count up from 1 and are not dates. */

@@ -24,6 +24,11 @@ import { Snapshots } from './snapshots.js';
 import type { StateStore } from './state-store.js';
 import type { StateChange, WatchOptions } from './watches.js';
 import { Watches, watchOptionTypes } from './watches.js';
+import { internal } from '../client/internal.js';
+import type { Neighbors } from './admission.js';
+import { Admission } from './admission.js';
+import { StoreDamaged } from './failures.js';
+import type { HostOptions } from './machine-options.js';
 
 /** A node in this process, or a client of a cluster elsewhere. */
 export type MachineLog =
@@ -38,6 +43,14 @@ export interface MachineEvents {
   stopped: [reason: LogLogError];
 }
 
+/** What the machines of this package use beyond the public API. */
+export interface MachineInternals<Result> {
+  /** Like `submit`, but a command that enlarges the state is refused with NoSpace while disk space is short. */
+  submit(command: Buffer, grows: boolean, options: CallOptions): Promise<Result>;
+  /** While it is, only reads after a barrier are meaningful. */
+  isRebuilding(): boolean;
+}
+
 /** While nothing is applied. */
 interface Stop {
   readonly reason: LogLogError;
@@ -48,7 +61,6 @@ interface Stop {
 const submitTimeoutMsDefault = 30_000;
 /** Without a quorum, an unfinished snapshot or digest must not delay closing. */
 const closeTimeoutMs = 500;
-const snapshotBytesDefault = 64 * 2 ** 20;
 const compareIntervalMsDefault = 60_000;
 const snapshotTimeoutMsDefault = 600_000;
 
@@ -75,6 +87,11 @@ const snapshotTimeoutMsDefault = 600_000;
  * The examples of the methods continue with this `counter`.
  */
 export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<MachineEvents> {
+  readonly [internal]: MachineInternals<Result> = {
+    submit: (command, grows, options) =>
+      this.#admission.run(grows ? command.length : 0, () => this.submit(command, options)),
+    isRebuilding: () => this.#applier.isRebuilding,
+  };
   readonly #options: MachineOptions<Result, State>;
   readonly #log: MachineLog;
   readonly #client: Client;
@@ -84,6 +101,8 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   readonly #pending: PendingCommands<Result>;
   readonly #barrier: Barrier;
   readonly #snapshots: Snapshots<State>;
+  readonly #admission: Admission;
+  readonly #neighbors: Neighbors;
   readonly #applier: Applier<Result, State>;
   readonly #watches: Watches;
   readonly #logger: Logger | undefined;
@@ -155,39 +174,40 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#logger = options.logger ?? ('client' in log ? log.logger : client.environment.logger);
     this.#barrier = new Barrier(() => client.end());
     this.#watches = new Watches(store);
+    const { signal } = this.#scope;
     this.#snapshots = new Snapshots({
       client,
       codec,
       store,
       name: options.name,
       session: this.#session,
-      bytesMin: options.snapshotBytes ?? snapshotBytesDefault,
-      onFailed: (error) => this.#warn(error),
+      bytesMin: options.snapshotBytes,
+      signal,
+      onFailed: (error) => this.#warnUnlessDamage(error),
     });
-    const comparison = new Comparison({
-      store,
+    const { neighbors: shared, onRebuilt = () => {} } = (options as HostOptions)[internal] ?? {};
+    const neighbors: Neighbors = shared ?? new Set();
+    this.#neighbors = neighbors.add(this.#snapshots);
+    this.#admission = new Admission({
       clock,
-      random,
-      intervalMs: options.compareIntervalMs ?? compareIntervalMsDefault,
-      append: (kind, text) => this.#append(kind, text),
-      onDiverged: (divergence) => this.#reportDivergence(divergence),
-      onFailed: (error) => {
-        // A read-only replica cannot publish digests, but still checks those of the others.
-        if (asLogLogError(error).code !== 'PERMISSION_DENIED') this.#warn(error);
-      },
+      store,
+      snapshots: this.#snapshots,
+      neighbors,
+      signal,
     });
     this.#applier = new Applier({
       options,
       client,
       codec,
       store,
-      comparison,
+      comparison: this.#createComparison(),
       node: 'client' in log ? log.id : undefined,
       session: this.#session,
       barrier: this.#barrier,
       snapshots: this.#snapshots,
       watches: this.#watches,
-      signal: this.#scope.signal,
+      signal,
+      onRebuilt,
       appendSkip: (offset) => this.#append('skip', String(offset)),
       onResult: (number, result) => this.#pending.resolve(number, result),
       onWarning: (reason) => this.#warn(reason),
@@ -195,6 +215,22 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       onResumed: () => this.#resume(),
     });
     this.#following = this.#applier.run().then(() => this.#watches.close());
+  }
+
+  #createComparison(): Comparison {
+    const { clock, random } = this.#client.environment;
+    return new Comparison({
+      store: this.#store,
+      clock,
+      random,
+      intervalMs: this.#options.compareIntervalMs ?? compareIntervalMsDefault,
+      append: (kind, text) => this.#append(kind, text),
+      onDiverged: (divergence) => this.#reportDivergence(divergence),
+      onFailed: (error) => {
+        // A read-only replica cannot publish digests, but still checks those of the others.
+        if (asLogLogError(error).code !== 'PERMISSION_DENIED') this.#warnUnlessDamage(error);
+      },
+    });
   }
 
   get name(): string {
@@ -354,6 +390,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#pending.abort(closed);
     this.#barrier.fail(closed);
     this.#snapshots.close();
+    this.#neighbors.delete(this.#snapshots);
     await this.#following;
     if (this.#client !== this.#log) await this.#client.close({ timeoutMs: closeTimeoutMs });
     await this.#store.close();
@@ -369,6 +406,11 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       this.#codec.encode({ kind, session: this.#session, number: 0, data }),
       { signal },
     );
+  }
+
+  /** The applier reports damage, once. */
+  #warnUnlessDamage(error: unknown): void {
+    if (!(error instanceof StoreDamaged)) this.#warn(error);
   }
 
   #warn(error: unknown): void {

@@ -15,7 +15,13 @@ export interface KeyRange {
 export class SortedKeys {
   /** None is empty, and none has more than `pieceKeysMax` keys. */
   #pieces: string[][] = [];
+  /** A number for each key, in the same shape. That takes a quarter of the memory of a Map. */
+  readonly #numbers: number[][] | undefined;
   #size = 0;
+
+  constructor(hasNumbers = false) {
+    this.#numbers = hasNumbers ? [] : undefined;
+  }
 
   get size(): number {
     return this.#size;
@@ -26,34 +32,66 @@ export class SortedKeys {
     return piece !== undefined && piece[firstFrom(piece, key)] === key;
   }
 
-  add(key: string): void {
+  numberOf(key: string): number | undefined {
+    const index = this.#pieceOf(key);
+    const piece = this.#pieces[index] ?? [];
+    const at = firstFrom(piece, key);
+    return piece[at] === key ? this.#numbers?.[index]?.[at] : undefined;
+  }
+
+  /** Returns the number that the key had before. */
+  add(key: string, number = 0): number | undefined {
     const last = this.#pieces.at(-1);
     // Keys often come in order, for example when a state is opened. Then the pieces become full.
     if (last === undefined || (last.at(-1) ?? '') < key) {
-      if (last === undefined || last.length === pieceKeysMax) this.#pieces.push([key]);
-      else last.push(key);
+      if (last === undefined || last.length === pieceKeysMax) {
+        this.#pieces.push([key]);
+        this.#numbers?.push([number]);
+      } else {
+        last.push(key);
+        this.#numbers?.at(-1)?.push(number);
+      }
       this.#size += 1;
-      return;
+      return undefined;
     }
     const index = this.#pieceOf(key);
     const piece = this.#pieces[index] ?? last;
+    const numbers = this.#numbers?.[index];
     const at = firstFrom(piece, key);
-    if (piece[at] === key) return;
+    if (piece[at] === key) return numbers?.splice(at, 1, number)[0];
     piece.splice(at, 0, key);
+    numbers?.splice(at, 0, number);
     this.#size += 1;
     if (piece.length > pieceKeysMax) {
       this.#pieces.splice(index + 1, 0, piece.splice(pieceKeysMax / 2));
+      this.#numbers?.splice(index + 1, 0, numbers?.splice(pieceKeysMax / 2) ?? []);
     }
+    return undefined;
   }
 
-  delete(key: string): void {
+  /** Returns the number that the key had. */
+  delete(key: string): number | undefined {
     const index = this.#pieceOf(key);
     const piece = this.#pieces[index];
     const at = piece === undefined ? 0 : firstFrom(piece, key);
-    if (piece?.[at] !== key) return;
+    if (piece?.[at] !== key) return undefined;
     piece.splice(at, 1);
+    const number = this.#numbers?.[index]?.splice(at, 1)[0];
     this.#size -= 1;
-    if (piece.length === 0) this.#pieces.splice(index, 1);
+    if (piece.length === 0) {
+      this.#pieces.splice(index, 1);
+      this.#numbers?.splice(index, 1);
+    }
+    return number;
+  }
+
+  /** The keys at this distance from each other, in order, as of the call. */
+  every(distance: number): string[] {
+    const keys: string[] = [];
+    let count = 0;
+    for (const piece of this.#pieces)
+      for (const key of piece) if ((count += 1) % distance === 0) keys.push(key);
+    return keys;
   }
 
   /** The next key at or after `key`. */

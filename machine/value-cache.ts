@@ -26,6 +26,11 @@ export class ValueCache<Value extends CachedValue> {
     this.#isPinned = isPinned;
   }
 
+  /** The approximate memory of the values. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get(key: string): Value | undefined {
     const slot = this.#slots.get(key);
     if (slot !== undefined) slot.isUsed = true;

@@ -22,6 +22,8 @@ export const batchKinds = {
   cursor: 7,
   archive: 8,
   logs: 9,
+  space: 10,
+  roll: 11,
 } as const;
 export type BatchKind = keyof typeof batchKinds;
 const kindNames = new Map<number, BatchKind>(

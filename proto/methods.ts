@@ -81,6 +81,18 @@ export const unaryMethods: {
     request: messageWithOptional('TrimRequest', ['clusterId']),
     reply: message('TrimResponse'),
   }),
+  reclaim: unary('Reclaim', {
+    right: 'admin',
+    outcome: 'unknown',
+    request: messageWithOptional('ReclaimRequest', ['clusterId']),
+    reply: message('ReclaimResponse'),
+  }),
+  reportState: unary('ReportState', {
+    right: 'append',
+    outcome: 'unknown',
+    request: messageWithOptional('ReportStateRequest', ['clusterId']),
+    reply: message('ReportStateResponse'),
+  }),
   changeMembers: unary('ChangeMembers', {
     right: 'admin',
     outcome: 'unknown',

@@ -5,6 +5,7 @@
  */
 import type { Chain } from './batch.js';
 import type { LeaderHint, LogLogError } from './errors.js';
+import type { ReclaimedRange, ReportStateReply, ReportStateRequest, SpaceStatus } from './space.js';
 
 /** A version is added when an older client or node would misunderstand a newer one. */
 export const protocolVersions: VersionRange = { min: 1, max: 1 };
@@ -197,6 +198,8 @@ export interface TailStream {
 export interface EndReply extends InLineage {
   readonly end: number;
   readonly dataEnd: number;
+  /** The latest part of the log that was reclaimed. It had only superseded entries of state machines. */
+  readonly reclaimed?: ReclaimedRange;
 }
 
 export type Role = 'follower' | 'candidate' | 'leader';
@@ -279,6 +282,8 @@ export interface NodeStatus extends InLineage {
   readonly joiningReplicas?: number;
   /** From the leader of the default log, if the retention options of the voters differ. */
   readonly retentionProblem?: string;
+  /** From the leader of a log that has state machines or streams. */
+  readonly space?: SpaceStatus;
   /** The failure domain of the node, if it has one. */
   readonly zone?: string;
 }
@@ -405,6 +410,10 @@ export interface LogLogService {
   ): Promise<TransferReply>;
   /** Gives up everything before an offset, in whole segments. Only the leader accepts it. */
   trim(request: TrimRequest, signal: AbortSignal): Promise<TrimReply>;
+  /** Turns reclaiming on for the cluster. Only the leader of the default log accepts it. */
+  reclaim(request: { clusterId?: string }, signal: AbortSignal): Promise<object>;
+  /** Only the leader accepts it. */
+  reportState(request: ReportStateRequest, signal: AbortSignal): Promise<ReportStateReply>;
   /** Only the leader accepts it. */
   saveCursor(request: SaveCursorRequest, signal: AbortSignal): Promise<object>;
   /** Includes everything that was saved before the call. */

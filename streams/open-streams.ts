@@ -20,6 +20,7 @@ import { StreamService } from './service/stream-service.js';
 import type { ShardDisks } from './shards/hosted-shards.js';
 import type { StreamsOptions } from './streams-options.js';
 import { streamsOptionTypes } from './streams-options.js';
+import type { Neighbors } from '../machine/admission.js';
 
 /** A missing addon, a second `Streams` on the node, or a directory that the application uses for another machine. */
 const unusableStore: ReadonlySet<string> = new Set([
@@ -79,7 +80,8 @@ async function openWith(
   const directory = options.directory ?? undefined;
   const { catchUpBytesMax = catchUpBytesMaxDefault, hotBytes = hotBytesDefault } = options;
   const reducers = checkedReducers(options.reducers ?? {});
-  const settings = { hotBytes, logger };
+  const neighbors: Neighbors = new Set();
+  const settings = { hotBytes, logger, neighbors };
   const machine = {
     acceptLineage: options.acceptLineage,
     ...(limits !== undefined && { [opening]: limits }),

@@ -3,34 +3,49 @@ import type { Clock } from '../common/clock.js';
 import type { DiskSnapshot, StateDisk, StoredValue } from '../machine/state-disk.js';
 import type { StateMetadata } from '../machine/state-store.js';
 import { initialMetadata } from '../machine/state-store.js';
+import { StoreDamaged } from '../machine/failures.js';
 
 const delayMs = 5;
 
 export class MemoryStateDisk implements StateDisk {
   applied: number;
   metadata: StateMetadata;
+  bytes: number;
+  damage: StoreDamaged | undefined;
   /** Of the process that uses it: when that has ended, nothing is written any more. */
   readonly #clock: Clock;
   readonly #values: Map<string, StoredValue>;
+  #isCorrupt: boolean;
 
   constructor(clock: Clock, before?: MemoryStateDisk) {
     this.#clock = clock;
     this.applied = before?.applied ?? 0;
+    this.bytes = before?.bytes ?? 0;
+    this.#isCorrupt = before !== undefined && before.#isCorrupt;
     this.metadata = before?.metadata ?? initialMetadata;
     this.#values = new Map(before === undefined ? [] : before.#values);
   }
 
-  async *keys(): AsyncGenerator<readonly string[], void> {
-    yield [...this.#values.keys()];
+  /** The next read finds the disk damaged, as does every later one until it is cleared. */
+  corrupt(): void {
+    this.#isCorrupt = true;
+  }
+
+  keys(): Iterable<string> {
+    return this.#values.keys();
   }
 
   read(key: string): StoredValue | undefined {
-    return this.#values.get(key);
+    return this.#verified(this.#values.get(key));
   }
 
   snapshot(): DiskSnapshot {
     const values = new Map(this.#values);
-    return { read: (key) => values.get(key), close: () => values.clear() };
+    return {
+      read: (key) => this.#verified(values.get(key)),
+      passed() {},
+      close: () => values.clear(),
+    };
   }
 
   async write(
@@ -40,6 +55,7 @@ export class MemoryStateDisk implements StateDisk {
   ): Promise<void> {
     await this.#wait();
     for (const [key, value] of changes) {
+      this.bytes += sizeOf(key, value) - sizeOf(key, this.#values.get(key));
       if (value === undefined) this.#values.delete(key);
       else this.#values.set(key, value);
     }
@@ -52,13 +68,25 @@ export class MemoryStateDisk implements StateDisk {
     this.applied = 0;
     await this.#wait();
     this.#values.clear();
+    this.bytes = 0;
+    this.#isCorrupt = false;
+    this.damage = undefined;
   }
 
   async close(): Promise<void> {
     await this.#wait();
   }
 
+  #verified(value: StoredValue | undefined): StoredValue | undefined {
+    if (!this.#isCorrupt) return value;
+    throw (this.damage ??= new StoreDamaged('a value does not match its checksum'));
+  }
+
   #wait(): Promise<void> {
     return new Promise((resolve) => this.#clock.after(delayMs, resolve));
   }
+}
+
+function sizeOf(key: string, value: StoredValue | undefined): number {
+  return value === undefined ? 0 : key.length + value.length;
 }

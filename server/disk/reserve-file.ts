@@ -2,24 +2,44 @@
  * The file `reserve` holds disk space for a trim, which must save a base before it can delete anything. It is
  * needed when another program has filled the disk. Its content has no meaning.
  */
+import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import type { Disk } from './disk.js';
 import { DiskError } from './disk.js';
 import { replaceFile } from './json-file.js';
 
-const name = 'reserve';
+const reserveName = 'reserve';
 const fileBytesMax = 2 ** 20;
 
 /** Returns whether the file exists now. Throws DiskError, except for a full disk. */
-export async function createReserve(
+export function createReserve(
   disk: Disk,
   directory: string,
   segmentBytesMax: number,
 ): Promise<boolean> {
-  if ((await disk.lengthOf(join(directory, name))) !== undefined) return true;
   const bytes = Math.min(fileBytesMax, Math.ceil(segmentBytesMax / 4));
+  return createFiller(disk, directory, reserveName, bytes);
+}
+
+export function releaseReserve(disk: Disk, directory: string): Promise<void> {
+  return removeFiller(disk, directory, reserveName);
+}
+
+/** Creates a file that only occupies space. Returns whether it exists now. Throws DiskError, except for a full disk. */
+export async function createFiller(
+  disk: Disk,
+  directory: string,
+  name: string,
+  bytes: number,
+): Promise<boolean> {
+  if ((await disk.lengthOf(join(directory, name))) !== undefined) return true;
+  // A file system with compression would store a short pattern in almost no space.
+  const content = createHash('shake256', { outputLength: Math.min(bytes, fileBytesMax) }).digest();
+  const parts = Array.from({ length: Math.ceil(bytes / content.length) }, (_, index) =>
+    content.subarray(0, bytes - index * content.length),
+  );
   try {
-    await replaceFile(disk, directory, name, [Buffer.alloc(bytes, name)]);
+    await replaceFile(disk, directory, name, parts);
     return true;
   } catch (error) {
     if (error instanceof DiskError && error.noSpace) return false;
@@ -27,7 +47,7 @@ export async function createReserve(
   }
 }
 
-export async function releaseReserve(disk: Disk, directory: string): Promise<void> {
+export async function removeFiller(disk: Disk, directory: string, name: string): Promise<void> {
   const path = join(directory, name);
   if ((await disk.lengthOf(path)) === undefined) return;
   await disk.remove(path);

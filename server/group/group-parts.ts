@@ -47,6 +47,13 @@ import type { Place } from '../log/scan.js';
 import type { Store } from './store.js';
 import { Trimmer } from './space/trimmer.js';
 import { poolOptions, StagingPool } from './write/staging-pool.js';
+import { Ballast } from './space/ballast.js';
+import type { HistoryPolicy } from './space/history-policy.js';
+import { ClusterHistoryPolicy, inheritedHistoryPolicy } from './space/history-policy.js';
+import { Reclaimer } from './space/reclaimer.js';
+import { SpaceRequests } from './space/space-requests.js';
+import { SpaceUsage } from './space/space-usage.js';
+import { TrimGrace } from './space/trim-grace.js';
 
 export interface Environment extends Budgets {
   readonly disk: Disk;
@@ -103,6 +110,10 @@ export class GroupParts {
   readonly history: History;
   readonly archiver: Archiver;
   readonly limits: RetentionLimits;
+  readonly historyPolicy: HistoryPolicy;
+  readonly reclaimer: Reclaimer;
+  readonly usage: SpaceUsage;
+  readonly ballast: Ballast;
   readonly #settings: LogSettings;
   readonly #clock: Clock;
   readonly #logCount: () => number;
@@ -159,10 +170,16 @@ export class GroupParts {
     const bases = new BaseTransfer({ store, clock, links, onFetched, peers: () => members.others });
     this.bases = bases;
     const common = { clock, store, orderer: this.orderer, logger: settings.logger, onFailed };
-    this.trimmer = new Trimmer({ ...common, lineage, bases, onTrimmed });
+    const matched = (): number => leastMatched(raft.state);
+    const grace = this.#createGrace(matched);
+    this.trimmer = new Trimmer({ ...common, lineage, bases, grace, onTrimmed });
     this.limits = this.#createLimits();
     this.archiver = this.#createArchiver(directory, buckets, environment);
-    this.retention = this.#createRetention(() => leastMatched(raft.state), onFailed);
+    this.retention = this.#createRetention(matched, onFailed);
+    this.historyPolicy = this.#createHistoryPolicy(directory.identity, environment);
+    this.reclaimer = new Reclaimer({ ...this.#spaceParts, onFailed });
+    this.usage = new SpaceUsage({ ...this.#spaceParts, reclaimer: this.reclaimer });
+    this.ballast = new Ballast(store);
     this.service = this.#createService(
       { directory, processStatus, repairedAtStart: repaired },
       dial,
@@ -190,6 +207,16 @@ export class GroupParts {
     dial: () => void,
   ): Service {
     const { members, store, replica, orderer, pool, readers, archiver, history, bases } = this;
+    const { capacity, reclaimer, usage } = this;
+    const memberRequests = new MemberRequests(
+      replica,
+      members,
+      store,
+      capacity.quota,
+      this.#clock,
+      dial,
+      this.#settings,
+    );
     return new Service({
       ...node,
       members,
@@ -203,15 +230,17 @@ export class GroupParts {
       bases,
       limits: this.limits,
       onStaged: () => this.assembler.staged(),
-      memberRequests: new MemberRequests(
-        replica,
-        members,
-        store,
-        this.capacity.quota,
-        this.#clock,
-        dial,
-        this.#settings,
-      ),
+      usage,
+      memberRequests,
+      spaceRequests: new SpaceRequests({
+        ...this.#spaceParts,
+        lineage: node.directory.identity.lineage,
+        capacity,
+        limits: this.limits,
+        reclaimer,
+        usage,
+        memberRequests,
+      }),
     });
   }
 
@@ -242,6 +271,41 @@ export class GroupParts {
     const { store, members, capacity } = this;
     const parts = { settings: this.#settings, identity, store, members, reports: capacity.reports };
     return policySource ? new InheritedPolicy(parts, policySource) : new ClusterPolicy(parts);
+  }
+
+  #createHistoryPolicy(identity: Identity, { policySource }: Environment): HistoryPolicy {
+    if (policySource) return inheritedHistoryPolicy(policySource.history, policySource.isCurrent);
+    const { keepHistory } = this.#settings;
+    const { store, capacity } = this;
+    return new ClusterHistoryPolicy({ keepHistory, identity, store, reports: capacity.reports });
+  }
+
+  /** What the parts that reclaim space have in common. */
+  get #spaceParts() {
+    const { store, orderer, trimmer, archiver } = this;
+    const { name, logger } = this.#settings;
+    return {
+      name,
+      logger,
+      store,
+      orderer,
+      trimmer,
+      archiver,
+      policy: this.historyPolicy,
+      clock: this.#clock,
+      quota: this.capacity.quota,
+      isLeading: (): boolean => this.replica.leadingTerm === store.committed.lastTerm,
+    };
+  }
+
+  #createGrace(matched: () => number): TrimGrace {
+    return new TrimGrace({
+      clock: this.#clock,
+      store: this.store,
+      positions: this.readers.positions,
+      matched,
+      freeBytes: () => this.capacity.quota.freeBytes,
+    });
   }
 
   #createLimits(): RetentionLimits {

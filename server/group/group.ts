@@ -43,7 +43,14 @@ const handoverMsMax = 2000;
 /** The parts with which a node manages its logs. */
 export type GroupControl = Pick<
   GroupParts,
-  'store' | 'replica' | 'orderer' | 'members' | 'capacity' | 'clusterClock' | 'archiver'
+  | 'store'
+  | 'replica'
+  | 'orderer'
+  | 'members'
+  | 'capacity'
+  | 'clusterClock'
+  | 'archiver'
+  | 'historyPolicy'
 >;
 
 /** Connects the default log to the node's named logs. */
@@ -247,6 +254,7 @@ export class Group {
     }
     this.#end(new LogLogError('SHUTTING_DOWN', 'the node is shutting down'));
     this.#state = 'stopped';
+    await this.#parts.ballast.settled();
     if (hasFailed) await this.#parts.store.log.close();
     else await this.#parts.store.close();
   }
@@ -317,11 +325,14 @@ export class Group {
     this.#parts.trimmer.advance();
     this.#parts.archiver.advance();
     this.#parts.retention.advance();
+    this.#parts.reclaimer.advance();
+    if (this.#parts.capacity.quota.isOutdated) this.#measure();
   }
 
   #trimmed({ offset, chain }: Place): void {
     this.#parts.replica.step({ type: 'trimmed', offset, chain });
     this.#parts.retention.look();
+    this.#parts.reclaimer.look();
     this.#measure();
   }
 
@@ -330,11 +341,14 @@ export class Group {
     this.#parts.store.log.resizeCache(this.#parts.capacity.shareOf(this.#settings.recentBytesMax));
     this.#parts.capacity
       .measure()
-      .then(() => {
+      .then(async () => {
         if (this.#state !== 'running') return;
         this.reportToPeers();
         this.#reportDegradation();
         if (!this.#isDegraded) this.#parts.store.keepReserve();
+        const { ballast, capacity, reclaimer } = this.#parts;
+        if (this.#settings.name === undefined)
+          await ballast.review(capacity.quota.freeBytes, reclaimer.hasMachines);
       })
       .catch((error: unknown) => this.#fail(error));
   }
@@ -350,7 +364,10 @@ export class Group {
       ...this.#parts.clusterClock.message,
       ...this.#parts.capacity.report,
       ...this.#parts.archiver.report,
-      ...(this.#settings.name === undefined && { limits: this.#parts.limits.report }),
+      ...(this.#settings.name === undefined && {
+        limits: this.#parts.limits.report,
+        keepHistory: this.#settings.keepHistory,
+      }),
       ...(host !== undefined && { host }),
       ...(notMember && { notMember }),
     });
@@ -387,6 +404,7 @@ export class Group {
     this.#parts.trimmer.advance();
     this.#parts.archiver.advance();
     this.#parts.retention.advance();
+    this.#parts.reclaimer.advance();
     this.#host?.onCommit();
   }
 
@@ -455,6 +473,9 @@ export class Group {
     this.#parts.bases.expire();
     this.#parts.archiver.tick();
     this.#parts.retention.look();
+    this.#parts.reclaimer.look();
+    this.#parts.usage.tick();
+    this.#parts.readers.positions.expire();
     this.#measure();
     this.#host?.onTick();
   }

@@ -53,6 +53,9 @@ import type { Store } from './store.js';
 import { StageSession } from './write/stage-session.js';
 import type { StagingPool } from './write/staging-pool.js';
 import { WriteSession } from './write/write-session.js';
+import type { ReportStateReply, ReportStateRequest } from '../../proto/space.js';
+import type { SpaceRequests } from './space/space-requests.js';
+import type { SpaceUsage } from './space/space-usage.js';
 
 /** Streams of writers that are open at a time, and as many of staged bodies. */
 export const sessionsMax = 4096;
@@ -77,6 +80,8 @@ export interface ServiceParts {
   readonly limits: Pick<RetentionLimits, 'dispute'>;
   readonly history: History;
   readonly memberRequests: MemberRequests;
+  readonly spaceRequests: SpaceRequests;
+  readonly usage: Pick<SpaceUsage, 'status'>;
   readonly bases: Pick<BaseTransfer, 'read'>;
   /** A body was staged: a reference may wait for it. */
   readonly onStaged: () => void;
@@ -159,7 +164,14 @@ export class Service implements LogLogService {
     const { store } = this.#parts;
     if (request.linearizable) await this.#catchUp(signal);
     const { lineage } = this.#identity;
-    return { end: store.commitOffset, dataEnd: store.committed.dataEnd, lineage };
+    const { dataEnd, space } = store.committed;
+    const { from = 0, to = 0 } = space ?? {};
+    return {
+      end: store.commitOffset,
+      dataEnd,
+      lineage,
+      ...(to > 0 && { reclaimed: { from, to } }),
+    };
   }
 
   /** This node answers from its own state, and may be behind the leader. */
@@ -173,6 +185,7 @@ export class Service implements LogLogService {
     this.#check(request.clusterId);
     const { store, members, replica, pool, orderer, history, archiver } = this.#parts;
     const { status: archive } = archiver;
+    const { status: space } = this.#parts.usage;
     const { role, term } = replica.role;
     const retentionProblem = role === 'leader' ? this.#parts.limits.dispute : undefined;
     const { clusterId, lineage, nodeId, incarnation, bootstrapRelease } = this.#identity;
@@ -198,6 +211,7 @@ export class Service implements LogLogService {
       repairs: this.#repairs,
       ...this.#parts.processStatus(),
       ...(archive !== undefined && { archive }),
+      ...(space !== undefined && { space }),
       ...(retentionProblem !== undefined && { retentionProblem }),
       ...(bootstrapRelease !== undefined && { bootstrapRelease }),
       ...(members.isRemoved && { removed: true }),
@@ -243,6 +257,17 @@ export class Service implements LogLogService {
     // A new leader, or one that was replaced, may not know yet how far the log goes.
     await this.#catchUp(signal);
     return this.#parts.archiver.trim(before);
+  }
+
+  async reclaim({ clusterId }: { clusterId?: string }, signal: AbortSignal): Promise<object> {
+    this.#check(clusterId);
+    await this.#parts.spaceRequests.reclaim(signal);
+    return {};
+  }
+
+  async reportState(request: ReportStateRequest): Promise<ReportStateReply> {
+    this.#check(request.clusterId);
+    return this.#parts.spaceRequests.reportState(request);
   }
 
   async changeMembers(

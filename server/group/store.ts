@@ -90,6 +90,8 @@ export class Store {
   #reserving: Promise<void> | null = null;
   /** Settles when the write that uses the reserve has ended; null if there is none. */
   #reclaiming: Promise<void> | null = null;
+  /** The committed state before the latest `roll` batch. */
+  #rolled: LogState | undefined;
   #isInstalling = false;
   /** Since the node was started. */
   committedBatches = 0;
@@ -203,6 +205,11 @@ export class Store {
     return Math.min(this.commitOffset, this.durableOffset);
   }
 
+  /** The state at `offset` if the latest `roll` batch is there, which saves a trim from reading what it deletes. */
+  rolledAt(offset: number): LogState | undefined {
+    return this.#rolled?.endOffset === offset ? this.#rolled : undefined;
+  }
+
   /** Makes the next batch part of the state, before it is written. */
   order({ header, body }: Batch): void {
     this.#tip.apply(header, body);
@@ -235,6 +242,7 @@ export class Store {
     let count = 0;
     for (const { header, body } of this.#uncommitted) {
       if (batchEnd(header) > offset) break;
+      if (header.kind === 'roll') this.#rolled = this.#committed.clone();
       this.#committed.apply(header, body);
       count += 1;
     }

@@ -24,6 +24,8 @@ import type { Place } from './scan.js';
 import type { Trim } from './trim.js';
 import { trimFromJson, trimIn } from './trim.js';
 import { asCount, asFields, asList, asText } from '../disk/json-file.js';
+import type { SpaceState } from './space-state.js';
+import { spaceFromJson, spaceIn } from './space-state.js';
 
 interface Fields {
   endOffset: number;
@@ -37,6 +39,7 @@ interface Fields {
   /** The one with the greatest offset. */
   trim: Trim | null;
   archive: ArchiveState | null;
+  space: SpaceState | null;
   catalogue: Catalogue;
   cursors: Cursors;
   readonly producers: Producers;
@@ -45,7 +48,7 @@ interface Fields {
 
 /** Whether the state depends on what is inside the batch. */
 export function needsBody({ kind }: BatchHeader): boolean {
-  return ['fence', 'membership', 'trim', 'cursor', 'archive', 'logs'].includes(kind);
+  return ['fence', 'membership', 'trim', 'cursor', 'archive', 'logs', 'space'].includes(kind);
 }
 
 export class LogState {
@@ -68,6 +71,7 @@ export class LogState {
       memberships: [],
       trim: null,
       archive: null,
+      space: null,
       catalogue: [],
       cursors: new Map(),
       producers: new Producers(),
@@ -129,6 +133,11 @@ export class LogState {
     return this.#fields.archive;
   }
 
+  /** Null until the log has a policy of reclaiming, or has been reclaimed. */
+  get space(): SpaceState | null {
+    return this.#fields.space;
+  }
+
   /** Empty, except in a default log. */
   get catalogue(): Catalogue {
     return this.#fields.catalogue;
@@ -180,6 +189,7 @@ export class LogState {
     if (header.kind === 'fence') fields.token = tokenIn(body);
     if (header.kind === 'trim') fields.trim = laterTrim(fields.trim, trimIn(body));
     if (header.kind === 'archive') fields.archive = archiveIn(body);
+    if (header.kind === 'space') fields.space = spaceIn(body);
     if (header.kind === 'logs') fields.catalogue = withRecords(fields.catalogue, body);
     if (header.kind === 'cursor') fields.cursors = withCursor(fields.cursors, body);
     if (header.term > fields.lastTerm) {
@@ -211,8 +221,18 @@ export class LogState {
   }
 
   #encoded(terms: readonly TermStart[]): unknown {
-    const { token, memberships, trim, archive, catalogue, cursors, producers, keys, ...rest } =
-      this.#fields;
+    const {
+      token,
+      memberships,
+      trim,
+      archive,
+      space,
+      catalogue,
+      cursors,
+      producers,
+      keys,
+      ...rest
+    } = this.#fields;
     return {
       ...rest,
       token: token === null ? null : token.toString('hex'),
@@ -225,6 +245,7 @@ export class LogState {
       // Absent while unused, so that the digest of a base is the same as in earlier releases.
       ...(archive !== null && { archive: archiveToJson(archive) }),
       ...(catalogue.length > 0 && { catalogue }),
+      ...(space !== null && { space }),
     };
   }
 
@@ -244,6 +265,7 @@ export class LogState {
       memberships: asList(fields['memberships'], "the log's memberships").map(membershipAtFromJson),
       trim: fields['trim'] === null ? null : trimFromJson(fields['trim']),
       archive: archiveFromJson(fields['archive'] ?? null),
+      space: fields['space'] === undefined ? null : spaceFromJson(fields['space']),
       catalogue: catalogueFromJson(fields['catalogue'] ?? []),
       cursors: cursorsFromJson(fields['cursors']),
       producers: Producers.fromJson(fields['producers']),

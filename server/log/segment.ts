@@ -77,14 +77,15 @@ export function roundUpToBlock(position: number): number {
 
 /**
  * Only the content decides where a file ends, so all nodes have identical files. A batch larger than a
- * segment has a file of its own.
+ * segment has a file of its own, and a `roll` batch starts a new one.
  */
 export function fitsSegment(
   header: BatchHeader,
   baseOffset: number,
   segmentBytesMax: number,
 ): boolean {
-  return header.offset === baseOffset || batchEnd(header) <= baseOffset + segmentBytesMax;
+  if (header.offset === baseOffset) return true;
+  return header.kind !== 'roll' && batchEnd(header) <= baseOffset + segmentBytesMax;
 }
 
 /** How many of the first batches fit in the segment and in `bytesMax`; at least one. */

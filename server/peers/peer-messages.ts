@@ -115,6 +115,8 @@ export interface NodeReport {
   readonly host?: HostReport;
   /** The sender's retention options, on the links of the default log. Releases before 0.3.0 do not send them. */
   readonly limits?: ReportedLimits;
+  /** The sender's option, on the links of the default log. Releases before 0.4.0 do not send it. */
+  readonly keepHistory?: boolean;
 }
 
 /** An absent limit is not set. */

@@ -32,6 +32,7 @@ export interface LogSettings {
   /** Infinity means no limit. */
   readonly retainAgeMs: number;
   readonly retainFreeBytes: number;
+  readonly keepHistory: boolean;
   /** A canonical URL, or `archiveOff`. */
   readonly archive: string | undefined;
   readonly archiveIntervalMs: number;

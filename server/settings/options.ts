@@ -78,6 +78,11 @@ export interface NodeOptions extends SecurityOptions {
   /** The leader removes the oldest segments while its file system has less room than this. */
   readonly retainFreeBytes?: number;
   /**
+   * Keeps the entries of streams and state machines that snapshots have superseded, in all logs. On any node, it
+   * applies to the whole cluster, and stays in force until `client.reclaim()`. Retention limits still apply.
+   */
+  readonly keepHistory?: boolean;
+  /**
    * `s3://bucket/prefix` or `file:///path`, the same on every node. The leader copies the log there, and the
    * `retain` options then only free disk space: older entries are read from the archive. `off` on every node
    * ends archiving, and trims the entries that are no longer on disk.
@@ -120,6 +125,7 @@ export const nodeOptionTypes: OptionTypes<NodeOptions> = {
   retainBytes: optionTypes.number,
   retainAgeMs: optionTypes.number,
   retainFreeBytes: optionTypes.number,
+  keepHistory: optionTypes.flag,
   archive: optionTypes.text,
   archiveIntervalMs: optionTypes.number,
   archiveRetainAgeMs: optionTypes.number,
@@ -215,6 +221,7 @@ export function resolveOptions(options: NodeOptions): NodeSettings {
         ? peerAddress?.replace(/\d+$/, '0')
         : options.advertise,
     logger: options.logger ?? quiet,
+    keepHistory: options.keepHistory ?? false,
     archive: checkedArchive(options),
     ...checkedNumbers(options),
   };

@@ -7,6 +7,7 @@ import type { Applied } from '../state/apply.js';
 import type { Reply } from '../state/rejected.js';
 import type { StreamCommand } from '../state/stream-command.js';
 import { encodeCommand, groupsVersion } from '../state/stream-command.js';
+import { internal } from '../../client/internal.js';
 
 /** A larger append gains little, and would be copied once more. */
 const batchedBytesMax = 16 * 2 ** 10;
@@ -37,6 +38,8 @@ export class AppendBatcher {
   submit(command: StreamCommand, bytes: Buffer): Promise<Reply> {
     if (
       command.op !== 'append' ||
+      // It must not be refused together with appends when the disk is full.
+      bytes.length === 0 ||
       // Each command removes the trimmed data of one stream.
       command.trimBefore !== undefined ||
       bytes.length > batchedBytesMax ||
@@ -45,7 +48,9 @@ export class AppendBatcher {
       this.#inFlight + this.#waiting.length === 0
     ) {
       this.#flush();
-      return this.#send(encodeCommand(command, bytes)).then(({ reply }) => reply);
+      return this.#send(encodeCommand(command, bytes), grows(command, bytes)).then(
+        ({ reply }) => reply,
+      );
     }
     return new Promise((resolve, reject) => {
       if (this.#waiting.push({ command, bytes, resolve, reject }) === 1)
@@ -61,18 +66,23 @@ export class AppendBatcher {
     if (appends.length === 0) return;
     this.#waiting = [];
     this.#waitingBytes = 0;
-    this.#send(encodeBatch(appends)).then(
+    this.#send(encodeBatch(appends), true).then(
       ({ reply, replies }) => appends.forEach(({ resolve }, i) => resolve(replies?.[i] ?? reply)),
       (error: unknown) => appends.forEach(({ reject }) => reject(error)),
     );
   };
 
-  #send(command: Buffer): Promise<Applied> {
-    const applied = this.#machine.submit(command, this.#limits);
+  #send(command: Buffer, isGrowth: boolean): Promise<Applied> {
+    const applied = this.#machine[internal].submit(command, isGrowth, this.#limits);
     this.#inFlight += 1;
     applied.then(this.#onSettled, this.#onSettled);
     return applied;
   }
 
   readonly #onSettled = (): void => void (this.#inFlight -= 1);
+}
+
+/** Deletions, trims, closes and renewals are accepted also when disk space is short. */
+function grows({ op }: StreamCommand, bytes: Buffer): boolean {
+  return op === 'create' || bytes.length > 0;
 }

@@ -9,7 +9,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { StreamData } from '../state/chunks.js';
 import { resolvePosition } from '../state/command-positions.js';
 import type { Reply } from '../state/rejected.js';
-import { accepted } from '../state/rejected.js';
+import { accepted, Rejected } from '../state/rejected.js';
 import { checkUnrouted } from '../state/routes.js';
 import type { Applied } from '../state/apply.js';
 import { existingStream } from '../state/stream-changes.js';
@@ -32,6 +32,7 @@ import { AppendBatcher } from './append-batcher.js';
 import type { Sweeper } from './sweeper.js';
 import type { Watchers } from './watchers.js';
 import type { WorkTurns } from './work-turns.js';
+import { NoSpace } from '../../machine/admission.js';
 
 /** While there is no leader, requests are held: not every client sends a request again after an error. */
 export const holdMs = 25_000;
@@ -86,10 +87,10 @@ export class Gateway {
   async submit(command: StreamCommand, bytes: Buffer = noBytes): Promise<Reply> {
     const { cold, packer } = this.parts;
     if (bytes.length > 0 && packer.hot.isThrottled) await packer.hot.untilUnthrottled(holdMs);
-    let reply = await this.#batcher.submit(command, bytes);
+    let reply = await this.#batcher.submit(command, bytes).catch(asRejection);
     if (reply.needsPosition && (command.op === 'create' || command.op === 'append')) {
       const resolved = await cold.read((data) => resolvePosition(data, command));
-      reply = await this.#batcher.submit({ ...command, resolved }, bytes);
+      reply = await this.#batcher.submit({ ...command, resolved }, bytes).catch(asRejection);
     }
     if (reply.code === 'MISDIRECTED') accepted(reply);
     const { stream } = reply;
@@ -226,4 +227,9 @@ export class Gateway {
     if (!isRead || ttlSeconds === undefined || expiresMs !== undefined) return false;
     return nowMs - usedMs >= ttlSeconds * 1000 * renewalFraction;
   }
+}
+
+/** As a rejection, the refusal is final: other gateways of the log would give the same answer. */
+function asRejection(error: unknown): never {
+  throw error instanceof NoSpace ? new Rejected('RESOURCE_EXHAUSTED', error.message) : error;
 }

@@ -12,12 +12,17 @@ import { applyCommand } from '../state/apply.js';
 import { limitsVersion, machineName } from '../state/stream-command.js';
 import { ColdReads } from '../tiering/cold-reads.js';
 import { Packer } from '../tiering/packer.js';
+import { internal } from '../../client/internal.js';
+import type { Neighbors } from '../../machine/admission.js';
+import type { HostOptions } from '../../machine/machine-options.js';
 
 export interface GatewaySettings {
   readonly logger: Logger | undefined;
   readonly hotBytes: number;
   /** Memory for tiered data that has been read back. */
   readonly cacheBytes?: number;
+  /** Shared by the gateways of one process, whose logs use the same disks. */
+  readonly neighbors?: Neighbors | undefined;
 }
 
 export async function openGateway(
@@ -34,8 +39,11 @@ export async function openGateway(
   const turns = new WorkTurns(clock);
   let packer: Packer | undefined = undefined;
   let sweeper: Sweeper | undefined = undefined;
+  const onRebuilt = (): void => watchers.notifyAll();
+  const host: HostOptions = { [internal]: { neighbors: settings.neighbors, onRebuilt } };
   const machine = await Machine.open<Applied>(shared, {
     ...options,
+    ...host,
     name: machineName,
     version: limitsVersion,
     apply(command) {

@@ -7,6 +7,7 @@ import * as groups from './group-reads.js';
 import * as lookups from './lookup-operations.js';
 import * as reads from './read-operations.js';
 import * as writes from './write-operations.js';
+import { internal } from '../../client/internal.js';
 
 const table = { ...groups, ...lookups, ...reads, ...writes };
 
@@ -29,8 +30,17 @@ const operations: {
   ) => Promise<ResultOf<Name>>;
 } = table;
 
+/** Operations wait while the store is being rebuilt, and a read that a rebuild has interrupted is repeated once. */
 export function performOn(gateway: Gateway): Perform {
-  return (name, request, signal) => operations[name](gateway, request, signal);
+  const machine = gateway.parts.machine[internal];
+  return (name, request, signal) => {
+    const run = (): Promise<ResultOf<typeof name>> => operations[name](gateway, request, signal);
+    if (machine.isRebuilding()) return gateway.barrier().then(run);
+    if (isWrite(name)) return run();
+    return run().catch((error: unknown) =>
+      machine.isRebuilding() ? gateway.barrier().then(run) : Promise.reject(error),
+    );
+  };
 }
 
 export function isOperation(name: string): name is Operation {

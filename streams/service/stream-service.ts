@@ -63,7 +63,7 @@ export class StreamService {
   #writes = 0;
 
   constructor(log: MachineLog, settings: ServiceSettings) {
-    const { root, disks, hotBytes, reducers = new Map() } = settings;
+    const { root, disks, hotBytes, neighbors, reducers = new Map() } = settings;
     const client = 'client' in log ? log.client() : log;
     this.client = client;
     ({ clock: this.clock, random: this.random } = client.environment);
@@ -80,7 +80,15 @@ export class StreamService {
     if (root === undefined) return;
     if ('client' in log && internal in log) {
       const logger = settings.logger ?? log.logger;
-      this.#shards = new HostedShards({ hotBytes, logger, client, node: log.id, disks, closing });
+      this.#shards = new HostedShards({
+        hotBytes,
+        neighbors,
+        logger,
+        client,
+        node: log.id,
+        disks,
+        closing,
+      });
       this.#host = log[internal] as RelayHost;
       this.register(streamsService, relayHandler(hosted));
     }

@@ -79,6 +79,10 @@ export class Watchers {
     for (const path of watched) this.#changed.add(path);
   }
 
+  notifyAll(): void {
+    this.notify([...this.#byPath.keys()]);
+  }
+
   #tell(): void {
     const changed = this.#changed;
     this.#changed = new Set();

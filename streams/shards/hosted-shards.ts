@@ -115,9 +115,14 @@ export class HostedShards {
 
   async #run(log: string, id: string, scope: Scope): Promise<void> {
     const { signal } = scope;
-    const { disks, logger, hotBytes } = this.#host;
+    const { disks, logger, hotBytes, neighbors } = this.#host;
     const client = this.#host.client[internal].openLog(log);
-    const settings = { logger, cacheBytes, hotBytes: Math.ceil(hotBytes / this.#logs.length) };
+    const settings = {
+      logger,
+      neighbors,
+      cacheBytes,
+      hotBytes: Math.ceil(hotBytes / this.#logs.length),
+    };
     try {
       const gateway = await openGateway(client, settings, {
         store: async (owner) =>

@@ -138,6 +138,13 @@ export const calls: Readonly<Record<keyof NodeApi, (service: NodeApi) => Promise
   status: unary((service, signal) => service.status({}, signal)),
   transfer: unary((service, signal) => service.transfer({}, signal)),
   trim: unary((service, signal) => service.trim({ before: 0 }, signal)),
+  reclaim: unary((service, signal) => service.reclaim({}, signal)),
+  reportState: unary((service, signal) =>
+    service.reportState(
+      { machine: 'm', stateBytes: 0, snapshotOffset: 0, beginsSnapshot: false },
+      signal,
+    ),
+  ),
   changeMembers: unary((service, signal) =>
     service.changeMembers({ change: { type: 'finalize' } }, signal),
   ),

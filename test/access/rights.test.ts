@@ -34,6 +34,8 @@ const needed: Readonly<Record<keyof NodeApi, Right | null>> = {
   status: null,
   transfer: 'admin',
   trim: 'admin',
+  reclaim: 'admin',
+  reportState: 'append',
   changeMembers: 'admin',
   listLogs: null,
   changeLogs: 'admin',

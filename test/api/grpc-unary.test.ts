@@ -10,6 +10,7 @@ import { messageBytesMax } from '../../server/api/message-reader.js';
 import type { ClientMethod } from './grpc-fixture.js';
 import { callUnary, grpcClient, serve, until } from './grpc-fixture.js';
 import { basePiece, conditionFailed, page, status } from './recording-service.js';
+import { stateReply } from './recording-service.js';
 
 /** A call to one of the methods, and what is expected to come back. */
 const calls = {
@@ -29,6 +30,17 @@ const calls = {
   },
   status: { request: {}, reply: status },
   trim: { request: { before: 17 }, reply: { firstOffset: 12 } },
+  reclaim: { request: {}, reply: {} },
+  reportState: {
+    request: {
+      machine: 'm',
+      stateBytes: 2 ** 40,
+      snapshotOffset: 7,
+      lineage: 3,
+      beginsSnapshot: true,
+    },
+    reply: stateReply,
+  },
   saveCursor: { request: { name: 'billing', offset: 0 }, reply: {} },
   readCursors: { request: {}, reply: { cursors: [{ name: 'billing', offset: 2 ** 40 }] } },
   readBase: { request: { position: 5 }, reply: basePiece },

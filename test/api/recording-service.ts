@@ -145,6 +145,18 @@ const catalogue: ListLogsReply = {
   unregistered: [{ name: 'restored', key: 'key of restored', node: 'node-a' }],
 };
 
+export const stateReply = {
+  freeBytes: 2 ** 40,
+  end: 17,
+  reserveBytes: 1000,
+  segmentBytes: 65_536,
+  reclaims: true,
+  snapshotFrees: false,
+  isTrimming: false,
+  allowsValueFiles: true,
+  heldBy: 'a cursor',
+};
+
 export class RecordingService implements NodeApi, LogNames {
   readonly requests: unknown[] = [];
   readonly signals: AbortSignal[] = [];
@@ -175,6 +187,14 @@ export class RecordingService implements NodeApi, LogNames {
 
   transfer(request: unknown, signal: AbortSignal) {
     return this.#answer(request, signal, { leader: 'node-c', term: 8 });
+  }
+
+  reclaim(request: unknown, signal: AbortSignal) {
+    return this.#answer(request, signal, {});
+  }
+
+  reportState(request: unknown, signal: AbortSignal) {
+    return this.#answer(request, signal, stateReply);
   }
 
   trim(request: unknown, signal: AbortSignal) {

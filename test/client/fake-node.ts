@@ -271,6 +271,8 @@ export class FakeNode implements LogLogService {
   }
 
   readonly saveCursor = unsupported;
+  readonly reclaim = unsupported;
+  readonly reportState = unsupported;
   readonly readCursors = unsupported;
   readonly readBase = unsupported;
   readonly listLogs = unsupported;

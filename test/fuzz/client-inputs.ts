@@ -41,7 +41,7 @@ function sample<Request>(
 
 const { append, write, stage, read, tail, end, status, transfer, trim, changeMembers } =
   loglogMethods;
-const { saveCursor, readCursors, readBase } = loglogMethods;
+const { saveCursor, readCursors, readBase, reclaim, reportState } = loglogMethods;
 const batch = dataBatch(1, 'an entry');
 
 const calls: readonly Call[] = [
@@ -68,6 +68,8 @@ const calls: readonly Call[] = [
   sample(trim, { before: 2 ** 40 }),
   sample(changeMembers, { change: { type: 'voters', voters: ['n1'] } }),
   sample(saveCursor, { name: 'fuzz', offset: 0 }),
+  sample(reclaim, {}),
+  sample(reportState, { machine: 'm', stateBytes: 1, snapshotOffset: 1, beginsSnapshot: true }),
   sample(readCursors, {}),
   sample(readBase, { position: 0 }),
   sample(loglogMethods.listLogs, { linearizable: true }),

@@ -59,6 +59,7 @@ async function trim(store: Store): Promise<void> {
       store,
       lineage: 1,
       bases: { forTrim: () => undefined },
+      grace: { delays: () => false },
       orderer: { problem: undefined, trim: async () => undefined },
       logger: quiet,
       onTrimmed: () => resolve(),

@@ -42,6 +42,7 @@ async function started() {
     store,
     lineage: 1,
     bases: { forTrim: () => undefined },
+    grace: { delays: () => false },
     orderer: { problem: undefined, trim: async (trim) => void ordered.push(trim) },
     logger: quiet,
     onTrimmed: ignore,

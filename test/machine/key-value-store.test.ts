@@ -156,9 +156,11 @@ t.test(
     const disk: StateDisk = {
       applied: 0,
       metadata: { version: 1 },
-      async *keys() {},
+      keys: () => [],
+      bytes: 0,
+      damage: undefined,
       read: () => undefined,
-      snapshot: () => ({ read: () => undefined, close() {} }),
+      snapshot: () => ({ read: () => undefined, passed() {}, close() {} }),
       write: async (changes) => void written.push(...changes.map(([key]) => key)),
       async clear() {},
       async close() {},

@@ -104,7 +104,7 @@ t.test(
     const { cluster, open, clock } = await started();
     const machine = await open('machine');
     await clock.run(submit(machine, 500));
-    await clock.pass(10_000);
+    await clock.run(machine.snapshot());
     const counts = new Set<number | undefined>();
     for (let delayMs = 0; delayMs < 30; delayMs += 1) {
       const store = await KeyValueStore.open(null);
@@ -115,6 +115,7 @@ t.test(
         store,
         session: Buffer.alloc(sessionBytes),
         bytesMin: Infinity,
+        signal: new AbortController().signal,
         onFailed: () => undefined,
       });
       const scope = new Scope(clock, 'restoring', { timeoutMs: delayMs });
@@ -187,6 +188,7 @@ t.test('a copy of a state that is replaced meanwhile is not completed', async (t
     store,
     session,
     bytesMin: Infinity,
+    signal: new AbortController().signal,
     onFailed: () => undefined,
   });
   const data = Buffer.alloc(0);
@@ -217,6 +219,7 @@ t.test('of two copies that begin at the same time, only the first is written', a
     store,
     session,
     bytesMin: Infinity,
+    signal: new AbortController().signal,
     onFailed: () => undefined,
   });
   const data = Buffer.alloc(0);
@@ -233,7 +236,7 @@ t.test('of two copies that begin at the same time, only the first is written', a
 });
 
 t.test('a copy whose writer has gone is followed by another', async (t) => {
-  const { cluster, open, clock } = await started();
+  const { cluster, open, clock } = await started({ keepHistory: true });
   const machine = await open('machine');
   const client = cluster.client();
   const lost = { session: Buffer.alloc(sessionBytes, 1), number: 1, data: Buffer.alloc(0) };

@@ -1,4 +1,5 @@
 /** Bit flips in the real files of a SQLite store, with whichever library is available. */
+import { once } from 'node:events';
 import { copyFileSync, existsSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -302,4 +303,17 @@ t.test('a machine keeps a damaged database that the log cannot rebuild', { skip 
     { code: /^(OFFSET_TRIMMED|DATA_CORRUPT)$/ },
   );
   t.same(filesOf(path), before);
+});
+
+t.test('a running machine takes no snapshot of damage, and rebuilds', { skip }, async (t) => {
+  const { path, rows, open } = await closedMachine(t);
+  const machine = await open();
+  machine.store.exec('PRAGMA shrink_memory');
+  flipAmount(path);
+  const warned = once(machine, 'warning');
+  await machine.snapshot().catch(() => undefined);
+  t.match(await warned, [{ message: /missing from index/ }]);
+  await machine.submit('SELECT 1');
+  t.equal(rowsOf(machine.store), rows);
+  await machine.close();
 });

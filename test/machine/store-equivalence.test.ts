@@ -120,7 +120,10 @@ t.test("a block lost from LevelDB's write-ahead log is detected", async (t) => {
     await cp(original, damaged, { recursive: true });
     const bytes = await readFile(join(damaged, name));
     await writeFile(join(damaged, name), bytes.fill(0, at, at + 2 ** 15));
-    await t.rejects(openLevel(damaged), { code: 'DATA_CORRUPT', message: /rebuild it/ });
+    const opened = await openLevel(damaged);
+    t.throws(() => opened.get('key 1'), { code: 'DATA_CORRUPT', message: /rebuilt from the log/ });
+    t.equal(opened.applied, 0);
+    await opened.close();
   }
   const intact = await openLevel(original);
   t.equal(intact.size, 300);

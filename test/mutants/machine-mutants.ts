@@ -32,7 +32,7 @@ export const machineMutations: readonly Mutation[] = [
     ['if (key < copying.from || copying.before.has(key))', 'if (true)'],
   ),
   breaks('state outlives its commands', 'two-copies', 'begins a copy while another is written', [
-    'if (isBusy) return request?.resolve(false);',
+    'if (isBusy) return this.#requestOf(sent)?.resolve(false);',
     '',
   ]),
   breaks(
@@ -40,8 +40,8 @@ export const machineMutations: readonly Mutation[] = [
     'copy-not-completed',
     'begins with a copy that was never completed',
     [
-      'return { copy, version, skipped, hasEntries };',
-      'return { copy: begun[0], version, skipped, hasEntries };',
+      'return { found, skipped, hasEntries };',
+      'return { found: begun[0] && { snapshot: begun[0], ending: found?.ending }, skipped, hasEntries };',
       '#scan',
     ],
   ),
@@ -88,18 +88,21 @@ export const machineMutations: readonly Mutation[] = [
     'replicas do not diverge silently',
     'version-not-restored',
     'forgets the version of a snapshot',
-    ['endingIn(sent.data).version ?? 1', '1'],
+    [
+      'const { version = 1, bytes = 0 } = found?.ending ?? {};',
+      'const version = 1; const { bytes = 0 } = found?.ending ?? {};',
+    ],
   ),
   breaks(
     'replicas do not diverge silently',
     'lost-batch-unnoticed',
     'opens a LevelDB store that has lost a write',
-    ['if (another !== undefined) throw corrupt', 'if (false) throw corrupt', 'checkedMarker'],
+    ['if (another !== undefined) throw new', 'if (false) throw new', 'checkedMarker'],
   ),
   breaks('state outlives its commands', 'lost-machine-reopens', 'opens empty after a loss', [
     'firstOffset > 0 && (await this.#lacksHistory(firstOffset, reading))',
     'false',
-    'Snapshots',
+    'SnapshotRestore',
   ]),
   breaks('state outlives its commands', 'no-tombstone', 'forgets that a machine has existed', [
     'offset === undefined && cursors.has(name) && machineCursors.test(name)',

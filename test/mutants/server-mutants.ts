@@ -55,6 +55,7 @@ export const serverMutations: readonly Mutation[] = [
   breaks('retries are exact', 'any-bytes-a-retry', 'takes other bytes for a retry', [
     'if (original === shortened(digest))',
     'if (original !== undefined)',
+    'decideSequence',
   ]),
   breaks('retries are exact', 'keys-forgotten', 'orders an append again that has a key', [
     "if (record === undefined) return { type: 'order' };",

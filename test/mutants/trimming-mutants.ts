@@ -16,6 +16,7 @@ export const trimmingMutations: readonly Mutation[] = [
   breaks('old entries go by themselves', 'newcomer-overtaken', 'trims what a new node lacks', [
     'return isWaiting ? matchedOffset : Infinity;',
     'return Infinity;',
+    '#neededByNode',
   ]),
   breaks('a base is everything', 'base-without-cursors', 'forgets the cursors that it trims', [
     "cursors: cursorsFromJson(fields['cursors'])",

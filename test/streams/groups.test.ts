@@ -61,7 +61,10 @@ t.test(
 
 t.test(
   'an idle group writes nothing, and an isolated append costs two more entries',
-  simulated(async (t, { open, pause, admin }) => {
+  simulated(async (t, { open, pause, admin, cluster }) => {
+    // With jitter, a follower at times learns of a claim only after the claimant's turn, and a rival claims in vain.
+    cluster.peers.delayMsMax = 0;
+    cluster.clients.delayMsMax = 0;
     const gateways = [await open(), await open(), await open()] as const;
     await fill(gateways[0], ['jobs/1'], 0);
     const { seen, handler } = recorder();

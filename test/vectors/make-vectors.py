@@ -11,7 +11,7 @@ import struct
 import zlib
 
 here = pathlib.Path(__file__).parent
-kinds = {"data": 1, "noop": 2, "open": 3, "fence": 4, "membership": 5, "trim": 6, "cursor": 7, "archive": 8, "logs": 9}
+kinds = {"data": 1, "noop": 2, "open": 3, "fence": 4, "membership": 5, "trim": 6, "cursor": 7, "archive": 8, "logs": 9, "space": 10, "roll": 11}
 header_size = 160
 largest_integer = 2**53 - 1
 
@@ -75,6 +75,8 @@ def log(genesis):
         ([b"billing"], "cursor", 3, start + 5004, {}),
         ([b'{"url":"s3://bucket/logs","lineage":7,"start":0,"evict":null}'], "archive", 3, start + 5005, {}),
         ([b"[]"], "logs", 3, start + 5006, {}),
+        ([b'{"reclaims":true,"from":0,"to":1048576}'], "space", 3, start + 5007, {}),
+        ([], "roll", 3, start + 5008, {}),
     ]
     chain, offset = genesis, 0
     for entries, kind, term, time, rest in rows:

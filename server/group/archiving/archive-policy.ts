@@ -23,6 +23,7 @@ import type { LogSettings } from '../../settings/log-settings.js';
 import { archiveOff } from '../../settings/options.js';
 import type { Members } from '../members.js';
 import type { Store } from '../store.js';
+import type { HistoryPolicy } from '../space/history-policy.js';
 
 export interface ArchivePolicy {
   /** The URL that is in force or proposed. While there is one, only archived entries are removed. */
@@ -109,6 +110,7 @@ export class ClusterPolicy implements ArchivePolicy {
 /** The default log, as a named log on the same node sees it. */
 export interface PolicySource {
   readonly policy: ArchivePolicy;
+  readonly history: HistoryPolicy;
   /** Whether this node has read the default log linearizably since it started. */
   readonly isCurrent: () => boolean;
   readonly catchUp: (signal: AbortSignal) => Promise<unknown>;

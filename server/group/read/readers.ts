@@ -18,6 +18,7 @@ import type { History } from '../archiving/history.js';
 import type { Store } from '../store.js';
 import { isLoss } from '../../log/corruption.js';
 import { isTooLate } from '../../log/trim.js';
+import { ReadPositions } from './read-positions.js';
 
 /** A page is at most this long, unless a single batch is longer. */
 export const pageBytesMax = 4 * 2 ** 20;
@@ -59,6 +60,7 @@ interface Waiter {
 }
 
 export class Readers {
+  readonly positions: ReadPositions;
   readonly #store: ReadableLog;
   readonly #history: History;
   readonly #clock: Clock;
@@ -83,6 +85,7 @@ export class Readers {
     this.#history = history;
     this.#clock = clock;
     this.#onFailed = onFailed;
+    this.positions = new ReadPositions(clock);
   }
 
   async read(request: ReadRequest, signal: AbortSignal, makeRoom?: MakeRoom): Promise<Page> {
@@ -106,7 +109,10 @@ export class Readers {
       );
     }
     if (request.offset < end) await makeRoom?.();
-    return this.page(request.offset, request.limit);
+    const page = await this.page(request.offset, request.limit);
+    this.positions.release(request.offset);
+    if (page.next < page.commitOffset) this.positions.hold(page.next, page.next);
+    return page;
   }
 
   tail(request: TailRequest, handlers: TailHandlers): TailStream {
@@ -229,6 +235,8 @@ class Tail implements TailStream {
   readonly #handlers: TailHandlers;
   readonly #onEnd: () => void;
   #offset: number;
+  /** Where the tail began, until it has caught up for the first time. */
+  #start: number | undefined;
   #credits = 0;
   #isFinished = false;
   #hasBegun = false;
@@ -242,6 +250,7 @@ class Tail implements TailStream {
   ) {
     this.#readers = readers;
     this.#offset = offset;
+    this.#start = offset;
     this.#limit = limit;
     this.#handlers = handlers;
     this.#onEnd = onEnd;
@@ -274,6 +283,8 @@ class Tail implements TailStream {
   end(error?: LogLogError): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
+    this.#leaveStart();
+    this.#readers.positions.release(this);
     this.#onEnd();
     this.#handlers.onClose(error);
   }
@@ -324,7 +335,14 @@ class Tail implements TailStream {
     this.#credits -= 1;
     this.#hasBegun = true;
     this.#offset = page.next;
+    if (page.next >= page.commitOffset) this.#leaveStart();
+    this.#readers.positions.hold(this, this.#start ?? page.next);
     this.#handlers.onPage(page);
+  }
+
+  #leaveStart(): void {
+    if (this.#start !== undefined) this.#readers.positions.linger(this.#start);
+    this.#start = undefined;
   }
 }
 

@@ -48,6 +48,7 @@ export class DiskQuota {
   /** As last measured; Infinity while it is unknown. */
   freeBytes = Infinity;
   #ownLimit = Infinity;
+  #measuredAt = 0;
   #quorumLimit = Infinity;
   /** The last rejection: where the entries ended then, and where the batch would have ended. */
   #rejected: { readonly dataEnd: number; readonly end: number } | null = null;
@@ -59,6 +60,37 @@ export class DiskQuota {
   /** The offset up to which this node can store appends; Infinity while it is unknown. */
   get offsetLimit(): number {
     return this.#ownLimit;
+  }
+
+  /** The free space that state machines leave for deletions, and for the reserves of all logs. */
+  get reserveBytes(): number {
+    const { store, logCount } = this.#parts;
+    return (logCount() + 2) * reservedBytes(store.files.format.segmentBytesMax);
+  }
+
+  /**
+   * The free space of a quorum once it has the whole log; Infinity while it is unknown. What a node has not stored yet
+   * counts twice, for the log and for the stores of machines.
+   */
+  get quorumFreeBytes(): number {
+    const { id, store, reports, membership, logCount } = this.#parts;
+    const { segmentBytesMax } = store.files.format;
+    const bytes = quorumValue(membership(), (voter) => {
+      const report = voter === id ? this : reports.get(voter);
+      if (report === undefined) return -1;
+      const { freeBytes = Infinity, offsetLimit = Infinity } = report;
+      if (freeBytes === Infinity) return Infinity;
+      const usable = freeBytes / logCount() - reservedBytes(segmentBytesMax);
+      const measuredAt = offsetLimit - fittingBytes(usable, segmentBytesMax);
+      return Math.max(0, freeBytes - 2 * Math.max(0, store.endOffset - measuredAt));
+    });
+    return bytes < 0 ? Infinity : bytes;
+  }
+
+  /** Whether the log has grown enough for the last measurement to be misleading. */
+  get isOutdated(): boolean {
+    const grownBytes = this.#parts.store.durableOffset - this.#measuredAt;
+    return grownBytes > Math.max(this.freeBytes / 16, this.reserveBytes / 16);
   }
 
   /** Why appends do not fit, for status and metrics; null if they do. */
@@ -95,6 +127,7 @@ export class DiskQuota {
     const { store, room, logCount } = this.#parts;
     const { segmentBytesMax } = store.files.format;
     const { durableOffset } = store;
+    this.#measuredAt = durableOffset;
     this.freeBytes = (await room.freeBytes()) ?? Infinity;
     const usable = this.freeBytes / logCount() - reservedBytes(segmentBytesMax);
     this.#ownLimit = Math.max(0, durableOffset + fittingBytes(usable, segmentBytesMax));

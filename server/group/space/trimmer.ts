@@ -17,9 +17,14 @@ import type { Trim } from '../../log/trim.js';
 import type { BaseTransfer } from '../base-transfer.js';
 import type { Orderer } from '../write/orderer.js';
 import type { Store } from '../store.js';
+import type { TrimGrace } from './trim-grace.js';
+import type { LogState } from '../../log/log-state.js';
 
 /** Before a base that could not be computed or saved is tried again. */
 const retryMs = 1000;
+
+/** Between two looks at a trim that waits for readers. */
+const gracePollMs = 50;
 
 interface Computed extends EncodedBase {
   readonly place: Place;
@@ -31,6 +36,7 @@ export interface TrimmerParts {
   readonly lineage: number;
   readonly orderer: Pick<Orderer, 'problem' | 'trim'>;
   readonly bases: Pick<BaseTransfer, 'forTrim'>;
+  readonly grace: Pick<TrimGrace, 'delays'>;
   readonly logger: Logger;
   /** The log begins at this place now. */
   readonly onTrimmed: (origin: Place) => void;
@@ -44,6 +50,7 @@ export class Trimmer {
   /** The newest trim that is committed, and a commit offset that includes its batch. */
   #committed: { readonly trim: Trim; readonly end: number } | null = null;
   #isRunning = false;
+  #isDelayed = false;
   /** What reads or deletes old segments; never rejects. */
   #last: Promise<unknown> = Promise.resolve();
   #retry: Timer | null = null;
@@ -55,9 +62,10 @@ export class Trimmer {
 
   /**
    * Gives up the segments that end at or before `before`. Resolves when that is committed. Throws NOT_LEADER,
-   * NO_LEADER, OFFSET_INVALID, OFFSET_BEYOND_END, and DATA_CORRUPT for what cannot be repaired now.
+   * NO_LEADER, OFFSET_INVALID, OFFSET_BEYOND_END, and DATA_CORRUPT for what cannot be repaired now. `isAllowed` is
+   * asked in the same step in which the trim is ordered.
    */
-  async trim(before: number): Promise<TrimReply> {
+  async trim(before: number, isAllowed = (): boolean => true): Promise<TrimReply> {
     const { store, orderer } = this.#parts;
     this.checkTrim(before);
     const offset = store.log.segments.findLast((base) => base <= before) ?? 0;
@@ -66,7 +74,7 @@ export class Trimmer {
       throw new LogLogError('UNAVAILABLE', 'archiving was enabled during the trim; retry');
     }
     // Another trim may have been ordered meanwhile.
-    if (base !== undefined && offset > this.firstOffset) {
+    if (base !== undefined && offset > this.firstOffset && isAllowed()) {
       checkUnreferenced(store.tip.cursors, offset);
       await orderer.trim({ offset, digest: base.digest });
     }
@@ -106,13 +114,18 @@ export class Trimmer {
     const { store, onFailed } = this.#parts;
     const trim = store.committed.localTrim(this.#parts.lineage);
     if (trim === null || trim.offset <= store.log.firstOffset || this.#isRunning) return;
-    if (this.#committed?.trim !== trim) this.#committed = { trim, end: store.commitOffset };
+    // A trim that waits for readers is not replaced by a later one, which they might never reach.
+    if (this.#committed === null || (this.#committed.trim !== trim && !this.#isDelayed))
+      this.#committed = { trim, end: store.commitOffset };
     // Before the trim is on this disk, a power cut would take it away, and what it deletes with it. Of a log
     // that grows all the time, the newest batches never are.
     if (this.#committed.end > store.durableOffset || this.#isStopped || this.#retry !== null)
       return;
+    const due = this.#committed.trim;
+    this.#isDelayed = due.offset > store.log.firstOffset && this.#parts.grace.delays(due.offset);
+    if (this.#isDelayed || due.offset <= store.log.firstOffset) return this.#tryAgain(gracePollMs);
     this.#isRunning = true;
-    this.#exclusively(() => this.#trim(trim))
+    this.#exclusively(() => this.#trim(due))
       .catch((error: unknown) => {
         this.stop();
         onFailed(error);
@@ -156,7 +169,7 @@ export class Trimmer {
       const passes = isLoss(error) || (error instanceof DiskError && error.noSpace);
       if (error instanceof BaseMismatch || !passes) throw error;
       logger.warn({ code: error.code, reason: error.message }, 'cannot trim the log yet');
-      this.#tryAgain();
+      this.#tryAgain(retryMs);
     }
   }
 
@@ -173,30 +186,35 @@ export class Trimmer {
     }
   }
 
-  #tryAgain(): void {
+  #tryAgain(delayMs: number): void {
     if (this.#isStopped) return;
-    this.#retry = this.#parts.clock.after(retryMs, () => {
+    this.#retry = this.#parts.clock.after(delayMs, () => {
       this.#retry = null;
       this.advance();
     });
   }
 
-  /** Reads the segments that are to be deleted. Corrupt ones are repaired first. */
   async #compute(offset: number): Promise<Computed> {
     if (this.#computed?.offset === offset) return this.#computed;
     const { clock, store } = this.#parts;
+    const state = store.rolledAt(offset) ?? (await this.#replay(offset));
+    const pause = () => new Promise<void>((resolve) => clock.soon(resolve));
+    this.#computed = { ...(await encodeBase(state, pause)), place: state.place };
+    return this.#computed;
+  }
+
+  /** Reads the segments that are to be deleted. Corrupt ones are repaired first. */
+  async #replay(offset: number): Promise<LogState> {
+    const { store } = this.#parts;
     const { disk, directory, format } = store.files;
     const from = (await loadBase(disk, directory)) ?? store.genesis;
     const compute = () => stateAt(disk, directory, format, from, offset);
-    const state = await compute().catch(async (error: unknown) => {
+    return compute().catch(async (error: unknown) => {
       if (!isLoss(error)) throw error;
       const bases = store.log.segments.filter((base) => base < offset);
       for (const base of bases) await store.repair.repair(base);
       return compute();
     });
-    const pause = () => new Promise<void>((resolve) => clock.soon(resolve));
-    this.#computed = { ...(await encodeBase(state, pause)), place: state.place };
-    return this.#computed;
   }
 }
 

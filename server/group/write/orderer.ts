@@ -27,6 +27,9 @@ import type { Outbox } from './outbox.js';
 import type { Proposal } from '../proposal.js';
 import type { Replica } from '../replica.js';
 import type { Store } from '../store.js';
+import type { SpaceState } from '../../log/space-state.js';
+import { spaceBody } from '../../log/space-state.js';
+import { coversGap } from '../../../proto/space.js';
 
 /**
  * Log that is not committed, or not on this node's own disk, which may be slower than a quorum of the
@@ -159,6 +162,16 @@ export class Orderer {
     return this.#commitOwn('archive', archiveBody(state));
   }
 
+  /** Resolves when the new record of reclaiming is committed. */
+  space(state: SpaceState): Promise<void> {
+    return this.#commitOwn('space', spaceBody(state));
+  }
+
+  /** Starts a new segment, so that everything ordered so far can be removed in whole segments. */
+  roll(): void {
+    if (this.problem === undefined) this.#replica.proposeOwn('roll', Buffer.alloc(0));
+  }
+
   /** Commits the records that `decide` returns. Its error, or an empty result, holds for a committed catalogue. */
   async changeCatalogue(decide: (catalogue: Catalogue) => readonly LogRecord[]): Promise<void> {
     if (this.problem !== undefined) throw this.problem;
@@ -182,6 +195,13 @@ export class Orderer {
       const reason = `cursor ${name} cannot be at ${offset}: the log ends at ${end}`;
       throw new LogLogError('OFFSET_BEYOND_END', reason, { end });
     }
+    if (offset !== undefined && this.#isOvertaken(name, offset)) {
+      const { firstOffset } = this.#store.tip;
+      await this.#confirm();
+      if (cursors.has(name)) return;
+      const reason = `cursor ${name} cannot be at ${offset}: the log begins at ${firstOffset}`;
+      throw new LogLogError('OFFSET_TRIMMED', reason, { firstOffset });
+    }
     if (offset !== undefined && !cursors.has(name) && cursors.size >= cursorsMax) {
       const [oldest] = [...cursors].find(([, position]) => position === tombstoneOffset) ?? [];
       if (oldest === undefined) {
@@ -197,7 +217,24 @@ export class Orderer {
     await this.#commitOwn('cursor', cursorBody(name, offset));
   }
 
-  async #commitOwn(kind: 'trim' | 'cursor' | 'archive' | 'logs', body: Buffer): Promise<void> {
+  /**
+   * Whether reclaiming has passed the offset since a machine chose it. At a trimmed offset, the cursor would claim that
+   * the machine has lost commands.
+   */
+  #isOvertaken(name: string, offset: number): boolean {
+    const { firstOffset, space, cursors } = this.#store.tip;
+    return (
+      machineCursors.test(name) &&
+      offset < firstOffset &&
+      (cursors.get(name) ?? Infinity) >= firstOffset &&
+      coversGap(space ?? undefined, offset, firstOffset)
+    );
+  }
+
+  async #commitOwn(
+    kind: 'trim' | 'cursor' | 'archive' | 'logs' | 'space',
+    body: Buffer,
+  ): Promise<void> {
     if (this.problem !== undefined) throw this.problem;
     const end = batchEnd(this.#replica.proposeOwn(kind, body).header);
     await new Promise<void>((resolve, reject) => {

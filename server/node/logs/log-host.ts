@@ -90,6 +90,7 @@ export class LogHost {
       catalogue: new CatalogueReader(defaultLog),
       policySource: {
         policy: defaultLog.control.archiver.policy,
+        history: defaultLog.control.historyPolicy,
         isCurrent: () => this.#current !== undefined,
         catchUp: (signal) => this.#context.catalogue.current(signal),
       },

@@ -1,0 +1,179 @@
+/**
+ * Admits the commands that enlarge a state only while the disks can still hold a snapshot of it, and the deletions that
+ * would shrink it. Other commands are never refused, so a full disk can be emptied from inside the application.
+ *
+ * A command passes at once while the leader's last answer leaves ample space. Otherwise it waits for a new answer, and
+ * then passes, waits for space that is being reclaimed, or is refused. During a snapshot, commands also wait so that
+ * they take at most a third of the log's throughput. All commands keep their order.
+ */
+import type { Clock } from '../common/clock.js';
+import { formatSize } from '../common/wording.js';
+import { LogLogError } from '../proto/errors.js';
+import type { ReportStateReply } from '../proto/space.js';
+import { snapshotReserveBytes } from '../proto/space.js';
+import type { Snapshots } from './snapshots.js';
+import type { StateStore } from './state-store.js';
+
+/** A byte of a command takes one in the log, one in the store, and one in the next snapshot. */
+const costPerByte = 3;
+
+/** A replica spends this part of the spare space before it asks again, because others spend it too. */
+const creditShare = 1 / 8;
+
+/** An older answer is refreshed in the background, because other programs use the disk too. */
+const answerAgeMsMax = 1000;
+
+const reclaimWaitMsMax = 10_000;
+const reclaimPollMs = 50;
+const pacingWaitMsMax = 2000;
+const pacingPollMs = 2;
+
+/** Beyond this many waiting commands, further ones are refused. */
+const waitingMax = 65_536;
+
+/** The machines of one process whose logs share the disks. */
+export type Neighbors = Set<Pick<Snapshots<unknown>, 'stateBytes' | 'isFreeingSpace'>>;
+
+/** The error of a command that was refused for disk space. It was not sent. */
+export class NoSpace extends LogLogError {
+  constructor(message: string) {
+    super('RESOURCE_EXHAUSTED', message, { outcome: 'none', retry: 'safe' });
+  }
+}
+
+interface Waiting {
+  /** 0 for a command that does not enlarge the state. */
+  readonly bytes: number;
+  readonly sinceMs: number;
+  readonly pass: () => void;
+  readonly refuse: (error: LogLogError) => void;
+}
+
+export interface AdmissionParts {
+  readonly clock: Clock;
+  readonly store: StateStore<unknown>;
+  readonly snapshots: Snapshots<unknown>;
+  readonly neighbors: Neighbors;
+  /** Aborted when the machine is closed. Commands then pass, and fail like any other. */
+  readonly signal: AbortSignal;
+}
+
+export class Admission {
+  readonly #parts: AdmissionParts;
+  readonly #waiting: Waiting[] = [];
+  /** Admitted, and not yet applied or given up. */
+  #inFlightBytes = 0;
+  /** The bytes that may pass before the next answer, and how many those were at first. */
+  #credit = { bytes: 0, granted: 0, atMs: -Infinity };
+  #isRefreshing = false;
+
+  constructor(parts: AdmissionParts) {
+    this.#parts = parts;
+  }
+
+  /** `bytes` is 0 unless the command enlarges the state. Rejects with NoSpace. */
+  run<Result>(bytes: number, submit: () => Promise<Result>): Promise<Result> {
+    const { clock } = this.#parts;
+    if (this.#waiting.length === 0 && bytes <= this.#credit.bytes && !this.#isPaced(bytes))
+      return this.#pass(bytes, submit);
+    if (this.#waiting.length >= waitingMax)
+      return Promise.reject(new NoSpace(`${waitingMax} commands are waiting for disk space`));
+    return new Promise((resolve, refuse) => {
+      const pass = (): void => resolve(this.#pass(bytes, submit));
+      const sinceMs = clock.monotonicMs();
+      if (this.#waiting.push({ bytes, sinceMs, pass, refuse }) === 1) void this.#drain();
+    });
+  }
+
+  #pass<Result>(bytes: number, submit: () => Promise<Result>): Promise<Result> {
+    const result = submit();
+    if (bytes === 0) return result;
+    const credit = this.#credit;
+    credit.bytes = Math.max(0, credit.bytes - bytes);
+    this.#inFlightBytes += bytes;
+    const release = (): void => void (this.#inFlightBytes -= bytes);
+    result.then(release, release);
+    const isOld = this.#parts.clock.monotonicMs() - credit.atMs > answerAgeMsMax;
+    if ((isOld || credit.bytes < credit.granted / 2) && !this.#isRefreshing) void this.#refresh();
+    return result;
+  }
+
+  async #refresh(): Promise<void> {
+    const { snapshots, neighbors, clock } = this.#parts;
+    this.#isRefreshing = true;
+    await snapshots.reports.refresh();
+    this.#isRefreshing = false;
+    const bytes = (Math.max(0, this.#spareBytes) * creditShare) / costPerByte / neighbors.size;
+    this.#credit = { bytes, granted: bytes, atMs: clock.monotonicMs() };
+  }
+
+  async #drain(): Promise<void> {
+    const { clock, signal } = this.#parts;
+    let isFresh = false;
+    for (let [next] = this.#waiting; next !== undefined; [next] = this.#waiting) {
+      if (next.bytes > this.#credit.bytes && !isFresh && !signal.aborted) await this.#refresh();
+      const waitedMs = clock.monotonicMs() - next.sinceMs;
+      const isShort = next.bytes > 0 && costPerByte * next.bytes > this.#spareBytes;
+      const waits = isShort
+        ? waitedMs < reclaimWaitMsMax && this.#isReclaiming
+        : waitedMs < pacingWaitMsMax && this.#isPaced(next.bytes);
+      if (waits && !signal.aborted) {
+        const pollMs = isShort ? reclaimPollMs : pacingPollMs;
+        await new Promise<void>((resolve) => clock.after(pollMs, resolve));
+        isFresh = false;
+        continue;
+      }
+      this.#waiting.shift();
+      // One answer refuses all commands that are waiting, but lets only its credit pass.
+      isFresh = isShort;
+      if (isShort && !signal.aborted) next.refuse(this.#refusal());
+      else next.pass();
+    }
+  }
+
+  /** The free space that commands may still take; Infinity if the leader does not tell. */
+  get #spareBytes(): number {
+    const { snapshots, store } = this.#parts;
+    const report = snapshots.reports.latest;
+    if (report?.freeBytes === undefined) return Infinity;
+    const spentBytes = 2 * Math.max(0, store.applied - report.end);
+    const pendingBytes = costPerByte * this.#inFlightBytes;
+    return report.freeBytes - this.#neededBytes(report) - spentBytes - pendingBytes;
+  }
+
+  #neededBytes({ reclaims, reserveBytes }: ReportStateReply): number {
+    const { snapshots, neighbors } = this.#parts;
+    if (!reclaims) return reserveBytes;
+    const stateBytes = [...neighbors].reduce((sum, each) => sum + each.stateBytes, 0);
+    const writtenBytes = Math.min(snapshots.stateBytes, snapshots.progress?.bytes ?? 0);
+    return reserveBytes + snapshotReserveBytes(stateBytes) - writtenBytes;
+  }
+
+  /** Whether more space may be spare in a moment. */
+  get #isReclaiming(): boolean {
+    const { snapshots, neighbors } = this.#parts;
+    const report = snapshots.reports.latest;
+    const isSnapshotting = [...neighbors].some((each) => each.isFreeingSpace);
+    return this.#inFlightBytes > 0 || report?.isTrimming === true || isSnapshotting;
+  }
+
+  /** Commands that outrun a snapshot are garbage that the disk must hold beside it. */
+  #isPaced(bytes: number): boolean {
+    const { snapshots, store } = this.#parts;
+    const report = snapshots.reports.latest;
+    const progress = bytes > 0 && report?.snapshotFrees === true ? snapshots.progress : undefined;
+    if (progress === undefined) return false;
+    const commandBytes = store.applied - progress.offset - progress.bytes + this.#inFlightBytes;
+    return commandBytes > snapshots.policy.bytesMin(report) / 4 + progress.bytes / 2;
+  }
+
+  #refusal(): NoSpace {
+    const report = this.#parts.snapshots.reports.latest;
+    const { freeBytes = 0, heldBy } = report ?? {};
+    const needed = formatSize(report === undefined ? 0 : this.#neededBytes(report));
+    return new NoSpace(
+      `not enough disk space: ${formatSize(freeBytes)} is free, of which ${needed} is reserved for reclaiming; ` +
+        `delete or trim streams, or add disk space${heldBy === undefined ? '' : `; note that ${heldBy}`}`,
+    );
+  }
+}

@@ -1,0 +1,64 @@
+/** Opening a LevelDB, and telling its damage from other failures. */
+import type { ClassicLevel } from 'classic-level';
+import { LogLogError } from '../proto/errors.js';
+import { StoreDamaged } from './failures.js';
+
+export type Database = ClassicLevel<string, Buffer>;
+
+/** LevelDB maps each open table into memory. These are its minimums: 64 tables of 1 MiB. */
+const tableLimits = { maxOpenFiles: 74, maxFileSize: 2 ** 20 };
+
+/** Throws StoreDamaged, DIRECTORY_IN_USE, DISK_FAILED and CONFIG_INVALID. */
+export async function openDatabase(directory: string): Promise<Database> {
+  const Level = await loadLevel();
+  const database: Database = new Level(directory, {
+    keyEncoding: 'utf8',
+    valueEncoding: 'buffer',
+    ...tableLimits,
+  });
+  try {
+    await database.open();
+  } catch (error) {
+    const { cause } = error as Error;
+    if (isDamage(cause)) throw new StoreDamaged(cause);
+    const code = isLocked(cause) ? 'DIRECTORY_IN_USE' : 'DISK_FAILED';
+    const remedy = isLocked(cause)
+      ? ''
+      : '; check its disk space and permissions, or move the directory away to rebuild it from the log';
+    const message = `state in ${directory} cannot be opened: ${String(cause)}${remedy}`;
+    throw new LogLogError(code, message, { cause });
+  }
+  return database;
+}
+
+/** Deletes LevelDB's own files, and no others. The database must be closed. */
+export async function destroyDatabase(directory: string): Promise<void> {
+  await (await loadLevel()).destroy(directory);
+}
+
+/** The error as StoreDamaged, if it means that the files do not hold what was written. */
+export function explainedByDamage(error: unknown): unknown {
+  return !(error instanceof StoreDamaged) && isDamage(error) ? new StoreDamaged(error) : error;
+}
+
+/** A damaged file name or block address surfaces as an I/O error. */
+function isDamage(error: unknown): boolean {
+  return /Corruption: |Invalid argument: |\.ldb: Invalid argument|(\.ldb|\.sst|MANIFEST\S*): No such file/.test(
+    String(error),
+  );
+}
+
+function isLocked(cause: unknown): boolean {
+  return cause instanceof Error && 'code' in cause && cause.code === 'LEVEL_LOCKED';
+}
+
+/** An optional dependency: state in memory does not need it. */
+async function loadLevel(): Promise<typeof ClassicLevel> {
+  const { ClassicLevel: Level } = await import('classic-level').catch((cause: unknown) => {
+    const message =
+      'a store on disk requires the package classic-level; install it, and exclude it from bundling ' +
+      "(in Next.js, set serverExternalPackages: ['@loglog/loglog'])";
+    throw new LogLogError('CONFIG_INVALID', message, { cause });
+  });
+  return Level;
+}

@@ -1,0 +1,136 @@
+/**
+ * Decides when a snapshot is due. Garbage is what the log has since the last snapshot began, less the current state and
+ * the latest snapshots of other machines: what a new snapshot would free.
+ *
+ * | if a snapshot frees space | it is due when                                                                  |
+ * | ------------------------- | ------------------------------------------------------------------------------- |
+ * | no                        | the log has grown by the minimum, and by four times the last snapshot           |
+ * | yes                       | garbage exceeds the state and the minimum; or for 30 s, a sixteenth of the minimum |
+ * | yes                       | garbage has taken half of the disk space that was left for appends              |
+ * | yes                       | the first change since the last snapshot is older than the retention age        |
+ *
+ * An idle log is never due twice: snapshots count neither as changes nor as each other's garbage.
+ */
+import type { Entry } from '../proto/entries.js';
+import type { ReportStateReply } from '../proto/space.js';
+import { snapshotReserveBytes } from '../proto/space.js';
+import { foreignEntry } from './command.js';
+import type { StateMetadata } from './state-store.js';
+
+export type LastSnapshot = NonNullable<StateMetadata['snapshot']>;
+
+/** Without the option `snapshotBytes`, the minimum is the log's segment size, within these limits. */
+const bytesMinDefault = 64 * 2 ** 20;
+const bytesMinLowest = 2 ** 20;
+
+/** A snapshot that frees nothing costs at most a quarter of what was written since the last one. */
+const growthMin = 4;
+
+const settledDivisor = 16;
+const settledMs = 30_000;
+
+/** However short the retention age, snapshots for its sake write no more than this on average. */
+const agedBytesPerMs = 2 ** 20 / 1000;
+
+/** A policy or a cursor may change without a write to this log. */
+const blockedPollMs = 60_000;
+
+export interface PolicyInputs {
+  readonly end: number;
+  readonly stateBytes: number | undefined;
+  readonly report: ReportStateReply | undefined;
+  readonly monotonicMs: number;
+  readonly wallMs: number;
+}
+
+export class SnapshotPolicy {
+  #last: LastSnapshot;
+  readonly #bytesMin: number | undefined;
+  /** The latest snapshot of each other machine: its id, its size, and where its last piece is. */
+  readonly #others = new Map<string, { id: string; bytes: number; offset: number }>();
+  /** The offset of the latest change. */
+  #changeOffset = 0;
+  #excessSinceMs: number | undefined;
+
+  constructor(last: LastSnapshot, bytesMin: number | undefined) {
+    this.#last = last;
+    this.#bytesMin = bytesMin;
+  }
+
+  /** Replaced whenever it changes. */
+  get last(): LastSnapshot {
+    return this.#last;
+  }
+
+  /** The store was rebuilt from this snapshot. */
+  reset(offset: number, bytes: number): void {
+    this.#last = { offset, bytes, changedMs: 0 };
+    this.#changeOffset = 0;
+    this.#others.clear();
+  }
+
+  /** A snapshot is complete. If this replica has not seen it begin, it may have missed changes since. */
+  completed(offset: number, bytes: number, timeMs: number, hasSeenBegin: boolean): void {
+    const isChanged = !hasSeenBegin || this.#changeOffset > offset;
+    this.#last = { offset, bytes, changedMs: isChanged ? timeMs : 0 };
+    this.#excessSinceMs = undefined;
+    for (const [name, other] of this.#others) if (other.offset < offset) this.#others.delete(name);
+  }
+
+  /** The entry has changed this machine, another one, or belongs to the application. */
+  changed({ offset, time }: Entry): void {
+    this.#changeOffset = offset;
+    if (!this.#last.changedMs) this.#last = { ...this.#last, changedMs: time.getTime() };
+  }
+
+  /** An entry that is not this machine's. */
+  passed(entry: Entry): void {
+    const found = foreignEntry(entry.data);
+    if (found === 'change') this.changed(entry);
+    if (typeof found === 'string') return;
+    const other = this.#others.get(found.machine);
+    const bytes = entry.end - entry.offset + (other?.id === found.id ? other.bytes : 0);
+    this.#others.set(found.machine, { id: found.id, bytes, offset: entry.offset });
+  }
+
+  /** The size of log from which a snapshot is worth its cost. */
+  bytesMin(report: ReportStateReply | undefined): number {
+    const segmentBytes = report?.segmentBytes ?? Infinity;
+    return this.#bytesMin ?? Math.min(bytesMinDefault, Math.max(bytesMinLowest, segmentBytes));
+  }
+
+  /** 0 if a snapshot is due now, and Infinity if only new entries can make it so. */
+  dueInMs(inputs: PolicyInputs): number {
+    const { end, report, monotonicMs } = inputs;
+    const { offset, bytes, changedMs } = this.#last;
+    const bytesMin = this.bytesMin(report);
+    if (bytesMin === Infinity) return Infinity;
+    const frees = report?.snapshotFrees === true;
+    const followsGrowth = !frees || this.#bytesMin !== undefined;
+    const grownBytes = Math.max(this.#bytesMin ?? bytesMinDefault, growthMin * bytes);
+    if (followsGrowth && end - offset >= grownBytes) return 0;
+
+    const stateBytes = changedMs === 0 ? bytes : (inputs.stateBytes ?? bytes);
+    const otherBytes = [...this.#others.values()].reduce((sum, other) => sum + other.bytes, 0);
+    const garbage = end - offset - otherBytes - stateBytes;
+    const hasExcess = garbage >= Math.max(bytesMin / settledDivisor, stateBytes);
+    this.#excessSinceMs = hasExcess ? (this.#excessSinceMs ?? monotonicMs) : undefined;
+    if (report === undefined || !frees) return hasExcess ? blockedPollMs : Infinity;
+    if (garbage >= Math.max(bytesMin, stateBytes) || isPressed(garbage, stateBytes, report))
+      return 0;
+    const settledInMs = (this.#excessSinceMs ?? Infinity) + settledMs - monotonicMs;
+    return Math.max(0, Math.min(settledInMs, this.#agedInMs(inputs, stateBytes)));
+  }
+
+  #agedInMs({ report, wallMs }: PolicyInputs, stateBytes: number): number {
+    const { changedMs = 0 } = this.#last;
+    if (changedMs === 0 || report?.retainAgeMs === undefined) return Infinity;
+    return changedMs + Math.max(report.retainAgeMs, stateBytes / agedBytesPerMs) - wallMs;
+  }
+}
+
+function isPressed(garbage: number, stateBytes: number, report: ReportStateReply): boolean {
+  const { freeBytes = Infinity, reserveBytes } = report;
+  const spareBytes = freeBytes - reserveBytes - snapshotReserveBytes(stateBytes);
+  return garbage >= Math.max(reserveBytes / 8, stateBytes / 16, spareBytes);
+}

@@ -1,0 +1,42 @@
+/**
+ * The file `ballast` holds disk space for the case that another program fills the disk. Releasing it lets the stores
+ * open and deletions commit. A trim alone needs only the smaller reserve file.
+ */
+import { createFiller, removeFiller } from '../../disk/reserve-file.js';
+import type { Store } from '../store.js';
+import { reservedBytes } from './disk-quota.js';
+
+const name = 'ballast';
+
+export class Ballast {
+  readonly #store: Store;
+  /** Undefined until the file has been created or removed by this process. */
+  #exists: boolean | undefined;
+  #work: Promise<void> | undefined;
+
+  constructor(store: Store) {
+    this.#store = store;
+  }
+
+  /** Call after each measurement. Rejects with DiskError. */
+  async review(freeBytes: number, hasMachines: boolean): Promise<void> {
+    const { disk, directory, format } = this.#store.files;
+    const reserved = reservedBytes(format.segmentBytesMax);
+    const bytes = 2 * reserved;
+    const isWanted = hasMachines && this.#store.endOffset > reserved && freeBytes > 4 * bytes;
+    if (this.#work !== undefined) return;
+    if (freeBytes < reserved && this.#exists !== false) {
+      this.#exists = false;
+      this.#work = removeFiller(disk, directory, name);
+    } else if (isWanted && this.#exists !== true) {
+      this.#work = createFiller(disk, directory, name, bytes).then((exists) => {
+        this.#exists = exists;
+      });
+    }
+    await this.#work?.finally(() => (this.#work = undefined));
+  }
+
+  async settled(): Promise<void> {
+    await this.#work?.catch(() => undefined);
+  }
+}

@@ -1,0 +1,125 @@
+/** The leader's answers to the calls `ReportState` and `Reclaim`. */
+import type { Clock } from '../../../common/clock.js';
+import { LogLogError } from '../../../proto/errors.js';
+import type { ReportStateReply, ReportStateRequest } from '../../../proto/space.js';
+import { snapshotFits } from '../../../proto/space.js';
+import { spaceVersion } from '../../log/space-state.js';
+import type { Archiver } from '../archiving/archiver.js';
+import type { MemberRequests } from '../member-requests.js';
+import type { Store } from '../store.js';
+import type { Orderer } from '../write/orderer.js';
+import type { Capacity } from './capacity.js';
+import type { HistoryPolicy } from './history-policy.js';
+import { ClusterHistoryPolicy } from './history-policy.js';
+import type { Reclaimer } from './reclaimer.js';
+import type { RetentionLimits } from './retention-limits.js';
+import type { SpaceUsage } from './space-usage.js';
+
+/** The replicas of a machine ask for a new segment at about the same time. Within this time, a short one is kept. */
+const rollIntervalMs = 1000;
+
+export interface SpaceRequestParts {
+  readonly lineage: number;
+  readonly policy: HistoryPolicy;
+  readonly clock: Clock;
+  readonly store: Store;
+  readonly orderer: Pick<Orderer, 'problem' | 'space' | 'roll' | 'saveCursor'>;
+  readonly capacity: Capacity;
+  readonly limits: RetentionLimits;
+  readonly archiver: Pick<Archiver, 'isEnabled'>;
+  readonly reclaimer: Reclaimer;
+  readonly usage: SpaceUsage;
+  readonly memberRequests: MemberRequests;
+}
+
+export class SpaceRequests {
+  readonly #parts: SpaceRequestParts;
+  #lastRoll = { offset: 0, atMs: -Infinity };
+
+  constructor(parts: SpaceRequestParts) {
+    this.#parts = parts;
+  }
+
+  async reportState(request: ReportStateRequest): Promise<ReportStateReply> {
+    const { store, orderer, capacity, usage, policy, reclaimer, lineage } = this.#parts;
+    const { machine, stateBytes, snapshotOffset } = request;
+    if (!Number.isSafeInteger(stateBytes) || !Number.isSafeInteger(snapshotOffset))
+      throw new LogLogError('INVALID_ARGUMENT', 'sizes and offsets must be less than 2^53');
+    await capacity.measure();
+    if (orderer.problem !== undefined) throw orderer.problem;
+    const cursor = `machine/${machine}`;
+    usage.noteState(cursor, stateBytes);
+    // The writer of a snapshot may have crashed before it saved the cursor.
+    const isLate = snapshotOffset > (store.tip.cursors.get(cursor) ?? Infinity);
+    if (isLate && request.lineage === lineage) await orderer.saveCursor(cursor, snapshotOffset);
+
+    const reclaims = policy.mode === 'reclaim';
+    const position = store.tip.cursors.get(cursor) ?? 0;
+    const hold = reclaimer.holds.find(
+      (each) => each.offset < position || (each.offset === position && each.type !== 'machine'),
+    );
+    const snapshotFrees = this.#hasRetention || (reclaims && hold === undefined);
+    const { quorumFreeBytes: freeBytes, reserveBytes } = capacity.quota;
+    const retainAgeMs = this.#retainAgeMs;
+    const heldBy = usage.heldBy(hold);
+    const reply = {
+      end: store.endOffset,
+      reserveBytes,
+      segmentBytes: store.files.format.segmentBytesMax,
+      reclaims,
+      snapshotFrees,
+      isTrimming: reclaimer.isTrimming,
+      allowsValueFiles: policy.allowsBatches,
+      ...(Number.isSafeInteger(freeBytes) && { freeBytes }),
+      ...(Number.isSafeInteger(retainAgeMs) && { retainAgeMs }),
+      ...(heldBy !== undefined && { heldBy }),
+    };
+    if (request.beginsSnapshot && snapshotFrees && snapshotFits(stateBytes, reply)) this.#roll();
+    return reply;
+  }
+
+  /** Turns reclaiming on for the cluster. Rejects with CHANGE_REJECTED. */
+  async reclaim(signal: AbortSignal): Promise<void> {
+    const { policy, store, orderer, memberRequests, reclaimer } = this.#parts;
+    if (orderer.problem !== undefined) throw orderer.problem;
+    if (!(policy instanceof ClusterHistoryPolicy))
+      throw new LogLogError('CHANGE_REJECTED', 'named logs follow the policy of the default log');
+    checkNoKeeper(policy);
+    if (!policy.allowsBatches)
+      await memberRequests.change({ type: 'finalize', version: spaceVersion }, signal);
+    checkNoKeeper(policy);
+    await orderer.space({ from: 0, to: 0, ...store.tip.space, reclaims: true });
+    reclaimer.look();
+  }
+
+  get #hasRetention(): boolean {
+    const { limits } = this.#parts;
+    return (
+      Math.min(limits.confirmed('retainBytes'), limits.confirmed('retainAgeMs')) < Infinity ||
+      limits.confirmed('retainFreeBytes') > 0 ||
+      this.#retainAgeMs < Infinity
+    );
+  }
+
+  get #retainAgeMs(): number {
+    const { limits, archiver } = this.#parts;
+    return limits.confirmed(archiver.isEnabled ? 'archiveRetainAgeMs' : 'retainAgeMs');
+  }
+
+  #roll(): void {
+    const { store, clock, orderer, policy } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    const isRecent =
+      nowMs - this.#lastRoll.atMs < rollIntervalMs &&
+      store.endOffset - this.#lastRoll.offset < store.files.format.segmentBytesMax / 4;
+    if (isRecent || !policy.allowsBatches) return;
+    this.#lastRoll = { offset: store.endOffset, atMs: nowMs };
+    orderer.roll();
+  }
+}
+
+function checkNoKeeper({ keeper }: ClusterHistoryPolicy): void {
+  if (keeper === undefined) return;
+  const reason = `node ${keeper} runs with keepHistory (--keep-history); restart it without that option first`;
+  throw new LogLogError('CHANGE_REJECTED', reason);
+}

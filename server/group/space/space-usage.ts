@@ -1,0 +1,151 @@
+/** The leader's account of the log's bytes: how many are live, how many are reclaimable, and what holds those back. */
+import type { Clock } from '../../../common/clock.js';
+import type { Logger } from '../../../common/logger.js';
+import { formatSize } from '../../../common/wording.js';
+import type { SpaceStatus } from '../../../proto/space.js';
+import { snapshotReserveBytes } from '../../../proto/space.js';
+import type { Store } from '../store.js';
+import { applicationShare } from './application-entries.js';
+import type { DiskQuota } from './disk-quota.js';
+import type { HistoryPolicy } from './history-policy.js';
+import type { Hold, Reclaimer } from './reclaimer.js';
+
+/** The log is sampled again when its length has changed by an eighth, but no more often than this. */
+const sampleIntervalMs = 10_000;
+
+/** A snapshot in progress exceeds the usual garbage for a moment. */
+const heldMsMin = 30_000;
+
+const command = "run 'loglog reclaim' or call client.reclaim()";
+
+export interface SpaceUsageParts {
+  /** Absent for the default log. */
+  readonly name: string | undefined;
+  readonly policy: HistoryPolicy;
+  readonly clock: Clock;
+  readonly store: Store;
+  readonly quota: DiskQuota;
+  readonly reclaimer: Reclaimer;
+  readonly isLeading: () => boolean;
+  readonly logger: Logger;
+}
+
+export class SpaceUsage {
+  readonly #parts: SpaceUsageParts;
+  /** The state size that each machine has reported last, by the name of its cursor. */
+  readonly #stateBytes = new Map<string, number>();
+  #sample = { logBytes: 0, applicationShare: 0, dueMs: 0 };
+  /** Since when the garbage has exceeded its usual bound. */
+  #excessSinceMs: number | undefined;
+  #hasWarned = false;
+
+  constructor(parts: SpaceUsageParts) {
+    this.#parts = parts;
+  }
+
+  noteState(cursor: string, bytes: number): void {
+    if (this.#parts.store.tip.cursors.has(cursor)) this.#stateBytes.set(cursor, bytes);
+  }
+
+  /** Undefined on a follower, and in a log without machines. */
+  get status(): SpaceStatus | undefined {
+    const { policy, quota, reclaimer, isLeading, clock } = this.#parts;
+    if (!isLeading() || !reclaimer.hasMachines) return undefined;
+    const reclaims = policy.mode === 'reclaim';
+    const { stateBytes, ...bytes } = this.#bytes;
+    const neededBytes = quota.reserveBytes + (reclaims ? snapshotReserveBytes(stateBytes) : 0);
+    const spareBytes = Math.max(0, quota.quorumFreeBytes - neededBytes);
+    const isHeld =
+      policy.mode === 'undecided'
+        ? stateBytes > 0 || this.#excessSinceMs !== undefined
+        : clock.monotonicMs() - (this.#excessSinceMs ?? Infinity) >= heldMsMin;
+    const heldBy = isHeld ? this.heldBy(reclaimer.holds[0]) : undefined;
+    return {
+      reclaims,
+      ...bytes,
+      ...(Number.isSafeInteger(spareBytes) && { spareBytes }),
+      ...(heldBy !== undefined && { heldBy }),
+    };
+  }
+
+  /** Describes the policy if it keeps everything, and otherwise the hold. */
+  heldBy(hold: Hold | undefined): string | undefined {
+    const { policy, name } = this.#parts;
+    if (policy.mode === 'keep')
+      return `the cluster keeps its whole history; to reclaim it, remove keepHistory (--keep-history) from every node, then ${command}`;
+    if (policy.mode === 'undecided')
+      return `reclaiming is off, because the data predates LogLog 0.4.0; to remove the superseded entries of streams and state machines, ${command}; to keep them, set keepHistory (--keep-history)`;
+    return hold && policy.mode === 'reclaim' ? describe(hold, name) : undefined;
+  }
+
+  /** Called every second. */
+  tick(): void {
+    const { store, clock, policy, reclaimer, isLeading, logger } = this.#parts;
+    for (const name of this.#stateBytes.keys())
+      if (!isLeading() || !store.tip.cursors.has(name)) this.#stateBytes.delete(name);
+    if (!isLeading() || !reclaimer.hasMachines) return void (this.#excessSinceMs = undefined);
+    void this.#sampleIfDue();
+    const { reclaimableBytes, stateBytes } = this.#bytes;
+    const usualBytes = 2 * (stateBytes + store.files.format.segmentBytesMax);
+    if (reclaimableBytes <= usualBytes) this.#excessSinceMs = undefined;
+    else this.#excessSinceMs ??= clock.monotonicMs();
+    const reason = policy.mode === 'keep' ? undefined : this.status?.heldBy;
+    if (reason !== undefined && !this.#hasWarned) {
+      const reclaimable = formatSize(reclaimableBytes);
+      logger.warn({ reclaimable, reason }, 'disk space is not being reclaimed');
+    }
+    this.#hasWarned = reason !== undefined;
+  }
+
+  get #logBytes(): number {
+    const { log } = this.#parts.store;
+    return log.endOffset - log.firstOffset;
+  }
+
+  get #bytes(): Record<'logBytes' | 'liveBytes' | 'reclaimableBytes' | 'stateBytes', number> {
+    const logBytes = this.#logBytes;
+    const stateBytes = [...this.#stateBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
+    const share = this.#mayHaveApplicationEntries ? this.#sample.applicationShare : 0;
+    const liveBytes = stateBytes + Math.round(share * logBytes);
+    return { logBytes, liveBytes, reclaimableBytes: Math.max(0, logBytes - liveBytes), stateBytes };
+  }
+
+  get #mayHaveApplicationEntries(): boolean {
+    const { policy, reclaimer } = this.#parts;
+    return policy.mode !== 'reclaim' || reclaimer.applicationEntry !== undefined;
+  }
+
+  async #sampleIfDue(): Promise<void> {
+    const { store, clock } = this.#parts;
+    const logBytes = this.#logBytes;
+    const last = this.#sample;
+    if (!this.#mayHaveApplicationEntries || clock.monotonicMs() < last.dueMs) return;
+    if (Math.abs(logBytes - last.logBytes) <= last.logBytes / 8) return;
+    this.#sample = { ...last, dueMs: Infinity };
+    // A failed read is repaired or reported by whatever needs the entries.
+    const sampled = await applicationShare(store).then(
+      (share) => ({ logBytes, applicationShare: share }),
+      () => last,
+    );
+    this.#sample = { ...sampled, dueMs: clock.monotonicMs() + sampleIntervalMs };
+  }
+}
+
+function describe(hold: Hold, log: string | undefined): string {
+  const { offset } = hold;
+  switch (hold.type) {
+    case 'entry': {
+      const retention =
+        log === undefined
+          ? 'retainBytes or retainAgeMs (--retain-bytes, --retain-age)'
+          : `retention with 'loglog logs retain ${log}'`;
+      return `the application's own entry at offset ${offset} holds the log; set ${retention} or trim the log, and keep such entries in a log of their own`;
+    }
+    case 'cursor':
+      return `cursor ${JSON.stringify(hold.name)} at offset ${offset} holds the log; let its consumer catch up, or remove it with client.cursor(name).remove()`;
+    case 'machine':
+      return `cursor ${JSON.stringify(hold.name)} at offset ${offset} holds the log until its state machine writes a snapshot; run a replica that may append, make sure that the disk can hold a snapshot, or remove the cursor of an abandoned machine with client.cursor(name).remove()`;
+    case 'archive':
+      return `the archive ends at offset ${offset}, and holds the rest of the log; fix the problem that 'loglog status' reports for it`;
+  }
+}
