@@ -4,6 +4,9 @@
  *
  * A client that stands still keeps its leases. If others wait for memory then, the connection with the
  * oldest lease is closed once that is older than `leaseMsMax`: nobody can lock out the others.
+ *
+ * A small request that waits for the node, such as a read at the end of the log, is old without its client being
+ * stuck. Its lease is parked, and expires only if no lease at all could be granted for `leaseMsMax`.
  */
 import type { Clock, Timer } from '../../common/clock.js';
 
@@ -32,6 +35,9 @@ export class MemoryBudget {
   #usedBytes = 0;
   /** Oldest first. */
   readonly #leases = new Set<Lease>();
+  readonly #parked = new Set<Lease>();
+  /** When the queue last advanced, or ceased to be empty. */
+  #progressMs = 0;
   /** Connections with a lease that waits for nothing but room in all, longest waiting first. */
   readonly #queue = new Set<ConnectionMemory>();
   #isGranting = false;
@@ -65,15 +71,24 @@ export class MemoryBudget {
     this.#usedBytes += byBytes;
     if (lease.bytes === 0) {
       this.#leases.delete(lease);
-    } else if (!this.#leases.has(lease)) {
+      this.#parked.delete(lease);
+    } else if (!this.#leases.has(lease) && !this.#parked.has(lease)) {
       lease.sinceMs = this.#clock.monotonicMs();
       this.#leases.add(lease);
     }
   }
 
+  /** For leases. */
+  park(lease: Lease): void {
+    if (this.#leases.delete(lease)) this.#parked.add(lease);
+  }
+
   /** For leases: one waits on this connection, or there is more room. */
   grant(connection: ConnectionMemory): void {
-    if (connection.firstWaiting !== undefined) this.#queue.add(connection);
+    if (connection.firstWaiting !== undefined) {
+      if (this.#queue.size === 0) this.#progressMs = this.#clock.monotonicMs();
+      this.#queue.add(connection);
+    }
     if (this.#isGranting) return; // called by whoever was granted a lease below
     this.#isGranting = true;
     while (this.#grantNext());
@@ -91,23 +106,36 @@ export class MemoryBudget {
     }
     this.#queue.delete(connection);
     if (lease === undefined) return true;
+    this.#progressMs = this.#clock.monotonicMs();
     lease.grant();
     if (connection.firstWaiting !== undefined) this.#queue.add(connection);
     return true;
   }
 
   #watch(delayMsMin = 0): void {
-    const [oldest] = this.#leases;
-    if (this.#queue.size === 0 || oldest === undefined || this.#timer !== undefined) return;
-    const { leaseMsMax } = this.limits;
-    const delayMs = oldest.sinceMs + leaseMsMax - this.#clock.monotonicMs();
+    if (this.#timer !== undefined) return;
+    const due = this.#nextToExpire();
+    if (due === undefined) return;
+    const delayMs = due.atMs - this.#clock.monotonicMs();
     this.#timer = this.#clock.after(Math.max(delayMs, delayMsMin), () => {
       this.#timer = undefined;
-      const [stillOldest] = this.#leases;
-      const isStuck = this.#queue.size > 0 && stillOldest === oldest;
-      if (isStuck) oldest.connection.close();
+      const stillDue = this.#nextToExpire();
+      const isStuck = stillDue?.lease === due.lease && stillDue.atMs === due.atMs;
+      if (isStuck) due.lease.connection.close();
       this.#watch(isStuck ? closeMsMax : 0);
     });
+  }
+
+  /** Undefined unless memory is contended. */
+  #nextToExpire(): { readonly lease: Lease; readonly atMs: number } | undefined {
+    if (this.#queue.size === 0) return undefined;
+    const { leaseMsMax } = this.limits;
+    const [oldest] = this.#leases;
+    const [parked] = this.#parked;
+    const oldestMs = oldest?.sinceMs ?? Infinity;
+    const parkedMs = Math.max(parked?.sinceMs ?? Infinity, this.#progressMs);
+    const lease = oldestMs <= parkedMs ? oldest : parked;
+    return lease && { lease, atMs: Math.min(oldestMs, parkedMs) + leaseMsMax };
   }
 }
 
@@ -182,6 +210,11 @@ export class Lease {
     this.connection.usedBytes += byBytes;
     this.connection.budget.resized(this, byBytes);
     if (byBytes < 0) this.connection.budget.grant(this.connection);
+  }
+
+  /** Until it is released, the lease waits for the node and not for the client. */
+  park(): void {
+    this.connection.budget.park(this);
   }
 
   /** Gives back the memory, or waits for it no longer. */

@@ -215,6 +215,7 @@ export class MessageReader {
     this.#prefixFilled = 0;
     this.#handlers.onMessage(message);
     if (!this.#isPaused) this.#lease.release();
+    else if (message.length <= smallBytesMax) this.#lease.park();
   }
 
   #failOverdrawn(): void {
