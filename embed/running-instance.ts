@@ -107,6 +107,8 @@ export class RunningInstance {
       const problem = `data directory ${directory} was deleted or moved while in use; put it back if its data is needed, and restart`;
       this.failure = new LogLogError('DISK_FAILED', problem);
       this.logger.error({ directory }, 'the data directory was deleted or moved; closing');
+      // First, because closing accepts appends while it waits for writes and workers.
+      this.node?.stop().catch(() => undefined);
       void this.close();
     });
     this.#cleanup.add(stopWatching);

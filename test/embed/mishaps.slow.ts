@@ -1,12 +1,14 @@
 /** `open` on a damaged, deleted or full data directory, and in unusual places. */
 import { spawnSync } from 'node:child_process';
 import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
+import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
 import { temporaryDirectory } from '../harness/temporary.js';
-import { HostProcess, until } from '../hosts/host-process.js';
+import { HostProcess } from '../hosts/host-process.js';
 import { codeOf } from '../streams/simulated-streams.js';
 
 // `open` would warn about the variables of the test runner.
@@ -52,10 +54,24 @@ t.test('a symbolic link leads to the same instance', async (t) => {
 
 t.test('appends are not acknowledged into a deleted directory', async (t) => {
   const directory = join(await temporaryDirectory(t), 'data');
-  const { streams, close } = await open({ directory });
+  let isNoticed = false;
+  const logger = { ...quiet, error: () => void (isNoticed = true) };
+  const { streams, close } = await open({ directory, logger });
   await streams.create('a');
+  let lateAppends = 0;
+  const writers = Array.from({ length: 4 }, async () => {
+    for (let isLate = false; (await codeOf(streams.append('a', 'x'))) === 'ok'; isLate = isNoticed)
+      if (isLate) lateAppends += 1;
+  });
   await rm(directory, { recursive: true, maxRetries: 5 });
-  await until('a rejection', async () => (await codeOf(streams.append('a', 'x'))) !== 'ok', 30_000);
+  // Timers and file operations keep their order on a slow host. A check that was in progress needs the second round.
+  for (let round = 0; round < 2 && !isNoticed; round += 1) {
+    await sleep(1000);
+    await readdir(dirname(directory));
+  }
+  t.ok(isNoticed, 'the directory is checked every second');
+  await Promise.all(writers);
+  t.equal(lateAppends, 0, 'no append that begins afterwards is acknowledged');
   await t.rejects(open({ directory }), { code: 'DISK_FAILED', message: /deleted or moved/ });
   await close();
   const again = await open({ directory });
