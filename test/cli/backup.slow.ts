@@ -18,6 +18,8 @@ const segmentBytesMax = 64 * 1024;
 async function fill(client: Client, from: number): Promise<void> {
   const writer = client.writer({ batchBytes: 4000 });
   for (let i = from; i < from + 200; i += 1) await writer.write(`entry ${i} `.padEnd(2000));
+  // `write` only queues, and `close` would give all of the entries 5 s to become durable.
+  await writer.flush();
   await writer.close();
 }
 

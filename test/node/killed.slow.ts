@@ -124,6 +124,7 @@ t.test('a stopped follower holds nobody up and catches up when it goes on', asyn
   t.ok(own < 500, `the client takes ${own} MiB`);
   cluster.process(stopped).signal('SIGCONT');
   await writer.write('the last');
+  await writer.flush();
   await writer.close();
   await cluster.settled(client);
 });

@@ -48,8 +48,8 @@ function countInto(client: Client): () => Promise<number> {
       durable.push((await writer.write(String(durable.length))).durable);
       await sleep(1);
     }
-    await writer.close();
     await Promise.all(durable);
+    await writer.close();
     return durable.length;
   };
   const done = run();

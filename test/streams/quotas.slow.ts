@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
-import { request } from 'node:https';
+import { Agent, request } from 'node:https';
 import { join } from 'node:path';
 import { text as textOf } from 'node:stream/consumers';
 import t from 'tap';
@@ -45,8 +45,11 @@ const [url] = await new Printed(child).match(/https:\S+\/v1\/stream\//);
 
 /** Sends bodies in chunks, without Content-Length. */
 function connectHttp1(files: typeof tls): ReturnType<typeof connectHttp2> {
+  // The server ends a handshake after 5 s, which a hundred concurrent ones can take.
+  const agent = new Agent({ ...readCertificates(files), keepAlive: true, maxSockets: 2 });
+  t.teardown(() => agent.destroy());
   return async (method, path, headers, body) => {
-    const sent = request(`${url}${path}`, { ...readCertificates(files), method, headers });
+    const sent = request(`${url}${path}`, { agent, method, headers });
     if (body !== undefined) sent.write(body);
     const [response] = (await once(sent.end(), 'response')) as [IncomingMessage];
     return { status: response.statusCode ?? 0, headers: response.headers, body: textOf(response) };
