@@ -65,6 +65,8 @@ export interface GatewayParts {
 
 export class Gateway {
   readonly parts: GatewayParts;
+  /** Set by `pauseReads`. */
+  readPause: Promise<void> | undefined;
   /** Paths with a background `touch` command in flight. */
   readonly #touching = new Set<string>();
   readonly #batcher: AppendBatcher;
@@ -119,6 +121,19 @@ export class Gateway {
     attempt: (data: StreamData, stream: StreamRecord) => Result,
   ): Promise<Result> {
     return this.parts.cold.read((data) => attempt(data, existingStream(this.store, path)));
+  }
+
+  /**
+   * Makes continued reads wait for the next turn of the event loop. A long page leaves twice its size in garbage, which
+   * `serve` collects only between turns.
+   */
+  pauseReads(): void {
+    this.readPause ??= new Promise((resolve) =>
+      this.parts.clock.soon(() => {
+        this.readPause = undefined;
+        resolve();
+      }),
+    );
   }
 
   async close(): Promise<void> {

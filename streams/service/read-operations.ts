@@ -3,7 +3,14 @@ import { isDeepStrictEqual } from 'node:util';
 import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { StreamData } from '../state/chunks.js';
 import { Rejected } from '../state/rejected.js';
-import { issuedOffset, positionOf, readBytes, readPage, trimmed } from '../state/stream-page.js';
+import {
+  issuedOffset,
+  pageBytesMax,
+  positionOf,
+  readBytes,
+  readPage,
+  trimmed,
+} from '../state/stream-page.js';
 import type { StreamRecord } from '../state/stream-record.js';
 import {
   ageDeadlineMs,
@@ -141,9 +148,12 @@ export async function page(
   const read = request.perAppend === true ? appendsIn : pageIn;
   for (let next = request; ;) {
     const { applied } = machine;
-    const found = await continueRead(gateway, next, (data, stream) =>
-      read(data, stream, next.from < stream.start ? { ...next, from: stream.start } : next),
-    );
+    const found = await continueRead(gateway, next, (data, stream) => {
+      const from = next.from < stream.start ? stream.start : next.from;
+      const result = read(data, stream, from === next.from ? next : { ...next, from });
+      if (result.position - from > pageBytesMax) gateway.pauseReads();
+      return result;
+    });
     const { stream } = found;
     if (mode !== 'wait' || found.bytes.length > 0 || stream.isClosed || signal?.aborted)
       return found;
@@ -224,6 +234,7 @@ async function continueRead<Result>(
   const known = streamAt(gateway.store, path);
   // This replica may be behind the one that the read started on.
   if (known?.id !== id || known.tail < tail) await gateway.barrier();
+  while (gateway.readPause !== undefined) await gateway.readPause;
   return gateway.read(path, (data, stream) => {
     if (stream.id === id && (stream.start <= from || isAtStart === true) && stream.tail >= tail)
       return attempt(data, stream);

@@ -3,7 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
-import { request } from 'node:http';
+import { Agent, request } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { mainFile } from '../../cli/local-cluster.js';
 import { Printed } from '../cli/shell.js';
@@ -19,8 +20,10 @@ t.test('24 clients store 14 MiB each, and 48 read them by long poll', options, a
   const args = ['serve', '--id=n1', '--cluster-name=test', '--data=data', ...addresses];
   const child = await runExample(t, mainFile, { args });
   const [url] = await new Printed(child).match(/http:\S+\/v1\/stream\//);
+  const agent = new Agent({ keepAlive: true, timeout: 60_000 });
+  t.teardown(() => agent.destroy());
   const call = async (method: string, path: string, body?: Buffer): Promise<IncomingMessage> => {
-    const sent = request(`${url}${path}`, { method, agent: false });
+    const sent = request(`${url}${path}`, { method, agent });
     return (await once(sent.end(body), 'response'))[0] as IncomingMessage;
   };
 
@@ -29,8 +32,13 @@ t.test('24 clients store 14 MiB each, and 48 read them by long poll', options, a
   const writes = await Promise.all(names.map((name) => call('PUT', name, body)));
   t.same(new Set(writes.map((response) => response.resume().statusCode)), new Set([201]));
 
-  // No body is read until all responses have begun.
-  const polls = [...names, ...names].map((name) => call('GET', `${name}?offset=-1&live=long-poll`));
+  // The requests arrive in one turn of the node's event loop, and no body is read until all responses have begun.
+  const readers = [...names, ...names];
+  await Promise.all(readers.map(async (name) => once((await call('HEAD', name)).resume(), 'end')));
+  child.kill('SIGSTOP');
+  const polls = readers.map((name) => call('GET', `${name}?offset=-1&live=long-poll`));
+  await sleep(100);
+  child.kill('SIGCONT');
   const matches = (await Promise.all(polls)).map(async (response) => {
     let at = 0;
     for await (const chunk of response as AsyncIterable<Buffer>) {
