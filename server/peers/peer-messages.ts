@@ -108,6 +108,8 @@ export interface NodeReport {
   readonly offsetLimit?: number;
   /** The free space on the sender's disk. */
   readonly freeBytes?: number;
+  /** How much of the log the sender had stored when it measured `freeBytes`. Releases before 0.4.0 do not send it. */
+  readonly measuredOffset?: number;
   /** The sender's `archive` option. */
   readonly archive?: string;
   /** Set if the sender's log records an archive. */

@@ -38,12 +38,12 @@ export class Capacity {
 
   /** What this node tells its peers. */
   get report(): NodeReport {
-    const { offsetLimit, freeBytes } = this.quota;
+    const { offsetLimit, freeBytes, measuredOffset } = this.quota;
     const { firstOffset } = this.#parts.store.log;
     return {
       firstOffset,
       ...(Number.isSafeInteger(offsetLimit) && { offsetLimit }),
-      ...(Number.isSafeInteger(freeBytes) && { freeBytes }),
+      ...(Number.isSafeInteger(freeBytes) && { freeBytes, measuredOffset }),
     };
   }
 

@@ -47,6 +47,8 @@ export class DiskQuota {
   readonly #parts: DiskQuotaParts;
   /** As last measured; Infinity while it is unknown. */
   freeBytes = Infinity;
+  /** The durable offset that `freeBytes` accounts for. */
+  measuredOffset = 0;
   #ownLimit = Infinity;
   #measuredAt = 0;
   #quorumLimit = Infinity;
@@ -73,16 +75,12 @@ export class DiskQuota {
    * counts twice, for the log and for the stores of machines.
    */
   get quorumFreeBytes(): number {
-    const { id, store, reports, membership, logCount } = this.#parts;
-    const { segmentBytesMax } = store.files.format;
+    const { id, store, reports, membership } = this.#parts;
     const bytes = quorumValue(membership(), (voter) => {
       const report = voter === id ? this : reports.get(voter);
       if (report === undefined) return -1;
-      const { freeBytes = Infinity, offsetLimit = Infinity } = report;
-      if (freeBytes === Infinity) return Infinity;
-      const usable = freeBytes / logCount() - reservedBytes(segmentBytesMax);
-      const measuredAt = offsetLimit - fittingBytes(usable, segmentBytesMax);
-      return Math.max(0, freeBytes - 2 * Math.max(0, store.endOffset - measuredAt));
+      const { freeBytes = Infinity, measuredOffset = Infinity } = report;
+      return Math.max(0, freeBytes - 2 * Math.max(0, store.endOffset - measuredOffset));
     });
     return bytes < 0 ? Infinity : bytes;
   }
@@ -129,6 +127,7 @@ export class DiskQuota {
     const { durableOffset } = store;
     this.#measuredAt = durableOffset;
     this.freeBytes = (await room.freeBytes()) ?? Infinity;
+    this.measuredOffset = durableOffset;
     const usable = this.freeBytes / logCount() - reservedBytes(segmentBytesMax);
     this.#ownLimit = Math.max(0, durableOffset + fittingBytes(usable, segmentBytesMax));
     this.review();
