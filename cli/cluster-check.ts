@@ -1,7 +1,7 @@
 /** The problems of a cluster and of every log in its catalogue. */
 import { replicaProblems } from '../client/catalogue.js';
-import type { ArchiveCheck } from '../client/log-checks.js';
-import { archiveIn, checkArchive } from '../client/log-checks.js';
+import type { LeaderCheck } from '../client/log-checks.js';
+import { archiveIn, checkLeader } from '../client/log-checks.js';
 import type { ZoneRisk } from '../client/zone-checks.js';
 import {
   defaultLogRisks,
@@ -16,7 +16,7 @@ import { asLogLogError } from '../proto/errors.js';
 import { logsVersion } from '../proto/logs.js';
 import { listEvenWithoutQuorum } from './log-selection.js';
 
-export interface CheckedLog extends ArchiveCheck {
+export interface CheckedLog extends LeaderCheck {
   readonly log: LogInfo;
 }
 
@@ -49,7 +49,7 @@ export async function checkLogs(
         : await listEvenWithoutQuorum(client, timeoutMs);
     const url = archiveIn(status)?.url;
     const logs = await Promise.all(
-      list.logs.map(async (log) => ({ log, ...(await checkArchive(client, log, url, timeoutMs)) })),
+      list.logs.map(async (log) => ({ log, ...(await checkLeader(client, log, url, timeoutMs)) })),
     );
     const hosts = withZones(list.nodes, status.nodes);
     const zoneRisks = [...defaultOnly.zoneRisks, ...namedLogRisks(list.logs, hosts)];

@@ -12,6 +12,7 @@ import type { LogLevel, RetentionOptions } from './command-options.js';
 import {
   defaultCluster,
   examples,
+  keepHistoryOption,
   logLevelOption,
   missingUnitWarning,
   orDeadline,
@@ -50,6 +51,7 @@ interface DevCommandOptions
   readonly streams?: number;
   /** A port. */
   readonly http?: number;
+  readonly keepHistory?: boolean;
   readonly nodes: number;
   readonly data: string;
   readonly port: number;
@@ -98,6 +100,7 @@ export function devCommand(): Command {
         .default(startTimeoutMs, '30s'),
     );
   for (const option of Object.values(retentionOptions())) command.addOption(option);
+  command.addOption(keepHistoryOption());
   for (const option of Object.values(archiveOptions())) command.addOption(option);
   for (const option of command.options) {
     command.on(`option:${option.name()}`, (text: string | null) => {
@@ -184,8 +187,10 @@ function streamsFlags({ streams, streamsHotBytes }: DevCommandOptions): string[]
 }
 
 /** As `serve` takes them. */
-function retentionFlags({ retainBytes, retainAge, retainFree }: RetentionOptions): string[] {
+function retentionFlags(given: DevCommandOptions): string[] {
+  const { retainBytes, retainAge, retainFree, keepHistory } = given;
   return [
+    ...(keepHistory ? ['--keep-history'] : []),
     ...(retainBytes === undefined ? [] : ['--retain-bytes', String(retainBytes)]),
     ...(retainAge === undefined ? [] : ['--retain-age', `${retainAge}ms`]),
     ...(retainFree === undefined ? [] : ['--retain-free', String(retainFree)]),

@@ -24,6 +24,7 @@ import {
   withClient,
 } from './command-options.js';
 import { printLines, warn } from './output.js';
+import { spaceProblems } from './status-space.js';
 
 /** A node that takes longer to answer is not ready. */
 const answerTimeoutMs = 3000;
@@ -43,7 +44,7 @@ export function healthCommand(): Command {
     .summary('check whether nodes are ready')
     .description(
       'Check whether each node and each named log is ready for clients. Exits with status 3 if one ' +
-        "is not. Archive, retention and zone problems are warnings; 'loglog status' fails for those too.",
+        "is not. Archive, retention, space and zone problems are warnings; 'loglog status' fails for those too.",
     )
     .addOption(jsonOption())
     .addOption(clusterOption())
@@ -70,6 +71,7 @@ export function healthCommand(): Command {
       const warnings = [
         ...dataProblems(status, logs),
         ...zoneProblems(status, logs),
+        ...spaceProblems(status, logs),
         ...notes(logs),
       ];
       for (const problem of warnings) warn(problem);

@@ -1,5 +1,5 @@
 /** What `loglog status` prints, and its exit status. */
-import { archiveIn } from '../client/log-checks.js';
+import { archiveIn, spaceIn } from '../client/log-checks.js';
 import { printable } from '../common/printable.js';
 import { conditionOf, formatSize, roleOf } from '../common/wording.js';
 import type { ClusterStatus } from '../index.js';
@@ -14,6 +14,14 @@ import {
   zoneProblems,
 } from './cluster-check.js';
 import { colour, formatTable } from './output.js';
+import {
+  spaceCells,
+  spaceColumns,
+  spaceJson,
+  spaceLines,
+  spaceNotices,
+  spaceProblems,
+} from './status-space.js';
 
 type MemberStatus = ClusterStatus['nodes'][number];
 
@@ -39,13 +47,14 @@ export function statusJson(status: ClusterStatus, logs: LogsCheck = noLogs): obj
     leader,
     term,
     nodes: nodes.map(memberJson),
+    space: spaceJson(spaceIn(status)),
     logs: logs.logs.map(logJson),
     problems: [...problemsOf(status, logs), ...notes(logs)],
   };
 }
 
-function logJson({ log: { name, state, leader }, archive }: CheckedLog): object {
-  return { name, state, leader: leader ?? null, archive: archive ?? null };
+function logJson({ log: { name, state, leader }, archive, space }: CheckedLog): object {
+  return { name, state, leader: leader ?? null, archive: archive ?? null, space: spaceJson(space) };
 }
 
 /** As the node says that has heard most; null if none answers. */
@@ -113,11 +122,15 @@ export function statusLines(status: ClusterStatus, logs: LogsCheck): string[] {
     `cluster ${clusterId}, protocol ${clusterVersionIn(status) ?? 'unknown'}`,
     `${leader === null ? 'no leader' : `${leader} leads`}, term ${term}`,
     ...archiveLines(status, logs),
+    ...spaceLines(status),
     '',
     ...table,
     ...logLines(logs),
     ...[...problemsOf(status, logs), ...notes(logs)].map((problem) =>
       colour(process.stdout, 'red', printable(problem)),
+    ),
+    ...spaceNotices(status, logs).map((notice) =>
+      colour(process.stdout, 'yellow', printable(notice)),
     ),
   ];
 }
@@ -128,6 +141,7 @@ function problemsOf(status: ClusterStatus, logs: LogsCheck): string[] {
     ...availabilityProblems(logs),
     ...dataProblems(status, logs),
     ...zoneProblems(status, logs),
+    ...spaceProblems(status, logs),
   ];
   const archives = [archiveIn(status), ...logs.logs.map(({ archive }) => archive)];
   const isStarting = archives.some((each) => each !== undefined && each.lagBytes === undefined);
@@ -169,12 +183,25 @@ function lagText(archives: readonly (ArchiveStatus | undefined)[], isComplete: b
 function logLines({ logs }: LogsCheck): string[] {
   if (logs.length === 0) return [];
   const hasArchive = logs.some(({ archive }) => archive !== undefined);
-  const rows = logs.map(({ log, archive }) => {
+  const hasSpace = logs.some(({ space }) => space !== undefined);
+  const rows = logs.map(({ log, archive, space }) => {
     const { archivedOffset = '-', lagBytes } = archive ?? {};
     const progress = [`${archivedOffset}`, lagBytes === undefined ? '-' : formatSize(lagBytes)];
-    return [log.name, conditionOf(log), log.leader ?? '-', ...(hasArchive ? progress : [])];
+    return [
+      log.name,
+      conditionOf(log),
+      log.leader ?? '-',
+      ...(hasArchive ? progress : []),
+      ...(hasSpace ? spaceCells(space) : []),
+    ];
   });
-  const head = ['log', 'state', 'leader', ...(hasArchive ? ['archived', 'unarchived'] : [])];
+  const head = [
+    'log',
+    'state',
+    'leader',
+    ...(hasArchive ? ['archived', 'unarchived'] : []),
+    ...(hasSpace ? spaceColumns : []),
+  ];
   return ['', ...formatTable([head, ...rows])];
 }
 

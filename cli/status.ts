@@ -33,7 +33,7 @@ type QuestionOptions = ClusterOptions & JsonOption;
 export function statusCommand(): Command {
   return logQuestion('status', 'show the leader and the state of every node')
     .description(
-      'Show the leader and the state of every node, and check the replicas, zones and archive of every ' +
+      'Show the leader and the state of every node, and check the replicas, zones, archive and space of every ' +
         'log. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
     )
     .addOption(timeoutOption('each node', '3s'))

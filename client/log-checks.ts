@@ -3,15 +3,17 @@ import { namedLogArchive } from '../common/parse/archive-url.js';
 import { asLogLogError } from '../proto/errors.js';
 import type { LogInfo } from '../proto/logs.js';
 import type { ArchiveStatus } from '../proto/service.js';
+import type { SpaceStatus } from '../proto/space.js';
 import { Scope } from './call-scope.js';
 import type { ClusterStatus } from './calls.js';
 import type { Client } from './client.js';
 
-export interface ArchiveCheck {
+export interface LeaderCheck {
   /** As reported by the leader of the log. */
   readonly archive?: ArchiveStatus | undefined;
   /** Why the archive of the log is failing, or could not be checked. */
   readonly problem?: string | undefined;
+  readonly space?: SpaceStatus | undefined;
 }
 
 /** Without a leader, the status of any node, which has no progress. */
@@ -21,14 +23,20 @@ export function archiveIn({ nodes, leader }: ClusterStatus): ArchiveStatus | und
   return ordered.find(({ archive }) => archive !== undefined)?.archive;
 }
 
+/** Undefined without a leader, in a log without machines, and if the leader predates 0.4.0. */
+export function spaceIn({ nodes, leader }: ClusterStatus): SpaceStatus | undefined {
+  const node = nodes.find(({ id }) => id === leader);
+  return node?.reachable ? node.space : undefined;
+}
+
 /** Asks the leader of a named log. `clusterUrl` is the archive of the default log. Never rejects. */
-export async function checkArchive(
+export async function checkLeader(
   client: Client,
   { name, leader }: LogInfo,
   clusterUrl: string | undefined,
   timeoutMs: number,
-): Promise<ArchiveCheck> {
-  const unchecked = (reason: string): ArchiveCheck =>
+): Promise<LeaderCheck> {
+  const unchecked = (reason: string): LeaderCheck =>
     clusterUrl === undefined ? {} : { problem: `the archive was not checked: ${reason}` };
   if (leader === undefined) return unchecked('the log has no leader');
   // Resolving the name takes a request of its own.
@@ -38,9 +46,9 @@ export async function checkArchive(
     const { nodes } = await client.log(name).status({ node: leader, timeoutMs, signal });
     const node = nodes.find(({ id }) => id === leader);
     if (node?.reachable !== true) return unchecked(node?.error.message ?? 'no response');
-    const { archive } = node;
+    const { archive, space } = node;
     const expected = clusterUrl && namedLogArchive(clusterUrl, name);
-    return { archive, problem: archive?.problem ?? mismatch(archive, expected, leader) };
+    return { archive, space, problem: archive?.problem ?? mismatch(archive, expected, leader) };
   } catch (error) {
     return unchecked(asLogLogError(scope.reason ?? error).message);
   } finally {

@@ -182,6 +182,11 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       name: options.name,
       session: this.#session,
       bytesMin: options.snapshotBytes,
+      neighborBytes: () =>
+        [...this.#neighbors].reduce(
+          (sum, each) => sum + (each === this.#snapshots ? 0 : each.stateBytes),
+          0,
+        ),
       signal,
       onFailed: (error) => this.#warnUnlessDamage(error),
     });

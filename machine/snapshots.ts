@@ -70,6 +70,8 @@ export interface SnapshotParts<State> {
   readonly store: StateStore<State>;
   /** The option `snapshotBytes`. */
   readonly bytesMin: number | undefined;
+  /** The states of the machines in other logs that share the disks. */
+  readonly neighborBytes?: () => number;
   /** Aborted when the machine is closed. */
   readonly signal: AbortSignal;
   readonly onFailed: (error: unknown) => void;
@@ -116,7 +118,12 @@ export class Snapshots<State> {
     this.reports = new SpaceReports({
       client,
       signal,
-      request: () => ({ machine: name, stateBytes: this.stateBytes, ...this.#seen }),
+      request: () => ({
+        machine: name,
+        stateBytes: this.stateBytes,
+        neighborBytes: parts.neighborBytes?.() ?? 0,
+        ...this.#seen,
+      }),
       onReply: ({ allowsValueFiles }) => {
         if (allowsValueFiles && store instanceof KeyValueStore) store.allowValueFiles();
         this.#beginIfDue();

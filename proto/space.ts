@@ -41,6 +41,8 @@ export interface ReportStateRequest {
   readonly lineage?: number;
   /** The replica is about to begin a snapshot, which should start a segment. */
   readonly beginsSnapshot: boolean;
+  /** The states in other logs whose snapshots need the same disks, such as the other shards of the streams. */
+  readonly neighborBytes?: number;
   readonly clusterId?: string;
 }
 

@@ -1,7 +1,8 @@
 /** Collects the state of all nodes and logs. */
 import type { ClusterStatus } from '../../client/calls.js';
 import type { Client } from '../../client/client.js';
-import { archiveIn, checkArchive } from '../../client/log-checks.js';
+import type { LeaderCheck } from '../../client/log-checks.js';
+import { archiveIn, checkLeader, spaceIn } from '../../client/log-checks.js';
 import {
   defaultLogRisks,
   namedLogRisks,
@@ -21,8 +22,8 @@ const timeoutMs = 2000;
 /** All pages share a survey for this long. */
 const surveyAgeMsMax = 500;
 
-/** Archive lag takes a request to the leader of each log, so it is refreshed less often. */
-const archiveAgeMsMax = 5000;
+/** Archive lag and space take a request to the leader of each log, so they are refreshed less often. */
+const leaderAgeMsMax = 5000;
 
 type Survey = Omit<Overview, 'problems'>;
 
@@ -42,7 +43,7 @@ export class ClusterSurvey {
   readonly #client: Client;
   readonly #retention: Retention;
   readonly #survey = new Cached<Survey>();
-  readonly #archives = new Cached<ReadonlyMap<string, ArchiveLag>>();
+  readonly #leaders = new Cached<ReadonlyMap<string, LeaderCheck>>();
   /** The commit offsets of named logs in the previous survey, by key. */
   #earlier = new Map<string, number>();
 
@@ -75,15 +76,20 @@ export class ClusterSurvey {
       : { logs: [], nodes: [] };
     const first = defaultLogRow(status, this.#retention);
     const url = archiveIn(status)?.url;
-    const archives =
-      url === undefined
-        ? undefined
-        : await this.#archives.get(archiveAgeMsMax, () => this.#loadArchives(logs, url));
+    const leaders = await this.#leaders.get(leaderAgeMsMax, () => this.#askLeaders(logs, url));
     const earlier = this.#earlier;
     this.#earlier = new Map(logs.map((log) => [log.key, commitOffsetOf(log.replicas)]));
     const risks = [
       ...defaultLogRisks(status.nodes),
       ...namedLogRisks(logs, withZones(hosts, status.nodes)),
+    ];
+    const rows = [
+      first,
+      ...logs.map((log) => {
+        const { archive, problem, space } = leaders.get(log.key) ?? {};
+        const lag = url === undefined ? undefined : { lagMs: archive?.lagMs, problem };
+        return { ...namedLogRow(log, earlier.get(log.key), lag), space };
+      }),
     ];
     const unzoned = nodesWithoutZone(status.nodes);
     return {
@@ -94,28 +100,29 @@ export class ClusterSurvey {
         zone: node.zone,
         lacksZone: unzoned.includes(node.id),
       })),
-      logs: [
-        first,
-        ...logs.map((log) =>
-          namedLogRow(log, earlier.get(log.key), archives && (archives.get(log.key) ?? {})),
-        ),
-      ].map((row) => ({
+      logs: rows.map((row) => ({
         ...row,
+        liveBytesOnDisk: liveBytesOn(row.leader, rows),
         zoneProblem: riskLines(risks.filter(({ log }) => log === row.name))[0],
       })),
     };
   }
 
-  async #loadArchives(
+  async #askLeaders(
     logs: readonly LogInfo[],
-    url: string,
-  ): Promise<ReadonlyMap<string, ArchiveLag>> {
-    const checks = logs.map(async (log) => {
-      const { archive, problem } = await checkArchive(this.#client, log, url, timeoutMs);
-      return [log.key, { lagMs: archive?.lagMs, problem }] as const;
-    });
+    url: string | undefined,
+  ): Promise<ReadonlyMap<string, LeaderCheck>> {
+    const checks = logs.map(
+      async (log) => [log.key, await checkLeader(this.#client, log, url, timeoutMs)] as const,
+    );
     return new Map(await Promise.all(checks));
   }
+}
+
+function liveBytesOn(id: string | undefined, logs: readonly LogRow[]): number {
+  return logs
+    .filter(({ replicas }) => replicas.some(({ node }) => node === id))
+    .reduce((sum, { space }) => sum + (space?.liveBytes ?? 0), 0);
 }
 
 function nodeRow(node: ClusterStatus['nodes'][number], leader: string | undefined): NodeRow {
@@ -160,6 +167,7 @@ function defaultLogRow(status: ClusterStatus, retention: Retention): LogRow {
     retention,
     retentionProblem: reachable.find((node) => node.retentionProblem)?.retentionProblem,
     archive: archiveLag(status),
+    space: spaceIn(status),
   };
 }
 

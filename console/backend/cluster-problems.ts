@@ -1,4 +1,5 @@
 /** What needs the attention of an operator. Thresholds match deploy/alerts.yml where it has an equivalent rule. */
+import { holdProblem, isSpareExhausted, isSpareLow } from '../../proto/space-checks.js';
 import type { LogRow, NodeRow, Overview, Problem } from './console-messages.js';
 
 const lagBytesMax = 64 * 2 ** 20;
@@ -20,6 +21,10 @@ interface Rule<Row> extends Problem {
 const diskAdvice = {
   remedy: "Add disk space, or remove old entries with 'loglog trim'.",
   runbook: 'docs/operations/troubleshooting.md#disk-full',
+};
+const spareAdvice = {
+  remedy: 'Delete or trim streams, or add disk space. Reads and deletions keep working.',
+  runbook: 'docs/operations/monitoring.md#disk-space',
 };
 const certificateAdvice = {
   remedy: 'Replace the certificate files; no restart is needed.',
@@ -129,6 +134,28 @@ const logRules: readonly Rule<LogRow>[] = [
     remedy: 'Only the limits that a majority of the voters has are enforced.',
     runbook: 'docs/operations/retention.md#automatic-retention',
     applies: ({ retentionProblem }) => retentionProblem,
+  },
+  {
+    severity: 'critical',
+    title: 'Streams refuse appends',
+    ...spareAdvice,
+    applies: ({ space, liveBytesOnDisk = 0 }) =>
+      isSpareExhausted(space?.spareBytes, liveBytesOnDisk),
+  },
+  {
+    severity: 'warning',
+    title: 'Low spare disk space',
+    ...spareAdvice,
+    applies: ({ space, liveBytesOnDisk = 0 }) =>
+      isSpareLow(space?.spareBytes, liveBytesOnDisk) &&
+      !isSpareExhausted(space?.spareBytes, liveBytesOnDisk),
+  },
+  {
+    severity: 'warning',
+    title: 'Disk space is not being reclaimed',
+    remedy: 'Superseded entries stay on disk.',
+    runbook: 'docs/operations/retention.md#what-holds-space-back',
+    applies: ({ space }) => holdProblem(space),
   },
   {
     severity: 'warning',

@@ -5,6 +5,7 @@
 import type { DataKind } from '../../common/data-kind.js';
 import type { GroupLag } from '../../common/group-lag.js';
 import type { LogCondition, NodeRole, Retention } from '../../common/wording.js';
+import type { SpaceStatus } from '../../proto/space.js';
 
 /** Entries in one view of a log, streams in one page of the list, and matches of one search. */
 export const rowsMax = 100;
@@ -125,6 +126,9 @@ export interface LogRow {
   /** Names the zone without which the log has no quorum, and the remedy. */
   readonly zoneProblem?: string | undefined;
   readonly archive?: ArchiveLag | undefined;
+  readonly space?: SpaceStatus | undefined;
+  /** The live bytes of all logs on the leader's disk. */
+  readonly liveBytesOnDisk?: number;
 }
 
 export interface ArchiveLag {

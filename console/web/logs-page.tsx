@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { formatSize, retentionText, shardText } from '../../common/wording.js';
 import type { LogRow } from '../backend/console-messages.js';
-import { duration } from './display-units.js';
+import { absent, duration } from './display-units.js';
 import { linkTo } from './page-address.js';
 import type { Tone } from './widgets.js';
 import { Badge } from './widgets.js';
@@ -59,6 +59,41 @@ export function Placement({ log: { replicas, leader } }: { log: LogRow }): VNode
   );
 }
 
+/** Only logs with streams or state machines report their space. */
+function SpaceTable({ logs }: { logs: readonly LogRow[] }): VNode {
+  return (
+    <section class="card">
+      <table aria-label="Disk space">
+        <thead>
+          <tr>
+            <th>Disk space</th>
+            <th class="number">Live</th>
+            <th class="number">Reclaimable</th>
+            <th class="number">Spare</th>
+            <th>Held by</th>
+          </tr>
+        </thead>
+        <tbody>
+          {logs.map(
+            ({ name, space }) =>
+              space && (
+                <tr key={name}>
+                  <th scope="row">{logTitle(name)}</th>
+                  <td class="number">{formatSize(space.liveBytes)}</td>
+                  <td class="number">{formatSize(space.reclaimableBytes)}</td>
+                  <td class="number">
+                    {space.spareBytes === undefined ? absent : formatSize(space.spareBytes)}
+                  </td>
+                  <td class="prose">{space.heldBy ?? absent}</td>
+                </tr>
+              ),
+          )}
+        </tbody>
+      </table>
+    </section>
+  );
+}
+
 export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
   return (
     <>
@@ -102,6 +137,7 @@ export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
           </tbody>
         </table>
       </section>
+      {logs.some(({ space }) => space !== undefined) && <SpaceTable logs={logs} />}
       {logs.every(({ name }) => name === '') && (
         <p class="muted">
           Create a named log with <code>loglog logs create NAME</code>.

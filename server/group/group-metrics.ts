@@ -13,6 +13,7 @@ import type { Members } from './members.js';
 import type { Orderer } from './write/orderer.js';
 import type { Readers } from './read/readers.js';
 import type { StagingPool } from './write/staging-pool.js';
+import type { SpaceUsage } from './space/space-usage.js';
 import type { Store } from './store.js';
 
 interface Parts {
@@ -25,6 +26,7 @@ interface Parts {
   readonly readers: Readers;
   readonly history: History;
   readonly archiver: Archiver;
+  readonly usage: SpaceUsage;
 }
 
 /** Returns what to call with the duration of each write. */
@@ -41,6 +43,7 @@ export function exportGroup(metrics: Metrics, parts: Parts): void {
   exportLog(metrics, parts);
   exportDisk(metrics, parts);
   exportArchive(metrics, parts);
+  exportSpace(metrics, parts);
   const { pool, readers } = parts;
   const gauge = (name: string, help: string, read: () => number) =>
     metrics.gauge({ name, help }, read);
@@ -119,6 +122,27 @@ function exportArchive(metrics: Metrics, { archiver }: Parts): void {
       const { status } = archiver;
       return status && Number(status.problem !== undefined);
     },
+  );
+}
+
+function exportSpace(metrics: Metrics, { usage }: Parts): void {
+  const gauge = (name: string, what: string, read: () => number | undefined) =>
+    metrics.gauge({ name: `space_${name}`, help: `${what}, reported by the leader.` }, read);
+  gauge(
+    'live_bytes',
+    'Streams, machine states and application entries',
+    () => usage.status?.liveBytes,
+  );
+  gauge('reclaimable_bytes', 'Superseded entries on disk', () => usage.status?.reclaimableBytes);
+  gauge(
+    'spare_bytes',
+    'Disk space left before streams refuse appends',
+    () => usage.status?.spareBytes,
+  );
+  gauge(
+    'is_held',
+    '1 while anything but keepHistory prevents reclaiming',
+    () => usage.status && Number(usage.unwantedHold !== undefined),
   );
 }
 

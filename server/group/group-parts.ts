@@ -178,7 +178,11 @@ export class GroupParts {
     this.retention = this.#createRetention(matched, onFailed);
     this.historyPolicy = this.#createHistoryPolicy(directory.identity, environment);
     this.reclaimer = new Reclaimer({ ...this.#spaceParts, onFailed });
-    this.usage = new SpaceUsage({ ...this.#spaceParts, reclaimer: this.reclaimer });
+    this.usage = new SpaceUsage({
+      ...this.#spaceParts,
+      reclaimer: this.reclaimer,
+      hasRetention: () => this.limits.hasAny,
+    });
     this.ballast = new Ballast(store);
     this.service = this.#createService(
       { directory, processStatus, repairedAtStart: repaired },
@@ -199,6 +203,7 @@ export class GroupParts {
       readers,
       history,
       archiver,
+      usage: this.usage,
     });
   }
 

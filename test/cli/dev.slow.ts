@@ -26,9 +26,9 @@ interface Dev {
 }
 
 /** Resolves when `loglog dev` has printed everything that it prints at the start. */
-async function startDev(t: Test): Promise<Dev> {
+async function startDev(t: Test, ...flags: string[]): Promise<Dev> {
   const args = ['dev', '--data', data, '--port', String(port), '--log-level', 'warn'];
-  args.push('--http', String(port + 5));
+  args.push('--http', String(port + 5), ...flags);
   // Variables of `loglog serve` say nothing to the nodes of `loglog dev`: with this one they would not start.
   const child = shell.start(args, { LOGLOG_JOIN: '127.0.0.1:1' });
   const result = resultOf(child);
@@ -105,6 +105,13 @@ t.test('dev continues with its data and stops its nodes, without a warning', asy
   t.ok(performance.now() - signalledMs < 5000);
   t.equal(stderr, '', 'a healthy cluster logs no warning');
   t.notOk([...dev.processIds.values()].some(isRunning));
+});
+
+t.test('dev passes --keep-history to its nodes', async (t) => {
+  const dev = await startDev(t, '--keep-history');
+  t.match(await shell.run(['reclaim']), { stderr: /runs with keepHistory/ });
+  dev.child.kill('SIGINT');
+  await dev.result;
 });
 
 t.test('dev names no leader when a majority of the nodes is gone', async (t) => {

@@ -42,7 +42,18 @@ t.test('the bundle is below 150 KB gzipped and includes the licences', async (t)
 t.test('each problem is detected and names a runbook that exists', async (t) => {
   t.same(problemsOf(overviewOf({}, {})), []);
   t.same(problemsOf(overviewOf({}, { state: 'creating', leader: undefined })), []);
+  const space = { reclaims: true, logBytes: 0, liveBytes: 0, reclaimableBytes: 2 ** 30 };
+  const withSpare = (spareBytes: number): Overview =>
+    overviewOf({}, { space: { ...space, spareBytes }, liveBytesOnDisk: 2 ** 30 });
+  t.same(problemsOf(withSpare(0.76 * 2 ** 30)), []);
+  t.same(problemsOf(overviewOf({}, { space: { ...space, reclaims: false, heldBy: 'off' } })), []);
   const cases: Record<string, Overview> = {
+    'Low spare disk space: orders': withSpare(0.74 * 2 ** 30),
+    'Streams refuse appends: orders': withSpare(2 ** 20),
+    'Disk space is not being reclaimed: orders': overviewOf(
+      {},
+      { space: { ...space, heldBy: 'a cursor' } },
+    ),
     'Node unreachable: n1': overviewOf({ role: 'unreachable' }, {}),
     'Disk full: n1': overviewOf({ stalled: 'full', diskFreeBytes: 0, diskTotalBytes: 100 }, {}),
     'Low disk space: n1': overviewOf({ diskFreeBytes: 9, diskTotalBytes: 100 }, {}),

@@ -124,6 +124,13 @@ t.test('the console of a development cluster', { skip }, async (t) => {
     t.match(await page.locator('aside pre').textContent(), /^000000 {2}3c 73 63/);
   });
 
+  await t.test('shows where the bytes are', async (t) => {
+    await page.goto(`${url}#/logs`);
+    const row = page.getByLabel('Disk space').getByRole('row', { name: /^Default log/ });
+    await row.waitFor();
+    t.match((await row.getByRole('cell').allTextContents()).join('|'), /^(\d[^|]*\|){3}\D+$/);
+  });
+
   await t.test(
     'keeps consecutive rows and bounded memory at 10,000 entries per second',
     async (t) => {

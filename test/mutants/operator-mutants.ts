@@ -14,7 +14,7 @@ export const operatorMutations: readonly Mutation[] = [
     'InheritedPolicy',
   ]),
   breaks('checks cover every log', 'status-of-default-log', 'reports a move as complete early', [
-    'await checkArchive(client, log, url, timeoutMs)',
+    'await checkLeader(client, log, url, timeoutMs)',
     '{ archive: archiveIn(status) }',
     'checkLogs',
   ]),

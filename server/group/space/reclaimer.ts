@@ -89,6 +89,8 @@ export class Reclaimer {
     }
     holds.push({ type: 'entry', offset: this.applicationEntry ?? Infinity });
     if (archiver.isEnabled) holds.push({ type: 'archive', offset: archiver.removableOffset });
+    // A machine writes no snapshot while another hold has the same offset, so that one is the cause.
+    holds.sort((a, b) => Number(a.type === 'machine') - Number(b.type === 'machine'));
     return holds.sort((a, b) => Number(a.offset > b.offset) - Number(a.offset < b.offset));
   }
 

@@ -55,6 +55,11 @@ export class RetentionLimits {
     return sign * Math.max(sign * own, majority ?? sign * unlimited[name]);
   }
 
+  /** Whether a limit on size, age or free space is in force. */
+  get hasAny(): boolean {
+    return names.some((name) => this.confirmed(name) !== unlimited[name]);
+  }
+
   /** Names a connected voter whose limits differ from those of this node. */
   get dispute(): string | undefined {
     const { settings, voters } = this.#parts;

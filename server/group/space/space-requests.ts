@@ -42,13 +42,13 @@ export class SpaceRequests {
 
   async reportState(request: ReportStateRequest): Promise<ReportStateReply> {
     const { store, orderer, capacity, usage, policy, reclaimer, lineage } = this.#parts;
-    const { machine, stateBytes, snapshotOffset } = request;
-    if (!Number.isSafeInteger(stateBytes) || !Number.isSafeInteger(snapshotOffset))
+    const { machine, stateBytes, snapshotOffset, neighborBytes = 0 } = request;
+    if (![stateBytes, snapshotOffset, neighborBytes].every(Number.isSafeInteger))
       throw new LogLogError('INVALID_ARGUMENT', 'sizes and offsets must be less than 2^53');
     await capacity.measure();
     if (orderer.problem !== undefined) throw orderer.problem;
     const cursor = `machine/${machine}`;
-    usage.noteState(cursor, stateBytes);
+    usage.noteState(cursor, stateBytes, neighborBytes);
     // The writer of a snapshot may have crashed before it saved the cursor.
     const isLate = snapshotOffset > (store.tip.cursors.get(cursor) ?? Infinity);
     if (isLate && request.lineage === lineage) await orderer.saveCursor(cursor, snapshotOffset);

@@ -4,6 +4,7 @@ import type { Logger } from '../../../common/logger.js';
 import { formatSize } from '../../../common/wording.js';
 import type { SpaceStatus } from '../../../proto/space.js';
 import { snapshotReserveBytes } from '../../../proto/space.js';
+import { isSpareLow } from '../../../proto/space-checks.js';
 import type { Store } from '../store.js';
 import { applicationShare } from './application-entries.js';
 import type { DiskQuota } from './disk-quota.js';
@@ -16,6 +17,12 @@ const sampleIntervalMs = 10_000;
 /** A snapshot in progress exceeds the usual garbage for a moment. */
 const heldMsMin = 30_000;
 
+/** Spare space dips during a snapshot, so it must be low for this long before a warning, and ample before the next. */
+const lowMsMin = 60_000;
+
+/** The replicas of an idle log do not report that its neighbors have shrunk. */
+const neighborAgeMsMax = 600_000;
+
 const command = "run 'loglog reclaim' or call client.reclaim()";
 
 export interface SpaceUsageParts {
@@ -26,6 +33,7 @@ export interface SpaceUsageParts {
   readonly store: Store;
   readonly quota: DiskQuota;
   readonly reclaimer: Reclaimer;
+  readonly hasRetention: () => boolean;
   readonly isLeading: () => boolean;
   readonly logger: Logger;
 }
@@ -38,13 +46,21 @@ export class SpaceUsage {
   /** Since when the garbage has exceeded its usual bound. */
   #excessSinceMs: number | undefined;
   #hasWarned = false;
+  /** The states in other logs on the same disks, as last reported. */
+  #neighbors = { bytes: 0, atMs: 0 };
+  /** Whether spare space counts as low, and when a measurement last agreed. */
+  #spare: { isLow: boolean; confirmedMs: number };
 
   constructor(parts: SpaceUsageParts) {
     this.#parts = parts;
+    this.#spare = { isLow: false, confirmedMs: parts.clock.monotonicMs() };
   }
 
-  noteState(cursor: string, bytes: number): void {
-    if (this.#parts.store.tip.cursors.has(cursor)) this.#stateBytes.set(cursor, bytes);
+  noteState(cursor: string, bytes: number, neighborBytes: number): void {
+    const { store, clock } = this.#parts;
+    if (!store.tip.cursors.has(cursor)) return;
+    this.#stateBytes.set(cursor, bytes);
+    if (neighborBytes > 0) this.#neighbors = { bytes: neighborBytes, atMs: clock.monotonicMs() };
   }
 
   /** Undefined on a follower, and in a log without machines. */
@@ -53,19 +69,28 @@ export class SpaceUsage {
     if (!isLeading() || !reclaimer.hasMachines) return undefined;
     const reclaims = policy.mode === 'reclaim';
     const { stateBytes, ...bytes } = this.#bytes;
-    const neededBytes = quota.reserveBytes + (reclaims ? snapshotReserveBytes(stateBytes) : 0);
+    const snapshotBytes = snapshotReserveBytes(stateBytes + this.#neighborBytes);
+    const neededBytes = quota.reserveBytes + (reclaims ? snapshotBytes : 0);
     const spareBytes = Math.max(0, quota.quorumFreeBytes - neededBytes);
     const isHeld =
       policy.mode === 'undecided'
         ? stateBytes > 0 || this.#excessSinceMs !== undefined
         : clock.monotonicMs() - (this.#excessSinceMs ?? Infinity) >= heldMsMin;
-    const heldBy = isHeld ? this.heldBy(reclaimer.holds[0]) : undefined;
+    const [hold] = reclaimer.holds;
+    // Retention releases the application's entries at the time that the operator has chosen.
+    const isRetained = reclaims && hold?.type === 'entry' && this.#parts.hasRetention();
+    const heldBy = isHeld && !isRetained ? this.heldBy(hold) : undefined;
     return {
       reclaims,
       ...bytes,
       ...(Number.isSafeInteger(spareBytes) && { spareBytes }),
       ...(heldBy !== undefined && { heldBy }),
     };
+  }
+
+  /** Like `status.heldBy`, but undefined if the operator has chosen to keep the history. */
+  get unwantedHold(): string | undefined {
+    return this.#parts.policy.mode === 'keep' ? undefined : this.status?.heldBy;
   }
 
   /** Describes the policy if it keeps everything, and otherwise the hold. */
@@ -80,21 +105,42 @@ export class SpaceUsage {
 
   /** Called every second. */
   tick(): void {
-    const { store, clock, policy, reclaimer, isLeading, logger } = this.#parts;
+    const { store, clock, reclaimer, isLeading, logger } = this.#parts;
     for (const name of this.#stateBytes.keys())
       if (!isLeading() || !store.tip.cursors.has(name)) this.#stateBytes.delete(name);
+    this.#warnIfSpareIsLow();
     if (!isLeading() || !reclaimer.hasMachines) return void (this.#excessSinceMs = undefined);
     void this.#sampleIfDue();
     const { reclaimableBytes, stateBytes } = this.#bytes;
     const usualBytes = 2 * (stateBytes + store.files.format.segmentBytesMax);
     if (reclaimableBytes <= usualBytes) this.#excessSinceMs = undefined;
     else this.#excessSinceMs ??= clock.monotonicMs();
-    const reason = policy.mode === 'keep' ? undefined : this.status?.heldBy;
+    const reason = this.unwantedHold;
     if (reason !== undefined && !this.#hasWarned) {
       const reclaimable = formatSize(reclaimableBytes);
       logger.warn({ reclaimable, reason }, 'disk space is not being reclaimed');
     }
     this.#hasWarned = reason !== undefined;
+  }
+
+  #warnIfSpareIsLow(): void {
+    const { clock, logger } = this.#parts;
+    const { spareBytes, liveBytes = 0 } = this.status ?? {};
+    const isLow = isSpareLow(spareBytes, liveBytes + this.#neighborBytes);
+    const nowMs = clock.monotonicMs();
+    const isChange = isLow !== this.#spare.isLow;
+    if (isChange && nowMs - this.#spare.confirmedMs < lowMsMin) return;
+    this.#spare = { isLow, confirmedMs: nowMs };
+    if (!isChange || !isLow) return;
+    logger.warn(
+      { spare: formatSize(spareBytes ?? 0), live: formatSize(liveBytes) },
+      'spare disk space is low; delete or trim streams, or add disk space',
+    );
+  }
+
+  get #neighborBytes(): number {
+    const { bytes, atMs } = this.#neighbors;
+    return this.#parts.clock.monotonicMs() - atMs < neighborAgeMsMax ? bytes : 0;
   }
 
   get #logBytes(): number {
