@@ -123,8 +123,9 @@ function batchAt(bytes: Buffer, at: number, place: Place): Batch | LogLogError {
   }
   if (!decoded.ok) return new LogLogError('DATA_CORRUPT', decoded.reason);
   const { batch } = decoded;
+  // Segment boundaries are not checked here, so any batch may begin a segment.
   const reason = hasDigest(batch)
-    ? misfit(batch.header, batch.headerBytes, place, 0, Infinity)
+    ? misfit(batch.header, batch.headerBytes, place, place.offset, Infinity)
     : 'body digest does not match';
   return reason === undefined ? batch : new LogLogError('DATA_CORRUPT', reason);
 }
