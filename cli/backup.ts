@@ -1,13 +1,12 @@
 /** `loglog backup`: copies the log of a running cluster into a directory, and later what was added since. */
 import { Command } from 'commander';
-import { systemClock } from '../common/system.js';
 import { formatSize } from '../common/wording.js';
 import type { Client } from '../index.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { batchBytesMax } from '../proto/limits.js';
-import type { LogLogService } from '../proto/service.js';
-import type { CopiedLog } from '../server/index.js';
-import { LogCopy, logLocation, logsInCatalogue, systemDisk } from '../server/index.js';
+import type { LogLogService, Page } from '../proto/service.js';
+import type { BackupSource, CopiedLog, Disk, LogCopy } from '../server/index.js';
+import { logLocation, logsInCatalogue, systemDisk, updateBackup } from '../server/index.js';
 import type { ClusterOptions, JsonOption } from './command-options.js';
 import {
   callTimeoutMs,
@@ -20,12 +19,15 @@ import {
 } from './command-options.js';
 import type { LogSelection } from './log-selection.js';
 import { allOption, listEvenWithoutQuorum, LogFailures, warnOfOmitted } from './log-selection.js';
-import { printLines, startProgress } from './output.js';
+import { printLines, startProgress, warn } from './output.js';
 
 type BackupOptions = ClusterOptions & JsonOption & LogSelection;
 
 /** A node that lags may get what is missing a moment later. */
 const lateMsMax = 1000;
+
+/** A trim can delete a base while it is being read. */
+const baseAttemptsMax = 5;
 
 export function backupCommand(): Command {
   return new Command('backup')
@@ -78,59 +80,82 @@ async function backUpAndReport(
   { log, timeout, json }: BackupOptions,
 ): Promise<readonly string[]> {
   const directory = log === undefined ? backup : logLocation(backup, log);
-  const { from, end, logs } = await backUp(client, directory, timeout);
+  const { from, end, logs, kept } = await backUp(client, directory, timeout);
+  if (kept !== undefined)
+    warn(`the previous backup has entries that the log no longer has; it was moved to ${kept}`);
   await printLines(
     json
-      ? JSON.stringify({ log, from, end })
+      ? JSON.stringify({ log, from, end, kept })
       : `backed up to offset ${end} in ${directory}; ${formatSize(end - from)} copied`,
   );
   return logs;
 }
 
-/** Returns between which offsets the backup is new, and the named logs in its catalogue. */
+export interface BackedUp {
+  /** The offset range that this run added to the backup. */
+  readonly from: number;
+  readonly end: number;
+  /** The named logs in its catalogue. */
+  readonly logs: readonly string[];
+  /** Where the previous backup was moved. */
+  readonly kept?: string;
+}
+
 export async function backUp(
   client: Client,
   directory: string,
   timeoutMs = callTimeoutMs,
-): Promise<{ readonly from: number; readonly end: number; readonly logs: readonly string[] }> {
-  const { end } = await client.end({ timeoutMs });
-  const source = await describeLog(client, timeoutMs);
-  const environment = { disk: systemDisk, clock: systemClock };
-  const copy = await LogCopy.openBackup(environment, directory, source);
-  const from = copy.endOffset;
-  try {
-    await copyUpTo(end, copy, client, timeoutMs);
-    const logs = logsInCatalogue(copy.state.catalogue).map(({ name }) => name);
-    return { from, end: copy.endOffset, logs };
-  } catch (error) {
-    const isTrimmed = error instanceof LogLogError && error.code === 'OFFSET_TRIMMED';
-    // The log was trimmed before its first page was read: the backup begins with the new base.
-    if (!isTrimmed || copy.endOffset > 0) throw error;
-  } finally {
-    await copy.close();
-  }
-  return backUp(client, directory, timeoutMs);
+  disk: Disk = systemDisk,
+): Promise<BackedUp> {
+  const environment = { disk, clock: client.environment.clock };
+  // This waits for a leader, and finds the replicas of a named log.
+  await client.end({ timeoutMs });
+  const { state, ...update } = await updateBackup(environment, directory, () =>
+    sourceOf(client, timeoutMs),
+  );
+  return { ...update, logs: logsInCatalogue(state.catalogue).map(({ name }) => name) };
+}
+
+async function sourceOf(client: Client, timeoutMs: number): Promise<BackupSource> {
+  const { node, log } = await describeLog(client, timeoutMs);
+  const read = pageReader(client, node, timeoutMs);
+  // A node delays reclaiming for a reader that has taken a page. A failure recurs when the page is needed.
+  if (log.firstOffset > 0)
+    await client.readPage({ offset: log.firstOffset, limit: 1, node, timeoutMs }).catch(() => {});
+  const { end, reclaimed } = await client.end({ timeoutMs });
+  return { ...log, end, reclaimed, copyTo: (copy) => copyUpTo(end, copy, read) };
+}
+
+/** Stays with one node while it has pages, because only that node delays reclaiming for this reader. */
+function pageReader(
+  client: Client,
+  node: string,
+  timeoutMs: number,
+): (offset: number) => Promise<Page> {
+  let isPinned = true;
+  return async (offset) => {
+    const request = { offset, limit: batchBytesMax, waitMs: lateMsMax, timeoutMs };
+    if (isPinned) {
+      const page = await client.readPage({ ...request, node }).catch((error: unknown) => {
+        if (asLogLogError(error).code === 'OFFSET_TRIMMED') throw error;
+      });
+      if (page !== undefined && page.batches.length > 0) return page;
+      isPinned = false;
+    }
+    return client.readPage(request);
+  };
 }
 
 async function copyUpTo(
   end: number,
   copy: LogCopy,
-  client: Client,
-  timeoutMs: number,
+  read: (offset: number) => Promise<Page>,
 ): Promise<void> {
   const from = copy.endOffset;
-  if (from > end) {
-    throw new LogLogError(
-      'DATA_CORRUPT',
-      `the backup ends at offset ${from}, but the log ends at ${end}: the cluster was recovered or restored ` +
-        'after it was taken; start a new backup in an empty directory',
-    );
-  }
   const progress = startProgress('copying', end - from);
   try {
     while (copy.endOffset < end) {
-      const request = { offset: copy.endOffset, limit: batchBytesMax, waitMs: lateMsMax };
-      const page = await client.readPage({ ...request, timeoutMs });
+      const page = await read(copy.endOffset);
       if (page.batches.length > 0) await copy.append(page.batches);
       progress.update(copy.endOffset - from);
     }
@@ -139,15 +164,26 @@ async function copyUpTo(
   }
 }
 
-/** Asks one node after another, since any of them can tell. */
-async function describeLog(client: Client, timeoutMs: number): Promise<CopiedLog> {
+/** Asks one node after another, starting with the one that has most of the log. */
+async function describeLog(
+  client: Client,
+  timeoutMs: number,
+): Promise<{ readonly node: string; readonly log: CopiedLog }> {
   const { nodes, clusterId } = await client.status({ timeoutMs });
+  const reachable = nodes
+    .filter((node) => node.reachable)
+    .toSorted((a, b) => b.commitOffset - a.commitOffset);
   let problem = new LogLogError('UNAVAILABLE', 'no node is reachable');
-  for (const { address, reachable } of nodes) {
-    if (!reachable || address === undefined) continue;
+  for (const { nodeId: node, address } of reachable) {
+    if (address === undefined) continue;
     const connection = client.environment.transport.open(address);
     try {
-      return await readBase(connection.service, clusterId, timeoutMs);
+      for (let attempt = 0; attempt < baseAttemptsMax; attempt += 1) {
+        const log = await readBase(connection.service, clusterId, timeoutMs);
+        if (log !== undefined) return { node, log };
+      }
+      const reason = 'the log was trimmed during the backup; run the command again';
+      problem = new LogLogError('UNAVAILABLE', reason);
     } catch (error) {
       problem = asLogLogError(error);
     } finally {
@@ -157,23 +193,22 @@ async function describeLog(client: Client, timeoutMs: number): Promise<CopiedLog
   throw problem;
 }
 
+/** Returns undefined if the base was replaced meanwhile. */
 async function readBase(
   service: LogLogService,
   clusterId: string,
   timeoutMs: number,
-): Promise<CopiedLog> {
+): Promise<CopiedLog | undefined> {
   const pieces: Buffer[] = [];
+  let firstOffset: number | undefined;
   for (let position = 0; ;) {
     const reply = await service.readBase({ position, clusterId }, AbortSignal.timeout(timeoutMs));
     const { piece, length, ...log } = reply;
+    firstOffset ??= log.firstOffset;
+    if (log.firstOffset !== firstOffset || (firstOffset > 0 && piece.length === 0))
+      return undefined;
     pieces.push(piece);
     position += piece.length;
-    if (position === length) return { ...log, base: Buffer.concat(pieces) };
-    if (piece.length === 0) {
-      throw new LogLogError(
-        'UNAVAILABLE',
-        'the log was trimmed during the backup; run the command again',
-      );
-    }
+    if (position >= length || piece.length === 0) return { ...log, base: Buffer.concat(pieces) };
   }
 }

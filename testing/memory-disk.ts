@@ -204,8 +204,8 @@ export class MemoryDisk implements Disk {
 
   rename(from: string, to: string): Promise<void> {
     return this.#operation('rename', () => {
-      if (dirname(from) !== dirname(to)) throw failure('EXDEV', `${from} to ${to}`);
       if (this.#tree.moveDirectory(from, to)) return;
+      if (dirname(from) !== dirname(to)) throw failure('EXDEV', `${from} to ${to}`);
       this.#change(dirname(from), {
         type: 'rename',
         from: basename(from),

@@ -180,7 +180,7 @@ async function basesIn(disk: Disk, directory: string): Promise<number[]> {
   });
 }
 
-async function readWhole(disk: Disk, path: string): Promise<Buffer> {
+export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
   const file = await disk.open(path, 'read');
   try {
     const bytes = Buffer.alloc(await file.length());

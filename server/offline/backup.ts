@@ -10,7 +10,8 @@ import type { Batch, Chain } from '../../proto/batch.js';
 import { batchEnd, decodeBatch, hasDigest, nextChain } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
-import type { Disk } from '../disk/disk.js';
+import type { DirectoryLock, Disk } from '../disk/disk.js';
+import type { Store } from '../group/store.js';
 import { checkEmpty } from '../identity/directory.js';
 import { replicasDirectoryName } from '../identity/replica-label.js';
 import { checkName } from '../settings/options.js';
@@ -21,6 +22,7 @@ import { loadCheckpoint } from '../log/checkpoint.js';
 import type { LogState } from '../log/log-state.js';
 import { fileHeaderBytes, segmentsIn } from '../log/segment.js';
 import { listSegments, openWindow } from '../log/segment-files.js';
+import { currentBackup, settleReplacement } from './backup-replacement.js';
 import type { LineageEnvironment } from './lineage.js';
 import { beginRestoredLineage } from './lineage.js';
 import type { OfflineEnvironment } from './offline-log.js';
@@ -56,21 +58,9 @@ export class LogCopy {
     directory: string,
     source: CopiedLog,
   ): Promise<LogCopy> {
-    const { disk } = environment;
-    await disk.makeDirectory(directory);
-    const lock = await disk.lock(directory);
+    const lock = await lockBackup(environment.disk, directory, source);
     const release = () => lock.release();
     try {
-      const known = await loadManifest(disk, directory);
-      if (known === undefined) {
-        await checkEmpty(disk, directory, new Set(['lock', replicasDirectoryName]));
-        await saveManifest(disk, directory, source);
-      } else if (known.clusterId !== source.clusterId) {
-        throw new LogLogError(
-          'WRONG_CLUSTER',
-          `${directory} has a backup of another cluster, ${known.clusterName}, or of a deleted log; use an empty directory`,
-        );
-      }
       return await LogCopy.#open(environment, directory, source, release);
     } catch (error) {
       await release();
@@ -87,17 +77,32 @@ export class LogCopy {
     return LogCopy.#open(environment, directory, source, async () => undefined);
   }
 
+  /** Opens a backup wherever it ends. The caller holds its lock. */
+  static async openAsIs(
+    environment: OfflineEnvironment,
+    directory: string,
+    source: CopiedLog,
+  ): Promise<LogCopy> {
+    const log = await OfflineLog.open(environment, directory, source);
+    try {
+      await log.start();
+      return new LogCopy(log, source, async () => undefined);
+    } catch (error) {
+      await log.close();
+      throw error;
+    }
+  }
+
   static async #open(
     environment: OfflineEnvironment,
     directory: string,
     source: CopiedLog,
     release: () => Promise<void>,
   ): Promise<LogCopy> {
-    const log = await OfflineLog.open(environment, directory, source);
+    const log = (await LogCopy.openAsIs(environment, directory, source)).#log;
     const copy = new LogCopy(log, source, release);
     try {
-      await log.start();
-      await copy.#begin();
+      await copy.begin();
       return copy;
     } catch (error) {
       await log.close();
@@ -106,19 +111,20 @@ export class LogCopy {
   }
 
   /** A log that was trimmed begins with its base. */
-  async #begin(): Promise<void> {
+  async begin(): Promise<void> {
     const { firstOffset, base } = this.#source;
     if (this.endOffset >= firstOffset) return;
-    if (this.endOffset > 0) {
-      throw new LogLogError(
-        'OFFSET_TRIMMED',
-        `the backup ends at ${this.endOffset}, but the log has been trimmed to ${firstOffset}; start ` +
-          'another backup in an empty directory',
-        { firstOffset },
-      );
-    }
+    if (this.endOffset > 0) throw overtaken(this.endOffset, firstOffset);
     const state = decodeBase(base, 'the base of the log');
     await this.#log.store.install({ offset: firstOffset, parts: [base], state }, 1);
+  }
+
+  get store(): Store {
+    return this.#log.store;
+  }
+
+  get firstOffset(): number {
+    return this.#log.store.log.firstOffset;
   }
 
   /** Where the next batch has to begin. */
@@ -155,6 +161,42 @@ export class LogCopy {
   }
 }
 
+/** Prepares an empty directory, or one with a backup of this log. Throws DIRECTORY_NOT_EMPTY and WRONG_CLUSTER. */
+export async function lockBackup(
+  disk: Disk,
+  directory: string,
+  source: BackupManifest,
+): Promise<DirectoryLock> {
+  await disk.makeDirectory(directory);
+  const lock = await disk.lock(directory);
+  try {
+    const known = await loadManifest(disk, directory);
+    if (known === undefined) {
+      await checkEmpty(disk, directory, new Set(['lock', replicasDirectoryName]));
+      await saveManifest(disk, directory, source);
+    } else if (known.clusterId !== source.clusterId) {
+      throw new LogLogError(
+        'WRONG_CLUSTER',
+        `${directory} has a backup of another cluster, ${known.clusterName}, or of a deleted log; use an empty directory`,
+      );
+    }
+    await settleReplacement(disk, directory);
+    return lock;
+  } catch (error) {
+    await lock.release();
+    throw error;
+  }
+}
+
+export function overtaken(backupEnd: number, firstOffset: number): LogLogError {
+  return new LogLogError(
+    'OFFSET_TRIMMED',
+    `the backup ends at ${backupEnd}, but the log has been trimmed to ${firstOffset}; start ` +
+      'another backup in an empty directory',
+    { firstOffset },
+  );
+}
+
 /** Makes a backup the log of a new cluster, whose only node is `id`. Returns where the backup ends. */
 export async function restoreBackup(
   environment: LineageEnvironment,
@@ -165,19 +207,20 @@ export async function restoreBackup(
   const { disk } = environment;
   checkName('id (--id)', id);
   checkName('clusterName (--cluster-name)', clusterName);
-  const source = await copiedLogIn(disk, backup);
+  const current = await currentBackup(disk, backup);
+  const source = await copiedLogIn(disk, current);
   return inRestoreDirectory(disk, directory, async () => {
     const copy = await LogCopy.openRestored(environment, directory, source);
     try {
-      for await (const bytes of batchesIn(disk, backup)) await copy.append(bytes);
+      for await (const bytes of batchesIn(disk, current)) await copy.append(bytes);
     } finally {
       await copy.close();
     }
     const { endOffset } = copy;
-    if (endOffset === 0) {
+    if (endOffset === source.firstOffset) {
       throw new LogLogError('DATA_CORRUPT', `the backup ${backup} is empty; back up the log again`);
     }
-    const known = (await loadCheckpoint(disk, backup))?.offset ?? 0;
+    const known = (await loadCheckpoint(disk, current))?.offset ?? 0;
     if (endOffset < known) {
       const reason = `the backup ${backup} ends at ${endOffset}, but its checkpoint is at ${known}`;
       throw new LogLogError('DATA_CORRUPT', `${reason}; use another copy`);

@@ -40,6 +40,7 @@ import {
 import { isBlank, isTorn, isUnfinished } from '../log/corruption.js';
 import type { Truncation } from '../log/truncation.js';
 import { durableEndOf, TruncationRecord } from '../log/truncation.js';
+import { currentBackup } from './backup-replacement.js';
 
 /** A segment with one of these is reported; any other error ends the verification. */
 const problemCodes: ReadonlySet<ErrorCode> = new Set(['DATA_CORRUPT', 'FORMAT_UNKNOWN']);
@@ -111,7 +112,8 @@ export async function examineDirectory(
 ): Promise<Examined> {
   const lock = await disk.lock(directory);
   try {
-    const verification = new Verification(disk, directory, onProgress, signal);
+    const current = await currentBackup(disk, directory);
+    const verification = new Verification(disk, current, onProgress, signal);
     const report = await verification.run();
     return { report, catalogue: verification.catalogue };
   } finally {

@@ -1,0 +1,94 @@
+/**
+ * Replaces a backup with a new one in the same directory. One of the two is complete at every moment.
+ *
+ * | the directory has         | the backup is in | the next run                                            |
+ * | ------------------------- | ---------------- | ------------------------------------------------------- |
+ * | `replacement.unfinished/` | the directory    | removes it                                              |
+ * | `replacement/log/`        | `replacement/`   | removes the old backup or sets it aside, and moves `log` |
+ * | `replacement/` otherwise  | the directory    | removes it                                              |
+ */
+import { join } from 'node:path';
+import type { Disk } from '../disk/disk.js';
+import { replaceFile } from '../disk/json-file.js';
+import { loadBase, readWhole } from '../log/base.js';
+import { segmentsIn } from '../log/segment.js';
+
+const replacementName = 'replacement';
+
+/** An empty file in the replacement. The old backup is then set aside instead of being removed. */
+const keepName = 'keep-previous';
+
+/** The files that describe the segments in `log/`. */
+const stateFile = /^(base-(\d{16}-[ab]|install)|checkpoint-\d{16}|durable-end|truncation)$/;
+
+/** Where a new backup is written before `commitReplacement`. */
+export function stagingIn(directory: string): string {
+  return join(directory, `${replacementName}.unfinished`);
+}
+
+/** Where the previous backup is kept after one that begins at `firstOffset` has replaced it. */
+export function keptIn(directory: string, firstOffset: number): string {
+  return join(directory, `before-${String(firstOffset).padStart(16, '0')}`);
+}
+
+/** The directory itself, unless a replacement was interrupted. */
+export async function currentBackup(disk: Disk, directory: string): Promise<string> {
+  const replacement = join(directory, replacementName);
+  if (!(await disk.list(directory)).includes(replacementName)) return directory;
+  return (await hasSegments(disk, replacement)) ? replacement : directory;
+}
+
+/** The staged backup must be complete and closed. The caller holds the lock on the directory. */
+export async function commitReplacement(
+  disk: Disk,
+  directory: string,
+  keepsPrevious: boolean,
+): Promise<void> {
+  const staging = stagingIn(directory);
+  if (keepsPrevious) await replaceFile(disk, staging, keepName, []);
+  await disk.rename(staging, join(directory, replacementName));
+  await settleReplacement(disk, directory);
+}
+
+/** Completes a committed replacement, and discards any other. The caller holds the lock on the directory. */
+export async function settleReplacement(disk: Disk, directory: string): Promise<void> {
+  await disk.removeTree(stagingIn(directory));
+  const current = await currentBackup(disk, directory);
+  if (current !== directory) {
+    // The commit must be durable before the old backup is touched.
+    await disk.syncDirectory(directory);
+    await retire(disk, directory, current);
+    await moveBackup(disk, current, directory);
+  }
+  await disk.removeTree(join(directory, replacementName));
+}
+
+async function retire(disk: Disk, directory: string, replacement: string): Promise<void> {
+  const isKept = (await disk.list(replacement)).includes(keepName);
+  if (isKept && (await hasSegments(disk, directory))) {
+    const kept = keptIn(directory, (await loadBase(disk, replacement))?.endOffset ?? 0);
+    await disk.makeDirectory(kept);
+    await copyFile(disk, directory, kept, 'backup');
+    await moveBackup(disk, directory, kept);
+  }
+  await disk.removeTree(segmentsIn(directory));
+  for (const name of await disk.list(directory))
+    if (stateFile.test(name)) await disk.remove(join(directory, name));
+}
+
+/** The source stays complete until the last step. */
+async function moveBackup(disk: Disk, from: string, to: string): Promise<void> {
+  for (const name of await disk.list(from))
+    if (stateFile.test(name)) await copyFile(disk, from, to, name);
+  await disk.rename(segmentsIn(from), segmentsIn(to));
+  await disk.syncDirectory(to);
+  await disk.syncDirectory(from);
+}
+
+async function copyFile(disk: Disk, from: string, to: string, name: string): Promise<void> {
+  await replaceFile(disk, to, name, [await readWhole(disk, join(from, name))], 'copy.unfinished');
+}
+
+async function hasSegments(disk: Disk, directory: string): Promise<boolean> {
+  return (await disk.list(segmentsIn(directory))).length > 0;
+}
