@@ -2,8 +2,10 @@
  * State in SQLite: `apply` changes tables. Each command is a transaction, which also records the offset. Node.js has
  * SQLite from 22.13 on; before that, the package better-sqlite3 has the same calls.
  */
-import { renameSync, rmSync } from 'node:fs';
+import { mkdtempSync, renameSync, rmSync, statSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
 import { LogLogError } from '../proto/errors.js';
 import { CommitRejected, StoreDamaged, StoreFailure } from './failures.js';
 import type {
@@ -76,7 +78,9 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   /** Absent for an in-memory database, which has no second connection. */
   readonly digest?: () => Generator<void, string>;
   readonly #Database: SqliteConstructor;
+  /** An in-memory database cannot load a snapshot, so it continues in a temporary file after a restore. */
   readonly #path: string;
+  readonly #isTemporary: boolean;
   readonly #owner: string;
   #database: SqliteDatabase;
   #hasFileOpen = false;
@@ -107,7 +111,10 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
 
   private constructor(Database: SqliteConstructor, path: string, owner: string) {
     this.#Database = Database;
-    this.#path = path;
+    this.#isTemporary = path === inMemory;
+    this.#path = this.#isTemporary
+      ? join(mkdtempSync(join(tmpdir(), 'loglog-')), 'state.db')
+      : path;
     this.#owner = owner;
     if (path !== inMemory) this.digest = () => this.#digest();
     const damage = path === inMemory ? undefined : damageAtOpen(Database, path, owner);
@@ -220,10 +227,12 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     this.#database.close();
     for (const suffix of ['', '-wal', '-shm']) rmSync(this.#path + suffix, { force: true });
     unseal(this.#path);
-    renameSync(restored, this.#path);
+    const staysInMemory = this.#isTemporary && statSync(restored).size === 0;
+    if (staysInMemory) rmSync(restored);
+    else renameSync(restored, this.#path);
     this.#damage = undefined;
     this.#sizeQueries = undefined;
-    this.#database = this.#openDatabase(this.#path);
+    this.#database = this.#openDatabase(staysInMemory ? inMemory : this.#path);
     this.#record = this.#prepareRecord();
     this.#saved = undefined;
     this.applied = applied;
@@ -260,7 +269,8 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
       if (this.#damage === undefined || !this.#hasFileOpen) this.#database.close();
       else closeUnchanged(this.#Database, this.#path, this.#database);
     }
-    if (isSaved && this.#hasFileOpen) seal(this.#path, this.#owner);
+    if (this.#isTemporary) rmSync(dirname(this.#path), { recursive: true, force: true });
+    else if (isSaved && this.#hasFileOpen) seal(this.#path, this.#owner);
   }
 
   /** Returns false after a transient failure. */

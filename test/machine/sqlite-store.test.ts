@@ -64,3 +64,16 @@ t.test(
     await cluster.close();
   },
 );
+
+t.test('a database in memory starts from a snapshot with its tables', { skip }, async (t) => {
+  const cluster = await SimulatedCluster.start({ size: 1 });
+  const { clock } = cluster;
+  const options = { name: 'people', apply, store: simulatedSqlite(clock, ':memory:') };
+  const first = await clock.run(Machine.open(cluster.client('first'), options));
+  await clock.run(first.submit('Ada'));
+  await clock.run(first.snapshot());
+  const second = await clock.run(Machine.open(cluster.client('second'), options));
+  t.match(await clock.run(second.submit('Grace')), { count: 2 });
+  await clock.run(Promise.all([first.close(), second.close()]));
+  await cluster.close();
+});
