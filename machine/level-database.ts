@@ -41,9 +41,10 @@ export function explainedByDamage(error: unknown): unknown {
   return !(error instanceof StoreDamaged) && isDamage(error) ? new StoreDamaged(error) : error;
 }
 
-/** A damaged file name or block address surfaces as an I/O error. */
+/** A damaged file name or block address surfaces as an I/O error. A missing directory is no damage. */
 function isDamage(error: unknown): boolean {
-  return /Corruption: |Invalid argument: |\.ldb: Invalid argument|(\.ldb|\.sst|MANIFEST\S*): No such file/.test(
+  if (String(error).includes('LOCK: ')) return false;
+  return /Corruption: |Invalid argument: |\.ldb: Invalid argument|IO error: .*(No such file|Not a directory)/.test(
     String(error),
   );
 }

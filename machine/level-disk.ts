@@ -27,6 +27,7 @@ import type { StateMetadata } from './state-store.js';
 import { initialMetadata } from './state-store.js';
 import type { Pin } from './value-files.js';
 import { ValueFiles } from './value-files.js';
+import { verifyTables } from './level-tables.js';
 
 /** Whose state it is, and how far it goes: a key that is before those of the state. */
 const headKey = 'head';
@@ -188,6 +189,7 @@ export class LevelDisk implements StateDisk {
 
   /** Reads the whole database, and verifies it against the sum in its head. */
   async #load(): Promise<void> {
+    await verifyTables(this.#directory);
     const database = await openDatabase(this.#directory);
     this.#database = database;
     const bytes = await database.get(headKey);

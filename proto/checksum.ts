@@ -15,9 +15,12 @@ export interface ChecksumLibrary {
 }
 
 /** Not imported: a bundler cannot include native code. In a CommonJS bundle `import.meta` is empty. */
-export const checksumLibrary: ChecksumLibrary = loadLibrary(
-  createRequire(import.meta.url ?? __filename),
-);
+const loadModule = createRequire(import.meta.url ?? __filename);
+
+export const checksumLibrary: ChecksumLibrary = loadLibrary(loadModule);
+
+/** CRC-32C (Castagnoli), which LevelDB uses. */
+export const crc32c: Checksum = loadCrc32c(loadModule);
 
 export const bodyChecksum: Checksum = checksumLibrary.checksum;
 
@@ -28,5 +31,22 @@ export function loadLibrary(load: (name: string) => unknown): ChecksumLibrary {
     return { name: '@node-rs/crc32', checksum: (bytes) => crc32(bytes) };
   } catch {
     return { name: 'node:zlib', checksum: (bytes) => zlib.crc32(bytes) };
+  }
+}
+
+/** Native if `load` finds the library; `node:zlib` does not have this polynomial. */
+export function loadCrc32c(load: (name: string) => unknown): Checksum {
+  try {
+    const library = load('@node-rs/crc32') as { crc32c: Checksum };
+    return (bytes) => library.crc32c(bytes);
+  } catch {
+    const table = Uint32Array.from({ length: 256 }, (_, byte) => {
+      let value = byte;
+      for (let bit = 0; bit < 8; bit += 1) value = (value >>> 1) ^ (value & 1 ? 0x82f63b78 : 0);
+      return value;
+    });
+    const step = (sum: number, byte: number): number =>
+      (table[(sum ^ byte) & 255] ?? 0) ^ (sum >>> 8);
+    return (bytes) => ~bytes.reduce(step, -1) >>> 0;
   }
 }

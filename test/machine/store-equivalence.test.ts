@@ -8,6 +8,7 @@ import { KeyValueStore } from '../../machine/key-value-store.js';
 import { LevelDisk } from '../../machine/level-disk.js';
 import { fc, runs } from '../harness/seeds.js';
 import { temporaryDirectory } from '../harness/temporary.js';
+import { ClassicLevel } from 'classic-level';
 
 const openLevel = async (directory: string) =>
   KeyValueStore.open(await LevelDisk.open(directory, 'test'));
@@ -128,4 +129,15 @@ t.test("a block lost from LevelDB's write-ahead log is detected", async (t) => {
   const intact = await openLevel(original);
   t.equal(intact.size, 300);
   await intact.close();
+});
+
+t.test('a lost write is detected also in a store without checksums', async (t) => {
+  const directory = await temporaryDirectory(t);
+  await (await openLevel(directory)).close();
+  const database = new ClassicLevel(directory);
+  await database.put('batch:7', '');
+  await database.close();
+  const store = await openLevel(directory);
+  t.throws(() => store.size, { code: 'DATA_CORRUPT', message: /has lost a write/ });
+  await store.close();
 });
