@@ -20,6 +20,9 @@ const costPerByte = 3;
 /** A replica spends this part of the spare space before it asks again, because others spend it too. */
 const creditShare = 1 / 8;
 
+/** A replica knows only its own commands in flight, and assumes that this many replicas have as much. */
+const writersAssumed = 3;
+
 /** An older answer is refreshed in the background, because other programs use the disk too. */
 const answerAgeMsMax = 1000;
 
@@ -137,7 +140,7 @@ export class Admission {
     const report = snapshots.reports.latest;
     if (report?.freeBytes === undefined) return Infinity;
     const spentBytes = 2 * Math.max(0, store.applied - report.end);
-    const pendingBytes = costPerByte * this.#inFlightBytes;
+    const pendingBytes = costPerByte * writersAssumed * this.#inFlightBytes;
     return report.freeBytes - this.#neededBytes(report) - spentBytes - pendingBytes;
   }
 

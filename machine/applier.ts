@@ -25,6 +25,7 @@ import { initialMetadata } from './state-store.js';
 import type { Watches } from './watches.js';
 import type { GapOption, ReadOptions } from '../client/reader.js';
 import { withoutGaps } from '../client/reader.js';
+import { ownedCopy } from '../proto/owned-bytes.js';
 
 /** Commands are applied for so long before other work of the process gets its turn. */
 const turnMsMax = 2;
@@ -310,7 +311,7 @@ export class Applier<Result, State> {
     const { options, store, onResult } = this.#parts;
     const { offset } = entry;
     // `apply` may keep or modify them, and the originals are shared with the rest of the page.
-    const command = Buffer.from(data);
+    const command = ownedCopy(data);
     const time = new Date(entry.time);
     const result = this.#transact('apply', entry, () =>
       options.apply({ command, time, offset, version: this.version, store: store.state }),

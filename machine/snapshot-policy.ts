@@ -2,12 +2,14 @@
  * Decides when a snapshot is due. Garbage is what the log has since the last snapshot began, less the current state and
  * the latest snapshots of other machines: what a new snapshot would free.
  *
- * | if a snapshot frees space | it is due when                                                                  |
- * | ------------------------- | ------------------------------------------------------------------------------- |
- * | no                        | the log has grown by the minimum, and by four times the last snapshot           |
- * | yes                       | garbage exceeds the state and the minimum; or for 30 s, a sixteenth of the minimum |
- * | yes                       | garbage has taken half of the disk space that was left for appends              |
- * | yes                       | the first change since the last snapshot is older than the retention age        |
+ * If the leader says that a snapshot would let the log shrink, one is due when garbage
+ *
+ * - exceeds both the state and the minimum,
+ * - has exceeded both the state and a sixteenth of the minimum for 30 s, or
+ * - has taken half of the disk space that was left for appends.
+ *
+ * Otherwise a snapshot only shortens a replay, and is due when the log has grown by four times the last one. In both
+ * cases, one is due when the first change since the last is older than the retention age.
  *
  * An idle log is never due twice: snapshots count neither as changes nor as each other's garbage.
  */
@@ -115,11 +117,13 @@ export class SnapshotPolicy {
     const garbage = end - offset - otherBytes - stateBytes;
     const hasExcess = garbage >= Math.max(bytesMin / settledDivisor, stateBytes);
     this.#excessSinceMs = hasExcess ? (this.#excessSinceMs ?? monotonicMs) : undefined;
-    if (report === undefined || !frees) return hasExcess ? blockedPollMs : Infinity;
+    const agedInMs = Math.max(0, this.#agedInMs(inputs, stateBytes));
+    if (report === undefined || !frees)
+      return Math.min(agedInMs, hasExcess ? blockedPollMs : Infinity);
     if (garbage >= Math.max(bytesMin, stateBytes) || isPressed(garbage, stateBytes, report))
       return 0;
     const settledInMs = (this.#excessSinceMs ?? Infinity) + settledMs - monotonicMs;
-    return Math.max(0, Math.min(settledInMs, this.#agedInMs(inputs, stateBytes)));
+    return Math.max(0, Math.min(settledInMs, agedInMs));
   }
 
   #agedInMs({ report, wallMs }: PolicyInputs, stateBytes: number): number {

@@ -21,6 +21,8 @@ export interface HistoryPolicy {
   readonly mode: 'reclaim' | 'keep' | 'undecided' | 'unknown';
   /** Whether every member understands `space` and `roll` batches. */
   readonly allowsBatches: boolean;
+  /** For the default log, a connected member that runs with `keepHistory`. */
+  readonly keeper?: NodeId | undefined;
 }
 
 export interface HistoryPolicyParts {
@@ -57,7 +59,6 @@ export class ClusterHistoryPolicy implements HistoryPolicy {
     );
   }
 
-  /** A connected member that runs with `keepHistory`. */
   get keeper(): NodeId | undefined {
     const { keepHistory, identity, reports } = this.#parts;
     if (keepHistory) return identity.nodeId;

@@ -130,7 +130,7 @@ export class Reclaimer {
   get #isRecordDue(): boolean {
     const { policy, store, name } = this.#parts;
     if (name !== undefined || !policy.allowsBatches) return false;
-    if (policy.mode === 'keep') return store.tip.space?.reclaims !== false;
+    if (policy.keeper !== undefined) return store.tip.space?.reclaims !== false;
     return policy.mode === 'reclaim' && store.tip.space === null && this.hasMachines;
   }
 

@@ -58,7 +58,7 @@ export class SpaceRequests {
     const hold = reclaimer.holds.find(
       (each) => each.offset < position || (each.offset === position && each.type !== 'machine'),
     );
-    const snapshotFrees = this.#hasRetention || (reclaims && hold === undefined);
+    const snapshotFrees = (reclaims && hold === undefined) || this.#holdsRetention(position);
     const { quorumFreeBytes: freeBytes, reserveBytes } = capacity.quota;
     const retainAgeMs = this.#retainAgeMs;
     const heldBy = usage.heldBy(hold);
@@ -68,13 +68,14 @@ export class SpaceRequests {
       segmentBytes: store.files.format.segmentBytesMax,
       reclaims,
       snapshotFrees,
-      isTrimming: reclaimer.isTrimming,
+      isTrimming: this.#isTrimming,
       allowsValueFiles: policy.allowsBatches,
       ...(Number.isSafeInteger(freeBytes) && { freeBytes }),
       ...(Number.isSafeInteger(retainAgeMs) && { retainAgeMs }),
       ...(heldBy !== undefined && { heldBy }),
     };
-    if (request.beginsSnapshot && snapshotFrees && snapshotFits(stateBytes, reply)) this.#roll();
+    const isUseful = snapshotFrees || retainAgeMs < Infinity;
+    if (request.beginsSnapshot && isUseful && snapshotFits(stateBytes, reply)) this.#roll();
     return reply;
   }
 
@@ -92,13 +93,23 @@ export class SpaceRequests {
     reclaimer.look();
   }
 
-  get #hasRetention(): boolean {
-    const { limits } = this.#parts;
+  /** Whether a cursor at this offset keeps retention from meeting a limit on size. */
+  #holdsRetention(offset: number): boolean {
+    const { limits, store, capacity } = this.#parts;
     return (
-      Math.min(limits.confirmed('retainBytes'), limits.confirmed('retainAgeMs')) < Infinity ||
-      limits.confirmed('retainFreeBytes') > 0 ||
-      this.#retainAgeMs < Infinity
+      store.endOffset - offset > limits.confirmed('retainBytes') ||
+      capacity.quota.freeBytes < limits.confirmed('retainFreeBytes')
     );
+  }
+
+  /** The free space of a follower increases only when it has applied the trim too. */
+  get #isTrimming(): boolean {
+    const { reclaimer, capacity, store } = this.#parts;
+    const { firstOffset: own } = store.log;
+    const isLate = [...capacity.reports.values()].some(
+      ({ firstOffset = own }) => firstOffset < own,
+    );
+    return isLate || reclaimer.isTrimming;
   }
 
   get #retainAgeMs(): number {

@@ -10,6 +10,7 @@ import { applicationShare } from './application-entries.js';
 import type { DiskQuota } from './disk-quota.js';
 import type { HistoryPolicy } from './history-policy.js';
 import type { Hold, Reclaimer } from './reclaimer.js';
+import type { RetentionLimits } from './retention-limits.js';
 
 /** The log is sampled again when its length has changed by an eighth, but no more often than this. */
 const sampleIntervalMs = 10_000;
@@ -32,6 +33,7 @@ export interface SpaceUsageParts {
   readonly clock: Clock;
   readonly store: Store;
   readonly quota: DiskQuota;
+  readonly limits: RetentionLimits;
   readonly reclaimer: Reclaimer;
   readonly hasRetention: () => boolean;
   readonly isLeading: () => boolean;
@@ -95,12 +97,16 @@ export class SpaceUsage {
 
   /** Describes the policy if it keeps everything, and otherwise the hold. */
   heldBy(hold: Hold | undefined): string | undefined {
-    const { policy, name } = this.#parts;
+    const { policy, name, limits } = this.#parts;
     if (policy.mode === 'keep')
       return `the cluster keeps its whole history; to reclaim it, remove keepHistory (--keep-history) from every node, then ${command}`;
     if (policy.mode === 'undecided')
       return `reclaiming is off, because the data predates LogLog 0.4.0; to remove the superseded entries of streams and state machines, ${command}; to keep them, set keepHistory (--keep-history)`;
-    return hold && policy.mode === 'reclaim' ? describe(hold, name) : undefined;
+    // Retention bounds an application's entries, and with them whatever they hold.
+    const isBounded =
+      hold?.type === 'entry' &&
+      Math.min(limits.confirmed('retainBytes'), limits.confirmed('retainAgeMs')) < Infinity;
+    return hold && policy.mode === 'reclaim' && !isBounded ? describe(hold, name) : undefined;
   }
 
   /** Called every second. */
@@ -185,7 +191,7 @@ function describe(hold: Hold, log: string | undefined): string {
         log === undefined
           ? 'retainBytes or retainAgeMs (--retain-bytes, --retain-age)'
           : `retention with 'loglog logs retain ${log}'`;
-      return `the application's own entry at offset ${offset} holds the log; set ${retention} or trim the log, and keep such entries in a log of their own`;
+      return `the application's own entry at offset ${offset} holds the log; set ${retention}, or trim up to the lowest cursor, and keep such entries in a log of their own`;
     }
     case 'cursor':
       return `cursor ${JSON.stringify(hold.name)} at offset ${offset} holds the log; let its consumer catch up, or remove it with client.cursor(name).remove()`;
