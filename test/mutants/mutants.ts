@@ -21,6 +21,7 @@ import { archiveMutations } from './archive-mutants.js';
 import { trimmingMutations } from './trimming-mutants.js';
 import { namedLogMutations } from './named-logs-mutants.js';
 import { uploadMutations } from './uploads-mutants.js';
+import { spaceMutations, storeMutations } from './space-mutants.js';
 
 export interface Area {
   readonly name: string;
@@ -165,6 +166,18 @@ export const areas: readonly Area[] = [
     mutations: streamSpaceMutations,
     isCore: false,
     tests: ['streams/reclaiming.test.js', 'streams/limits.test.js', 'streams/sweeper.test.js'],
+  },
+  {
+    name: 'space',
+    mutations: spaceMutations,
+    isCore: false,
+    tests: ['space/reclaiming.test.js', 'space/full-disk.test.js'],
+  },
+  {
+    name: 'stores',
+    mutations: storeMutations,
+    isCore: false,
+    tests: ['space/damage.test.js', 'space/store-files.test.js'],
   },
   {
     name: 'groups',

@@ -97,6 +97,12 @@ export const rules = {
   'limits drop the oldest appends': 'whole, no more and no fewer than they must',
   'the store follows live streams':
     'keys go when nothing needs them, also in an idle log, and no earlier',
+  'reclaiming loses nothing':
+    'only entries of machines go, after a snapshot, and only if the policy says so',
+  'space follows live data':
+    'superseded entries go also from an idle log, which then writes nothing',
+  'a full disk can be emptied': 'appends are refused while deletions and a snapshot still fit',
+  'a store returns what was written': 'or an error; damage never reaches a snapshot',
   'shards are invisible': 'each stream is on one log, and behaves the same through every gateway',
   'a stream has one worker at a time': 'only its current lease moves a position',
   'every append is delivered': 'promptly and in order, until its group has acknowledged it',

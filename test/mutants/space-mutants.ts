@@ -1,0 +1,86 @@
+/** Faults that reclaim too much or too little, and that let damage of a store pass. */
+import type { Mutation } from './mutation.js';
+import { breaks } from './mutation.js';
+
+const safe = 'reclaiming loses nothing';
+const bounded = 'space follows live data';
+const intact = 'a store returns what was written';
+
+export const spaceMutations: readonly Mutation[] = [
+  breaks(safe, 'reclaims-own-entries', "removes an application's entries", [
+    'if (found !== undefined) return { next: batch.header.offset, found };',
+    '',
+    'scanPage',
+  ]),
+  breaks(safe, 'reclaims-imports', 'trusts the header of an entry without a cursor', [
+    'if (name === undefined) return false;',
+    'return name !== undefined;',
+    'isKnownMachine',
+  ]),
+  breaks(safe, 'reclaims-past-consumer', 'ignores the cursors of consumers', [
+    'else if (!archiver.isEnabled)',
+    'else if (false)',
+    'Reclaimer',
+  ]),
+  breaks(safe, 'reclaims-after-upgrade', 'reclaims an existing cluster once it is finalized', [
+    'beganWith(identity, spaceVersion) && this.allowsBatches',
+    'this.allowsBatches',
+  ]),
+  breaks(safe, 'history-option-forgotten', 'does not record keepHistory', [
+    'if (policy.keeper !== undefined)',
+    'if (false)',
+    'Reclaimer',
+  ]),
+  breaks(safe, 'reader-skips-trim', 'lets a reader pass over trimmed entries', [
+    'range.from <= offset && firstOffset <= range.to',
+    'firstOffset <= range.to',
+    'coversGap',
+  ]),
+  breaks(safe, 'machine-skips-gap', 'lets a replica pass over reclaimed commands', [
+    'options[withoutGaps] !== true',
+    'true',
+    'pagesOf',
+  ]),
+  breaks(safe, 'reader-overtaken', 'deletes the segments that a reader is reading', [
+    'return isPeerBehind || positions.isAnyBetween(log.firstOffset, offset);',
+    'return isPeerBehind;',
+  ]),
+  breaks(bounded, 'garbage-waits-for-write', 'leaves a little garbage for ever', [
+    'return Math.max(0, Math.min(settledInMs, agedInMs));',
+    'return agedInMs;',
+    'dueInMs',
+  ]),
+  breaks(bounded, 'deletion-unnoticed', 'takes the last snapshot for the live state', [
+    'inputs.stateBytes ?? bytes',
+    'bytes',
+    'dueInMs',
+  ]),
+  breaks(bounded, 'snapshots-cause-snapshots', 'counts the snapshots of others as garbage', [
+    'end - offset - otherBytes - stateBytes',
+    'end - offset - stateBytes',
+    'dueInMs',
+  ]),
+  breaks('a full disk can be emptied', 'no-space-for-snapshot', 'fills the disk with live data', [
+    'if (!reclaims) return reserveBytes;',
+    'return reserveBytes;',
+    '#neededBytes',
+  ]),
+];
+
+export const storeMutations: readonly Mutation[] = [
+  breaks(intact, 'read-unverified', 'returns a value that does not match its checksum', [
+    'if (found !== checksum)',
+    'if (false)',
+    'LevelDisk',
+  ]),
+  breaks(intact, 'sum-unverified', 'opens a store that lacks a value', [
+    'head?.sum ?? this.#index.sum',
+    'this.#index.sum',
+    'LevelDisk',
+  ]),
+  breaks(intact, 'pinned-file-deleted', 'deletes values that a snapshot has yet to copy', [
+    'number <= pin.lastFile && lastKey >= pin.from',
+    'false',
+    'removeUnused',
+  ]),
+];

@@ -1,0 +1,103 @@
+/** A full disk refuses appends early, and can be emptied from inside the application. */
+import t from 'tap';
+import type { LogLogError, Streams } from '../../index.js';
+import { isIntact, KiB, MiB, put, SmallCluster } from './small-cluster.js';
+
+const streamBytes = 50 * KiB;
+
+/** Every gateway writes with several calls in flight, until each is refused. */
+async function fill(gateways: readonly Streams[], prefix: string) {
+  const paths: string[] = [];
+  const writers = [...gateways, ...gateways, ...gateways].map(async (streams, writer) => {
+    for (let i = 0; ; i += 1) {
+      const path = `${prefix}${writer}-${i}`;
+      const error = await put(streams, path, streamBytes).catch((cause: LogLogError) => cause);
+      if (error !== undefined) return error;
+      paths.push(path);
+    }
+  });
+  return { errors: await Promise.all(writers), paths };
+}
+
+for (const [size, prefix] of [
+  [1, 's/'],
+  [3, 's/'],
+  [3, 'sharded/'],
+] as const) {
+  t.test(`deletions free a full disk: ${size} nodes, ${prefix}`, async (t) => {
+    const small = await SmallCluster.start({ size, volumeBytes: 16 * MiB });
+    const { cluster, ids } = small;
+    const gateways = () => ids.map((id) => small.on(id));
+    if (prefix === 'sharded/') await small.run(small.on().shard(prefix, { logs: 2 }));
+    const { errors, paths } = await small.run(fill(gateways(), prefix));
+    for (const error of errors)
+      t.match(error, {
+        code: 'RESOURCE_EXHAUSTED',
+        message: /delete or trim streams, or add disk/,
+      });
+    t.ok(paths.length * streamBytes > 4 * MiB, `${paths.length} streams fit`);
+
+    for (const id of ids) small.crash(id);
+    await small.run(Promise.all(ids.map((id) => small.restart(id))));
+    await cluster.clock.pass(10_000);
+    const beganMs = cluster.clock.monotonicMs();
+    await t.rejects(small.run(put(small.on(), `${prefix}large`, 2 * MiB)), {
+      code: 'RESOURCE_EXHAUSTED',
+    });
+    t.ok(cluster.clock.monotonicMs() - beganMs < 2000, 'a refusal does not wait for a timeout');
+    for (const path of paths) t.ok(await small.run(isIntact(small.on(), path, streamBytes)));
+
+    const deleted = paths.splice(0, Math.ceil(paths.length / 4));
+    for (const path of deleted) await small.run(small.on().delete(path));
+    await cluster.clock.pass(10_000);
+    const more = await small.run(fill(gateways(), `${prefix}more-`));
+    t.ok(
+      more.paths.length > deleted.length / 2,
+      `${more.paths.length} of ${deleted.length} fit again: ${more.errors[0]?.message}`,
+    );
+    t.same(
+      small.logged.filter((line) => /disk is full|stopped/.test(line)),
+      [],
+    );
+  });
+}
+
+t.test('a disk that is nearly full of live data sustains any churn', async (t) => {
+  const small = await SmallCluster.start({ size: 3, volumeBytes: 12 * MiB });
+  const live = 60;
+  const churn = async () => {
+    for (let i = 0; i < 300; i += 1) {
+      const streams = small.on(small.ids[i % 3]);
+      await put(streams, `s${i}`, streamBytes);
+      if (i >= live) await streams.delete(`s${i - live}`);
+    }
+  };
+  await t.resolves(small.run(churn()));
+  t.ok(small.peakBytes < 12 * MiB);
+});
+
+t.test('deletions work after another program has taken all free space', async (t) => {
+  const small = await SmallCluster.start({ volumeBytes: 16 * MiB });
+  const { clock } = small.cluster;
+  for (let i = 0; i < 60; i += 1) await small.run(put(small.on(), `s${i}`, streamBytes));
+  await clock.pass(5000);
+  small.volumeBytes = small.usedBytes();
+  await clock.pass(100);
+  small.crash('n1');
+  await small.run(small.restart('n1'));
+  await t.rejects(small.run(put(small.on(), 'new', KiB)), { code: 'RESOURCE_EXHAUSTED' });
+  t.ok(await small.run(isIntact(small.on(), 's0', streamBytes)));
+  for (let i = 0; i < 40; i += 1) await small.run(small.on().delete(`s${i}`));
+  await clock.pass(10_000);
+  await t.resolves(small.run(put(small.on(), 'new', streamBytes)));
+});
+
+t.test('the refusal names what keeps the log from shrinking', async (t) => {
+  const small = await SmallCluster.start({ volumeBytes: 8 * MiB, isOld: true });
+  const { errors, paths } = await small.run(fill([small.on()], 's/'));
+  t.match(errors[0], { message: /note that reclaiming is off.* run 'loglog reclaim'/ });
+  for (const path of paths) await small.run(small.on().delete(path));
+  await small.run(small.admin.reclaim());
+  await small.cluster.clock.pass(10_000);
+  t.ok((await small.run(fill([small.on()], 'more/'))).paths.length > 15);
+});
