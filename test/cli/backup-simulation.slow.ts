@@ -7,7 +7,7 @@ import { recoverNode } from '../../server/offline/lineage.js';
 import { verifyDirectory } from '../../server/offline/verify-directory.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import type { ClusterOptions } from '../../testing/simulated-cluster.js';
-import { clusterName, directory } from '../../testing/simulated-cluster.js';
+import { clusterName, directory, SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { Site } from '../archive/reclaiming-site.js';
 import { collect, textsOf } from '../client/helpers.js';
 
@@ -87,7 +87,7 @@ t.test('entries that only the previous backup has are kept', async (t) => {
   t.match(kept, /^\/backup\/before-\d{16}$/);
   t.same(await (await restored(site, disk)).contents(), { old: 'one', new: 'two' });
   const { admin, cluster } = await restored(site, disk, kept);
-  t.equal(textsOf(await cluster.clock.run(collect(admin.read())))[0], 'own');
+  t.ok(textsOf(await cluster.clock.run(collect(admin.read()))).includes('own'));
   await moveOn(site);
   t.equal((await save(site, disk)).kept, undefined);
   await restoredDisk(site, disk, kept);
@@ -223,4 +223,16 @@ t.test('a named log is followed too, and a new log of the same name is refused',
   await moveOn(again);
   await t.rejects(save(again, disk), { code: 'WRONG_CLUSTER' });
   t.same(await (await restored(site, disk)).contents(), { old: 'one' });
+});
+
+t.test('the policy survives a restore if only a named log has machines', async (t) => {
+  const cluster = await SimulatedCluster.start({ size: 1 });
+  const admin = cluster.client('root');
+  const disk = new MemoryDisk();
+  await cluster.clock.run(admin.logs.create('a'));
+  await cluster.clock.pass(3000);
+  await cluster.clock.run(backUp(admin, backup, 10_000, disk));
+  const second = await restored(await Site.on(cluster, 1, 'a'), disk);
+  await moveOn(second);
+  t.ok((await second.localBytes()) < 200_000);
 });

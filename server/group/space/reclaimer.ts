@@ -126,12 +126,13 @@ export class Reclaimer {
     return policy.mode === 'reclaim' && orderer.problem === undefined;
   }
 
-  /** A log without machines records nothing, unless its history is to be kept. */
+  /** A cluster without machines or named logs records nothing, unless its history is to be kept. */
   get #isRecordDue(): boolean {
     const { policy, store, name } = this.#parts;
     if (name !== undefined || !policy.allowsBatches) return false;
     if (policy.keeper !== undefined) return store.tip.space?.reclaims !== false;
-    return policy.mode === 'reclaim' && store.tip.space === null && this.hasMachines;
+    if (policy.mode !== 'reclaim' || store.tip.space !== null) return false;
+    return this.hasMachines || store.tip.catalogue.length > 0;
   }
 
   async #run(): Promise<void> {
