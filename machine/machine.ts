@@ -49,6 +49,10 @@ export interface MachineInternals<Result> {
   submit(command: Buffer, grows: boolean, options: CallOptions): Promise<Result>;
   /** While it is, only reads after a barrier are meaningful. */
   isRebuilding(): boolean;
+  /** From now on, a snapshot waits for garbage of four times the state, unless disk space is short. */
+  spareSnapshots(): void;
+  /** An estimate of the snapshots that appending so many bytes causes, if the state does not grow. */
+  snapshotBytesFor(bytes: number): number;
 }
 
 /** While nothing is applied. */
@@ -91,6 +95,13 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     submit: (command, grows, options) =>
       this.#admission.run(grows ? command.length : 0, () => this.submit(command, options)),
     isRebuilding: () => this.#applier.isRebuilding,
+    spareSnapshots: () => {
+      this.#snapshots.policy.isSparing = true;
+    },
+    snapshotBytesFor: (bytes) => {
+      const { policy, stateBytes, reports } = this.#snapshots;
+      return policy.snapshotBytesFor(bytes, stateBytes, reports.latest);
+    },
   };
   readonly #options: MachineOptions<Result, State>;
   readonly #log: MachineLog;

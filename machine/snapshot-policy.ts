@@ -46,6 +46,8 @@ export interface PolicyInputs {
 }
 
 export class SnapshotPolicy {
+  /** Set if live data lies between the snapshots, which an archive then keeps as long as that data. */
+  isSparing = false;
   #last: LastSnapshot;
   readonly #bytesMin: number | undefined;
   /** The latest snapshot of each other machine: its id, its size, and where its last piece is. */
@@ -115,15 +117,26 @@ export class SnapshotPolicy {
     const stateBytes = changedMs === 0 ? bytes : (inputs.stateBytes ?? bytes);
     const otherBytes = [...this.#others.values()].reduce((sum, other) => sum + other.bytes, 0);
     const garbage = end - offset - otherBytes - stateBytes;
-    const hasExcess = garbage >= Math.max(bytesMin / settledDivisor, stateBytes);
+    const worthBytes = this.#worthBytes(stateBytes);
+    const hasExcess = garbage >= Math.max(bytesMin / settledDivisor, worthBytes);
     this.#excessSinceMs = hasExcess ? (this.#excessSinceMs ?? monotonicMs) : undefined;
     const agedInMs = Math.max(0, this.#agedInMs(inputs, stateBytes));
     if (report === undefined || !frees)
       return Math.min(agedInMs, hasExcess ? blockedPollMs : Infinity);
-    if (garbage >= Math.max(bytesMin, stateBytes) || isPressed(garbage, stateBytes, report))
+    if (garbage >= Math.max(bytesMin, worthBytes) || isPressed(garbage, stateBytes, report))
       return 0;
     const settledInMs = (this.#excessSinceMs ?? Infinity) + settledMs - monotonicMs;
     return Math.max(0, Math.min(settledInMs, agedInMs));
+  }
+
+  /** An estimate of the snapshots that appending so much garbage causes, with the one before and the one after. */
+  snapshotBytesFor(garbage: number, stateBytes: number, report?: ReportStateReply): number {
+    const intervalBytes = Math.max(this.bytesMin(report), this.#worthBytes(stateBytes));
+    return stateBytes * (2 + garbage / intervalBytes);
+  }
+
+  #worthBytes(stateBytes: number): number {
+    return this.isSparing ? growthMin * stateBytes : stateBytes;
   }
 
   #agedInMs({ report, wallMs }: PolicyInputs, stateBytes: number): number {

@@ -9,7 +9,14 @@ import { applyGroupChange } from './group-commands.js';
 import { groupChange, tokenAt } from './groups.js';
 import type { WorkCommand, WorkResult } from './leases.js';
 import { applyWork } from './leases.js';
-import { applyPack, isTiered, tieringKey } from './packing.js';
+import {
+  applyPack,
+  hasRemovedItem,
+  isTiered,
+  lastRemoval,
+  noteRemoved,
+  tieringKey,
+} from './packing.js';
 import type { Reply } from './rejected.js';
 import { isAccepted, Rejected } from './rejected.js';
 import { applyRoute } from './routes.js';
@@ -69,11 +76,15 @@ export function applyCommand({
     };
     sweepBefore(step, isSweep);
     const applied = work(step);
-    sweepAfter(step, applied.addedBytes);
+    if (sweepAfter(step, applied.addedBytes)) noteRemoved(store, offset);
     return applied;
   };
   switch (command.op) {
     case 'pack': {
+      // Removals before version 4, or before tiering, were not recorded.
+      const isUnrecorded = lastRemoval(store) === undefined;
+      if (version >= limitsVersion && (isUnrecorded || hasRemovedItem(store, command)))
+        noteRemoved(store, offset);
       // Before tiering is enabled, no cursor protects the pack from trimming.
       const freed = isTiered(store) ? applyPack(store, command, bytes, offset) : 0;
       return { reply: done, changed: [], addedBytes: -freed, packer: command.packer };
@@ -117,7 +128,7 @@ function applyExtended(store: KeyValues, command: ExtendedCommand, version: numb
     else if (command.op === 'checkpoint') applyCheckpoint(store, command.id, command.checkpoint);
     else if (command.op === 'bind') applyBinding(store, command, version);
     else if (command.op === 'route') applyRoute(store, command.route);
-    else store.set(tieringKey, true);
+    else if (!isTiered(store)) store.set(tieringKey, true);
     return done;
   } catch (error) {
     if (error instanceof Rejected) return error.reply;

@@ -11,10 +11,32 @@ import type { PackCommand, PackItem } from './stream-command.js';
 import type { StreamRecord } from './stream-record.js';
 import { streamAt, streamKey } from './stream-record.js';
 
+/** Its value is true, or from machine version 4 on the result of `lastRemoval`. */
 export const tieringKey = 'tiering';
 
 export function isTiered(store: KeyValues): boolean {
   return store.has(tieringKey);
+}
+
+/** The offset of the last command that may have removed data. Undefined before version 4, which does not record it. */
+export function lastRemoval(store: KeyValues): number | undefined {
+  const value = store.get(tieringKey);
+  return typeof value === 'number' ? value : undefined;
+}
+
+/** From machine version 4 on. */
+export function noteRemoved(store: KeyValues, offset: number): void {
+  if (isTiered(store)) store.set(tieringKey, offset);
+}
+
+/** Whether a pack has data that was deleted or trimmed while the pack was being written. */
+export function hasRemovedItem(store: KeyValues, { items }: PackCommand): boolean {
+  return items.some(({ path, id, from, to }) => {
+    const stream = streamAt(store, path);
+    return (
+      stream?.id !== id || (from < stream.start && (chunkStartFrom(store, id, from) ?? to) >= to)
+    );
+  });
 }
 
 /** Before this position, the stream's data is packed, belongs to its source, or is being removed. */

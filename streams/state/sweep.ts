@@ -68,14 +68,14 @@ export function sweepBefore(step: SweepStep, isSweepCommand: boolean): void {
     checkTimes(step, path, Number(key.split('/')[2]));
 }
 
-/** Follows the work of a command, so that a small deletion or trim is complete at once. */
-export function sweepAfter(step: SweepStep, addedBytes: number): void {
-  if (!step.isLimitsVersion) return;
+/** Follows the work of a command, so that a small deletion or trim is complete at once. Returns whether it had work. */
+export function sweepAfter(step: SweepStep, addedBytes: number): boolean {
+  if (!step.isLimitsVersion) return false;
   const { store } = step;
   const budget = { keys: removedMax, bytes: removedBytesMax + 2 * addedBytes };
   while (!isSpent(budget)) {
     const key = rawOf(store).firstKey(oldPrefix);
-    if (key === undefined) return;
+    if (key === undefined) break;
     const id = Number(key.slice(oldPrefix.length));
     const end = store.get<number | null>(key) ?? null;
     const isDone =
@@ -83,6 +83,7 @@ export function sweepAfter(step: SweepStep, addedBytes: number): void {
     if (isDone) store.delete(key);
     budget.keys -= 1;
   }
+  return budget.keys < removedMax;
 }
 
 function isSpent({ keys, bytes }: Budget): boolean {

@@ -31,6 +31,8 @@ const readTimeoutMs = 10_000;
 export interface Pack {
   readonly items: readonly PackItem[];
   readonly payload: Buffer;
+  /** When it was appended. */
+  readonly timeMs: number;
 }
 
 export class ColdReads {
@@ -143,8 +145,8 @@ export class ColdReads {
     const [entry] = verifyPage(page, offset).flatMap((batch) => [...entriesOf(batch, offset)]);
     const sent = entry?.offset === offset ? this.#codec.decode(entry.data) : undefined;
     const decoded = sent?.kind === 'command' ? decodeCommand(sent.data) : undefined;
-    if (decoded?.command.op !== 'pack') throw mismatch(offset);
-    return { items: decoded.command.items, payload: decoded.bytes };
+    if (entry === undefined || decoded?.command.op !== 'pack') throw mismatch(offset);
+    return { items: decoded.command.items, payload: decoded.bytes, timeMs: entry.time.getTime() };
   }
 }
 

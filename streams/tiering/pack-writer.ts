@@ -9,7 +9,7 @@ import { encodeCommand, machineName } from '../state/stream-command.js';
 export const packBytesMax = 256 * 2 ** 10;
 
 /** The approximate length of an item's JSON, without its path. */
-const itemBytes = 100;
+export const itemBytes = 100;
 
 const writeTimeoutMs = 30_000;
 

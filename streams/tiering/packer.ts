@@ -4,6 +4,7 @@
  */
 import { Scope, sleep } from '../../client/call-scope.js';
 import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
 import type { Clock } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import type { Machine } from '../../machine/machine.js';
@@ -17,6 +18,8 @@ import { packsCursor } from './enable.js';
 import { backlogBytesMax, HotData } from './hot-data.js';
 import { hotItems, liveItems, mergedItem } from './pack-items.js';
 import { PackWriter } from './pack-writer.js';
+import type { Expiry } from './repacking.js';
+import { Repacking } from './repacking.js';
 
 /** Mean pauses. They are randomized, so that one gateway starts before the others. */
 const packPauseMs = 100;
@@ -29,13 +32,10 @@ const turnMs = 2000;
 /** Reads from the log that merging and repacking issue at a time. */
 const concurrentReads = 16;
 
-/** The limit of one round of maintenance. */
-const repacksMax = 4096;
-
 /** Streams that wait for a merge. Others are merged after their next pack. */
 const mergesMax = 100_000;
 
-/** Without live packs the cursor follows the log in such steps, because saving it extends the log. */
+/** Saving the cursor extends the log. Without live packs it moves in such steps, or when retention reaches it. */
 const cursorStepBytes = 2 ** 15;
 
 /** Short, so that a position is not retried into a cluster that was restored meanwhile. */
@@ -55,6 +55,7 @@ export class Packer {
   readonly #clock: Clock;
   readonly #scope: Scope;
   readonly #id: number;
+  readonly #repacking: Repacking;
   /** The gateway that packed last, and when. */
   #turn = { packer: 0, seenMs: -Infinity };
   readonly #unmerged = new Set<string>();
@@ -67,6 +68,7 @@ export class Packer {
     this.#clock = clock;
     this.#scope = new Scope(clock, 'stream tiering', {});
     this.#id = 1 + random.bytes(4).readUInt32LE();
+    this.#repacking = new Repacking({ ...parts, signal: this.#scope.signal });
     this.hot = new HotData(parts.machine.store, clock, parts.hotBytes, this.#scope.signal);
     if (isTiered(parts.machine.store)) this.#start();
   }
@@ -75,6 +77,7 @@ export class Packer {
   #start(): void {
     if (this.#isStarted) return;
     this.#isStarted = true;
+    this.#parts.machine[internal].spareSnapshots();
     void this.#repeat(packPauseMs, () => this.pack());
     void this.#repeat(maintenancePauseMs, () => this.#maintain());
   }
@@ -158,16 +161,17 @@ export class Packer {
 
   async #maintain(): Promise<void> {
     const { machine } = this.#parts;
-    await this.#saveCursor();
+    const expiry = await this.#repacking.expiry();
+    await this.#saveCursor(expiry);
     if (this.#isSnapshotDue) await machine.snapshot();
     this.#isSnapshotDue = false;
     await this.#merge();
     // Last, because a lost pack makes it fail in every round, until its streams are deleted.
-    await this.#repack();
+    await this.#repack(expiry);
   }
 
   /** Later packs have higher offsets, so the position stays safe however late it is saved. */
-  async #saveCursor(): Promise<void> {
+  async #saveCursor(expiry: Expiry): Promise<void> {
     const { machine, client } = this.#parts;
     const cursor = client.cursor(packsCursor);
     const saved = await cursor.position();
@@ -175,22 +179,14 @@ export class Packer {
     const [oldest] = livePacks(machine.store);
     const position = oldest ?? machine.applied;
     const lag = position - (saved ?? Infinity);
-    if (lag >= 0 && lag <= (oldest === undefined ? cursorStepBytes : 0)) return;
+    const mayLag = oldest === undefined && (saved ?? 0) >= expiry.end;
+    if (lag >= 0 && lag <= (mayLag ? cursorStepBytes : 0)) return;
     await cursor.save(position, { timeoutMs: cursorTimeoutMs });
   }
 
-  async #repack(): Promise<void> {
-    const { machine, client, cold } = this.#parts;
-    const { nodes } = await client.status();
-    const expired = Math.max(
-      0,
-      ...nodes.map((node) => (node.reachable ? (node.archive?.expiredOffset ?? 0) : 0)),
-    );
-    const offsets: number[] = [];
-    for (const offset of livePacks(machine.store)) {
-      if (offset >= expired || offsets.length === repacksMax) break;
-      offsets.push(offset);
-    }
+  async #repack(expiry: Expiry): Promise<void> {
+    const { machine, cold } = this.#parts;
+    const offsets = await this.#repacking.due(expiry);
     if (offsets.length === 0 || !(await this.#takeTurn())) return;
     await this.#write(async (writer) => {
       while (offsets.length > 0 && !this.#hasRival) {

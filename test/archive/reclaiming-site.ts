@@ -42,6 +42,7 @@ export class Site {
     const client = within(cluster.client('gateway', clock));
     const opening = openGateway(client, { ...settings, hotBytes }, machine);
     const gateway = await cluster.clock.run(opening);
+    await cluster.clock.run(gateway.parts.machine.upgrade());
     return new Site(cluster, within(cluster.client('admin')), gateway, clock);
   }
 
