@@ -62,6 +62,36 @@ groups:
             --retain-age or --retain-free. These apply to the default log; for a named log, use
             `loglog logs retain`.
 
+      # A live byte takes three on disk, so this fires when four fifths of the space for streams are used. The right
+      # side sums the logs that have a replica on each node.
+      - alert: LogLogSpareSpaceLow
+        expr: >-
+          min by (job) (loglog_space_spare_bytes) <= 0.75 * max by (job) (sum by (job, instance) (
+          (loglog_server_is_leader >= bool 0) * on (job, log) group_left ()
+          max by (job, log) (loglog_space_live_bytes)))
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }} has {{ $value | humanize1024 }}B of spare disk space before streams refuse appends'
+          description: >-
+            The rest of the free space is reserved for snapshots. `loglog status` shows the live data
+            of each log. Delete streams with `loglog streams delete PATH`, trim them, or add disk
+            space. Appends resume automatically.
+
+      - alert: LogLogSpaceHeld
+        expr: >-
+          max by (job, log) (loglog_space_reclaimable_bytes and loglog_space_is_held == 1)
+          > 1024 * 1024 * 1024
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}{{ with $labels.log }} (log {{ . }}){{ end }} cannot reclaim {{ $value | humanize1024 }}B of superseded entries'
+          description: >-
+            `loglog status` names what holds them, and the remedy. In a cluster that predates 0.4.0,
+            run `loglog reclaim` without --log, or restart the nodes with --keep-history to keep them.
+
       - alert: LogLogFollowerBehind
         expr: loglog_follower_lag_bytes > 64 * 1024 * 1024
         for: 10m
@@ -216,3 +246,16 @@ groups:
             `loglog groups show {{ $labels.group }}` prints the errors and the data. Fix the cause
             and run `loglog groups retry {{ $labels.group }}`, or delete the dead letters of a stream
             with `loglog groups discard {{ $labels.group }} PATH`.
+
+      # Exclude groups whose handlers delete or trim the data that they are processing.
+      - alert: LogLogGroupMissesData
+        expr: max by (job, group) (increase(loglog_group_missed_bytes_total[1h])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Consumer group {{ $labels.group }} of {{ $labels.job }} has missed about {{ $value | humanize1024 }}B in the last hour'
+          description: >-
+            Data was trimmed, dropped by a limit, deleted or expired before the group acknowledged it,
+            and cannot be delivered. Run `loglog groups show {{ $labels.group }}`, and start or add
+            workers. `loglog streams show PATH` prints the limits and expiry of a stream. If the
+            group is no longer used, run `loglog groups delete {{ $labels.group }}`.

@@ -2,10 +2,12 @@
  * For each alert in deploy/alerts.yml: causes the condition, waits for its metric to show it, executes the remedy
  * and waits for the metric to recover. observe/prometheus.slow.ts checks the expressions themselves.
  */
+import { randomBytes } from 'node:crypto';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import root from 'tap';
 import { parse } from 'yaml';
+import { internal } from '../../client/internal.js';
 import { connect, Streams } from '../../index.js';
 import { parseHostPort } from '../../server/settings/host-port.js';
 import { until } from '../harness/embedded-cluster.js';
@@ -13,6 +15,7 @@ import { open, Proxy } from '../nemesis/proxy.js';
 import { get } from '../observe/metrics.js';
 import { readText } from '../project/repository.js';
 import { drain, failOn } from '../streams/failed-groups.js';
+import { codeOf } from '../streams/simulated-streams.js';
 import { Deployment } from './deployment.js';
 
 interface Rule {
@@ -64,10 +67,15 @@ async function untilLatency(
   });
 }
 
-async function startOnVolumes(t: Test, count: number): Promise<Deployment> {
-  const site = await Deployment.plan(t, count, { 'segment-bytes': '1MiB' });
+async function startOnVolumes(
+  t: Test,
+  count: number,
+  flags = {},
+  size = '24m',
+): Promise<Deployment> {
+  const site = await Deployment.plan(t, count, { 'segment-bytes': '1MiB', ...flags });
   const ids = site.ids.join(' ');
-  await site.run(`for id in ${ids}; do mkdir $id; mount -t tmpfs -o size=24m volume $id; done`);
+  await site.run(`for id in ${ids}; do mkdir $id; mount -t tmpfs -o size=${size} volume $id; done`);
   t.teardown(() => site.run(`umount --lazy ${ids}`));
   await site.start(...site.ids);
   return site;
@@ -115,6 +123,34 @@ const onVolumes: Readonly<Record<string, Remedy>> = {
     await t.resolves(site.healthy(({ stalled }) => stalled === null));
   },
 
+  async LogLogSpareSpaceLow(t, metric) {
+    const site = await startOnVolumes(t, 1, { streams: '127.0.0.1:0' }, '96m');
+    await site.retry('loglog groups list');
+    await using client = await connect(site.node('n1').address);
+    await using streams = await Streams.open(client, { replica: false });
+    const read = async (name: string) => (await site.metric('n1', name)).get('') ?? NaN;
+    const isFiring = async (): Promise<boolean> =>
+      (await read(metric)) <= 0.75 * (await read('loglog_space_live_bytes'));
+    let count = 0;
+    const add = async (): Promise<void> => {
+      await streams.create(`files/${count++}`);
+      await streams.append(`files/${count - 1}`, randomBytes(2 ** 20));
+    };
+    while (!(await isFiring())) await add();
+    const firedAt = count;
+    while ((await codeOf(add())) === 'ok');
+    t.ok(count > 1.1 * firedAt, `fires at ${firedAt} MiB, and appends are refused at ${count}`);
+    t.match(await site.attempt('loglog status'), { status: 3, stdout: /streams refuse appends/ });
+    await site.run('mount -t tmpfs -o remount,size=128m volume n1');
+    await until('appends to resume', async () => (await codeOf(add())) === 'ok');
+    while (!(await isFiring())) await add();
+    await site.run('loglog streams delete files/0 --yes');
+    while (count > 1) await streams.delete(`files/${--count}`);
+    await until('the alert to end', async () => !(await isFiring()));
+    await t.resolves(add());
+    await site.healthy();
+  },
+
   async LogLogDiskFillsUp(t, metric) {
     const site = await startOnVolumes(t, 1);
     const isFiring = async (elapsedMs: number): Promise<boolean> => {
@@ -139,8 +175,11 @@ const onVolumes: Readonly<Record<string, Remedy>> = {
 };
 
 /** A node that serves streams, and an application that is its client. */
-async function startWithStreams(t: Test): Promise<{ site: Deployment; streams: Streams }> {
-  const site = await Deployment.start(t, 1, { streams: '127.0.0.1:0' });
+async function startWithStreams(
+  t: Test,
+  flags = {},
+): Promise<{ site: Deployment; streams: Streams }> {
+  const site = await Deployment.start(t, 1, { streams: '127.0.0.1:0', ...flags });
   await site.retry('loglog groups list');
   const client = await connect(site.node('n1').address);
   const streams = await Streams.open(client, { replica: false });
@@ -166,6 +205,46 @@ const remedies: Readonly<Record<string, Remedy>> = {
 
   LogLogGroupParked: resolvesFailures('park'),
   LogLogGroupDeadLetters: resolvesFailures('skip'),
+
+  // compat/reclaiming.slow.ts runs the remedies for a cluster that predates 0.4.0.
+  async LogLogSpaceHeld(t, metric) {
+    const { site, streams } = await startWithStreams(t, { 'segment-bytes': '1MiB' });
+    await using client = await connect(site.node('n1').address);
+    await client.cursor('abandoned').save(0);
+    for (let round = 0; round < 8; round++) {
+      await streams.create('scratch');
+      await streams.append('scratch', Buffer.alloc(2 ** 20));
+      await streams.delete('scratch');
+    }
+    await untilMetric(site, ['n1'], 'loglog_space_is_held', (value) => value === 1);
+    await untilMetric(site, ['n1'], metric, (bytes) => bytes > 7 * 2 ** 20);
+    t.match(await site.run('loglog status'), /cursor "abandoned" .* client.cursor\(name\).remove/);
+    await client.cursor('abandoned').remove();
+    await untilMetric(site, ['n1'], 'loglog_space_is_held', (value) => value === 0);
+    await untilMetric(site, ['n1'], metric, (bytes) => bytes < 3 * 2 ** 20);
+  },
+
+  async LogLogGroupMissesData(t, metric) {
+    const { site, streams } = await startWithStreams(t);
+    const options = { prefix: 'orders/' };
+    await site.run('loglog streams append orders/1 --create text/plain --max-bytes 1KiB a');
+    for (const name of ['billing', 'unused']) await drain(streams, name, options, 1);
+    for (let round = 0; round < 8; round++) await streams.append('orders/1', 'x'.repeat(512));
+    await untilMetric(site, ['n1'], metric, (bytes) => bytes > 0);
+    t.match(await site.run('loglog groups show billing'), /missed +[1-9]/);
+    t.match(await site.run('loglog streams show orders/1'), /1(\.0)? KiB/);
+    let received = '';
+    await streams.consume('billing', options, ({ data }) => (received += data.toString()));
+    await site.run('loglog groups delete unused --yes');
+    await until('the backlog', () => received !== '');
+    const { missedBytes } = (await streams.groups[internal].backlog('billing')).lag ?? {};
+    for (let round = 0; round < 8; round++) {
+      await streams.append('orders/1', `${round}`.repeat(256));
+      await until('the delivery', () => received.endsWith(`${round}`));
+    }
+    await until('one series', async () => (await site.metric('n1', metric)).size === 1);
+    t.same([...(await site.metric('n1', metric)).values()], [missedBytes], 'no more is missed');
+  },
 
   async LogLogGroupNotStarted(t, metric) {
     const { site, streams } = await startWithStreams(t);
