@@ -9,6 +9,7 @@ export const groups = [
     'project/package.slow',
     'project/tutorial.slow',
     'console/console-pages.slow',
+    'compat/third-release.slow',
   ],
   [
     'sim/sim.slow',

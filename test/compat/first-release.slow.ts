@@ -94,7 +94,10 @@ for (const [one, other] of [
   });
 
   t.test(`${other.name} opens the data directory and stores of ${one.name}`, async (t) => {
-    const cluster = await startCluster(t, one, 1);
+    // A new cluster starts with the formats of its release.
+    const cluster = await startCluster(t, previous, 1);
+    await cluster.process('n1').stop();
+    await cluster.restart('n1', one.program);
     await useStreamsAsPrevious(t, cluster.addresses);
     const stores = await temporaryDirectory(t);
     const names = ['chat', 'caf%C3%A9', 'u/a%40b', 'u/c@d', 'na%c3%afve', 'a%7Eb'];

@@ -206,7 +206,7 @@ const remedies: Readonly<Record<string, Remedy>> = {
   LogLogGroupParked: resolvesFailures('park'),
   LogLogGroupDeadLetters: resolvesFailures('skip'),
 
-  // compat/reclaiming.slow.ts runs the remedies for a cluster that predates 0.4.0.
+  // compat/third-release.slow.ts runs the remedies for a cluster that predates 0.4.0.
   async LogLogSpaceHeld(t, metric) {
     const { site, streams } = await startWithStreams(t, { 'segment-bytes': '1MiB' });
     await using client = await connect(site.node('n1').address);

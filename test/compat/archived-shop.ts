@@ -1,0 +1,232 @@
+/** The stored data of an earlier release, and its rolling upgrade: a `Shop` on nodes with an archive. */
+import { createHash } from 'node:crypto';
+import { readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import type { Test } from 'tap';
+import type { Client } from '../../index.js';
+import { connect } from '../../index.js';
+import { untilArchived, untilEvicted } from '../archive/archive-processes.js';
+import { Shell } from '../cli/shell.js';
+import { until } from '../harness/embedded-cluster.js';
+import { ProcessCluster } from '../harness/process-cluster.js';
+import { temporaryDirectory } from '../harness/temporary.js';
+import type { Release } from './releases.js';
+import { current, loglog } from './releases.js';
+import { lead, switchNode } from './rolling-restart.js';
+import type { Contents } from './shop.js';
+import { emptyContents, patient, Shop } from './shop.js';
+
+const streamFlags = ['--streams', '127.0.0.1:0', '--streams-hot-bytes', '64KiB'];
+
+export interface Site {
+  readonly cluster: ProcessCluster;
+  /** Changes apply from the next start of a node. */
+  readonly flags: string[];
+  readonly root: string;
+  readonly url: string;
+}
+
+/** Starts nodes of the earlier release with an archive in `root`. */
+export async function startSite(
+  t: Test,
+  previous: Release,
+  count: number,
+  ...more: string[]
+): Promise<Site> {
+  const flags = ['--segment-bytes', '64KiB', '--archive-interval', '1s', ...more];
+  const cluster = await ProcessCluster.plan(t, count, flags);
+  const root = await temporaryDirectory(t, () => cluster.stop());
+  const url = pathToFileURL(join(root, 'archive')).href;
+  flags.push('--archive', url);
+  await cluster.start(previous.program);
+  return { cluster, flags, root, url };
+}
+
+async function allLogs(client: Client): Promise<Client[]> {
+  const { logs } = await client.logs.list(patient);
+  return [client, ...logs.map(({ name }) => client.log(name))];
+}
+
+/** Waits until `loglog status` reports no problem and no lag. */
+export async function untilClean({ addresses }: ProcessCluster): Promise<void> {
+  let output = '';
+  const isClean = async (): Promise<boolean> => {
+    const { status, stdout, stderr } = await new Shell(addresses).run(['status']);
+    output = `${stdout.toString()}${stderr}`;
+    return status === 0 && output.includes('lag 0 bytes');
+  };
+  await until('a clean status', isClean, patient.timeoutMs).catch((cause: unknown) => {
+    throw new Error(output, { cause });
+  });
+}
+
+/** Waits until the first pack of tiered data in a log has been evicted. */
+async function untilPackEvicted(log: Client, write: () => Promise<void>): Promise<void> {
+  let packOffset = 0;
+  await until('a pack', async () => {
+    await write();
+    for await (const { data, offset } of log.read()) {
+      if (!data.includes('"replaces":')) continue;
+      packOffset = offset;
+      return true;
+    }
+    return false;
+  });
+  await until('the eviction of the pack', async () => {
+    await write();
+    // Otherwise eviction would wait for a snapshot, which takes 64 MiB of entries.
+    for (const { name } of await log.cursors())
+      if (name.startsWith('machine/')) await log.cursor(name).remove();
+    const { nodes } = await log.status();
+    return nodes.every((node) => node.reachable && (node.archive?.localOffset ?? 0) > packOffset);
+  });
+}
+
+/** Writes until the default log, a named log and a shard all have evicted entries. */
+async function fill(shop: Shop, written: Contents, release: Release, { cluster }: Site) {
+  const write = (): Promise<void> => shop.write('older', written);
+  const { logs } = await shop.client.logs.list(patient);
+  const shard = logs.find(({ name }) => name.startsWith('streams-'))?.name ?? '';
+  const retain = ['logs', 'retain', shard, '--retain-bytes', '128KiB'];
+  await loglog(release, ...retain, '--cluster', cluster.addresses.join());
+  while (written.commands < 12) await write();
+  for (const name of ['', shard]) await untilPackEvicted(shop.log(name), write);
+  await untilEvicted(shop.log('orders'));
+}
+
+/** Restores every log with `release`, and reads them through a new application. */
+async function restored(
+  t: Test,
+  release: Release,
+  source: string,
+  writers: string[],
+  ...flags: string[]
+): Promise<Contents[]> {
+  const cluster = await ProcessCluster.plan(t, 1, ['--streams', '127.0.0.1:0', ...flags]);
+  const target = ['--data', cluster.nodes[0]?.directory ?? '', '--id=n1', '--cluster-name=test'];
+  await loglog(release, 'verify', source, '--all');
+  await loglog(release, 'restore', source, '--all', ...target);
+  await cluster.start(release.program);
+  await using client = await connect(cluster.addresses, patient);
+  await until('four replicas', async () => (await client.logs.list()).unregistered.length === 4);
+  const adopt = ['logs', 'adopt', '--all', '--replace', '--timeout', '2m'];
+  await loglog(release, ...adopt, '--cluster', cluster.addresses.join());
+  const contents: Contents[] = [];
+  {
+    await using shop = await Shop.open(release, cluster.addresses, await temporaryDirectory(t));
+    for (const writer of writers) contents.push(await shop.read(writer));
+  }
+  await cluster.stop();
+  return contents;
+}
+
+/** The digest of every object, except those of incomplete segments, which are deleted in normal operation. */
+async function objectsIn(directory: string): Promise<Record<string, string>> {
+  const objects: Record<string, string> = {};
+  for (const entry of await readdir(directory, { recursive: true, withFileTypes: true })) {
+    const path = join(entry.parentPath, entry.name);
+    if (!entry.isFile() || path.includes('/tail/')) continue;
+    objects[path] = createHash('sha256')
+      .update(await readFile(path))
+      .digest('hex');
+  }
+  return objects;
+}
+
+/** Returns the paths of the archive's objects before and after the upgrade. */
+export async function opensWhole(t: Test, previous: Release): Promise<[string[], string[]]> {
+  const site = await startSite(t, previous, 1, ...streamFlags, '--retain-bytes', '128KiB');
+  const { cluster, root, url } = site;
+  const [stores, backup] = [join(root, 'stores'), join(root, 'backup')];
+  const written = emptyContents();
+  await Shop.install(previous, cluster.addresses);
+  {
+    await using shop = await Shop.open(previous, cluster.addresses, stores);
+    await fill(shop, written, previous, site);
+    t.same(await shop.read('older'), written);
+    await loglog(previous, 'backup', backup, '--all', '--cluster', cluster.addresses.join());
+    for (const log of await allLogs(shop.client)) await untilArchived(log);
+  }
+  await cluster.killNodes(['n1']);
+  const objects = await objectsIn(join(root, 'archive'));
+  const backedUp = structuredClone(written);
+  t.same(await restored(t, current, url, ['older']), [written], 'archive');
+
+  await cluster.start();
+  {
+    await using shop = await Shop.open(current, cluster.addresses, stores);
+    t.same(await shop.read('older'), written, 'data directory and stores');
+    for (let round = 0; round < 8; round++) await shop.write('older', written);
+    await untilClean(cluster);
+  }
+  await cluster.stop();
+  const upgraded = await objectsIn(join(root, 'archive'));
+  t.hasStrict(upgraded, objects, 'no object was changed or removed');
+
+  t.same(
+    await restored(t, previous, url, ['older']),
+    [written],
+    `${previous.name} restores the result`,
+  );
+  await cluster.start(previous.program);
+  {
+    await using shop = await Shop.open(previous, cluster.addresses, stores);
+    t.same(
+      await shop.read('older'),
+      written,
+      `${previous.name} opens the directory and stores again`,
+    );
+  }
+  await cluster.stop();
+  t.same(await restored(t, current, backup, ['older'], '--archive', url), [backedUp], 'backup');
+  return [Object.keys(objects), Object.keys(upgraded)];
+}
+
+export async function rollsUnderLoad(t: Test, previous: Release): Promise<void> {
+  const site = await startSite(t, previous, 3, ...streamFlags, '--retain-bytes', '128KiB');
+  const { cluster, root, url } = site;
+  const written = { older: emptyContents(), newer: emptyContents() };
+  await Shop.install(previous, cluster.addresses);
+  {
+    await using older = await Shop.open(previous, cluster.addresses, join(root, 'older'));
+    await using newer = await Shop.open(current, cluster.addresses, join(root, 'newer'));
+    await fill(older, written.older, previous, site);
+    const orders = newer.log('orders');
+    const stop = new AbortController();
+    const load = async (shop: Shop, writer: keyof typeof written): Promise<void> => {
+      while (!stop.signal.aborted) {
+        await shop.write(writer, written[writer]);
+        await sleep(500);
+      }
+    };
+    const roll = async (): Promise<void> => {
+      // The node to restart, which then leads the default log, and the leader of the named log.
+      const steps = [
+        ['n1', current, 'n2'],
+        ['n2', current, 'n1'],
+        ['n3', current, 'n3'],
+        ['n1', previous, 'n2'],
+        ['n2', previous, 'n1'],
+        ['n3', previous, 'n3'],
+      ] as const;
+      for (const [id, release, leader] of steps) {
+        await switchNode(cluster, newer.client, id, release);
+        await lead(cluster, orders, leader);
+        await untilEvicted(orders, (await orders.end(patient)).end);
+        t.pass(`with ${id} on ${release.name}, ${leader} archives and evicts the named log`);
+      }
+    };
+    const tasks = [roll(), load(older, 'older'), load(newer, 'newer')];
+    await Promise.all(tasks.map((task) => task.finally(() => stop.abort())));
+    t.same(await newer.read('older'), written.older);
+    t.same(await older.read('newer'), written.newer);
+    for (const log of await allLogs(newer.client)) await untilArchived(log);
+  }
+  await cluster.stop();
+  for (const release of [previous, current]) {
+    const contents = await restored(t, release, url, ['older', 'newer']);
+    t.same(contents, [written.older, written.newer], `${release.name} restores the archive`);
+  }
+}
