@@ -14,7 +14,7 @@ import type { Appended } from '../client/outgoing-batch.js';
 import type { Cursor } from '../client/cursor.js';
 import type { Clock, Timer } from '../common/clock.js';
 import type { Entry } from '../proto/entries.js';
-import { asLogLogError } from '../proto/errors.js';
+import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { snapshotFits } from '../proto/space.js';
 import type { CommandCodec, Sent } from './command.js';
 import type { Ending, SnapshotId } from './snapshot-format.js';
@@ -25,6 +25,7 @@ import { firstOffsetOf, SnapshotRestore } from './snapshot-restore.js';
 import { SpaceReports } from './space-reports.js';
 import type { StateStore } from './state-store.js';
 import { KeyValueStore } from './key-value-store.js';
+import { ownedCopy } from '../proto/owned-bytes.js';
 
 /** After this long without a piece, any `begin` takes over. */
 const silenceMsMax = 30_000;
@@ -51,6 +52,8 @@ interface Writing extends SnapshotId {
   readonly offset: number;
   /** The time of its last entry. */
   timeMs: number;
+  /** The payload of its pieces so far. */
+  bytes: number;
 }
 
 /** A snapshot that is arriving, whether or not this replica has seen it begin. */
@@ -96,11 +99,14 @@ export class Snapshots<State> {
   /** The end of the last `begin` of this replica, which must arrive before it appends another. */
   #begunEnd = 0;
   #isBeginning = false;
-  #isAuthor = false;
+  /** The snapshots that this replica is writing: one, and any that has yet to notice that it was superseded. */
+  #authoring = 0;
   /** A manual trim has passed the cursor: neither a new replica nor a backup has the state until the next snapshot. */
   #isLost = false;
   #pausedUntilMs = -Infinity;
   #lastNumber = 0;
+  /** The last snapshot that this replica has started to write. A rebuild replays its `begin`. */
+  #writtenNumber = 0;
   #review: { readonly timer: Timer; readonly atMs: number } | undefined;
   #check: Timer | undefined;
   /** Explicit requests by their number: true when complete, false if another snapshot took precedence. */
@@ -146,7 +152,7 @@ export class Snapshots<State> {
   get isFreeingSpace(): boolean {
     const report = this.reports.latest;
     if (report?.snapshotFrees !== true) return false;
-    if (this.#isAuthor || this.#busyMs > 0 || this.#parts.store.applied < this.#begunEnd)
+    if (this.#authoring > 0 || this.#busyMs > 0 || this.#parts.store.applied < this.#begunEnd)
       return true;
     return this.#dueInMs === 0 && snapshotFits(this.stateBytes, report);
   }
@@ -180,6 +186,7 @@ export class Snapshots<State> {
     const current = this.#writing !== null && isPartOf(this.#writing, sent) ? this.#writing : null;
     if (current !== null) current.timeMs = entry.time.getTime();
     if (sent.kind === 'end') return this.#ended(sent, entry, current);
+    if (current !== null) current.bytes += sent.data.length;
     this.#progress ??= { offset: entry.offset, bytes: 0, heardMs: 0 };
     this.#progress.bytes += entry.end - entry.offset;
     this.#progress.heardMs = this.#clock.monotonicMs();
@@ -227,27 +234,34 @@ export class Snapshots<State> {
     if (isBusy) return this.#requestOf(sent)?.resolve(false);
     if (this.#progress !== undefined) this.#takeovers += 1;
     if (current !== null) this.#requestOf(current)?.resolve(false);
-    const writing = { session: Buffer.from(sent.session), number: sent.number, offset, timeMs };
+    const { number } = sent;
+    const writing = { session: ownedCopy(sent.session), number, offset, timeMs, bytes: 0 };
     this.#writing = writing;
     this.#progress = { offset, bytes: 0, heardMs: this.#clock.monotonicMs() };
-    if (!this.#isOwn(sent)) return;
-    this.#isAuthor = true;
+    // Pieces of a second attempt would mix with those of the first.
+    if (!this.#isOwn(sent) || number <= this.#writtenNumber) return;
+    this.#writtenNumber = number;
+    this.#authoring += 1;
     this.#write(writing)
       .catch((error: unknown) => this.#fail(writing, error))
       .finally(() => {
-        if (this.#writing === null || this.#writing === writing || !this.#isOwn(this.#writing))
-          this.#isAuthor = false;
+        this.#authoring -= 1;
         this.#beginIfDue();
       });
   }
 
-  /** A snapshot that has lost its turn is still valid if its author has completed it. */
+  /** The first snapshot to end wins, also one that had lost its turn. */
   #ended(sent: Sent, { time }: Entry, current: Writing | null): void {
     const { bytes, offset = current?.offset ?? -1 } = endingIn(sent.data);
-    if (current !== null) this.#writing = null;
-    if (this.#writing === null) this.#progress = undefined;
-    if (offset <= this.policy.last.offset) return;
+    if (current === null && this.#writing !== null) this.#requestOf(this.#writing)?.resolve(false);
+    this.#writing = null;
+    this.#progress = undefined;
     this.#takeovers = 0;
+    if (current !== null && current.bytes !== bytes) {
+      const message = `the snapshot at offset ${offset} has ${current.bytes} bytes instead of ${bytes}, and is ignored`;
+      return this.#fail(sent, new LogLogError('DATA_CORRUPT', message));
+    }
+    if (offset <= this.policy.last.offset) return this.#requestOf(sent)?.resolve(false);
     this.#isLost = false;
     this.policy.completed(offset, bytes, time.getTime(), current !== null);
     this.#noteSeen(offset, this.#parts.store.metadata?.lineage);
@@ -315,7 +329,12 @@ export class Snapshots<State> {
 
   #beginIfDue(): void {
     const { store, signal, onFailed } = this.#parts;
-    if (signal.aborted || this.#isBeginning || this.#isAuthor || store.applied < this.#begunEnd)
+    if (
+      signal.aborted ||
+      this.#isBeginning ||
+      this.#authoring > 0 ||
+      store.applied < this.#begunEnd
+    )
       return;
     const pausedMs = this.#pausedUntilMs - this.#clock.monotonicMs();
     const waitMs = Math.max(this.#dueInMs, this.#busyMs, pausedMs);
@@ -346,7 +365,7 @@ export class Snapshots<State> {
 
   async #begin(): Promise<void> {
     const { client, signal } = this.#parts;
-    const isDue = (): boolean => this.#dueInMs === 0 && this.#busyMs === 0 && !this.#isAuthor;
+    const isDue = (): boolean => this.#dueInMs === 0 && this.#busyMs === 0 && this.#authoring === 0;
     if (this.reports.latest?.snapshotFrees !== true)
       await sleep(this.#clock, client.environment.random.fraction() * delayMsMax, signal);
     if (isDue()) await this.reports.announceSnapshot();

@@ -78,6 +78,11 @@ export const storeMutations: readonly Mutation[] = [
     'this.#index.sum',
     'LevelDisk',
   ]),
+  breaks(intact, 'snapshot-written-twice', 'continues an interrupted snapshot after a rebuild', [
+    'number <= this.#writtenNumber',
+    'false',
+    '#begun',
+  ]),
   breaks(intact, 'pinned-file-deleted', 'deletes values that a snapshot has yet to copy', [
     'number <= pin.lastFile && lastKey >= pin.from',
     'false',

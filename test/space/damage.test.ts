@@ -177,6 +177,32 @@ function keep({ command, store, offset }: Command): void {
   store.set(`key ${offset}`, command);
 }
 
+t.test('a snapshot that damage has interrupted is not continued after the rebuild', async (t) => {
+  const cluster = await SimulatedCluster.start({ size: 1, diskDelayMs: () => 1 });
+  const { clock } = cluster;
+  const disk = new MemoryStateDisk(clock);
+  const options = {
+    name: 'kept',
+    apply: keep,
+    snapshotBytes: Infinity,
+    compareIntervalMs: Infinity,
+  };
+  const store = () => KeyValueStore.open(disk, 10 * KiB);
+  const machine = await clock.run(Machine.open(cluster.client(), { ...options, store }));
+  for (let i = 0; i < 8; i += 1) await clock.run(machine.submit(Buffer.alloc(MiB, i)));
+  await clock.pass(2000);
+  const read = disk.read.bind(disk);
+  let reads = 0;
+  disk.read = (key) => {
+    if ((reads += 1) === 3) disk.corrupt();
+    return read(key);
+  };
+  await t.rejects(clock.run(machine.snapshot()), { code: 'DATA_CORRUPT' });
+  await clock.pass(60_000);
+  const other = await clock.run(Machine.open(cluster.client('other'), options));
+  t.same([machine.store.size, other.store.size], [8, 8]);
+});
+
 t.test('a damaged store that the log cannot rebuild is left as it is', async (t) => {
   const cluster = await SimulatedCluster.start({ size: 1 });
   const { clock } = cluster;

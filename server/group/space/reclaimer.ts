@@ -8,6 +8,7 @@ import type { Clock } from '../../../common/clock.js';
 import type { Logger } from '../../../common/logger.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { isTombstoneName } from '../../../proto/protective-cursors.js';
+import type { Cursors } from '../../log/cursors.js';
 import { machineCursors } from '../../log/cursors.js';
 import { isTooLate } from '../../log/trim.js';
 import type { Archiver } from '../archiving/archiver.js';
@@ -53,7 +54,8 @@ export class Reclaimer {
   /** The entry at which the scan has stopped. */
   #found: ApplicationEntry | undefined;
   /** The cursors as of the last look; they are replaced whenever one changes. */
-  #cursors: unknown;
+  #cursors: Cursors | undefined;
+  #machines: { readonly cursors?: Cursors; readonly exist: boolean } = { exist: false };
   #isBusy = false;
   #pausedUntilMs = 0;
 
@@ -62,9 +64,14 @@ export class Reclaimer {
   }
 
   get hasMachines(): boolean {
-    for (const name of this.#parts.store.tip.cursors.keys())
-      if (machineCursors.test(name) || isTombstoneName(name)) return true;
-    return false;
+    const { cursors } = this.#parts.store.tip;
+    if (this.#machines.cursors !== cursors) {
+      const exist = [...cursors.keys()].some(
+        (name) => machineCursors.test(name) || isTombstoneName(name),
+      );
+      this.#machines = { cursors, exist };
+    }
+    return this.#machines.exist;
   }
 
   /** The entry of an application that the log cannot be reclaimed past, if one has been found. */
@@ -105,8 +112,7 @@ export class Reclaimer {
   advance(): void {
     const { readableOffset, committed } = this.#parts.store;
     const isBehind = this.#found === undefined && readableOffset - this.#scanned >= scanBytesMin;
-    if (committed.cursors !== this.#cursors || (isBehind && committed.cursors.size > 0))
-      this.look();
+    if (committed.cursors !== this.#cursors || (isBehind && this.hasMachines)) this.look();
   }
 
   /** Called every second, and after each trim. */
