@@ -56,9 +56,9 @@ export function isLocalFailure(error: unknown): boolean {
   return syscall !== undefined && localCodes.test(String(code));
 }
 
-/** LevelDB reports the cause only as text, in the words of the operating system. */
+/** LevelDB reports the cause only as text, in the words of the operating system. Node.js puts its code first. */
 export function isDiskFull(error: unknown): boolean {
-  return /No space left on device|Dis[ck] quota exceeded|not enough space on the disk/.test(
+  return /\b(ENOSPC|EDQUOT): |No space left on device|Dis[ck] quota exceeded|not enough space on the disk/.test(
     String(error),
   );
 }

@@ -24,7 +24,7 @@ export async function openDatabase(directory: string): Promise<Database> {
     const code = isLocked(cause) ? 'DIRECTORY_IN_USE' : 'DISK_FAILED';
     const remedy = isLocked(cause)
       ? ''
-      : '; check its disk space and permissions, or move the directory away to rebuild it from the log';
+      : '; check its disk space and permissions, or move the directory to another volume to rebuild it from the log';
     const message = `state in ${directory} cannot be opened: ${String(cause)}${remedy}`;
     throw new LogLogError(code, message, { cause });
   }
@@ -44,7 +44,7 @@ export function explainedByDamage(error: unknown): unknown {
 /** A damaged file name or block address surfaces as an I/O error. A missing directory is no damage. */
 function isDamage(error: unknown): boolean {
   if (String(error).includes('LOCK: ')) return false;
-  return /Corruption: |Invalid argument: |\.ldb: Invalid argument|IO error: .*(No such file|Not a directory)/.test(
+  return /Corruption: |Invalid argument: |\.ldb: Invalid argument|IO error: .*(No such file|Not a directory)/s.test(
     String(error),
   );
 }

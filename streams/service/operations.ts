@@ -8,6 +8,7 @@ import * as lookups from './lookup-operations.js';
 import * as reads from './read-operations.js';
 import * as writes from './write-operations.js';
 import { internal } from '../../client/internal.js';
+import { StoreDamaged } from '../../machine/failures.js';
 
 const table = { ...groups, ...lookups, ...reads, ...writes };
 
@@ -38,7 +39,9 @@ export function performOn(gateway: Gateway): Perform {
     if (machine.isRebuilding()) return gateway.barrier().then(run);
     if (isWrite(name)) return run();
     return run().catch((error: unknown) =>
-      machine.isRebuilding() ? gateway.barrier().then(run) : Promise.reject(error),
+      machine.isRebuilding() || error instanceof StoreDamaged
+        ? gateway.barrier().then(run)
+        : Promise.reject(error),
     );
   };
 }

@@ -18,6 +18,7 @@ import { activeStreamAt, isJson } from '../state/stream-record.js';
 import type { AtPath, Gateway } from './gateway.js';
 import { holdMs } from './gateway.js';
 import { locate } from './read-operations.js';
+import { StoreDamaged } from '../../machine/failures.js';
 
 export interface Write<Command> extends AtPath {
   readonly command: Command;
@@ -48,7 +49,7 @@ export async function append(
 ): Promise<Reply> {
   if (command.contentType !== undefined || bytes.length === 0)
     return await appendAs(gateway, command, bytes);
-  const known = activeStreamAt(gateway.store, path)?.contentType;
+  const known = knownContentType(gateway, path);
   if (known !== undefined) {
     // This replica may not have seen yet that the stream was created again with another type.
     try {
@@ -109,6 +110,16 @@ export async function upgrade(
 ): Promise<Reply> {
   await gateway.parts.machine.upgrade({ timeoutMs: holdMs, version });
   return { code: 'DONE' };
+}
+
+/** Undefined also if the store is damaged. The caller's barrier then waits for its rebuild. */
+function knownContentType({ store }: Gateway, path: string): string | undefined {
+  try {
+    return activeStreamAt(store, path)?.contentType;
+  } catch (error) {
+    if (error instanceof StoreDamaged) return undefined;
+    throw error;
+  }
 }
 
 function appendAs(gateway: Gateway, command: AppendCommand, body: Buffer): Promise<Reply> {

@@ -17,7 +17,7 @@ for (const name of ['LOGLOG_SEED', 'LOGLOG_SEEDS']) delete process.env[name];
 const importOpen = `import { open } from '${new URL('../../index.js', import.meta.url).href}';`;
 const evaluate = (source: string) => [process.execPath, '--input-type=module', '--eval', source];
 
-t.test('a damaged store, or another name, fails the start with a remedy', async (t) => {
+t.test('another name fails the start with a remedy, and a damaged store is rebuilt', async (t) => {
   const directory = await temporaryDirectory(t);
   const options = { directory, id: 'app', clusterName: 'shop', thread: false };
   const first = await open(options);
@@ -28,12 +28,10 @@ t.test('a damaged store, or another name, fails the start with a remedy', async 
   });
   await t.rejects(open({ ...options, id: 'n1' }), { message: /the options id and clusterName/ });
   const store = join(directory, 'streams');
-  for (const [current, code] of [
-    ['MANIFEST-999999\n', 'DISK_FAILED'],
-    ['damaged', 'DATA_CORRUPT'],
-  ] as const) {
+  for (const current of ['MANIFEST-999999\n', 'damaged']) {
     await writeFile(join(store, 'CURRENT'), current);
-    await t.rejects(open(options), { code, message: /move the directory away/ });
+    await using rebuilt = await open(options);
+    t.ok(await rebuilt.streams.inspect('a'));
   }
   await rm(store, { recursive: true });
   const { streams, close } = await open(options);
