@@ -68,6 +68,7 @@ export class Churn {
   }
 
   async #inParallel(work: (writer: number) => Promise<void>): Promise<void> {
+    this.#progressMs = performance.now();
     const writers = Array.from({ length: this.#workload.concurrency }, (_, i) => work(i));
     await this.#guarded(Promise.all(writers));
   }
