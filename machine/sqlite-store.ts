@@ -2,7 +2,7 @@
  * State in SQLite: `apply` changes tables. Each command is a transaction, which also records the offset. Node.js has
  * SQLite from 22.13 on; before that, the package better-sqlite3 has the same calls.
  */
-import { mkdtempSync, renameSync, rmSync, statSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, readSync, renameSync, rmSync, statSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -26,18 +26,18 @@ import { digestOfRows } from './sqlite-digest.js';
 import {
   closeUnchanged,
   damageAtOpen,
-  piecesOf,
-  seal,
-  sealedPrefix,
+  metadataPrefix,
   structuralDamageOf,
-  unseal,
 } from './sqlite-integrity.js';
+import { PageChecksums } from './sqlite-pages.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
 
 export type { SqliteDatabase };
 
 const inMemory = ':memory:';
+
+const pieceBytes = 2 ** 20;
 
 /** The state is written in order, and a power failure costs the last commands, which the log has. */
 const settings = 'PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL';
@@ -84,6 +84,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   readonly #owner: string;
   #database: SqliteDatabase;
   #hasFileOpen = false;
+  readonly #pages: PageChecksums;
   /** Sets the offset. */
   #record: SqliteStatement;
   /** What the database has committed. Entries that are not commands advance the offset only in memory. */
@@ -117,7 +118,13 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
       : path;
     this.#owner = owner;
     if (path !== inMemory) this.digest = () => this.#digest();
-    const damage = path === inMemory ? undefined : damageAtOpen(Database, path, owner);
+    this.#pages = new PageChecksums(this.#path, owner);
+    let damage: string | undefined;
+    try {
+      damage = damageAtOpen(Database, this.#path, owner, this.#pages);
+    } finally {
+      this.#pages.close();
+    }
     // An empty database stands in for a damaged one, whose files stay closed.
     this.#database = this.#openDatabase(damage === undefined ? path : inMemory);
     const head = this.#database.prepare(headQuery).get() as Head | undefined;
@@ -130,7 +137,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     this.metadata = head?.metadata ? (JSON.parse(head.metadata) as StateMetadata) : initialMetadata;
     this.#record = this.#prepareRecord();
     if (damage !== undefined) this.#reportDamage(damage);
-    else if (path !== inMemory) unseal(path);
+    else this.#checkPages((pages) => pages.attach(this.#database));
   }
 
   get bytes(): number {
@@ -186,6 +193,10 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     rmSync(copy, { force: true });
     try {
       this.#database.prepare('VACUUM INTO ?').run(copy);
+      // Afterwards, so that it also finds what the disk has returned only to this copy.
+      this.#checkPages((pages) => pages.checkpoint(this.#database) ?? pages.verify());
+      this.#checkIntact();
+      if (this.#hasFileOpen) this.#pages.renew(this.#database);
     } catch (error) {
       rmSync(copy, { force: true });
       throw error;
@@ -226,13 +237,15 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     }
     this.#database.close();
     for (const suffix of ['', '-wal', '-shm']) rmSync(this.#path + suffix, { force: true });
-    unseal(this.#path);
+    this.#pages.discard();
+    this.#pages.close();
     const staysInMemory = this.#isTemporary && statSync(restored).size === 0;
     if (staysInMemory) rmSync(restored);
     else renameSync(restored, this.#path);
     this.#damage = undefined;
     this.#sizeQueries = undefined;
     this.#database = this.#openDatabase(staysInMemory ? inMemory : this.#path);
+    this.#checkPages((pages) => pages.attach(this.#database));
     this.#record = this.#prepareRecord();
     this.#saved = undefined;
     this.applied = applied;
@@ -258,32 +271,43 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   async flush(): Promise<void> {
     if (this.#damage !== undefined) return;
     if (this.#saved?.applied === this.applied && this.#saved.metadata === this.metadata) return;
-    this.#saveHead('');
+    this.#saveHead();
   }
 
   async close(): Promise<void> {
-    let isSaved = false;
     try {
-      isSaved = this.#damage === undefined && this.#saveHead(sealedPrefix);
+      await this.flush();
+      if (this.#damage === undefined && this.#hasFileOpen) this.#pages.renew(this.#database);
+      this.#checkPages((pages) => pages.checkpoint(this.#database));
     } finally {
       if (this.#damage === undefined || !this.#hasFileOpen) this.#database.close();
       else closeUnchanged(this.#Database, this.#path, this.#database);
+      if (this.#damage === undefined) this.#pages.seal();
+      this.#pages.close();
     }
     if (this.#isTemporary) rmSync(dirname(this.#path), { recursive: true, force: true });
-    else if (isSaved && this.#hasFileOpen) seal(this.#path, this.#owner);
   }
 
-  /** Returns false after a transient failure. */
-  #saveHead(metadataPrefix: string): boolean {
+  #saveHead(): void {
     try {
       this.#begin();
-      this.#commit(this.applied, this.metadata, metadataPrefix);
-      return true;
+      this.#commit(this.applied, this.metadata);
     } catch (error) {
       // Every command is committed already. With an older offset, a restart only reads more of the log.
       if (!(error instanceof StoreFailure && error.isTransient)) throw error;
-      return false;
     }
+  }
+
+  /** `check` describes any damage. A page that the disk cannot read counts as damaged. */
+  #checkPages(check: (pages: PageChecksums) => string | undefined): void {
+    if (!this.#hasFileOpen || this.#damage !== undefined) return;
+    let finding: string | undefined;
+    try {
+      finding = check(this.#pages);
+    } catch (error) {
+      finding = String(error);
+    }
+    if (finding !== undefined) this.#reportDamage(finding);
   }
 
   #checkIntact(): void {
@@ -316,10 +340,10 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     this.#isInTransaction = true;
   }
 
-  #commit(applied: number, metadata: StateMetadata, metadataPrefix = ''): void {
+  #commit(applied: number, metadata: StateMetadata): void {
     try {
       this.#record.run(this.#owner, applied);
-      if (metadata !== this.#saved?.metadata || metadataPrefix !== '') {
+      if (metadata !== this.#saved?.metadata) {
         this.#database
           .prepare('INSERT OR REPLACE INTO loglog_metadata VALUES (1, ?)')
           .run(metadataPrefix + JSON.stringify(metadata));
@@ -330,6 +354,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     }
     this.#isInTransaction = false;
     this.#saved = { applied, metadata };
+    this.#checkPages((pages) => pages.committed(this.#database));
   }
 
   /** Ends a transaction that `cause` has failed. Returns the local failure, if there was one. */
@@ -379,9 +404,16 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
 }
 
 function* removedAfterReading(path: string): Generator<Buffer, void> {
+  const file = openSync(path, 'r');
   try {
-    yield* piecesOf(path);
+    for (;;) {
+      const piece = Buffer.allocUnsafe(pieceBytes);
+      const length = readSync(file, piece);
+      if (length === 0) return;
+      yield piece.subarray(0, length);
+    }
   } finally {
+    closeSync(file);
     rmSync(path, { force: true });
   }
 }

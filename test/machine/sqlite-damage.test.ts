@@ -1,6 +1,13 @@
 /** Bit flips in the real files of a SQLite store, with whichever library is available. */
 import { once } from 'node:events';
-import { copyFileSync, existsSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { setTimeout } from 'node:timers/promises';
@@ -26,6 +33,7 @@ const pageBytes = 4096;
 const fill = `CREATE TABLE t (v TEXT UNIQUE);
   WITH RECURSIVE n(i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < 999)
   INSERT INTO t SELECT 'pay ada ' || i FROM n`;
+const unindexed = fill.replace(' UNIQUE', '');
 
 const rowsOf = (database: SqliteDatabase): string =>
   JSON.stringify(database.prepare('SELECT v FROM t ORDER BY rowid').all());
@@ -132,8 +140,8 @@ t.test('a damaged store refuses every call until it is restored', { skip }, asyn
   await reopened.close();
 });
 
-t.test('no flip in indexed data of an open database reaches a snapshot', { skip }, async (t) => {
-  const { path, rows, open } = await closedStore(t);
+t.test('no flip in an open database reaches a snapshot', { skip }, async (t) => {
+  const { path, rows, open } = await closedStore(t, unindexed);
   const intact = readFileSync(path);
   const Database = await findLibrary();
   const wrong: number[] = [];
@@ -157,7 +165,7 @@ t.test('no flip in indexed data of an open database reaches a snapshot', { skip 
     await store.close();
   }
   t.same(wrong, []);
-  t.ok(found > 50, 'the other flips hit unused bytes');
+  t.equal(found, 100);
   const store = await open();
   t.equal(damageOf(store), undefined);
   await store.close();
@@ -187,12 +195,102 @@ t.test(
       const before = filesOf(path);
       await store.close();
       const reopened = await open();
-      t.type(damageOf(reopened), StoreDamaged, 'it is found again without a checksum');
+      t.type(damageOf(reopened), StoreDamaged, 'it is found again');
       await reopened.close();
       t.same(filesOf(path), before, 'the WAL is not checkpointed');
     }
   },
 );
+
+/** Fills the WAL, so that the store checkpoints. */
+const bulk = 'CREATE TABLE IF NOT EXISTS b (v); INSERT INTO b VALUES (zeroblob(5000000))';
+
+/** The files as a crash would leave them. */
+function crashed(path: string, name = 'crashed'): string {
+  for (const suffix of ['', '-wal', '.checksum'].filter((each) => existsSync(path + each)))
+    copyFileSync(path + suffix, `${path}.${name}${suffix}`);
+  return `${path}.${name}`;
+}
+
+async function damageAt(path: string): Promise<string | undefined> {
+  const store = await SqliteStore.open(path, owner);
+  await store.close();
+  return damageOf(store)?.message;
+}
+
+t.test('a damaged page is found after a command has written it back', { skip }, async (t) => {
+  const { path, open } = await closedStore(t, unindexed);
+  const store = await open();
+  store.state.exec('PRAGMA shrink_memory');
+  flipAmount(path);
+  run(store, "UPDATE t SET v = 'pay bob 101' WHERE rowid = 2");
+  t.match(await damageAt(crashed(path)), /page \d+ does not match/, 'after a crash');
+  run(store, bulk);
+  t.match(damageOf(store), { message: /page \d+ does not match/ }, 'before the checkpoint');
+  await store.close();
+});
+
+t.test('a damaged WAL is found', { skip }, async (t) => {
+  const { path, open } = await closedStore(t, unindexed);
+  const store = await open();
+  run(store, 'DELETE FROM t WHERE rowid = 1');
+  run(store, bulk);
+  const copy = crashed(path);
+  flip(`${copy}-wal`, 100_000);
+  t.match(await damageAt(copy), /WAL is damaged/, 'its first frames would undo the checkpoint');
+
+  run(store, "INSERT INTO t VALUES ('pay eve 100'); PRAGMA shrink_memory");
+  flip(`${path}-wal`, readFileSync(`${path}-wal`).indexOf('pay eve') + 8);
+  t.type(
+    errorOf(() => store.copy()),
+    StoreDamaged,
+  );
+  await store.close();
+});
+
+t.test('no sequence of commands, checkpoints and crashes is damage', { skip }, async (t) => {
+  const Database = await findLibrary();
+  const wrong: string[] = [];
+  for (let seed = 0; seed < 4; seed++) {
+    const random = seededRandom(seed);
+    const { path, open } = await closedStore(t, `${unindexed}; CREATE TABLE b (v)`);
+    let store = await open();
+    let reader: SqliteDatabase | undefined;
+    const steps: (() => unknown)[] = [
+      () => run(store, 'INSERT INTO b VALUES (zeroblob(2500000))'),
+      () => run(store, 'INSERT INTO b VALUES (zeroblob(2500000)); DELETE FROM b'),
+      () => run(store, `UPDATE t SET v = v || 'x' WHERE rowid % 7 = ${below(7, random)}`),
+      () => errorOf(() => run(store, `PRAGMA cache_size = 9; ${bulk}; SELECT missing`)),
+      () => store.state.exec('VACUUM'),
+      () => [...store.copy()],
+      () => {
+        reader?.close();
+        reader = reader === undefined ? new Database(path) : undefined;
+        reader?.exec('BEGIN; SELECT count(*) FROM t');
+      },
+      () => {
+        const mode = ['PASSIVE', 'TRUNCATE'][below(2, random)];
+        if (seed % 2 === 1) store.state.exec(`PRAGMA wal_checkpoint(${mode})`);
+      },
+      async () => {
+        await store.close();
+        store = await open();
+      },
+    ];
+    for (let count = 0; count < 25; count++) {
+      const step = below(steps.length, random);
+      await steps[step]?.();
+      const damage = damageOf(store)?.message ?? (await damageAt(crashed(path, `${count}`)));
+      if (damage !== undefined) wrong.push(`seed ${seed}, step ${count} (${step}): ${damage}`);
+      rmSync(`${path}.${count}`);
+    }
+    reader?.close();
+    await store.close();
+    flip(path, 3 * pageBytes + 2000);
+    if ((await damageAt(path)) === undefined) wrong.push(`seed ${seed} has lost its checksums`);
+  }
+  t.same(wrong, []);
+});
 
 t.test('legitimate states are not taken for damage', { skip }, async (t) => {
   const Database = await findLibrary();
@@ -212,7 +310,7 @@ t.test('legitimate states are not taken for damage', { skip }, async (t) => {
 
   const store = await open();
   run(store, 'INSERT INTO t VALUES (2)');
-  for (const suffix of ['', '-wal']) copyFileSync(path + suffix, `${path}.crashed${suffix}`);
+  crashed(path);
   const reader = new Database(path);
   rowsOf(reader);
   await store.close();
