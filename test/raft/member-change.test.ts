@@ -202,6 +202,47 @@ t.test('to ask again for what is there changes nothing', async (t) => {
   t.match(network.core('a').membership.members[1], { id: 'b', address: 'elsewhere:1' });
 });
 
+t.test(
+  'a version that the log has always supported needs no answer from every member',
+  async (t) => {
+    const { max } = peerVersions;
+    const founding = { ...foundingOf(['a', 'b', 'c']), version: max - 2 };
+    const network = new Network({ core: { founding } });
+    const finalize = { type: 'finalize', version: max - 1 } as const;
+    network.crash('c');
+    network.versions.set('c', max - 2);
+    network.restart('c');
+    network.elect('a');
+    network.pass(10);
+    const reason = `c supports peer protocol ${max - 2} only; upgrade it first`;
+    t.strictSame(request(network, finalize), { type: 'unready', reason });
+    // The next leader has never heard of it.
+    for (const id of ['a', 'c']) network.crash(id);
+    network.restart('a');
+    network.pass(10);
+    network.elect('a');
+    network.pass(2);
+    complete(network, finalize);
+    t.match(network.core('a').membership, { version: max - 1 });
+  },
+);
+
+t.test(
+  'a node that does not respond is added only if the change says that it is absent',
+  async (t) => {
+    const network = new Network();
+    network.elect('a');
+    network.pass(2);
+    const add = { type: 'add', id: 'x', address: 'x:1' } as const;
+    const reason = 'x does not respond at x:1';
+    t.strictSame(request(network, add), { type: 'unready', reason });
+    complete(network, { ...add, isAbsent: true });
+    const { members, voters } = network.core('a').membership;
+    t.match(members.at(-1), { id: 'x', address: 'x:1' });
+    t.strictSame(voters, ['a', 'b', 'c']);
+  },
+);
+
 t.test('an upgrade is finalized when every member speaks the newest protocol', async (t) => {
   const { max } = peerVersions;
   const finalize = { type: 'finalize' } as const;
