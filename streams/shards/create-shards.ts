@@ -19,7 +19,7 @@ import { hostsOf } from './forwarder.js';
 import { streamsService } from './relay-frames.js';
 import { anyStreamIn } from './unrouted-shard.js';
 
-/** Streams do not depend on it: a log is never trimmed past its last snapshot. */
+/** Bounds a shard while the cluster neither reclaims nor keeps its history; otherwise the leader ignores it. */
 const retention = { retainBytes: 256 * 2 ** 20 };
 
 /** How long a node that has just opened its streams may take to announce that. */

@@ -332,6 +332,20 @@ t.test(
 );
 
 t.test(
+  'a shard has a size limit only while the cluster has no policy',
+  simulated({ isOld: true }, async (t, small) => {
+    await small.on().shard('old/', { logs: 1 });
+    await small.admin.reclaim();
+    await small.on().shard('new/', { logs: 1 });
+    const { logs } = await small.admin.logs.list();
+    t.same(
+      logs.flatMap(({ retention }) => retention.retainBytes ?? []),
+      [256 * MiB],
+    );
+  }),
+);
+
+t.test(
   'keepHistory on one node keeps all logs whole, also after the option is forgotten',
   simulated({ size: 3 }, async (t, small) => {
     const { admin, cluster } = small;
@@ -349,6 +363,7 @@ t.test(
     await churn(small.on(), 3 * MiB, 'chats/');
     await cluster.sleep(60_000);
     t.same(await firstOffsets(), [0, 0]);
+    t.same((await admin.logs.list()).logs[0]?.retention, {}, 'no limit trims the shard later');
     t.match(await small.space(), { reclaims: false, heldBy: /keeps its whole history/ });
     await admin.reclaim();
     await cluster.sleep(90_000);

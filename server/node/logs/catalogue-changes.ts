@@ -34,6 +34,8 @@ export interface ChangeContext {
   readonly epoch: number;
   readonly nowMs: number;
   readonly hasArchive: boolean;
+  /** Whether the cluster has decided to reclaim or to keep its history. */
+  readonly hasHistoryPolicy: boolean;
   readonly drawKey: () => string;
 }
 
@@ -43,7 +45,10 @@ type ChangeOf<Type> = Extract<LogChange, { type: Type }>;
 export function decideChange(change: LogChange, context: ChangeContext): LogRecord[] {
   switch (change.type) {
     case 'create':
-      return create(change, context);
+      // Clients ask for a size limit on shards, which only a cluster without that policy needs.
+      return change.owner === 'streams' && context.hasHistoryPolicy
+        ? create({ ...change, retention: {} }, context)
+        : create(change, context);
     case 'move':
       return move(change, context);
     case 'retain': {
