@@ -19,6 +19,7 @@ import type { YesOption } from './confirmation.js';
 import { confirmDeletion, yesOption } from './confirmation.js';
 import { entriesOf } from './frames.js';
 import { formatTable, Output, printLines, warn } from './output.js';
+import { messagesOf } from './stream-messages.js';
 
 export type StreamsCommandOptions = ClusterOptions & JsonOption;
 
@@ -238,30 +239,6 @@ async function append(
     : (given ?? process.stdin);
   const { nextOffset } = await streams.pipe(path, source, { expect, close });
   await printLines(options.json ? JSON.stringify({ nextOffset }) : nextOffset);
-}
-
-/** Each as a batch of one, so that a line with an array stays one message. */
-async function* messagesOf(
-  lines: AsyncIterable<Buffer> | Iterable<Buffer>,
-): AsyncGenerator<Buffer, void> {
-  const decoder = new TextDecoder('utf-8', { fatal: true });
-  let number = 0;
-  for await (const line of lines) {
-    number += 1;
-    let text: string;
-    try {
-      text = decoder.decode(line).trim();
-      if (text === '') continue;
-      JSON.parse(text);
-    } catch (cause) {
-      throw new LogLogError(
-        'INVALID_ARGUMENT',
-        `line ${number} is not valid JSON; only the lines before it were appended`,
-        { cause },
-      );
-    }
-    yield Buffer.from(`[${text}]`);
-  }
 }
 
 async function tail(streams: Streams, path: string, options: TailOptions): Promise<void> {
