@@ -75,7 +75,7 @@ async function openWith(
   log: MachineLog,
   options: StreamsOptions & OpeningLimits,
 ): Promise<HttpContext> {
-  const { authorize = () => true, longPollMs = longPollMsDefault } = options;
+  const { authorize, longPollMs = longPollMsDefault } = options;
   const { logger = 'client' in log ? log.logger : undefined, [opening]: limits } = options;
   const directory = options.directory ?? undefined;
   const { catchUpBytesMax = catchUpBytesMaxDefault, hotBytes = hotBytesDefault } = options;

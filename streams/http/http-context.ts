@@ -29,8 +29,8 @@ export interface HttpContext {
   readonly memory: HttpMemory;
   readonly longPollMs: number;
   readonly catchUpBytesMax: number;
-  /** A hot reload replaces it. */
-  authorize: (access: StreamAccess) => Permission | Promise<Permission>;
+  /** Undefined allows everything. A hot reload replaces it. */
+  authorize: ((access: StreamAccess) => Permission | Promise<Permission>) | undefined;
   readonly logger: Logger | undefined;
 }
 
@@ -43,11 +43,18 @@ export function accessOf(
   return request instanceof FetchRequest ? { ...access, fetchRequest: request.original } : access;
 }
 
+export function permissionFor(
+  context: HttpContext,
+  access: StreamAccess,
+): Permission | Promise<Permission> {
+  return context.authorize === undefined || context.authorize(access);
+}
+
 /** Throws 403 if the access is denied. Every falsy result denies, such as `undefined` from an optional chain. */
 export async function demand(context: HttpContext, access: StreamAccess): Promise<Permission> {
   let permission: Permission;
   try {
-    permission = await context.authorize(access);
+    permission = await permissionFor(context, access);
   } catch (error) {
     const isOverQuota = error instanceof LogLogError && error.code === 'RESOURCE_EXHAUSTED';
     throw isOverQuota ? new Rejected('RESOURCE_EXHAUSTED', error.message) : error;

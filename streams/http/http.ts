@@ -21,6 +21,7 @@ import { reconnectLater } from './sse.js';
 import { list } from './stream-list.js';
 import type { ReadRequest } from './stream-reads.js';
 import { head, read } from './stream-reads.js';
+import { warnIfUnprotected } from './unprotected.js';
 
 /** A request listener for `node:http`, `node:https`, `node:http2`, and frameworks built on them. */
 export type RequestHandler = (
@@ -49,6 +50,7 @@ interface StreamRequest extends Mount {
 }
 
 export function requestHandler(context: HttpContext, mount: Mount): RequestHandler {
+  warnIfUnprotected(context);
   // The compatibility API of node:http2 has everything that the handler uses.
   return (request, response) =>
     handle(context, mount, request as IncomingMessage, response as ServerResponse);
@@ -59,6 +61,7 @@ export function handleFetch(
   mount: Mount,
   request: Request,
 ): Promise<Response> {
+  warnIfUnprotected(context);
   const responder = new FetchResponder(request);
   if (!responder.destroyed) handle(context, mount, responder.req, responder);
   return responder.response;

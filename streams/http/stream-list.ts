@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { normalizedName } from '../../common/stream-names.js';
 import { listedMax } from '../state/stream-limits.js';
 import type { HttpContext } from './http-context.js';
-import { accessOf, demand } from './http-context.js';
+import { accessOf, demand, permissionFor } from './http-context.js';
 import type { Answer } from './responses.js';
 
 export async function list(
@@ -33,7 +33,8 @@ async function allowedPrefixes(
   const { prefixes } = await context.service.perform('spellings', { prefix: path });
   const allowed: string[] = [];
   for (const each of prefixes) {
-    const permission = each === path || (await context.authorize(accessOf(request, 'list', each)));
+    const permission =
+      each === path || (await permissionFor(context, accessOf(request, 'list', each)));
     if (permission) allowed.push(each);
   }
   return allowed;

@@ -1,6 +1,7 @@
 /** What the result of `authorize` permits. */
+import { once } from 'node:events';
 import t from 'tap';
-import type { Permission } from '../../index.js';
+import type { Permission, Streams, StreamsOptions } from '../../index.js';
 import { request, simulated, text, textOf } from './simulated-streams.js';
 
 const falsy = [false, undefined, null, 0, '', NaN] as Permission[];
@@ -49,5 +50,40 @@ t.test(
     await pause(5000);
     await streams.append('u/a@b/1', 'secret', { close: true });
     t.notMatch(await received, /secret/);
+  }),
+);
+
+t.test(
+  'a production process warns once if it serves streams without authorize',
+  simulated(async (t, { open }) => {
+    const { env } = process;
+    t.teardown(() => void (process.env = env));
+    const mount = (streams: Streams) => [streams.handler(), streams.handler()];
+    const fetchTwice = async (streams: Streams) => [
+      await request(streams, 'a'),
+      await request(streams, 'a'),
+    ];
+    const warnings = async (use: (streams: Streams) => unknown, options: StreamsOptions = {}) => {
+      const logged: string[] = [];
+      const warn = (_fields: object, message: string) => void logged.push(message);
+      const logger = { debug() {}, info() {}, warn, error: warn };
+      await use(await open({ ...options, logger }));
+      return logged.map((message) => message.split(';')[0]);
+    };
+    process.env = { ...env, NODE_ENV: 'development' };
+    t.same(await warnings(mount), []);
+    process.env = { ...env, NODE_ENV: 'production' };
+    t.same(await warnings(mount), ['HTTP streams allow every request']);
+    t.same(await warnings(fetchTwice), ['HTTP streams allow every request']);
+    t.same(await warnings(mount, { authorize: () => true }), []);
+    t.same(await warnings((streams) => streams.create('b', text)), [], 'not without HTTP');
+
+    const emitted = once(process, 'warning');
+    mount(await open());
+    t.match(
+      await emitted,
+      [{ name: 'LogLogWarning', message: /pass authorize/ }],
+      'without a logger',
+    );
   }),
 );
