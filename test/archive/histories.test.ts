@@ -52,6 +52,24 @@ async function restored(site: ArchivedCluster, from: string) {
   return letters(site);
 }
 
+t.test('a read waits until a restored node has committed where its archive is', async (t) => {
+  const site = await ArchivedCluster.start(evicting);
+  const { cluster } = site;
+  const { clock, random } = cluster;
+  const node = cluster.node('n1');
+  await write(site, 'a', 30);
+  await cluster.close();
+  node.disk.wipe();
+  const copy = cluster.objectStore(moved.archive);
+  for (const [name, bytes] of site.store.objects) copy.objects.set(name, bytes);
+  site.store.objects.clear();
+  const target = { id: 'n1', clusterName };
+  await site.run(restoreArchive({ disk: node.disk, clock, random }, copy, directory, target));
+  node.diskDelayMs = () => 200;
+  await site.run(node.start({ peers: { n1: node.peerAddress } }));
+  t.equal(await letters(site), 'a'.repeat(30));
+});
+
 function dropLinks(site: ArchivedCluster) {
   for (const name of site.names('/link/')) site.store.objects.delete(name);
 }

@@ -12,6 +12,7 @@ import { downloadBase } from '../../archive/bucket.js';
 import type { ColdCache } from '../../archive/cold-cache.js';
 import { ColdReader } from '../../archive/cold-reader.js';
 import type { RunSource } from '../../archive/verified-run.js';
+import type { ArchiveState } from '../../log/archive-state.js';
 import { encodeBase, readBase } from '../../log/base.js';
 import { isLoss } from '../../log/corruption.js';
 import type { Page } from '../../log/recent.js';
@@ -102,11 +103,14 @@ export class History {
 
   async #fromArchive<T>(offset: number, read: (cold: ColdReader) => Promise<T>): Promise<T> {
     this.checkRetained(offset);
+    const { store } = this.#parts;
+    const { archive } = store.committed;
     try {
       return await unlessUnmounted(await this.#coldReader(), read);
     } catch (error) {
       this.checkRetained(offset);
-      if (isLoss(error)) throw error;
+      // After a restore, the record that says where the objects are is the last batch to be committed.
+      if (isLoss(error) && hasSameObjects(archive, store.tip.archive)) throw error;
       const reason = `cannot read offset ${offset} from the archive: ${asLogLogError(error).message}`;
       throw new LogLogError('UNAVAILABLE', reason, { cause: error });
     }
@@ -129,6 +133,10 @@ export class History {
     }
     return this.#cold;
   }
+}
+
+function hasSameObjects(one: ArchiveState | null, other: ArchiveState | null): boolean {
+  return one?.url === other?.url && one?.lineage === other?.lineage && one?.start === other?.start;
 }
 
 /** Objects that are missing together with their directory are an outage, not a loss. */
