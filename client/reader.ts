@@ -60,6 +60,13 @@ export interface GapOption {
   readonly [withoutGaps]?: boolean;
 }
 
+/** The key of an option for state machines: receives the term of every batch, before its entries. */
+export const onTerm: unique symbol = Symbol.for('@loglog/loglog on term');
+
+export interface TermOption {
+  readonly [onTerm]?: (term: number) => void;
+}
+
 const readOptionTypes: OptionTypes<ReadOptions> = {
   from: optionTypes.position,
   lineage: { ...optionTypes.offset, code: 'INVALID_ARGUMENT' },
@@ -148,7 +155,7 @@ export class Reader implements AsyncIterableIterator<Entry> {
 async function* pagesOf(
   cluster: ClusterView,
   bounds: LogBounds,
-  options: ReadOptions & UnconfirmedEndOption & GapOption,
+  options: ReadOptions & UnconfirmedEndOption & GapOption & TermOption,
   scope: Scope,
 ): AsyncGenerator<Iterator<Entry>, void, undefined> {
   const { signal } = scope;
@@ -194,7 +201,7 @@ async function* pagesOf(
     for (let next = wanted.from; next < wanted.to && wanted.count > 0;) {
       const page = await feed.next();
       ({ next } = page);
-      yield new WantedEntries(page.batches, wanted);
+      yield new WantedEntries(page.batches, wanted, options[onTerm]);
       if (scope.reason !== undefined) throw scope.reason;
       if (next < page.commitOffset || wanted.count === 0) continue;
       if (next < wanted.to) await end;
@@ -215,10 +222,12 @@ async function* pagesOf(
 class WantedEntries implements Iterator<Entry, undefined> {
   readonly #batches: Iterator<Batch>;
   readonly #wanted: Wanted;
+  readonly #onTerm: TermOption[typeof onTerm];
   #entries: Iterator<Entry, undefined> = [].values();
 
-  constructor(batches: readonly Batch[], wanted: Wanted) {
-    this.#batches = batches.filter(({ header }) => header.kind === 'data').values();
+  constructor(batches: readonly Batch[], wanted: Wanted, listener: TermOption[typeof onTerm]) {
+    this.#batches = batches.values();
+    this.#onTerm = listener;
     this.#wanted = wanted;
   }
 
@@ -229,7 +238,9 @@ class WantedEntries implements Iterator<Entry, undefined> {
       if (result.done === true) {
         const batch = this.#batches.next();
         if (batch.done === true) return result;
-        this.#entries = entriesOf(batch.value, wanted.from);
+        const { kind, term } = batch.value.header;
+        this.#onTerm?.(term);
+        if (kind === 'data') this.#entries = entriesOf(batch.value, wanted.from);
       } else if (result.value.offset < wanted.to && wanted.count > 0) {
         wanted.count -= 1;
         return result;

@@ -19,12 +19,13 @@ import {
   StoreFailure,
 } from './failures.js';
 import type { MachineOptions } from './machine-options.js';
+import { commandTerm } from './machine-options.js';
 import type { Snapshots } from './snapshots.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
 import type { Watches } from './watches.js';
-import type { GapOption, ReadOptions } from '../client/reader.js';
-import { withoutGaps } from '../client/reader.js';
+import type { GapOption, ReadOptions, TermOption } from '../client/reader.js';
+import { onTerm, withoutGaps } from '../client/reader.js';
 import { ownedCopy } from '../proto/owned-bytes.js';
 
 /** Commands are applied for so long before other work of the process gets its turn. */
@@ -68,6 +69,8 @@ export interface ApplierParts<Result, State> {
 }
 
 export class Applier<Result, State> {
+  /** The term of the last batch that was read; 0 before the first. */
+  term = 0;
   readonly #parts: ApplierParts<Result, State>;
   readonly #backoff: Backoff;
   #metadata: StateMetadata;
@@ -264,7 +267,7 @@ export class Applier<Result, State> {
     const { client, node } = this.#parts;
     const { signal } = this.#following ?? this.#parts;
     const { lineage } = this.#metadata;
-    const options: ReadOptions & GapOption = {
+    const options: ReadOptions & GapOption & TermOption = {
       from,
       lineage,
       follow: true,
@@ -272,6 +275,7 @@ export class Applier<Result, State> {
       signal,
       onCaughtUp,
       [withoutGaps]: true,
+      [onTerm]: (term) => (this.term = term),
     };
     return client.read(options);
   }
@@ -313,9 +317,9 @@ export class Applier<Result, State> {
     // `apply` may keep or modify them, and the originals are shared with the rest of the page.
     const command = ownedCopy(data);
     const time = new Date(entry.time);
-    const result = this.#transact('apply', entry, () =>
-      options.apply({ command, time, offset, version: this.version, store: store.state }),
-    );
+    const { version, term } = this;
+    const given = { command, time, offset, version, store: store.state, [commandTerm]: term };
+    const result = this.#transact('apply', entry, () => options.apply(given));
     const written = this.#commit(entry, this.#metadata);
     if (startsWith(session, this.#parts.session)) onResult(number, result);
     return written;

@@ -28,6 +28,13 @@ export interface VersionedCommand<State = KeyValues> extends Command<State> {
   readonly version: number;
 }
 
+/** The key under which the machines of this package find the Raft term of a command. */
+export const commandTerm: unique symbol = Symbol('commandTerm');
+
+export interface CommandTerm {
+  readonly [commandTerm]?: number;
+}
+
 /** One step of an upgrade: the state has `version - 1`, and is to be converted to `version`. */
 export type Migration<State = KeyValues> = Omit<VersionedCommand<State>, 'command'>;
 

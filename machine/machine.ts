@@ -49,6 +49,8 @@ export interface MachineInternals<Result> {
   submit(command: Buffer, grows: boolean, options: CallOptions): Promise<Result>;
   /** While it is, only reads after a barrier are meaningful. */
   isRebuilding(): boolean;
+  /** The term of the last batch that this replica has read. */
+  term(): number;
   /** From now on, a snapshot waits for garbage of four times the state, unless disk space is short. */
   spareSnapshots(): void;
   /** An estimate of the snapshots that appending so many bytes causes, if the state does not grow. */
@@ -95,6 +97,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     submit: (command, grows, options) =>
       this.#admission.run(grows ? command.length : 0, () => this.submit(command, options)),
     isRebuilding: () => this.#applier.isRebuilding,
+    term: () => this.#applier.term,
     spareSnapshots: () => {
       this.#snapshots.policy.isSparing = true;
     },
