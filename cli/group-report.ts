@@ -69,13 +69,16 @@ export function groupJson({ group, isSchedule: schedule, lag }: Backlog): string
 }
 
 export function failureLines(failure: GroupFailure): string[] {
-  const { kind, path, offset, attempts, failedAt, error, data } = failure;
+  const { kind, path, offset, attempts, failedAt, error, stack, data } = failure;
+  // The JSON output has the whole stack.
+  const frame = stack?.match(/^ +(at .*)/m)?.[1];
   return [
     '',
     `${kind === 'parked' ? 'parked' : 'dead letter'}: ${path}`,
     `  offset    ${offset}`,
     `  failed    ${failedAt.toISOString()}`,
     `  attempts  ${attempts}`,
+    ...(frame === undefined ? [] : [`  thrown    ${frame}`]),
     `  error     ${error}`,
     ...(data === undefined ? [] : [`  data      ${previewOf(data)}`]),
   ].map(printable);

@@ -116,7 +116,8 @@ function discardCommand(): Command {
   return streamsSubcommand('discard', 'loglog groups discard billing orders/ada')
     .summary('give up the failed appends of a stream')
     .description(
-      'Delete the dead letters of a stream and, if it is parked, continue with its next append. The stream keeps its data.',
+      'Delete the dead letters of a stream and, if it is parked, continue with its next append. ' +
+        'If a group trims the stream, as a schedule does, this destroys the only copy of those appends.',
     )
     .argument('<name>', 'the group or schedule')
     .argument('<path>', 'the stream')

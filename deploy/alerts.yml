@@ -247,7 +247,7 @@ groups:
             and run `loglog groups retry {{ $labels.group }}`, or delete the dead letters of a stream
             with `loglog groups discard {{ $labels.group }} PATH`.
 
-      # Exclude groups whose handlers delete or trim the data that they are processing.
+      # Before version 4 of the streams, exclude groups whose handlers delete their own stream.
       - alert: LogLogGroupMissesData
         expr: max by (job, group) (increase(loglog_group_missed_bytes_total[1h])) > 0
         labels:

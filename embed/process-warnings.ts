@@ -1,7 +1,8 @@
-/** The logger of an embedded node that was given none: problems become process warnings, once per cause. */
+/** The logger of an embedded node that was given none: problems become process warnings, once per cause. Workers limit their own rate. */
 import type { Logger } from '../common/logger.js';
 import { printable } from '../common/printable.js';
 import { systemClock } from '../common/system.js';
+import { stackOf } from '../streams/workers/failure-text.js';
 
 /** Warnings that neither endanger data nor block progress, or that the application has asked for. */
 const routine =
@@ -18,6 +19,8 @@ const causesMax = 1000;
 export function processWarnings(): Logger & { started(): void } {
   const causes = new Set<string>();
   const warn = (fields: object, message: string): void => {
+    if (message.startsWith('consumer group '))
+      return process.emitWarning(message, { type: 'LogLogWarning', detail: failureOf(fields) });
     const { code, log, machine, peer } = fields as Record<string, unknown>;
     const cause = JSON.stringify([message, code, log, machine, peer]);
     if (routine.test(message) || causes.has(cause) || causes.size >= causesMax) return;
@@ -37,6 +40,13 @@ export function processWarnings(): Logger & { started(): void } {
     error: warn,
     started: () => timer?.cancel(),
   };
+}
+
+/** `reason` describes `err`, which can be any value. Stack lines are indented, so that a message cannot forge a warning. */
+function failureOf(fields: object): string {
+  const { err, stack = stackOf(err), ...rest } = fields as { err?: unknown; stack?: string };
+  const lines = stack?.split('\n').map((line) => `  ${printable(line)}`) ?? [];
+  return [detailOf(rest), ...lines].join('\n');
 }
 
 function detailOf(fields: object): string | undefined {

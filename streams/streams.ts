@@ -79,6 +79,8 @@ export class Streams {
     listWithUsage: (options: StreamListOptions): AsyncGenerator<ListedWithUsage, void> =>
       list(this.#service, options, true),
     endLiveReaders: (): void => this.#service.followers.close(),
+    finishJobs: (options: CallOptions): Promise<unknown> =>
+      Promise.all([...this.#service.workers].map((worker) => worker.close(options))),
     drain: (timeoutMs: number): Promise<void> => this.#service.drain(timeoutMs),
     /** Replaces the callbacks that are given, after a hot reload. */
     reconfigure: async ({

@@ -8,7 +8,7 @@ import { cursorAt, cursorPrefix, headOf, queuePrefix, tallyOf } from '../state/g
 import type { Group, GroupIdentity } from '../state/groups.js';
 import { existingGroup, groupChange, groupsIn } from '../state/groups.js';
 import type { DueWork } from '../state/leases.js';
-import { dueWork, leaseBytesMax } from '../state/leases.js';
+import { dueWork, leaseBytesMax, leaseEndMs } from '../state/leases.js';
 import { streamOf } from '../state/progress.js';
 import { routesIn } from '../state/routes.js';
 import type { Route } from '../state/stream-command.js';
@@ -43,10 +43,17 @@ export interface AfterWork extends GroupIdentity {
   readonly applied: number;
 }
 
+export interface WorkWait extends AfterWork {
+  readonly worker: number;
+  readonly takesSuspect: boolean;
+  /** Asks not to wait. Release 0.3.0 ignores it. */
+  readonly isPoll?: boolean;
+}
+
 /** Resolves when a claim would succeed, or after a few seconds. */
 export async function awaitWork(
   gateway: Gateway,
-  request: AfterWork & { readonly worker: number; readonly takesSuspect: boolean },
+  request: WorkWait,
   signal?: AbortSignal,
 ): Promise<DueWork> {
   const { name, worker, takesSuspect } = request;
@@ -60,6 +67,9 @@ export async function awaitWork(
     const { logMs } = turns;
     const nowMs = clock.monotonicMs();
     const heads = queues.flatMap((queue) => headOf(gateway.store, group, queue) ?? []);
+    // Only a new command shows the leader's time. `applied` is 0 until the worker has sent one.
+    if (turns.isAfterReplay && request.applied === 0 && heads.length > 0)
+      return { ready: true, suspect: false };
     let delayMs =
       group.scanFrom === undefined ? Math.min(...heads.map(({ dueMs }) => dueMs)) - logMs : 0;
     if (delayMs <= 0 && turns.isAnothersTurn(name, worker)) {
@@ -69,6 +79,7 @@ export async function awaitWork(
       delayMs = deferred.untilMs - nowMs;
     }
     if (delayMs <= 0) return dueWork(gateway.store, group, logMs);
+    if (request.isPoll === true) break;
     await watchers.wait(groupChange(name), Math.ceil(Math.min(delayMs, endMs - nowMs)), signal);
   }
   if (signal?.aborted !== true) await gateway.checkConnected();
@@ -136,6 +147,7 @@ function appendsAt(
     const bytes = letterData(store, group, cursor);
     return [{ path, id, contentType: letter.contentType, lengths: [bytes.length] }, bytes];
   }
+  if (cursor.removedTail !== undefined) return [noAppends, Buffer.alloc(0)];
   const stream = streamOf(store, cursor);
   if (position < stream.start) return [noAppends, Buffer.alloc(0)];
   const countMax = position < singleUntil ? 1 : leaseAppendsMax;
@@ -143,8 +155,13 @@ function appendsAt(
   return [{ path, id, contentType: stream.contentType, lengths }, bytes];
 }
 
+export interface LogLag extends GroupLag {
+  /** How long ago `missedBytes` grew. Absent if it never has, or if that was before version 4. */
+  readonly missedAgoMs?: number | undefined;
+}
+
 /** Takes time in proportion to the streams that have a backlog. */
-export async function groupLag(gateway: Gateway, request: GroupIdentity): Promise<GroupLag> {
+export async function groupLag(gateway: Gateway, request: GroupIdentity): Promise<LogLag> {
   await gateway.barrier();
   const { store } = gateway;
   const { clock, turns } = gateway.parts;
@@ -152,12 +169,17 @@ export async function groupLag(gateway: Gateway, request: GroupIdentity): Promis
   const nowMs = Math.max(turns.logMs, clock.wallMs());
   const lag = { pending: 0, leased: 0, parked: 0, retrying: 0, pendingBytes: 0, oldestWaitMs: 0 };
   // The tally has trimmed data only after the next claim. It is read first, so that none is counted twice.
-  let { missedBytes } = tallyOf(store, group);
+  const tally = tallyOf(store, group);
+  let { missedBytes } = tally;
   let count = 0;
   for (const [, cursor] of store.entries<Cursor>({ prefix: cursorPrefix(group) })) {
     if (cursor.letter === undefined) {
-      const { start, tail } = streamOf(store, cursor);
-      const isLeased = cursor.fence !== undefined && cursor.dueMs > nowMs;
+      const { removedTail } = cursor;
+      const { start, tail } =
+        removedTail === undefined
+          ? streamOf(store, cursor)
+          : { start: removedTail, tail: removedTail };
+      const isLeased = (leaseEndMs(store, cursor) ?? 0) > nowMs;
       lag.pendingBytes += tail - Math.max(cursor.position, start);
       // A worker may have the data that it has leased, and a parked append may still be discarded.
       const next =
@@ -175,7 +197,15 @@ export async function groupLag(gateway: Gateway, request: GroupIdentity): Promis
     existingGroup(store, request);
   }
   const { letters } = tallyOf(store, group);
-  return { ...lag, deadLetters: letters, missedBytes, scanning: group.scanFrom !== undefined };
+  const missedMs = missedBytes > tally.missedBytes ? nowMs : tally.missedMs;
+  const missedAgoMs = missedMs === undefined ? undefined : Math.max(0, nowMs - missedMs);
+  return {
+    ...lag,
+    deadLetters: letters,
+    missedBytes,
+    missedAgoMs,
+    scanning: group.scanFrom !== undefined,
+  };
 }
 
 export interface FailurePage {

@@ -1,5 +1,6 @@
 /** Operations that read names and metadata. Each sees all writes that were acknowledged before it. */
-import { boundPrefixes, checkpointOf } from '../state/checkpoints.js';
+import { boundPrefixes } from '../state/bindings.js';
+import { checkpointOf } from '../state/checkpoints.js';
 import { consumerPosition, consumersOf } from '../state/consumers.js';
 import { isTiered } from '../state/packing.js';
 import { checkUnrouted, isNewRoute, routesIn } from '../state/routes.js';

@@ -55,6 +55,7 @@ export async function openGateway(
       return applied;
     },
   });
+  turns.isAfterReplay = true;
   const cold = new ColdReads(machine, client, settings.cacheBytes);
   packer = new Packer({ machine, client, cold, hotBytes: settings.hotBytes, logger });
   sweeper = new Sweeper({ machine, turns, clock, random, logger });

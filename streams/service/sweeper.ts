@@ -4,11 +4,13 @@
  * that has begun meanwhile.
  */
 import { Scope, sleep } from '../../client/call-scope.js';
+import { internal } from '../../client/internal.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import type { Machine } from '../../machine/machine.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { Applied } from '../state/apply.js';
+import { isOutageOpen } from '../state/outages.js';
 import { oldPrefix } from '../state/removal.js';
 import type { TouchCommand } from '../state/stream-command.js';
 import { encodeCommand, limitsVersion } from '../state/stream-command.js';
@@ -91,6 +93,12 @@ export class Sweeper {
     return this.#parts.clock.monotonicMs() < this.#deniedUntilMs;
   }
 
+  /** The log time from which a command has something to do. */
+  get #dueMs(): number {
+    const { machine } = this.#parts;
+    return isOutageOpen(machine.store, machine[internal].term()) ? 0 : nextSweepMs(machine.store);
+  }
+
   #failed(error: unknown): void {
     const { clock, logger } = this.#parts;
     const { code } = asLogLogError(error);
@@ -121,7 +129,7 @@ export class Sweeper {
     const { signal } = this.#scope;
     for (;;) {
       const nowMs = this.nowMs;
-      const leftMs = this.#isDenied ? Infinity : nextSweepMs(machine.store) - nowMs;
+      const leftMs = this.#isDenied ? Infinity : this.#dueMs - nowMs;
       if (leftMs > 0) {
         await sleep(clock, Math.ceil(Math.min(leftMs, pollMs)), signal);
         continue;
@@ -132,19 +140,19 @@ export class Sweeper {
         deferralMsMin + random.fraction() * (deferralMsMax - deferralMsMin),
         signal,
       );
-      if (nextSweepMs(machine.store) > nowMs) continue;
+      if (this.#dueMs > nowMs) continue;
       // A replica that is behind would repeat what the others have done.
       await machine.barrier({ signal });
-      if (this.#sweeps === sweeps && nextSweepMs(machine.store) <= nowMs) return;
+      if (this.#sweeps === sweeps && this.#dueMs <= nowMs) return;
     }
   }
 
   /** Does what is due now. False if nothing was by the leader's clock. */
   async #sweep(): Promise<boolean> {
     const { machine, random } = this.#parts;
-    const firstMs = nextSweepMs(machine.store);
+    const firstMs = this.#dueMs;
     let untilMs = Infinity;
-    for (let count = 1; nextSweepMs(machine.store) <= untilMs;) {
+    for (let count = 1; this.#dueMs <= untilMs;) {
       const [sweeps, keys] = [this.#sweeps, machine.store.size];
       await Promise.all(Array.from({ length: count }, () => this.#submit(sweepCommand)));
       untilMs = Math.min(untilMs, this.#sweptMs);
@@ -162,6 +170,7 @@ export class Sweeper {
   async #submit(command: TouchCommand): Promise<void> {
     const { machine, clock, turns } = this.#parts;
     await machine.submit(encodeCommand(command, Buffer.alloc(0)));
+    turns.synchronize();
     this.#skewMs = turns.logMs - clock.wallMs();
   }
 }

@@ -92,12 +92,13 @@ export async function changeGroup(gateway: Gateway, change: GroupChange): Promis
 
 /** `bytes` has the dead letters. `applied` lets the caller find its leases on another replica. */
 export async function work(
-  { parts: { machine } }: Gateway,
+  { parts: { machine, turns } }: Gateway,
   { command, bytes }: { readonly command: WorkCommand; readonly bytes: Buffer },
 ): Promise<WorkResult & { readonly applied: number }> {
   const { reply, work: result } = await machine.submit(encodeCommand(command, bytes), {
     timeoutMs: holdMs,
   });
+  turns.synchronize();
   accepted(reply);
   assert(result !== undefined, 'an accepted work command has a result');
   return { ...result, applied: machine.applied };

@@ -7,15 +7,16 @@ import type { RelayRight } from '../../proto/relay.js';
 import type { Operation } from '../service/operations.js';
 import { isWrite } from '../service/operations.js';
 import type { PageRequest, StreamPage } from '../service/read-operations.js';
+import type { DueWork } from '../state/leases.js';
 import type { Frame } from './relay-frames.js';
 import { decodeFrames, encodeFrame, framesMax, resultIn, streamsService } from './relay-frames.js';
 
 const batchedBytesMax = 16 * 2 ** 10;
 
-/** Calls that wait for new data, per node. A connection may be limited to 1,024 calls, and writes need some. */
+/** Calls that wait for new data or work, per node. A connection may be limited to 1,024 calls, and writes need some. */
 export const waitsPerNodeMax = 768;
 
-/** The interval of the readers beyond that. */
+/** The interval of the readers and workers beyond that. */
 const pollMs = 1000;
 
 export interface RelayTarget {
@@ -42,23 +43,48 @@ export class RelayClient {
   }
 
   send(target: RelayTarget, name: Operation, request: object): Promise<object> {
-    const isWait = name === 'page' && (request as PageRequest).mode === 'wait';
-    return isWait ? this.#wait(target, request) : this.#send(target, name, request);
+    if (name === 'awaitWork')
+      return this.#wait<DueWork>(
+        target,
+        name,
+        request,
+        { isPoll: true },
+        (due) => !due.ready && !due.suspect,
+      );
+    if (name === 'page' && (request as PageRequest).mode === 'wait')
+      return this.#wait<StreamPage>(
+        target,
+        name,
+        request,
+        { mode: 'now' },
+        (page) => page.bytes.length === 0 && !page.stream.isClosed,
+      );
+    return this.#send(target, name, request);
   }
 
-  async #wait(target: RelayTarget, request: object): Promise<StreamPage> {
+  /** Beyond the limit, the fields of `poll` make the call return at once. */
+  async #wait<Result>(
+    target: RelayTarget,
+    name: Operation,
+    request: object,
+    poll: object,
+    isEmpty: (result: Result) => boolean,
+  ): Promise<Result> {
     const { clock } = this.#client.environment;
     const nextPollMs = clock.monotonicMs() + pollMs;
     const waits = (): number => this.#waits.get(target.node) ?? 0;
-    const [mode, slots] = waits() < waitsPerNodeMax ? ['wait', 1] : ['now', 0];
+    const slots = waits() < waitsPerNodeMax ? 1 : 0;
     this.#waits.set(target.node, waits() + slots);
-    const page = (await this.#send(target, 'page', { ...request, mode }).finally(() =>
-      this.#waits.set(target.node, waits() - slots),
-    )) as StreamPage;
+    const result = (await this.#send(
+      target,
+      name,
+      slots > 0 ? request : { ...request, ...poll },
+    ).finally(() => this.#waits.set(target.node, waits() - slots))) as Result;
     const leftMs = nextPollMs - clock.monotonicMs();
-    if (page.bytes.length === 0 && !page.stream.isClosed && leftMs > 0)
+    // A worker's wait can be short on purpose.
+    if (isEmpty(result) && leftMs > 0 && (slots === 0 || name === 'page'))
       await sleep(clock, leftMs, this.#signal);
-    return page;
+    return result;
   }
 
   async #send(target: RelayTarget, name: Operation, request: object): Promise<object> {

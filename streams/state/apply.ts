@@ -1,6 +1,7 @@
 /** What every replica does with a command. A function of the store and the command: no clock, no randomness, no waiting. */
 import type { KeyValues } from '../../machine/key-value-store.js';
-import type { Command } from '../../machine/machine-options.js';
+import type { Command, CommandTerm } from '../../machine/machine-options.js';
+import { commandTerm } from '../../machine/machine-options.js';
 import { appendsIn } from './append-batch.js';
 import { applyBinding, applyCheckpoint } from './checkpoints.js';
 import { applyConsumer } from './consumers.js';
@@ -9,6 +10,7 @@ import { applyGroupChange } from './group-commands.js';
 import { groupChange, tokenAt } from './groups.js';
 import type { WorkCommand, WorkResult } from './leases.js';
 import { applyWork } from './leases.js';
+import { noteTerm } from './outages.js';
 import {
   applyPack,
   hasRemovedItem,
@@ -61,9 +63,12 @@ export function applyCommand({
   offset,
   store,
   version = 1,
-}: Command & { readonly version?: number }): Applied {
+  [commandTerm]: term,
+}: Command & CommandTerm & { readonly version?: number }): Applied {
   const { command, bytes } = decodeCommand(entry);
   const timeMs = time.getTime();
+  if (version >= limitsVersion && term !== undefined)
+    noteTerm(store, term, timeMs, hasLease(command));
   const isSweep = command.op === 'touch' && command.path === sweepCommand.path;
   const withSweep = (work: (step: Step) => Applied): Applied => {
     const step: Step = {
@@ -114,6 +119,11 @@ export function applyCommand({
         return isSweep ? { ...applied, isSweep } : applied;
       });
   }
+}
+
+function hasLease(command: ReturnType<typeof decodeCommand>['command']): boolean {
+  if (command.op === 'batch') return command.settings.some(({ leaseMs }) => leaseMs !== undefined);
+  return 'leaseMs' in command;
 }
 
 function applyExtended(store: KeyValues, command: ExtendedCommand, version: number): Reply {

@@ -3,6 +3,7 @@
  * run in `apply`, so replicas stay equal whatever code their gateways have.
  */
 import type { KeyValues } from '../../machine/key-value-store.js';
+import { bindingsKey, boundPrefixes } from './bindings.js';
 import { groupsIn, trimsUnder } from './groups.js';
 import { Rejected } from './rejected.js';
 import type { BindCommand, Checkpoint } from './stream-command.js';
@@ -10,7 +11,6 @@ import { limitsVersion } from './stream-command.js';
 import { dataPrefix } from './stream-record.js';
 
 const bindingsMax = 256;
-const bindingsKey = 'reducers';
 
 const checkpointKey = (id: number): string => `${dataPrefix(id)}!`;
 
@@ -34,11 +34,6 @@ export function inheritCheckpoint(
   const checkpoint = checkpointOf(store, source);
   if (checkpoint !== undefined && checkpoint.position <= cut)
     applyCheckpoint(store, fork, checkpoint);
-}
-
-/** The prefixes that have a reducer, in canonical spelling. */
-export function boundPrefixes(store: KeyValues): string[] {
-  return store.get<string[]>(bindingsKey) ?? [];
 }
 
 export function applyBinding(

@@ -1,5 +1,6 @@
 /** Creates and deletes consumer groups, scans the streams that existed before, and retries or discards failures. */
 import type { KeyValues } from '../../machine/key-value-store.js';
+import { boundPrefixes, checkNoReducer } from './bindings.js';
 import { removeLetter } from './dead-letters.js';
 import { cursorAt, newCursor, replaceCursor } from './group-cursors.js';
 import type { Group, GroupIdentity, GroupSettings } from './groups.js';
@@ -12,10 +13,12 @@ import {
   groupsMax,
   writeGroup,
 } from './groups.js';
+import { firstOwed } from './missed-data.js';
 import { acknowledge } from './progress.js';
 import { Rejected } from './rejected.js';
 import type { Removal } from './removal.js';
 import { removeAllData } from './removal.js';
+import { noAttempts } from './retry-policy.js';
 import type { StreamRecord } from './stream-record.js';
 import { streamKey } from './stream-record.js';
 
@@ -53,7 +56,6 @@ export type GroupChange = CreateGroup | GroupInstalled | DeleteGroup | ResolveFa
 export type GroupCommand = GroupChange & { readonly op: 'group' };
 
 export interface GroupStep extends Removal {
-  readonly timeMs: number;
   readonly id: number;
   /** Of this command; see `tokenAt`. */
   readonly token: string;
@@ -80,7 +82,7 @@ export function applyGroupChange(step: GroupStep, change: GroupChange): void {
   }
 }
 
-function create({ store, id, token: own }: GroupStep, change: CreateGroup): void {
+function create({ store, id, token: own, isLimitsVersion }: GroupStep, change: CreateGroup): void {
   const { name, prefix, onFailure, trim, token = own, skipsExisting } = change;
   if (store.get<string[]>(deletedKey)?.includes(token) === true) {
     throw new Rejected(
@@ -101,6 +103,7 @@ function create({ store, id, token: own }: GroupStep, change: CreateGroup): void
       `the limit of ${groupsMax} consumer groups and schedules is reached; delete one with 'loglog groups delete'`,
     );
   }
+  if (isLimitsVersion) checkNoReducer(change, boundPrefixes(store));
   const scanFrom = skipsExisting ? undefined : '';
   writeGroup(store, name, { name, token, id, prefix, onFailure, trim, skipsExisting, scanFrom });
 }
@@ -122,7 +125,7 @@ function resolveFailures(step: GroupStep, change: ResolveFailures): void {
   for (const [key, position] of change.cursors) {
     const cursor = cursorAt(store, group, key);
     if (cursor?.queue !== 'parked' || cursor.position !== position) continue;
-    const ready = { ...cursor, queue: 'ready', attempts: 0, dueMs: timeMs } as const;
+    const ready = { ...cursor, queue: 'ready', attempts: noAttempts, dueMs: timeMs } as const;
     if (change.action === 'retry') replaceCursor(store, group, cursor, ready);
     else if (cursor.letter !== undefined) removeLetter(store, group, cursor);
     else
@@ -135,7 +138,8 @@ function resolveFailures(step: GroupStep, change: ResolveFailures): void {
 }
 
 /** One step of the scan. Appends leave the streams that it has not reached to it. */
-export function scan({ store, timeMs }: GroupStep, group: Group): void {
+export function scan(step: GroupStep, group: Group): void {
+  const { store, timeMs } = step;
   if (group.scanFrom === undefined) return;
   let left = scannedMax;
   for (const start of spellingStarts(group.prefix)) {
@@ -144,8 +148,7 @@ export function scan({ store, timeMs }: GroupStep, group: Group): void {
       const path = key.slice(streamKey('').length);
       if (left === 0) return writeGroup(store, group.name, { ...group, scanFrom: path });
       left -= 1;
-      // What a fork has inherited belongs to its source.
-      const position = Math.max(stream.start, stream.source?.cut ?? 0);
+      const position = firstOwed(step, group, stream);
       if (covers(group, path) && !stream.isGone && position < stream.tail)
         replaceCursor(store, group, undefined, newCursor(path, stream.id, position, timeMs));
     }

@@ -7,7 +7,6 @@ import type { KeyValues } from '../../machine/key-value-store.js';
 import { rawOf } from '../../machine/key-value-store.js';
 import type { Group } from './groups.js';
 import { groupChange, groupsCovering, hasScanned } from './groups.js';
-import type { StreamRecord } from './stream-record.js';
 import { dataPrefix, padded } from './stream-record.js';
 
 /**
@@ -35,8 +34,14 @@ export interface Cursor {
   readonly fence?: string | undefined;
   /** After a lease has expired, appends before this position are leased singly to find the one at fault. */
   readonly singleUntil?: number | undefined;
-  /** Of the last attempt at this position. `end` is the end of the append. */
-  readonly failure?: { readonly error: string; readonly end: number } | undefined;
+  /** Of the last attempt at this position. `end` is the end of the append. Only a parked cursor has a `stack`. */
+  readonly failure?:
+    | { readonly error: string; readonly stack?: string | undefined; readonly end: number }
+    | undefined;
+  /** Machine version 4: what its lease has recorded; see outages.ts. */
+  readonly outagesMs?: number | undefined;
+  /** Machine version 4: the stream was removed with this tail during the lease, whose end decides what was missed. */
+  readonly removedTail?: number | undefined;
   /** Set for a dead letter, which outlives its stream. */
   readonly letter?: { readonly contentType: string; readonly end: number } | undefined;
 }
@@ -44,6 +49,8 @@ export interface Cursor {
 export interface Tally {
   /** Trimmed, deleted or expired before they were acknowledged. */
   readonly missedBytes: number;
+  /** Machine version 4: when `missedBytes` last grew. */
+  readonly missedMs?: number | undefined;
   readonly letters: number;
   readonly letterBytes: number;
 }
@@ -85,6 +92,8 @@ function decoded(cursor: Cursor): DecodedJson<Cursor> {
     singleUntil,
     failure,
     letter,
+    outagesMs,
+    removedTail,
   } = cursor;
   return new DecodedJson(
     {
@@ -100,8 +109,10 @@ function decoded(cursor: Cursor): DecodedJson<Cursor> {
       singleUntil,
       failure,
       letter,
+      outagesMs,
+      removedTail,
     },
-    cursorBytes + path.length + (failure?.error.length ?? 0),
+    cursorBytes + path.length + (failure?.error.length ?? 0) + (failure?.stack?.length ?? 0),
   );
 }
 
@@ -152,15 +163,6 @@ export function noteAppend(
   }
 }
 
-export function noteRemoval(store: KeyValues, path: string, { id, tail }: StreamRecord): void {
-  for (const group of groupsCovering(store, path)) {
-    const cursor = cursorAt(store, group, padded(id));
-    if (cursor === undefined) continue;
-    replaceCursor(store, group, cursor, undefined);
-    addToTally(store, group, { missedBytes: tail - cursor.position });
-  }
-}
-
 export function tallyOf(store: KeyValues, group: Group): Tally {
   return store.get<Tally>(tallyKey(group)) ?? { missedBytes: 0, letters: 0, letterBytes: 0 };
 }
@@ -168,12 +170,13 @@ export function tallyOf(store: KeyValues, group: Group): Tally {
 export function addToTally(
   store: KeyValues,
   group: Group,
-  { missedBytes = 0, letters = 0, letterBytes = 0 }: Partial<Tally>,
+  { missedBytes = 0, missedMs, letters = 0, letterBytes = 0 }: Partial<Tally>,
 ): void {
   const tally = tallyOf(store, group);
   store.set(tallyKey(group), {
     missedBytes: tally.missedBytes + missedBytes,
     letters: tally.letters + letters,
     letterBytes: tally.letterBytes + letterBytes,
+    missedMs: missedMs ?? tally.missedMs,
   } satisfies Tally);
 }

@@ -7,10 +7,13 @@ import { addLetter, removeLetter } from './dead-letters.js';
 import type { GroupStep } from './group-commands.js';
 import { scan } from './group-commands.js';
 import type { Cursor, Queue } from './group-cursors.js';
-import { addToTally, cursorAt, headOf, replaceCursor } from './group-cursors.js';
+import { cursorAt, headOf, replaceCursor } from './group-cursors.js';
 import type { Group, GroupIdentity } from './groups.js';
 import { existingGroup } from './groups.js';
+import { addMissed, dropCursor } from './missed-data.js';
+import { extendedEndMs, outagesMs } from './outages.js';
 import { acknowledge, streamOf } from './progress.js';
+import { afterSharedExpiry, isNearLimit, noAttempts, withAttempt } from './retry-policy.js';
 import { hasLimits } from './stream-record.js';
 
 /** Of one command. */
@@ -52,6 +55,8 @@ export interface Claim {
   readonly position: number;
   readonly attempts: number;
   readonly isSuspect: boolean;
+  /** Machine version 4: true unless the previous lease has expired. */
+  readonly wasReleased?: boolean;
 }
 
 /** Which queues have a cursor that could be claimed. */
@@ -64,7 +69,7 @@ export interface WorkResult {
   /** Of the new leases. */
   readonly fence: string;
   readonly claims: readonly Claim[];
-  /** Indexes of the settlements that had no effect, because their lease has ended. */
+  /** Indexes of the settlements that had no effect, because their lease has ended or their position is invalid. */
   readonly lost: readonly number[];
   readonly due: DueWork;
   /** What the claims have skipped in streams with limits, if anything. */
@@ -87,12 +92,13 @@ export function applyWork(step: GroupStep, command: WorkCommand, payload: Buffer
     end += length;
     const cursor = cursorAt(store, group, key);
     if (cursor === undefined || cursor.fence !== settlement.fence) lost.push(index);
+    else if (step.isLimitsVersion && !isInRange(store, cursor, settlement)) lost.push(index);
     else
       settle(
         step,
         group,
         cursor,
-        settled(timeMs, command, cursor, settlement),
+        settled(step, command, cursor, settlement),
         payload.subarray(end - length, end),
       );
   }
@@ -113,22 +119,37 @@ export function dueWork(store: KeyValues, group: Group, timeMs: number): DueWork
   return { ready: group.scanFrom !== undefined || isDue('ready'), suspect: isDue('suspect') };
 }
 
-function leased(cursor: Cursor, timeMs: number, { leaseMs, attemptsMax }: WorkCommand): Cursor {
+/** A renewal whose outcome was unknown can be applied after a later one, and would move the position back. */
+function isInRange(store: KeyValues, cursor: Cursor, { position, failure }: Settlement): boolean {
+  const tail = cursor.letter?.end ?? cursor.removedTail ?? streamOf(store, cursor).tail;
+  const end = failure?.end ?? position;
+  return cursor.position <= position && position <= end && end <= tail;
+}
+
+function leased(
+  { store, timeMs }: GroupStep,
+  cursor: Cursor,
+  { leaseMs, attemptsMax }: WorkCommand,
+): Cursor {
   const isSuspect =
-    cursor.position < (cursor.singleUntil ?? 0) || cursor.attempts >= attemptsMax - 1;
-  return { ...cursor, queue: isSuspect ? 'suspect' : 'ready', dueMs: timeMs + leaseMs };
+    cursor.position < (cursor.singleUntil ?? 0) || isNearLimit(cursor.attempts, attemptsMax);
+  return {
+    ...cursor,
+    queue: isSuspect ? 'suspect' : 'ready',
+    dueMs: timeMs + leaseMs,
+    outagesMs: outagesMs(store),
+  };
 }
 
 function settled(
-  timeMs: number,
+  step: GroupStep,
   command: WorkCommand,
   cursor: Cursor,
   settlement: Settlement,
 ): Cursor {
   const { outcome, position, attempts, delayMs = 0 } = settlement;
   const failure = settlement.failure ?? (position === cursor.position ? cursor.failure : undefined);
-  if (outcome === 'renew')
-    return leased({ ...cursor, position, failure, attempts }, timeMs, command);
+  if (outcome === 'renew') return leased(step, { ...cursor, position, failure, attempts }, command);
   const queue = outcome === 'park' ? 'parked' : 'ready';
   return {
     ...cursor,
@@ -136,8 +157,9 @@ function settled(
     failure,
     attempts,
     queue,
-    dueMs: timeMs + delayMs,
+    dueMs: step.timeMs + delayMs,
     fence: undefined,
+    outagesMs: undefined,
   };
 }
 
@@ -152,6 +174,9 @@ function settle(
   if (before.letter !== undefined) {
     if (after.position > before.position) removeLetter(store, group, before);
     else replaceCursor(store, group, before, after);
+  } else if (before.removedTail !== undefined) {
+    if (after.fence !== undefined) replaceCursor(store, group, before, after);
+    else dropCursor(step, group, before, before.removedTail - after.position);
   } else if (
     letter.length > 0 &&
     addLetter(store, group, after, streamOf(store, before).contentType, letter)
@@ -161,7 +186,7 @@ function settle(
       ...after,
       position,
       queue: 'ready',
-      attempts: 0,
+      attempts: noAttempts,
       failure: undefined,
     });
   } else acknowledge(step, group, before, after);
@@ -181,9 +206,18 @@ function claim(
     const cursor =
       head !== undefined && head.dueMs <= timeMs ? cursorAt(store, group, head.key) : undefined;
     if (head === undefined || cursor === undefined) break;
+    const dueMs = leaseEndMs(store, cursor) ?? cursor.dueMs;
+    if (dueMs > cursor.dueMs && dueMs > timeMs) {
+      replaceCursor(store, group, cursor, { ...cursor, dueMs, outagesMs: outagesMs(store) });
+      continue;
+    }
+    if (cursor.removedTail !== undefined) {
+      dropCursor(step, group, cursor, cursor.removedTail - cursor.position);
+      continue;
+    }
     const next = cursor.letter === undefined ? resumed(step, group, command, cursor) : cursor;
-    // A claim counts as an attempt, so that crashes count too.
-    const lease = next && leased({ ...next, fence, attempts: next.attempts + 1 }, timeMs, command);
+    const lease =
+      next && leased(step, { ...next, fence, attempts: withAttempt(next.attempts) }, command);
     replaceCursor(store, group, cursor, lease);
     if (lease === undefined) continue;
     claims.push({
@@ -191,9 +225,17 @@ function claim(
       position: lease.position,
       attempts: lease.attempts,
       isSuspect: queue === 'suspect',
+      ...(step.isLimitsVersion && { wasReleased: cursor.fence === undefined }),
     });
   }
   return claims;
+}
+
+/** Undefined if the cursor is not leased. */
+export function leaseEndMs(store: KeyValues, cursor: Cursor): number | undefined {
+  return cursor.fence === undefined
+    ? undefined
+    : extendedEndMs(store, cursor.dueMs, cursor.outagesMs);
 }
 
 /** Where the next lease of a stream begins. Undefined if nothing is left. */
@@ -208,17 +250,16 @@ function resumed(
   const { start, tail } = stream;
   const position = Math.max(cursor.position, start);
   const missedBytes = position - cursor.position;
-  if (missedBytes > 0) addToTally(store, group, { missedBytes });
+  if (missedBytes > 0) addMissed(step, group, missedBytes);
   if (hasLimits(stream)) step.droppedBytes += missedBytes;
   if (position >= tail) return undefined;
   const next: Cursor = {
     ...cursor,
     position,
     mark: cursor.mark ?? [tail, timeMs],
-    ...(missedBytes > 0 && { attempts: 0, failure: undefined }),
+    ...(missedBytes > 0 && { attempts: noAttempts, failure: undefined }),
   };
   if (cursor.fence === undefined || cursor.position < (cursor.singleUntil ?? 0)) return next;
-  // Any append of the expired lease may be at fault, so the first gets at least one attempt of its own.
   const singleUntil = Math.min(tail, position + leaseBytesMax);
-  return { ...next, singleUntil, attempts: Math.min(next.attempts, attemptsMax - 1) };
+  return { ...next, singleUntil, attempts: afterSharedExpiry(next.attempts, attemptsMax) };
 }

@@ -3,7 +3,7 @@ import type { KeyValues } from '../../machine/key-value-store.js';
 import { rawOf } from '../../machine/key-value-store.js';
 import { chunkEnd, chunkKey, chunkPrefix } from './chunks.js';
 import { removeData } from './extents.js';
-import { noteRemoval } from './group-cursors.js';
+import { noteRemoval } from './missed-data.js';
 import { withinLimits } from './retention.js';
 import type { Range } from './shared-ranges.js';
 import { neededFrom, sharedKey } from './shared-ranges.js';
@@ -21,6 +21,7 @@ const dueKey = (timeMs: number, id: number): string =>
 
 export interface Removal {
   readonly store: KeyValues;
+  readonly timeMs: number;
   /** False below machine version 4, where replicas of earlier releases must arrive at the same state. */
   readonly isLimitsVersion: boolean;
 }
@@ -28,7 +29,7 @@ export interface Removal {
 /** Removes the stream, or hides it while it has forks. Then the last of them takes it along. */
 export function removeStream(step: Removal, path: string, stream: StreamRecord): void {
   const { store, isLimitsVersion } = step;
-  noteRemoval(store, path, stream);
+  noteRemoval(step, path, stream);
   // A stream from before version 4 has no `dueMs`. If it was used since, its key stays until that is due.
   if (isLimitsVersion) store.delete(dueKey(stream.dueMs ?? deadlineMs(stream), stream.id));
   if (stream.forks > 0) {

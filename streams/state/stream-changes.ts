@@ -10,6 +10,7 @@ import { positionFor } from './command-positions.js';
 import { ColdData } from './extents.js';
 import { noteAppend } from './group-cursors.js';
 import { messagesIn } from './json-messages.js';
+import { extendedEndMs, outagesMs } from './outages.js';
 import type { Reply } from './rejected.js';
 import { Rejected } from './rejected.js';
 import type { Removal } from './removal.js';
@@ -52,7 +53,6 @@ type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] };
 
 /** One command at its place in the log. */
 export interface Step extends Removal {
-  readonly timeMs: number;
   /** A number that no other stream has. */
   readonly id: number;
   readonly bytes: Buffer;
@@ -130,10 +130,23 @@ function write(store: KeyValues, path: string, stream: StreamRecord): StreamReco
 function touch(step: Step, { path, isRead }: TouchCommand, stream: StreamRecord): StreamRecord {
   const { store, timeMs } = step;
   const used = enforceLimits(step, path, isRead ? { ...stream, usedMs: timeMs } : stream, timeMs);
-  const { leaseEndMs = Infinity, ...unleased } = used;
-  if (leaseEndMs <= timeMs)
-    return write(store, path, { ...unleased, isClosed: true, error: 'lease-expired' });
+  const { leaseEndMs = Infinity, outagesMs: recordedMs, ...unleased } = used;
+  if (leaseEndMs <= timeMs) {
+    const endMs = extendedEndMs(store, leaseEndMs, recordedMs);
+    return endMs <= timeMs
+      ? write(store, path, { ...unleased, isClosed: true, error: 'lease-expired' })
+      : write(store, path, { ...unleased, ...leaseUntil(store, endMs) });
+  }
   return used === stream ? stream : write(store, path, used);
+}
+
+/** Has no undefined field; see `writeActiveStream`. */
+function leaseUntil(
+  store: KeyValues,
+  leaseEndMs: number,
+): Pick<StreamRecord, 'leaseEndMs' | 'outagesMs'> {
+  const totalMs = outagesMs(store);
+  return totalMs === undefined ? { leaseEndMs } : { leaseEndMs, outagesMs: totalMs };
 }
 
 function create(step: Step, command: CreateCommand): Reply {
@@ -182,7 +195,7 @@ function create(step: Step, command: CreateCommand): Reply {
     forks: 0,
     isGone: false,
     producers: 0,
-    leaseEndMs: leaseMs === undefined ? undefined : timeMs + leaseMs,
+    ...(leaseMs !== undefined && leaseUntil(store, timeMs + leaseMs)),
     ...limits,
   };
   if (!isLimitsVersion) scheduleExpiry(store, path, record);
@@ -303,8 +316,12 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
   if (closes && producer !== undefined) next.closedBy = producer;
   if (sequence !== undefined) next.sequence = sequence;
   if (closes && error !== undefined) next.error = error;
-  if (leaseMs !== undefined && leaseMs > 0 && !next.isClosed) next.leaseEndMs = timeMs + leaseMs;
-  else if (closes || leaseMs === 0) delete next.leaseEndMs;
+  if (leaseMs !== undefined && leaseMs > 0 && !next.isClosed)
+    Object.assign(next, leaseUntil(store, timeMs + leaseMs));
+  else if (closes || leaseMs === 0) {
+    delete next.leaseEndMs;
+    delete next.outagesMs;
+  }
   if (isTrimmed) removeBeginning(step, next);
   const limited = enforceLimits(step, path, next, timeMs);
   writeActiveStream(store, path, limited);

@@ -15,6 +15,7 @@
  * | `reducers`                 | the prefixes that have a reducer                          |
  * | `routes`                   | the sharded prefixes and their logs (routes.ts)           |
  * | `groups`, `groups-deleted` | consumer groups (groups.ts)                               |
+ * | `outages`                  | the time without a leader (outages.ts)                    |
  * | `tiering`                  | true once tiering is enabled                              |
  */
 import { DecodedJson } from '../../machine/decoded-values.js';
@@ -77,6 +78,8 @@ export interface StreamRecord extends Limits {
   readonly closedBy?: ProducerRequest | undefined;
   /** Set while a writer holds a lease. Afterwards, the next reader closes the stream. */
   readonly leaseEndMs?: number | undefined;
+  /** Machine version 4: what the lease has recorded; see outages.ts. */
+  readonly outagesMs?: number | undefined;
   readonly error?: StreamError | undefined;
   /** The last `Stream-Seq`. */
   readonly sequence?: string | undefined;

@@ -39,7 +39,6 @@ const checkedMax = 16;
 const checkedBySweepMax = 128;
 
 interface SweepStep extends Removal {
-  readonly timeMs: number;
   /** Receives the paths of streams that have expired or were trimmed. */
   readonly changed: string[];
 }

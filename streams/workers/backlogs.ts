@@ -3,6 +3,7 @@ import type { LogLogError } from '../../proto/errors.js';
 import { asLogLogError } from '../../proto/errors.js';
 import { callError } from '../api/call-errors.js';
 import type { GroupLag } from '../../common/group-lag.js';
+import type { LogLag } from '../service/group-reads.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { Registered } from './registry.js';
 import { identityOf, isSchedule, logError, registeredGroups, unlessMissing } from './registry.js';
@@ -11,7 +12,8 @@ import { identityOf, isSchedule, logError, registeredGroups, unlessMissing } fro
 export const backlogReuseMs = 5000;
 
 /** `error` is that of a log which could not be read. */
-export type Backlog = Registered & { readonly isSchedule: boolean } & (
+export type Backlog = Registered & { readonly isSchedule: boolean } & Pick<LogLag, 'missedAgoMs'> &
+  (
     | { readonly lag: GroupLag; readonly error?: undefined }
     | { readonly lag?: undefined; readonly error: LogLogError }
   );
@@ -21,7 +23,7 @@ export async function backlogsOf(
   service: StreamService,
   groups: readonly Registered[],
 ): Promise<Backlog[]> {
-  const counts = groups.map((registered) => ({ registered, lags: [] as (GroupLag | undefined)[] }));
+  const counts = groups.map((registered) => ({ registered, lags: [] as (LogLag | undefined)[] }));
   const errors = new Map<string | undefined, LogLogError>();
   const countIn = async (log: string | undefined): Promise<void> => {
     const perform = service.router.on(log);
@@ -39,7 +41,9 @@ export async function backlogsOf(
     .map(({ registered, lags }): Backlog => {
       const [error] = registered.logs.flatMap((log) => errors.get(log) ?? []);
       const outcome = error === undefined ? { lag: sumOf(lags) } : { error };
-      return { ...registered, isSchedule: isSchedule(registered.group), ...outcome };
+      const ages = lags.flatMap((lag) => lag?.missedAgoMs ?? []);
+      const missedAgoMs = ages.length === 0 ? undefined : Math.min(...ages);
+      return { ...registered, isSchedule: isSchedule(registered.group), missedAgoMs, ...outcome };
     })
     .sort((a, b) => (a.group.name < b.group.name ? -1 : 1));
 }

@@ -6,9 +6,11 @@ import { checkedPath, invalid } from '../api/call-arguments.js';
 import { callError } from '../api/call-errors.js';
 import { checkUpgraded } from '../api/upgrade.js';
 import type { StreamService } from '../service/stream-service.js';
-import { trimsUnder } from '../state/groups.js';
+import { checkNoReducer } from '../state/bindings.js';
+import type { GroupSettings } from '../state/groups.js';
+import { hasCode } from '../state/rejected.js';
 import { GroupWorker } from './group-worker.js';
-import { ensureGroup } from './registry.js';
+import { deleteGroup, ensureGroup } from './registry.js';
 import type { ConsumeOptions, Delivery } from './worker-options.js';
 import { checkGroupName, consumeTypes } from './worker-options.js';
 
@@ -23,16 +25,16 @@ export async function consume(
   if (typeof handler !== 'function')
     throw invalid(`the handler of consume must be a function, got ${shown(handler)}`);
   const { onFailure = 'park', trim = false, from } = options;
-  const prefix = checkedPrefix(options.prefix);
+  const settings = { prefix: checkedPrefix(options.prefix), onFailure, trim };
   try {
     await checkUpgraded(service, 'a consumer group or schedule');
-    if (trim) await checkNoReducer(service, prefix);
-    const registered = await ensureGroup(
-      service,
-      name,
-      { prefix, onFailure, trim },
-      from === 'now',
-    );
+    await checkReducers(service, settings);
+    const registered = await ensureGroup(service, name, settings, from === 'now');
+    // Before version 4, the log accepts the group although a reducer was bound since the first check.
+    await checkReducers(service, settings).catch(async (error: unknown) => {
+      if (hasCode(error, 'INVALID_ARGUMENT')) await deleteGroup(service, name);
+      throw error;
+    });
     if (service.closing.aborted) throw reasonOf(service.closing);
     return new GroupWorker(service, registered, options, handler);
   } catch (error) {
@@ -47,11 +49,6 @@ function checkedPrefix(prefix: string): string {
   return prefix === '' ? '' : canonicalName(checkedPath(prefix));
 }
 
-async function checkNoReducer(service: StreamService, prefix: string): Promise<void> {
-  const { prefixes } = await service.perform('bindings', {});
-  const bound = prefixes.find((each) => trimsUnder({ prefix, trim: true }, each));
-  if (bound === undefined) return;
-  throw invalid(
-    `option trim of consume would discard the input of the reducer for '${bound}'; omit it, and call streams.trim`,
-  );
+async function checkReducers(service: StreamService, settings: GroupSettings): Promise<void> {
+  if (settings.trim) checkNoReducer(settings, (await service.perform('bindings', {})).prefixes);
 }

@@ -6,7 +6,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { callError } from '../api/call-errors.js';
 import type { StreamService } from '../service/stream-service.js';
 import { hasCode } from '../state/rejected.js';
-import { describeFailure } from './failure-text.js';
+import { FailureLog } from './failure-log.js';
 import type { LaneContext } from './lane.js';
 import { Lane } from './lane.js';
 import type { Lease } from './lease.js';
@@ -31,6 +31,7 @@ export class GroupWorker implements StreamWorker {
   readonly #context: LaneContext;
   readonly #concurrency: number;
   readonly #onError: ConsumeOptions['onError'];
+  readonly #failures: FailureLog;
   readonly #scope: Scope;
   /** The lane that has waited longest for slots comes first. */
   readonly #lanes = new Map<string | undefined, Lane>();
@@ -57,6 +58,7 @@ export class GroupWorker implements StreamWorker {
     this.#onError = options.onError;
     this.#scope = new Scope(clock, 'the worker', {}, service.closing);
     this.#scope.onAbort((reason) => this.#abortLeases(reason));
+    this.#failures = new FailureLog(service.logger ?? console, clock, group.name, this.stopped);
     this.#context = {
       service,
       clock,
@@ -209,16 +211,12 @@ export class GroupWorker implements StreamWorker {
   report(cause: unknown, delivery?: Delivery): void {
     // What a handler throws is passed on unexamined: even `instanceof` can throw.
     const error = delivery === undefined ? callError(cause) : cause;
-    const { logger = console } = this.#service;
-    const log = (err: unknown): void => {
-      const { path, offset, attempt } = delivery ?? {};
-      const fields = { group: this.#context.group.name, reason: describeFailure(err) };
-      if (delivery === undefined) logger.warn(fields, 'consumer group worker failed');
-      else logger.warn({ ...fields, path, offset, attempt, err }, 'consumer group handler failed');
-    };
-    const onError = this.#onError ?? log;
-    // The callback may throw or reject, which must not end the lease that reported to it. So may a logger
-    // that serializes the value.
-    new Promise((resolve) => resolve(onError(error, delivery))).catch(log).catch(() => {});
+    const onError = this.#onError;
+    if (onError === undefined) return this.#failures.add(error, delivery);
+    // The callback may throw or reject, which must not end the lease that reported to it.
+    new Promise((resolve) => resolve(onError(error, delivery))).catch((thrown: unknown) => {
+      this.#failures.add(error, delivery);
+      if (thrown !== error) this.#failures.add(thrown, delivery);
+    });
   }
 }

@@ -38,6 +38,8 @@ export interface GroupFailure {
   readonly attempts: number;
   /** Of the last attempt. */
   readonly error: string;
+  /** The stack traces of that error and its causes, if it had any. */
+  readonly stack?: string;
   readonly failedAt: Date;
   /** The data of a dead letter, as the handler received it. */
   readonly data?: Buffer;
@@ -184,6 +186,7 @@ export class Groups {
           offset: offsetToken(cursor, position),
           attempts,
           error: failure?.error ?? '',
+          ...(failure?.stack !== undefined && { stack: failure.stack }),
           failedAt: new Date(dueMs),
           ...(data !== undefined && { data }),
         };

@@ -1,7 +1,13 @@
-/** A worker's connection to one log: waits for due work, and has at most one `work` command in flight. */
+/**
+ * A worker's connection to one log. It waits on a replica until work is due, and then sends a `work` command, which
+ * settles its finished leases, renews the others and claims new ones. At most one command is in flight. After a failure
+ * the lane recovers: it waits until the log answers and has the group, and sends the settlements again, which is
+ * harmless because each carries its fence and an absolute position.
+ */
 import { Backoff, sleep } from '../../client/call-scope.js';
 import type { Timer } from '../../common/clock.js';
-import { LogLogError } from '../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { callError } from '../api/call-errors.js';
 import type { LeasedAppends } from '../service/group-reads.js';
 import type { Perform } from '../service/operations.js';
 import type { StreamService } from '../service/stream-service.js';
@@ -29,7 +35,6 @@ export interface LaneContext extends LeaseContext {
   readonly service: StreamService;
   readonly group: GroupIdentity;
   readonly worker: number;
-  readonly leaseMs: number;
   /** Aborted when the worker has stopped. */
   readonly stopped: AbortSignal;
   readonly canTakeSuspect: () => boolean;
@@ -70,7 +75,8 @@ export class Lane {
   #isRenewalDue = false;
   #renewal: Timer | undefined;
   #applied = 0;
-  #hasReported = false;
+  /** The codes of the errors since the last successful command. */
+  readonly #reported = new Set<string>();
   #droppedReportedMs = -Infinity;
 
   constructor(context: LaneContext, log: string | undefined) {
@@ -92,7 +98,7 @@ export class Lane {
 
   get hasSettlements(): boolean {
     for (const lease of this.#leases)
-      if (lease.isFinished || (this.#isRenewalDue && !lease.isAborted)) return true;
+      if (lease.isFinished || (this.#isRenewalDue && lease.isRenewable)) return true;
     return false;
   }
 
@@ -135,7 +141,7 @@ export class Lane {
       this.due = result.due;
       this.#state = 'idle';
       this.#backoff.reset();
-      this.#hasReported = false;
+      this.#reported.clear();
       if (result.droppedBytes !== undefined) this.#reportDropped(result.droppedBytes);
       this.#start(
         result.claims.map((claim) => new Lease(this.#context, claim, result.fence)),
@@ -173,7 +179,7 @@ export class Lane {
     const leases: Lease[] = [];
     let letterBytes = 0;
     for (const lease of this.#leases) {
-      if (!lease.isFinished && (!this.#isRenewalDue || lease.isAborted)) continue;
+      if (!lease.isFinished && (!this.#isRenewalDue || !lease.isRenewable)) continue;
       letterBytes += lease.letter?.length ?? 0;
       if (lease.letter === undefined || letterBytes <= payloadBytesMax) leases.push(lease);
     }
@@ -275,10 +281,11 @@ export class Lane {
     report(new LogLogError('OFFSET_TRIMMED', message));
   }
 
-  /** Once per outage. */
+  /** Once per outage and error code. */
   #report(error: unknown): void {
-    if (this.#hasReported || this.#context.stopped.aborted) return;
-    this.#hasReported = true;
+    const { code } = asLogLogError(callError(error));
+    if (this.#reported.has(code) || this.#context.stopped.aborted) return;
+    this.#reported.add(code);
     this.#context.report(error);
   }
 }

@@ -5,21 +5,35 @@ import { LogLogError } from '../../proto/errors.js';
 import type { LeasedAppends } from '../service/group-reads.js';
 import { letterBytesMax } from '../state/dead-letters.js';
 import type { Claim, Settlement } from '../state/leases.js';
+import type { RetryPolicy } from '../state/retry-policy.js';
+import {
+  isExhausted,
+  noAttempts,
+  retryDelayMs,
+  withAttempt,
+  withoutAttempt,
+} from '../state/retry-policy.js';
 import { isJson, offsetToken } from '../state/stream-record.js';
 import { DeliveredAppend } from './delivery.js';
-import { describeFailure } from './failure-text.js';
+import { describeFailure, storedStack } from './failure-text.js';
 import type { Delivery } from './worker-options.js';
 
 /** After this time a lease starts no further append, so that one backlog does not hold a slot indefinitely. */
 const sliceMs = 1000;
 
-const doublingsMax = 6;
+/** As fractions of a lease: when its event loop is checked, counted from the end, and the delay that shows a stall. */
+const checkedFraction = 1 / 3;
+const stalledFraction = 1 / 6;
 
-export interface LeaseContext {
+const stalledText =
+  'the lease expired before it could be renewed; if the handler blocks the event loop, raise leaseMs';
+const unansweredText =
+  'the lease expired because the cluster did not answer in time; the append is delivered again; if the cluster is available but slow, raise leaseMs';
+
+export interface LeaseContext extends RetryPolicy {
   readonly clock: Clock;
   readonly random: RandomSource;
-  readonly attemptsMax: number;
-  readonly backoffMs: number;
+  readonly leaseMs: number;
   readonly keepsLetters: boolean;
   readonly handler: (delivery: Delivery) => unknown;
   readonly isClosing: () => boolean;
@@ -36,14 +50,19 @@ export class Lease {
   readonly #context: LeaseContext;
   readonly #fence: string;
   readonly #scope: Scope;
+  readonly #wasReleased: boolean;
   #position: number;
   /** Of the append at the position, including the one that this lease makes. */
   #attempts: number;
   #ending: Ending | undefined;
   #endMs = 0;
   #expiry: Timer | undefined;
+  /** The lease has expired here although the worker was renewing it, which is no fault of the append. */
+  #isUnanswered = false;
 
-  constructor(context: LeaseContext, { key, position, attempts, isSuspect }: Claim, fence: string) {
+  constructor(context: LeaseContext, claim: Claim, fence: string) {
+    const { key, position, attempts, isSuspect, wasReleased = false } = claim;
+    this.#wasReleased = wasReleased;
     this.#context = context;
     this.key = key;
     this.isSuspect = isSuspect;
@@ -61,6 +80,11 @@ export class Lease {
     return this.#scope.reason !== undefined;
   }
 
+  /** A lease that has only expired here is still renewed, so that no other worker starts while its handler runs. */
+  get isRenewable(): boolean {
+    return this.#scope.reason?.code !== 'CLOSED';
+  }
+
   get settlement(): Settlement {
     return {
       key: this.key,
@@ -75,16 +99,25 @@ export class Lease {
   /** `endMs` is monotonic, and counts from when the command was sent. So the lease ends here before it does in the log. */
   extend(endMs: number): void {
     if (this.isFinished || this.isAborted) return;
-    const { clock } = this.#context;
     this.#endMs = endMs;
     this.#expiry?.cancel();
-    this.#expiry = clock.after(Math.max(0, endMs - clock.monotonicMs()), () =>
-      this.abort(
-        new LogLogError(
-          'EPOCH_FENCED',
-          'the lease expired before it could be renewed; if the handler blocks the event loop, raise leaseMs',
-        ),
-      ),
+    this.#checkAt(endMs - this.#context.leaseMs * checkedFraction, (hadStalled) =>
+      this.#checkAt(endMs, (hasStalled) => {
+        this.#isUnanswered = !hadStalled && !hasStalled;
+        this.abort(
+          new LogLogError('EPOCH_FENCED', this.#isUnanswered ? unansweredText : stalledText),
+        );
+      }),
+    );
+  }
+
+  /** A timer that fires late shows that the worker was silent, and not the cluster. */
+  #checkAt(atMs: number, then: (hasStalled: boolean) => void): void {
+    const { clock, leaseMs } = this.#context;
+    const delayMs = atMs - clock.monotonicMs();
+    if (delayMs <= 0) return then(false);
+    this.#expiry = clock.after(delayMs, () =>
+      then(clock.monotonicMs() - atMs > leaseMs * stalledFraction),
     );
   }
 
@@ -95,13 +128,17 @@ export class Lease {
 
   /** Ends the lease without counting an attempt. */
   release(delayMs?: number): void {
-    this.#attempts -= 1;
+    this.#attempts = withoutAttempt(this.#attempts);
     this.#finish({ outcome: 'release', delayMs });
   }
 
-  /** Never rejects. */
+  /** Rejects only if the lease has expired before its first append. */
   async run(appends: LeasedAppends, bytes: Buffer): Promise<void> {
-    const { clock, handler, isClosing, attemptsMax } = this.#context;
+    const { clock, handler, isClosing, attemptsMax, leaseMs } = this.#context;
+    if (clock.monotonicMs() >= this.#endMs && !isClosing()) {
+      const message = `a lease of ${leaseMs} ms expired before its appends were read; if this recurs, raise leaseMs`;
+      throw new LogLogError('EPOCH_FENCED', message);
+    }
     const sliceEndMs = clock.monotonicMs() + sliceMs;
     const { path, contentType } = appends;
     const hasMessages = isJson(contentType);
@@ -120,8 +157,8 @@ export class Lease {
       const fields = { path, offset, nextOffset, attempt, fence: this.#fence };
       const delivery = new DeliveredAppend(fields, data, hasMessages, call);
       try {
-        if (this.#attempts > attemptsMax) {
-          this.#attempts -= 1;
+        if (isExhausted(this.#attempts, attemptsMax, this.#wasReleased)) {
+          this.#attempts = withoutAttempt(this.#attempts);
           throw new LogLogError(
             'EPOCH_FENCED',
             `no attempt of ${this.#attempts} succeeded; the worker of the last one stopped or lost its lease`,
@@ -131,35 +168,37 @@ export class Lease {
         // A handler that has seen the abort may have returned without finishing.
         if (this.#scope.reason !== undefined) throw this.#scope.reason;
       } catch (error) {
-        return this.#scope.reason?.code === 'CLOSED'
-          ? this.release()
-          : this.#fail(error, delivery, data);
+        return this.#fail(error, delivery, data);
       } finally {
         this.#scope.onAbort(() => {});
       }
       this.#position += length;
-      this.#attempts = 1;
+      this.#attempts = withAttempt(noAttempts);
     }
     this.release();
   }
 
   #fail(error: unknown, delivery: Delivery, data: Buffer): void {
-    const { random, attemptsMax, backoffMs, keepsLetters, report } = this.#context;
-    const failure = {
-      error: describeFailure(error),
-      end: this.#position + data.length,
-    };
-    if (this.#attempts < attemptsMax) {
-      const ceilingMs = backoffMs * 2 ** Math.min(this.#attempts - 1, doublingsMax);
-      // The jitter only lengthens the delay, and separates streams that failed together.
-      this.#finish({
-        outcome: 'release',
-        failure,
-        delayMs: Math.round(ceilingMs * (1 + random.fraction() / 4)),
-      });
-    } else {
+    const { random, keepsLetters, report } = this.#context;
+    const { reason } = this.#scope;
+    if (reason?.code === 'CLOSED') return this.release();
+    if (this.#isUnanswered) {
+      this.release();
+      // What the handler made of the abort may hide the reason.
+      if (error !== reason) report(reason, delivery);
+      return report(error, delivery);
+    }
+    const failure = { error: describeFailure(error), end: this.#position + data.length };
+    const delayMs = retryDelayMs(this.#attempts, this.#context, random.fraction());
+    if (delayMs !== undefined) this.#finish({ outcome: 'release', failure, delayMs });
+    else {
       if (keepsLetters && data.length <= letterBytesMax) this.letter = data;
-      this.#finish({ outcome: 'park', failure, hasLetter: this.letter && true });
+      const stack = storedStack(error);
+      this.#finish({
+        outcome: 'park',
+        failure: { ...failure, stack },
+        hasLetter: this.letter && true,
+      });
     }
     report(error, delivery);
   }

@@ -47,6 +47,7 @@ t.test('show prints failures up to the limit, without control characters', async
   t.same([parked(some), some.at(-1)], [2, 'there are more failures; raise --limit']);
   const all = await groups('show', 'billing', '--limit', '3');
   t.equal(parked(all), 3);
+  t.match(all.at(-2), /^ {2}thrown +at /);
   t.match(all.at(-1), /^ {2}error +.*card declined$/);
   t.equal((await jsonOf('show', 'billing', '--limit', '1')).length, 2);
 

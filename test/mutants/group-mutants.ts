@@ -4,6 +4,8 @@ import { breaks } from './mutation.js';
 
 const fencing = 'a stream has one worker at a time';
 const delivery = 'every append is delivered';
+const accounting = 'no work vanishes silently';
+const silence = 'a lease measures silence';
 
 export const groupMutations: readonly Mutation[] = [
   breaks(fencing, 'stale-settlement', 'lets a worker settle a lease that has passed to another', [
@@ -47,6 +49,54 @@ export const groupMutations: readonly Mutation[] = [
     'cursor.position < (cursor.singleUntil ?? 0)',
     'false',
     'leased',
+  ]),
+  breaks(fencing, 'settlement-moves-back', 'lets a late renewal move a position back', [
+    'cursor.position <= position &&',
+    '',
+    'isInRange',
+  ]),
+  breaks(delivery, 'settlement-past-tail', 'acknowledges data that does not exist yet', [
+    'end <= tail;',
+    'true;',
+    'isInRange',
+  ]),
+  breaks(
+    delivery,
+    'lower-limit-skips-handler',
+    'gives up an append that a worker with a higher limit has released',
+    ['&& !wasReleased', '', 'isExhausted'],
+  ),
+  breaks(
+    accounting,
+    'removed-lease-not-missed',
+    'forgets the rest of a stream that was deleted during its lease',
+    ['before.removedTail - after.position', '0', 'settle'],
+  ),
+  breaks(
+    accounting,
+    'handler-delete-is-missed',
+    'counts a stream that its handler deletes as missed',
+    ['isLimitsVersion && cursor.fence !== undefined', 'false', 'noteRemoval'],
+  ),
+  breaks(silence, 'outage-counts', 'lets leases expire while there is no leader', [
+    '(last?.totalMs ?? 0) + outageMs',
+    '0',
+    'noteTerm',
+  ]),
+  breaks(silence, 'outage-stays-open', 'counts the idle time after an election as an outage', [
+    '(outagesIn(store)?.term ?? term) < term',
+    'false',
+    'isOutageOpen',
+  ]),
+  breaks(silence, 'outage-costs-attempt', 'counts an attempt that an outage has interrupted', [
+    '!hadStalled && !hasStalled',
+    'false',
+    'Lease',
+  ]),
+  breaks(silence, 'replay-restarts-lease', 'waits out an expired lease again after a replay', [
+    'turns.isAfterReplay &&',
+    'false &&',
+    'awaitWork',
   ]),
   breaks(
     'appends fail separately',

@@ -183,7 +183,15 @@ export const areas: readonly Area[] = [
     name: 'groups',
     mutations: groupMutations,
     isCore: false,
-    tests: ['streams/groups.test.js', 'streams/leases.test.js', 'streams/batches.test.js'],
+    tests: [
+      'streams/groups.test.js',
+      'streams/leases.test.js',
+      'streams/batches.test.js',
+      'streams/lease-time.test.js',
+      'streams/missed-data.test.js',
+      'streams/deployments.test.js',
+      'streams/groups-simulation.slow.js',
+    ],
   },
   {
     name: 'embedding',

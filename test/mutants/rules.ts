@@ -106,6 +106,8 @@ export const rules = {
   'shards are invisible': 'each stream is on one log, and behaves the same through every gateway',
   'a stream has one worker at a time': 'only its current lease moves a position',
   'every append is delivered': 'promptly and in order, until its group has acknowledged it',
+  'no work vanishes silently': 'it is acknowledged, a dead letter, or counted as missed',
+  'a lease measures silence': 'time without a leader does not count against it',
   'appends fail separately': 'also when they share a command',
   'trims preserve reduced state': 'or are refused, whichever reducers a gateway has',
   'calls store what they were given': 'in the stream that they began with, or reject it',

@@ -16,6 +16,8 @@ import { simulate } from '../../testing/simulate.js';
 import { firstSeed, runs, seeds } from '../harness/seeds.js';
 import type { Handled } from './deliveries.js';
 import { checkDeliveries } from './deliveries.js';
+import { LocalStreams } from './local-streams.js';
+import { checkStep, queuesIn } from './queue-invariants.js';
 import { cursorsOf, groupCommand, randomCommands } from './random-commands.js';
 import { ShardedCluster } from './sharded-cluster.js';
 import { all, codeOf, json } from './simulated-streams.js';
@@ -34,7 +36,8 @@ function checkGroup(store: KeyValues, group: Group): void {
         .sort(),
     );
   }
-  for (const { path, id, position } of cursors.filter(({ letter }) => letter === undefined)) {
+  for (const { path, id, position, letter, removedTail } of cursors) {
+    if ((letter ?? removedTail) !== undefined) continue;
     const stream = streamAt(store, path);
     assert.ok(
       stream?.id === id && !stream.isGone && position <= stream.tail,
@@ -49,7 +52,7 @@ function checkGroup(store: KeyValues, group: Group): void {
 }
 
 t.test(
-  'cursors match their streams on every replica, through snapshots, trims, deletes and restores',
+  'cursors match their streams and account for every byte on every replica, through snapshots, trims, deletes and restores',
   async (t) => {
     let latest: KeyValues | undefined;
     let next: ReturnType<typeof randomCommands> | undefined;
@@ -57,13 +60,20 @@ t.test(
     await simulate({
       machine: () => ({
         name: 'streams',
-        apply: (command) => applyCommand({ ...command, version: limitsVersion }),
+        apply(given) {
+          const before = queuesIn(given.store);
+          const applied = applyCommand({ ...given, version: limitsVersion });
+          checkStep(before, given.store, given.command, applied);
+          return applied;
+        },
       }),
       command(dice) {
         if (latest === undefined)
           return encodeCommand({ op: 'touch', path: '', isRead: false }, Buffer.alloc(0));
         next ??= randomCommands(diceOf(seededRandom(firstSeed)));
-        return dice.below(2) === 0 ? groupCommand(dice, latest) : encodeCommand(...next(latest));
+        return dice.below(2) === 0
+          ? groupCommand(dice, latest, true)
+          : encodeCommand(...next(latest));
       },
       check(store) {
         latest = store;
@@ -79,6 +89,29 @@ t.test(
     t.same([...seen].sort(), ['letter', 'parked', 'ready', 'suspect']);
   },
 );
+
+t.test('the same holds for many more commands on one store', async (t) => {
+  const seen = new Set<string>();
+  for (const seed of seeds(2, 2)) {
+    const dice = diceOf(seededRandom(seed));
+    const local = await LocalStreams.open(limitsVersion);
+    const { store } = local;
+    const next = randomCommands(dice);
+    for (let count = 0; count < 2000; count += 1) {
+      local.timeMs += dice.below(300);
+      const entry =
+        dice.below(2) === 0 ? groupCommand(dice, store, true) : encodeCommand(...next(store));
+      const before = queuesIn(store);
+      checkStep(before, store, entry, local.applyEntry(entry));
+      for (const { cursors, tally } of before) {
+        if (tally.missedBytes > 0) seen.add('missed');
+        if ([...cursors.values()].some(({ removedTail }) => removedTail !== undefined))
+          seen.add('removed');
+      }
+    }
+  }
+  t.same([...seen].sort(), ['missed', 'removed']);
+});
 
 const paths = ['c/plain', 'c/s/1', 'c/s/2', 'c/s/3', 'c/s/4'];
 const poison = { path: 'c/s/1', value: 5 };

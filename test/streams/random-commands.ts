@@ -45,8 +45,8 @@ export function randomCommands({ below, pick }: Dice) {
 export const cursorsOf = (store: KeyValues, group: Group) =>
   [...store.entries<Cursor>({ prefix: cursorPrefix(group) })].map(([, cursor]) => cursor);
 
-/** `store` may be behind, so tokens and fences are often stale. */
-export function groupCommand({ below, pick }: Dice, store: KeyValues): Buffer {
+/** `store` may be behind, so tokens and fences are often stale. With `strays`, some positions are out of range. */
+export function groupCommand({ below, pick }: Dice, store: KeyValues, strays = false): Buffer {
   const noBytes = Buffer.alloc(0);
   const name = pick(['', 'text/', 'json/a']);
   const group = groupsIn(store).find((each) => each.name === name);
@@ -72,13 +72,15 @@ export function groupCommand({ below, pick }: Dice, store: KeyValues): Buffer {
   }
   let letterBytes = 0;
   const settlements = cursors.map((cursor): Settlement => {
-    const end = cursor.letter?.end ?? streamAt(store, cursor.path)?.tail ?? 0;
+    const end = cursor.letter?.end ?? cursor.removedTail ?? streamAt(store, cursor.path)?.tail ?? 0;
     const lease = {
       key: keyOf(cursor),
       fence: cursor.fence ?? 'stale',
       position: cursor.position,
       attempts: below(3),
     };
+    if (strays && below(8) === 0)
+      return { ...lease, outcome: 'renew', position: pick([cursor.position - 1, end + 1]) };
     if (below(2) === 0 || end === cursor.position)
       return {
         ...lease,

@@ -128,7 +128,7 @@ t.test(
 );
 
 t.test(
-  'a schedule keeps no consumed tick, and leaves only its token when it is deleted',
+  'a schedule keeps no consumed tick, and leaves no key of its own when it is deleted',
   simulated(async (t, { open, pause, admin }) => {
     const streams = await open();
     const { store } = await openGateway(admin, settings, {});
@@ -137,10 +137,10 @@ t.test(
     await streams.schedule('s', '* * * * *', () => (ticks += 1), { onError() {} });
     while (ticks < 2) await pause(1000);
     await pause(1000);
-    t.same(keys(), ['groups', 'stream/__schedules/s/ticks']);
+    t.same(keys(), ['groups', 'outages', 'stream/__schedules/s/ticks']);
     await streams.groups.delete('s');
     await pause(75_000);
-    t.same(keys(), ['groups-deleted']);
+    t.same(keys(), ['groups-deleted', 'outages']);
   }),
 );
 

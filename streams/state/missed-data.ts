@@ -1,0 +1,50 @@
+/** Counts the data that is removed before a group has acknowledged it. */
+import type { KeyValues } from '../../machine/key-value-store.js';
+import type { Cursor } from './group-cursors.js';
+import { addToTally, cursorAt, replaceCursor } from './group-cursors.js';
+import type { Group } from './groups.js';
+import { groupsCovering, hasScanned } from './groups.js';
+import type { StreamRecord } from './stream-record.js';
+import { padded } from './stream-record.js';
+
+interface Step {
+  readonly store: KeyValues;
+  readonly timeMs: number;
+  readonly isLimitsVersion: boolean;
+}
+
+export function addMissed(step: Step, group: Group, missedBytes: number): void {
+  const missedMs = step.isLimitsVersion && missedBytes > 0 ? step.timeMs : undefined;
+  addToTally(step.store, group, { missedBytes, missedMs });
+}
+
+/**
+ * Where a group starts in a stream that its scan finds. What a fork has inherited belongs to its source. From version 4
+ * on, a stream that is younger than the group is owed from its beginning, so a trim before the scan counts as missed.
+ */
+export function firstOwed(step: Step, group: Group, stream: StreamRecord): number {
+  const isYounger = step.isLimitsVersion && stream.id > group.id;
+  return Math.max(isYounger ? 0 : stream.start, stream.source?.cut ?? 0);
+}
+
+/** The stream is deleted or has expired. From version 4 on, a leased cursor stays until its worker has reported. */
+export function noteRemoval(step: Step, path: string, stream: StreamRecord): void {
+  const { store, isLimitsVersion } = step;
+  const { id, tail, isGone } = stream;
+  if (isGone) return;
+  for (const group of groupsCovering(store, path)) {
+    const cursor = cursorAt(store, group, padded(id));
+    if (cursor === undefined) {
+      if (isLimitsVersion && !hasScanned(group, path))
+        addMissed(step, group, tail - firstOwed(step, group, stream));
+    } else if (isLimitsVersion && cursor.fence !== undefined)
+      replaceCursor(store, group, cursor, { ...cursor, removedTail: tail });
+    else dropCursor(step, group, cursor, tail - cursor.position);
+  }
+}
+
+/** Removes the cursor of a stream that no longer exists. */
+export function dropCursor(step: Step, group: Group, cursor: Cursor, missedBytes: number): void {
+  replaceCursor(step.store, group, cursor, undefined);
+  addMissed(step, group, missedBytes);
+}

@@ -1,0 +1,227 @@
+/** A lease measures the silence of its holder: outages, replays, slow links and late commands. */
+import t from 'tap';
+import { internal } from '../../client/internal.js';
+import type { Client, Delivery } from '../../index.js';
+import { Streams } from '../../index.js';
+import { RelayClient, waitsPerNodeMax } from '../../streams/shards/relay-client.js';
+import { decodeFrames, encodeFrame } from '../../streams/shards/relay-frames.js';
+import { groupsIn } from '../../streams/state/groups.js';
+import type { Settlement } from '../../streams/state/leases.js';
+import { ProcessClock } from '../../testing/process-clock.js';
+import type { SimulatedCluster } from '../../testing/simulated-cluster.js';
+import { VirtualClock } from '../../testing/virtual-clock.js';
+import { LocalStreams } from './local-streams.js';
+import { cursorsOf } from './random-commands.js';
+import { all, codeOf, json, simulated, text, textOf } from './simulated-streams.js';
+
+const options = { prefix: 'a/', leaseMs: 6000, onError() {} };
+
+async function processOf(cluster: SimulatedCluster, name: string) {
+  const clock = new ProcessClock(cluster.clock, 0);
+  return { clock, streams: await Streams.open(cluster.client(name, clock)) };
+}
+
+async function withJob(streams: Streams): Promise<Streams> {
+  await streams.create('a/1', json);
+  await streams.append('a/1', [1]);
+  return streams;
+}
+
+async function loseQuorum(cluster: SimulatedCluster, durationMs: number): Promise<void> {
+  const nodes = cluster.others(await cluster.leader());
+  for (const node of nodes) node.kill();
+  await cluster.sleep(durationMs);
+  await Promise.all(nodes.map((node) => node.start()));
+  await cluster.leader();
+}
+
+const forever = () => new Promise<void>(() => {});
+
+t.test(
+  'a writer keeps its lease through an outage, and one that died during it loses it afterwards',
+  simulated(async (t, { cluster, open, pause }) => {
+    const reader = await open();
+    const ends = [];
+    const writers = [];
+    for (const path of ['living', 'dead']) {
+      const { clock, streams } = await processOf(cluster, path);
+      await streams.create(path, text);
+      const source = async function* () {
+        yield 'one ';
+        await new Promise<void>((resolve) => clock.after(40_000, resolve));
+        yield 'two';
+      };
+      streams.pipe(path, source(), { leaseMs: 10_000 }).catch(() => {});
+      ends.push(codeOf(textOf(reader.read(path, { follow: true }))));
+      writers.push(clock);
+    }
+    await pause(1000);
+    // The reader is the first to reach the new leader.
+    writers[0]?.pause(19_000);
+    writers[1]?.end();
+    await loseQuorum(cluster, 15_000);
+    t.equal((await reader.inspect('living'))?.closed, false);
+    await pause(13_000);
+    t.equal((await reader.inspect('dead'))?.error, 'lease-expired');
+    t.same(await Promise.all(ends), ['ok', 'STREAM_CLOSED']);
+  }),
+);
+
+t.test(
+  'an outage neither passes a lease to another worker nor costs an attempt',
+  simulated(async (t, { cluster, open, pause }) => {
+    const [holder, rival] = [await processOf(cluster, 'holder'), await withJob(await open())];
+    const events: string[] = [];
+    const handler = async ({ attempt }: Delivery) => {
+      // The first run ignores its signal, and outlasts the rest of the lease.
+      if (events.push(`start ${attempt}`) === 1) await pause(40_000);
+      events.push('end');
+    };
+    const strict = { ...options, attempts: 1 };
+    await holder.streams.consume('g', strict, handler);
+    await pause(500);
+    await rival.consume('g', strict, handler);
+    await loseQuorum(cluster, 15_000);
+    await pause(40_000);
+    t.same(events, ['start 1', 'end', 'start 1', 'end']);
+    t.has(await rival.groups.list(), [{ parked: 0, pendingBytes: 0 }]);
+  }),
+);
+
+t.test(
+  'a worker that dies with the leader is replaced one lease after the election',
+  simulated(async (t, { cluster, open, pause }) => {
+    const [holder, rival] = [await processOf(cluster, 'holder'), await withJob(await open())];
+    const long = { ...options, leaseMs: 30_000 };
+    await holder.streams.consume('g', long, forever);
+    await pause(500);
+    const takeovers: number[] = [];
+    await rival.consume('g', long, () => takeovers.push(cluster.clock.monotonicMs()));
+    holder.clock.end();
+    await loseQuorum(cluster, 10_000);
+    const electedMs = cluster.clock.monotonicMs();
+    await pause(70_000);
+    t.same(
+      takeovers.map((atMs) => Math.round((atMs - electedMs) / 10_000)),
+      [3],
+    );
+  }),
+);
+
+t.test(
+  'a handler that blocks the event loop uses up its attempts',
+  simulated(async (t, { cluster, pause }) => {
+    const { clock, streams } = await processOf(cluster, 'blocked');
+    await withJob(streams);
+    await streams.consume('g', { ...options, attempts: 2 }, () => {
+      clock.pause(7000);
+      return new Promise<void>((resolve) => clock.after(7100, resolve));
+    });
+    await pause(30_000);
+    t.match(await all(streams.groups.failures('g')), [
+      { attempts: 2, error: /blocks the event loop/ },
+    ]);
+  }),
+);
+
+t.test(
+  'a gateway that replays the log takes over an expired lease at once',
+  simulated(async (t, { cluster, open, pause }) => {
+    const { clock, streams } = await processOf(cluster, 'holder');
+    const long = { ...options, leaseMs: 30_000 };
+    await (await withJob(streams)).consume('g', long, forever);
+    await pause(500);
+    clock.end();
+    await pause(40_000);
+    const attempts: number[] = [];
+    await (await open()).consume('g', long, ({ attempt }) => attempts.push(attempt));
+    await pause(1000);
+    t.same(attempts, [2]);
+  }),
+);
+
+t.test(
+  'a lease that is shorter than a round trip is reported, and costs no attempt',
+  simulated(async (t, { cluster, open, pause }) => {
+    const streams = await withJob(await open());
+    cluster.clients.delayMsMax = 2000;
+    const errors: unknown[] = [];
+    const short = {
+      prefix: 'a/',
+      leaseMs: 100,
+      attempts: 3,
+      onError: (error: unknown) => errors.push(error),
+    };
+    await streams.consume('g', short, () => {});
+    await pause(20_000);
+    t.match(
+      String(errors[0]),
+      /a lease of 100 ms expired before its appends were read.*raise leaseMs/,
+    );
+    t.same(await all(streams.groups.failures('g')), []);
+  }),
+);
+
+t.test('from version 4 on, a settlement moves neither back nor past the tail', async (t) => {
+  for (const [version, expected] of [
+    [3, [2, 1, 1, 9]],
+    [4, [2, 2, 2, 2]],
+  ] as const) {
+    const local = await LocalStreams.open(version);
+    const settings = { prefix: '', onFailure: 'park', trim: false, skipsExisting: true } as const;
+    local.apply({ op: 'group', action: 'create', name: 'g', ...settings });
+    local.apply({ op: 'create', path: 'a', isClosed: false }, 'xyz');
+    const [group] = groupsIn(local.store);
+    if (group === undefined) return void t.fail('the group exists');
+    const worker = {
+      name: 'g',
+      token: group.token,
+      worker: 1,
+      leaseMs: 1000,
+      attemptsMax: 10,
+      takesSuspect: false,
+    };
+    const { fence = '', claims } =
+      local.apply({ op: 'work', ...worker, claims: 1, settlements: [] }).work ?? {};
+    const changes = [
+      { position: 2 },
+      { position: 1 },
+      { position: version === 3 ? 1 : 3, failure: { error: '', end: 4 } },
+      { position: 9 },
+    ];
+    const positions = changes.map((change) => {
+      const settlement: Settlement = {
+        key: claims?.[0]?.key ?? '',
+        fence,
+        outcome: 'renew',
+        attempts: 1,
+        ...change,
+      };
+      local.apply({ op: 'work', ...worker, claims: 0, settlements: [settlement] });
+      return cursorsOf(local.store, group)[0]?.position;
+    });
+    t.same(positions, expected, `version ${version}`);
+  }
+});
+
+t.test('workers share the limit on relayed waits, and poll beyond it', async (t) => {
+  const clock = new VirtualClock();
+  let waiting = 0;
+  const relay = async ({ payload }: { payload: Buffer }) => {
+    if (!('isPoll' in Object(decodeFrames(payload)[0]?.value))) {
+      waiting += 1;
+      await forever();
+    }
+    return encodeFrame({ tag: 'result', value: { ready: false, suspect: false } });
+  };
+  const client = { environment: { clock }, [internal]: { relay } } as unknown as Client;
+  const relays = new RelayClient(client, new AbortController().signal);
+  const target = { log: undefined, node: 'n1', timeoutMs: 8000 };
+  const calls = Array.from({ length: waitsPerNodeMax + 300 }, () =>
+    relays.send(target, 'awaitWork', {}),
+  );
+  const beganMs = clock.monotonicMs();
+  t.equal(waiting, waitsPerNodeMax);
+  await clock.run(Promise.all(calls.slice(waitsPerNodeMax)));
+  t.equal(clock.monotonicMs() - beganMs, 1000);
+});
