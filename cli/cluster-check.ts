@@ -15,6 +15,7 @@ import type { Client, ClusterStatus, ListLogsReply, LogInfo } from '../index.js'
 import { asLogLogError } from '../proto/errors.js';
 import { logsVersion } from '../proto/logs.js';
 import { listEvenWithoutQuorum } from './log-selection.js';
+import type { GroupsCheck } from './status-groups.js';
 
 export interface CheckedLog extends LeaderCheck {
   readonly log: LogInfo;
@@ -29,6 +30,7 @@ export interface LogsCheck {
   readonly failure?: string;
   /** Includes the default log. */
   readonly zoneRisks: readonly ZoneRisk[];
+  readonly groups?: GroupsCheck;
 }
 
 export const noLogs: LogsCheck = { logs: [], unregistered: [], hiddenCount: 0, zoneRisks: [] };

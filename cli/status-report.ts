@@ -129,7 +129,7 @@ export function statusLines(status: ClusterStatus, logs: LogsCheck): string[] {
     ...[...problemsOf(status, logs), ...notes(logs)].map((problem) =>
       colour(process.stdout, 'red', printable(problem)),
     ),
-    ...spaceNotices(status, logs).map((notice) =>
+    ...[...spaceNotices(status, logs), ...(logs.groups?.notices ?? [])].map((notice) =>
       colour(process.stdout, 'yellow', printable(notice)),
     ),
   ];
@@ -142,6 +142,7 @@ function problemsOf(status: ClusterStatus, logs: LogsCheck): string[] {
     ...dataProblems(status, logs),
     ...zoneProblems(status, logs),
     ...spaceProblems(status, logs),
+    ...(logs.groups?.problems ?? []),
   ];
   const archives = [archiveIn(status), ...logs.logs.map(({ archive }) => archive)];
   const isStarting = archives.some((each) => each !== undefined && each.lagBytes === undefined);

@@ -17,6 +17,7 @@ import {
   withClient,
 } from './command-options.js';
 import { formatTable, printLines } from './output.js';
+import { checkGroups } from './status-groups.js';
 import { clusterVersionIn, problemIn, statusJson, statusLines } from './status-report.js';
 
 /** A node that takes longer to answer counts as unreachable. */
@@ -34,7 +35,7 @@ export function statusCommand(): Command {
   return logQuestion('status', 'show the leader and the state of every node')
     .description(
       'Show the leader and the state of every node, and check the replicas, zones, archive and space of every ' +
-        'log. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
+        'log, and whether consumer groups have missed data. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
     )
     .addOption(timeoutOption('each node', '3s'))
     .addHelpText('after', examples('loglog status', 'loglog status --json | jq .leader'))
@@ -45,7 +46,10 @@ export function statusCommand(): Command {
         const status = await client.status({ timeoutMs });
         const logs =
           options.log === undefined
-            ? await checkLogs(client, status, timeoutMs)
+            ? {
+                ...(await checkLogs(client, status, timeoutMs)),
+                groups: await checkGroups(client, status, timeoutMs),
+              }
             : checkSelectedLog(options.log, status);
         problem = problemIn(status, logs);
         return { json: statusJson(status, logs), lines: statusLines(status, logs) };
