@@ -91,15 +91,19 @@ async function start(
   const running = await RunningInstance.start(settings, temporary);
   const { node, client, streams, logger } = running;
   const close = (): Promise<void> => {
-    const closing = running.close();
+    // The host's own signal handler may call this, and must not cut the jobs short.
+    const jobs = handleSignals ? registry.signals.jobsFinished : undefined;
+    const closing = jobs?.then(() => running.close()) ?? running.close();
     shared.closed ??= Promise.allSettled([closing]).then(() => {
       unlisten?.();
       onClosed();
     });
     return shared.closed.then(() => closing);
   };
-  const { endLiveReaders, reconfigure } = streams[internal];
-  const unlisten = handleSignals ? registry.signals.add({ endLiveReaders, close }) : undefined;
+  const { endLiveReaders, finishJobs, reconfigure } = streams[internal];
+  const unlisten = handleSignals
+    ? registry.signals.add({ endLiveReaders, finishJobs, close })
+    : undefined;
   const shared: Shared = {
     instance: { streams, client, node, close, [Symbol.asyncDispose]: close },
     async update(later) {

@@ -5,21 +5,30 @@ import { systemClock } from '../common/system.js';
 export interface Stoppable {
   /** Live readers would keep the host's HTTP server open. */
   endLiveReaders(): void;
+  /** Stops the workers, and gives their running handlers the default time of `worker.close`. */
+  finishJobs(options: { readonly signal: AbortSignal }): Promise<unknown>;
   close(): Promise<void>;
 }
 
 const signals = ['SIGTERM', 'SIGINT'] as const;
 
-/** A host with its own handler has this long to finish its requests. */
+/** A host with its own handler has this long after the last job to finish its requests. */
 const hostGraceMs = 2000;
 
 /** A disk that hangs must not keep the process. */
 const exitMsMax = 4500;
 
+/** A SIGINT so long after the first is a second Ctrl-C, and was not forwarded by a package manager. */
+const repeatMsMin = 1000;
+
 export class ShutdownSignals {
   readonly #running = new Set<Stoppable>();
   /** After a signal, `open` must not start a closed instance again. */
   isStopping = false;
+  /** Set by a signal. Resolves when the running jobs have ended. */
+  jobsFinished: Promise<unknown> | undefined;
+  readonly #jobs = new AbortController();
+  #signalledMs: number | undefined;
 
   /** Returns a function that undoes it. */
   add(instance: Stoppable): () => void {
@@ -38,9 +47,16 @@ export class ShutdownSignals {
     this.isStopping = true;
     const running = [...this.#running];
     for (const instance of running) instance.endLiveReaders();
+    this.#signalledMs ??= systemClock.monotonicMs();
+    if (signal === 'SIGINT' && systemClock.monotonicMs() - this.#signalledMs >= repeatMsMin)
+      this.#jobs.abort();
+    const finished = Promise.allSettled(
+      running.map((each) => each.finishJobs({ signal: this.#jobs.signal })),
+    );
+    this.jobsFinished = finished;
     const close = (): Promise<unknown> => Promise.allSettled(running.map((each) => each.close()));
     if (process.listenerCount(signal) > 1 + passiveListeners()) {
-      systemClock.after(hostGraceMs, () => void close());
+      void finished.then(() => systemClock.after(hostGraceMs, () => void close()));
       return;
     }
     const exit = (): void => {
@@ -49,8 +65,10 @@ export class ShutdownSignals {
       // The kernel ignores the default action in the first process of a container.
       systemClock.after(100, () => process.exit(128 + constants.signals[signal]));
     };
-    systemClock.after(exitMsMax, exit);
-    void close().then(exit);
+    void finished.then(() => {
+      systemClock.after(exitMsMax, exit);
+      return close().then(exit);
+    });
   };
 
   #unlisten(): void {
