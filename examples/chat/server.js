@@ -28,10 +28,10 @@ async function* model(prompt, partial) {
 /**
  * Starts a reply, or continues it after a failed attempt.
  * @param {import('@loglog/loglog').Streams} streams
- * @param {import('@loglog/loglog').Delivery} delivery
+ * @param {{ path: string, prompt: string }} request
+ * @param {AbortSignal} signal
  */
-async function writeReply(streams, { messages, signal }) {
-  const [{ path, prompt }] = /** @type {[{ path: string, prompt: string }]} */ (messages);
+async function writeReply(streams, { path, prompt }, signal) {
   if ((await streams.inspect(path))?.closed !== false) return; // complete or expired
   let partial = '';
   let expect;
@@ -69,8 +69,13 @@ async function serve() {
     // Pages may read a reply whose path they know. Direct calls need no authorization.
     authorize: ({ action, path }) => action === 'read' && path.startsWith('replies/'),
   });
-  await streams.consume('replies', { prefix: 'prompts/', leaseMs: 2000 }, (delivery) =>
-    writeReply(streams, delivery),
+  await streams.consume(
+    'replies',
+    { prefix: 'prompts/', leaseMs: 2000 },
+    async ({ messages, signal }) => {
+      for (const request of /** @type {{ path: string, prompt: string }[]} */ (messages))
+        await writeReply(streams, request, signal);
+    },
   );
   const handle = streams.handler();
   const page = await readFile(new URL('index.html', import.meta.url));

@@ -23,10 +23,12 @@ await streams.consume(
     onError: (error, job) => console.log(`${job?.path ?? 'worker'}: ${String(error)}`),
   },
   ({ path, messages, attempt }) => {
-    const [{ text }] = /** @type {[{ text: string }]} */ (messages);
-    if (text === 'divide by zero') throw new Error(`attempt ${attempt} has no result`);
-    if (text === 'send the invoice' && attempt === 1) throw new Error('the mail server is busy');
-    console.log(`${path}: '${text}' is done`);
+    // An append can have several jobs. If one fails, all of them are delivered again.
+    for (const { text } of /** @type {{ text: string }[]} */ (messages)) {
+      if (text === 'divide by zero') throw new Error(`attempt ${attempt} has no result`);
+      if (text === 'send the invoice' && attempt === 1) throw new Error('the mail server is busy');
+      console.log(`${path}: '${text}' is done`);
+    }
   },
 );
 
