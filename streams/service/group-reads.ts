@@ -67,9 +67,8 @@ export async function awaitWork(
     const { logMs } = turns;
     const nowMs = clock.monotonicMs();
     const heads = queues.flatMap((queue) => headOf(gateway.store, group, queue) ?? []);
-    // Only a new command shows the leader's time. `applied` is 0 until the worker has sent one.
-    if (turns.isAfterReplay && request.applied === 0 && heads.length > 0)
-      return { ready: true, suspect: false };
+    // Only a new command shows the leader's time, so the worker is told to send one.
+    if (turns.isAfterReplay && heads.length > 0) return { ready: true, suspect: false };
     let delayMs =
       group.scanFrom === undefined ? Math.min(...heads.map(({ dueMs }) => dueMs)) - logMs : 0;
     if (delayMs <= 0 && turns.isAnothersTurn(name, worker)) {

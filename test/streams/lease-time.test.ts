@@ -3,6 +3,8 @@ import t from 'tap';
 import { internal } from '../../client/internal.js';
 import type { Client, Delivery } from '../../index.js';
 import { Streams } from '../../index.js';
+import { awaitWork } from '../../streams/service/group-reads.js';
+import { openGateway } from '../../streams/service/open-gateway.js';
 import { RelayClient, waitsPerNodeMax } from '../../streams/shards/relay-client.js';
 import { decodeFrames, encodeFrame } from '../../streams/shards/relay-frames.js';
 import { groupsIn } from '../../streams/state/groups.js';
@@ -125,18 +127,29 @@ t.test(
 );
 
 t.test(
-  'a gateway that replays the log takes over an expired lease at once',
-  simulated(async (t, { cluster, open, pause }) => {
+  'a gateway that replays the log offers an expired lease at once',
+  simulated(async (t, { cluster, pause }) => {
     const { clock, streams } = await processOf(cluster, 'holder');
     const long = { ...options, leaseMs: 30_000 };
     await (await withJob(streams)).consume('g', long, forever);
     await pause(500);
     clock.end();
     await pause(40_000);
-    const attempts: number[] = [];
-    await (await open()).consume('g', long, ({ attempt }) => attempts.push(attempt));
-    await pause(1000);
-    t.same(attempts, [2]);
+    // As on a shard, where joining the group submits no command.
+    const gateway = await openGateway(
+      cluster.client('replaying'),
+      { logger: undefined, hotBytes: Infinity },
+      {},
+    );
+    const [{ name = '', token = '' } = {}] = groupsIn(gateway.store);
+    const request = {
+      name,
+      token,
+      worker: 1,
+      takesSuspect: true,
+      applied: gateway.parts.machine.applied,
+    };
+    t.equal((await awaitWork(gateway, request)).ready, true);
   }),
 );
 
