@@ -18,7 +18,7 @@ import { createRequire } from 'node:module';
 import type { Server } from 'node:net';
 import { connect, createServer } from 'node:net';
 import { arch, platform } from 'node:os';
-import { dirname, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
 import type { DirectoryLock } from './disk.js';
 import { createSocketFile, hasOtherSocket } from './socket-file-lock.js';
@@ -179,11 +179,20 @@ function loadTryLock(): TryLock | undefined {
   try {
     // webpack drops the next block, in which it would fail on the binary. In a CommonJS bundle `import.meta` is empty.
     if (typeof __webpack_require__ !== 'function' && import.meta.url !== undefined) {
-      // File tracers, such as that of Next.js, recognize only this form, and miss the package's own search for its binary.
-      // The tracer of webpack builds can evaluate `platform()`, but not `process.platform`.
+      // The file tracers of Next.js miss the package's own search for its binary, so it is named for each of them.
       const require = createRequire(import.meta.url);
+      // For webpack, which can evaluate `platform()`, but not `process.platform`. Turbopack cannot bundle this call.
       require.resolve(
-        `fs-native-extensions/prebuilds/${platform()}-${arch()}/fs-native-extensions.node`,
+        /* turbopackIgnore: true */ `fs-native-extensions/prebuilds/${platform()}-${arch()}/fs-native-extensions.node`,
+      );
+      // For Turbopack.
+      statSync(
+        join(
+          dirname(require.resolve('fs-native-extensions/package.json')),
+          'prebuilds',
+          `${platform()}-${arch()}`,
+          'fs-native-extensions.node',
+        ),
       );
       return (require('fs-native-extensions') as { tryLock: TryLock }).tryLock;
     }

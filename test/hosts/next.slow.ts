@@ -1,6 +1,6 @@
 /** The Next.js example, from development to three standalone servers, always with the same data. */
 import { spawnSync } from 'node:child_process';
-import { appendFile, cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { appendFile, cp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
@@ -67,6 +67,15 @@ t.test('without the setting, the error names it', async (t) => {
   await configure({});
   const host = new HostProcess(t, directory, [...next, 'dev', ...address]);
   await until('an error', () => /Error: /.test(host.output));
+  t.match(host.output, "serverExternalPackages: ['@loglog/loglog']");
+});
+
+t.test('so does the error of a route, without instrumentation.js', async (t) => {
+  const instrumentation = join(directory, 'instrumentation.js');
+  await rename(instrumentation, `${instrumentation}.off`);
+  t.teardown(() => rename(`${instrumentation}.off`, instrumentation));
+  const host = await serve(t, [...next, 'dev', ...address]);
+  await until('an error', () => /Error\b.*: .*\n/.test(host.output));
   t.match(host.output, "serverExternalPackages: ['@loglog/loglog']");
 });
 
