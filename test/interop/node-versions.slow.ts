@@ -1,6 +1,5 @@
 /** A smoke test of the packed package on every supported release line of Node.js. */
 import { once } from 'node:events';
-import { readdir } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { Agent, get } from 'node:https';
 import { join } from 'node:path';
@@ -12,7 +11,6 @@ import { runExample } from '../examples/run-example.js';
 import { TestAuthority } from '../harness/certificates.js';
 import { installInto, installPacked } from '../harness/installed-package.js';
 import { temporaryDirectory } from '../harness/temporary.js';
-import { repositoryRoot } from '../project/repository.js';
 import { connectHttp2 } from '../streams/http2-client.js';
 import { copyProgram, nodeVersions } from './third-party.js';
 
@@ -74,17 +72,6 @@ for (const version of nodeVersions) {
         ['1.1', 404, reused],
         'serves HTTP/1.1 with keep-alive',
       );
-    }
-
-    if (!version.startsWith('24.')) return;
-    // `npm test` skips these where Node.js has no SQLite.
-    const tests = join(repositoryRoot, 'dist', 'test', 'machine');
-    const files = (await readdir(tests)).filter((name) => /^sqlite.*\.test\.js$/.test(name));
-    t.ok(files.length > 0);
-    for (const file of files) {
-      const { status, stdout } = await resultOf(await runExample(t, join(tests, file), { node }));
-      t.equal(status, 0, file, { output: stdout.toString() });
-      t.notMatch(stdout.toString(), /# SKIP/);
     }
   });
 }

@@ -4,15 +4,15 @@ import { join } from 'node:path';
 import t from 'tap';
 import type { Command, LogLogError, MachineOptions, SqliteDatabase } from '../../index.js';
 import { Machine } from '../../index.js';
+import { findLibrary } from '../../machine/sqlite-database.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { simulatedSqlite } from './machine-fixture.js';
 
-const hasSqlite = await import(String('node:sqlite')).then(
-  () => true,
+const skip = await findLibrary().then(
   () => false,
+  () => 'no SQLite library is available',
 );
-const skip = hasSqlite ? false : 'this version of Node.js has no SQLite';
 
 function apply({ command, store }: Command<SqliteDatabase>): unknown {
   store.exec('CREATE TABLE IF NOT EXISTS people (name TEXT PRIMARY KEY, notes TEXT)');
