@@ -1,6 +1,7 @@
 // Runs the slow tests (*.slow.ts), and every random test again with seeds that nobody has tried.
 // LOGLOG_SEED=N npm run test:slow [-- FILE …] repeats a run, or some files of it.
 // --rotation=N leaves out all groups of rotation.mjs but one, and --list only prints the files.
+// --node-versions only prints the other releases of Node.js on which `.ci/run` repeats `npm test`.
 import { randomInt } from 'node:crypto';
 import { readFileSync, readdirSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
@@ -22,13 +23,17 @@ function slowTests() {
     .filter((file) => file.endsWith('.slow.js') || (file.endsWith('.test.js') && isRandom(file)));
 }
 
-/** Reports what is left out, so that a partial run does not look complete. */
-function rotate(files, text) {
+function parseRotation(option) {
+  const text = option.slice('--rotation='.length);
   if (!/^\d+$/.test(text)) {
     console.error(`--rotation=N needs a whole number, got '${text}'`);
     process.exit(2);
   }
-  const rotation = Number(text) % groups.length;
+  return Number(text) % groups.length;
+}
+
+/** Reports what is left out, so that a partial run does not look complete. */
+function rotate(files, rotation) {
   console.log(`# Rotation ${rotation} of 0 to ${groups.length - 1}; '.ci/run --all' runs them all`);
   for (const other of groups.keys()) {
     const left = files.filter((file) => isInRotation(file, other) && !isInRotation(file, rotation));
@@ -42,10 +47,15 @@ function rotate(files, text) {
 const args = process.argv.slice(2);
 const isListing = args.includes('--list');
 const rotation = args.find((each) => each.startsWith('--rotation'));
+if (args.includes('--node-versions')) {
+  const selected = rotation === undefined ? groups : [groups[parseRotation(rotation)]];
+  console.log(selected.flatMap(({ node }) => node ?? []).join('\n'));
+  process.exit(0);
+}
 const options = args.filter((each) => each.startsWith('-') && each !== rotation);
 const given = args.filter((each) => !each.startsWith('-'));
 const all = given.length > 0 ? given : slowTests();
-const files = rotation === undefined ? all : rotate(all, rotation.slice('--rotation='.length));
+const files = rotation === undefined ? all : rotate(all, parseRotation(rotation));
 if (isListing || files.length === 0) {
   console.log(files.join('\n'));
 } else {

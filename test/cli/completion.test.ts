@@ -16,7 +16,7 @@ const asks = {
 
 for (const [name, ask] of Object.entries(asks)) {
   const isMissing = spawnSync(name, ['-c', 'true']).status !== 0;
-  t.test(`${name} completes`, { skip: isMissing && `${name} is missing` }, async (t) => {
+  t.test(`${name} completes`, { skip: isMissing && `${name} is not installed` }, async (t) => {
     const script = join(t.testdir({}), 'script');
     await writeFile(script, await new Shell().output(['completion', name]));
     const suggested = (...words: readonly string[]) => {

@@ -48,6 +48,11 @@ export async function buildRelease(
   };
 }
 
+/** The release from which users upgrade to the current code. */
+export function buildLastRelease(directory: string): Promise<Release> {
+  return buildRelease('0.3.0', 'b4aebd042c3af83bc45d89097f42d87d7555c31e', directory);
+}
+
 /** Returns standard output. Rejects if the command fails. */
 export async function loglog({ program }: Release, ...args: string[]): Promise<string> {
   return (await run(process.execPath, [program, ...args])).stdout;

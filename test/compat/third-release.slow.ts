@@ -1,14 +1,13 @@
 /** Release 0.3.0, built from git history, together with the current code. */
 import t from 'tap';
 import { temporaryDirectory } from '../harness/temporary.js';
-import { opensWhole, rollsUnderLoad } from './archived-shop.js';
+import { opensWhole } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
 import { keepsNames, runsGuides } from './public-surface.js';
 import { reclaimsEmbedded, reclaimsOnRequest } from './reclaiming.js';
-import { buildRelease } from './releases.js';
+import { buildLastRelease } from './releases.js';
 
-const commit = 'b4aebd042c3af83bc45d89097f42d87d7555c31e';
-const previous = await buildRelease('0.3.0', commit, await temporaryDirectory(t));
+const previous = await buildLastRelease(await temporaryDirectory(t));
 
 t.test('every export, method, command and flag of 0.3.0 exists', (t) => keepsNames(t, previous));
 t.test('the programs in the guides of 0.3.0 run', (t) => runsGuides(t, previous));
@@ -16,9 +15,6 @@ t.test('the data directory, stores, backup and archive of 0.3.0 open whole', asy
   await opensWhole(t, previous);
 });
 t.test('groups and schedules of 0.3.0 continue', (t) => keepsBackgroundWork(t, previous));
-t.test('a rolling upgrade and rollback lose nothing while both releases write', (t) =>
-  rollsUnderLoad(t, previous),
-);
 t.test('a default open() warns, and reclaims only on request', (t) =>
   reclaimsEmbedded(t, previous),
 );

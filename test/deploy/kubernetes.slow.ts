@@ -12,7 +12,7 @@ import { readText, repositoryRoot } from '../project/repository.js';
 
 const programs = ['etcd', 'kube-apiserver', 'kubectl'];
 const missing = programs.filter((name) => spawnSync('which', [name]).status !== 0);
-const skip = missing.length > 0 && `${missing.join(' and ')} missing`;
+const skip = missing.length > 0 && `${missing[0]} is not installed`;
 
 t.test('Kubernetes accepts the manifests as they are', { skip }, async (t) => {
   const port = await freeBasePort(1);

@@ -14,8 +14,6 @@ import { temporaryDirectory } from '../harness/temporary.js';
 import { readText, repositoryRoot } from '../project/repository.js';
 
 const bootScript = join(repositoryRoot, 'test', 'deploy', 'boot-systemd.sh');
-const canBoot =
-  existsSync('/lib/systemd/systemd') && spawnSync('unshare', ['--mount', 'true']).status === 0;
 
 /** Empty while there is none yet. */
 async function childOf(processId: string): Promise<string> {
@@ -23,7 +21,9 @@ async function childOf(processId: string): Promise<string> {
   return (await children.catch(() => '')).trim();
 }
 
-const skip = !canBoot && 'needs root and systemd';
+const skip = existsSync('/lib/systemd/systemd')
+  ? spawnSync('unshare', ['--mount', 'true']).status !== 0 && 'needs root'
+  : 'systemd is not installed';
 
 /** `directory` has the configuration. */
 function boot(t: Test, directory: string) {

@@ -75,7 +75,7 @@ async function build(
   const path = `examples/clients/${folder}`;
   const directory = join(copy, path);
   if (spawnSync(probe, { shell: true }).status !== 0) {
-    return { directory, skip: `this machine lacks what runs: ${probe}` };
+    return { directory, skip: `a program is not installed: ${probe} fails` };
   }
   await cp(join(repositoryRoot, 'proto'), join(copy, 'proto'), { recursive: true });
   await cp(join(repositoryRoot, path), directory, { recursive: true });

@@ -29,7 +29,7 @@ export const secretKey = 'secret-of-the-tests';
 
 /** The reason to skip tests, or false. */
 export const withoutSeaweed: string | false =
-  spawnSync('sh', ['-c', 'command -v weed']).status !== 0 && 'needs SeaweedFS (weed) in PATH';
+  spawnSync('sh', ['-c', 'command -v weed']).status !== 0 && 'SeaweedFS (weed) is not installed';
 
 /** Static credentials and a loopback endpoint, so that the SDK consults nothing else. */
 export function s3Variables(endpoint: string, user: S3User = 'node'): Record<string, string> {

@@ -21,7 +21,7 @@ export function buildChecker(directory: string): Build {
   const { error, status, stderr } = spawnSync('go', ['build', '-o', program, '.'], options);
   if (status === 0) return { program };
   if (error !== undefined && 'code' in error && error.code === 'ENOENT') {
-    return { missing: 'this machine does not have Go' };
+    return { missing: 'Go is not installed' };
   }
   if (offline.test(stderr)) return { missing: 'the registry of Go packages cannot be reached' };
   throw new Error(`cannot build the checker: ${error?.message ?? stderr}`);

@@ -67,7 +67,7 @@ export const areas: readonly Area[] = [
       'log/log-state.test.js',
       'group',
       'client',
-      'node/exactness.test.js',
+      'node/exactness.slow.js',
     ],
   },
   {
@@ -90,7 +90,7 @@ export const areas: readonly Area[] = [
       'raft/base.test.js',
       'group/trimmer.test.js',
       'group/trim-crash.slow.js',
-      'group/trimming.test.js',
+      'group/trimming.slow.js',
       'group/retention.test.js',
       'group/disk-quota.test.js',
       'group/cursors.test.js',
@@ -107,7 +107,7 @@ export const areas: readonly Area[] = [
       'archive/uploading.test.js',
       'archive/cold-cache.test.js',
       'archive/histories.test.js',
-      'archive/policy.test.js',
+      'archive/policy.slow.js',
     ],
   },
   {
@@ -140,7 +140,7 @@ export const areas: readonly Area[] = [
     name: 'uploads',
     mutations: uploadMutations,
     isCore: false,
-    tests: ['group', 'client', 'node/bad-input.test.js'],
+    tests: ['group', 'client', 'node/bad-input.slow.js'],
   },
   { name: 'client', mutations: clientMutations, isCore: false, tests: ['client', 'group'] },
   {
@@ -171,7 +171,7 @@ export const areas: readonly Area[] = [
     name: 'space',
     mutations: spaceMutations,
     isCore: false,
-    tests: ['space/reclaiming.test.js', 'space/full-disk.test.js'],
+    tests: ['space/reclaiming.slow.js', 'space/full-disk.slow.js'],
   },
   {
     name: 'stores',

@@ -20,7 +20,7 @@ import { failOn } from '../streams/failed-groups.js';
 import { dashboardQueries } from './metrics.js';
 
 const isThere = spawnSync('prometheus', ['--version']).status === 0;
-const skip = isThere ? false : 'prometheus is not installed here';
+const skip = isThere ? false : 'Prometheus is not installed';
 
 interface Rule {
   readonly name: string;

@@ -10,18 +10,42 @@ async function list(...flags: string[]): Promise<string[]> {
   return stdout.replaceAll('\\', '/').trim().split('\n');
 }
 
+const inEveryRun = [
+  'sim/fresh-seeds',
+  'nemesis/short-run',
+  'compat/rolling-upgrade',
+  'project/package',
+  'interop/node-versions',
+];
+
 t.test('consecutive rotations run every slow test', async (t) => {
   const [heading = '', ...first] = await list('--rotation=1000');
   const count = Number(/ of 0 to (\d+)/.exec(heading)?.[1]) + 1;
-  const covered = new Set(first);
+  const runs = [first];
   for (let step = 1; step < count; step++)
-    for (const file of (await list(`--rotation=${1000 + step}`)).slice(1)) covered.add(file);
+    runs.push((await list(`--rotation=${1000 + step}`)).slice(1));
+  const covered = new Set(runs.flat());
+  for (const name of inEveryRun)
+    t.ok(
+      runs.every((files) => files.includes(`dist/test/${name}.slow.js`)),
+      `each runs ${name}`,
+    );
   t.ok(first.length < covered.size, 'one rotation leaves some out');
   t.same([...covered].sort(), (await list()).sort());
   t.same(
     filesBelow('dist/test', '.slow.js').filter((file) => !covered.has(file)),
     [],
   );
+});
+
+t.test('npm test rotates through the other releases of Node.js', async (t) => {
+  const versions = await list('--node-versions');
+  t.same(
+    versions.map((version) => Number.parseInt(version)),
+    [20, 22, 26],
+  );
+  t.same(await list('--node-versions', '--rotation=0'), ['']);
+  t.same(await list('--node-versions', '--rotation=5'), versions.slice(0, 1));
 });
 
 t.test('a rotation is a whole number', async (t) => {
