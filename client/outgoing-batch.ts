@@ -11,6 +11,7 @@ import type { Acknowledgement, WriteBatch } from '../proto/service.js';
 import { checkEntries } from './arguments.js';
 import type { Deferred } from './call-scope.js';
 import { deferred } from './call-scope.js';
+import { release } from '../proto/owned-bytes.js';
 
 /** Where entries lie that were appended together. */
 export interface Appended {
@@ -313,6 +314,7 @@ export class OutgoingBatch {
     const doubled = Math.min(Math.max(bodyBytesFirst, 2 * this.#body.length), this.#bytesTarget);
     const body = Buffer.allocUnsafe(Math.max(bytes, this.isEmpty ? this.#bytesExpected : doubled));
     this.#body.copy(body, 0, 0, this.#bytes);
+    release(this.#body);
     this.#body = body;
   }
 }

@@ -1,5 +1,6 @@
 /** Follows the log and applies a machine's entries to its store. Rebuilds the store when the log requires it. */
 import { Backoff, Scope, sleep } from '../client/call-scope.js';
+import { internal } from '../client/internal.js';
 import type { Client } from '../client/client.js';
 import type { Timer } from '../common/clock.js';
 import type { Entry } from '../proto/entries.js';
@@ -18,8 +19,8 @@ import {
   StoreDamaged,
   StoreFailure,
 } from './failures.js';
-import type { MachineOptions } from './machine-options.js';
 import { commandTerm } from './machine-options.js';
+import type { HostOptions, MachineOptions } from './machine-options.js';
 import type { Snapshots } from './snapshots.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
@@ -46,7 +47,7 @@ const damagesMax = 3;
 const damageWindowMs = 600_000;
 
 export interface ApplierParts<Result, State> {
-  readonly options: MachineOptions<Result, State>;
+  readonly options: MachineOptions<Result, State> & HostOptions;
   readonly client: Client;
   /** The node to read from; any node if undefined. */
   readonly node: string | undefined;
@@ -315,7 +316,7 @@ export class Applier<Result, State> {
     const { options, store, onResult } = this.#parts;
     const { offset } = entry;
     // `apply` may keep or modify them, and the originals are shared with the rest of the page.
-    const command = ownedCopy(data);
+    const command = options[internal]?.borrowsCommands ? data : ownedCopy(data);
     const time = new Date(entry.time);
     const { version, term } = this;
     const given = { command, time, offset, version, store: store.state, [commandTerm]: term };

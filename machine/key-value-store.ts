@@ -16,6 +16,7 @@ import { initialMetadata } from './state-store.js';
 import type { Value } from './store-values.js';
 import { canonicalKey, checkedKey, storedOf, valueOf } from './store-values.js';
 import { costOf, ValueCache } from './value-cache.js';
+import { release } from '../proto/owned-bytes.js';
 
 export type { Value };
 
@@ -280,6 +281,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     const hash = createHash('sha256');
     for (const record of this.copy()) {
       hash.update(record);
+      release(record);
       yield;
     }
     return hash.digest('hex');

@@ -82,6 +82,8 @@ export interface HostOptions {
     readonly neighbors?: Neighbors | undefined;
     /** Called when the store has been replaced, and anything in it may have changed. */
     readonly onRebuilt?: () => void;
+    /** Whether `apply` neither keeps nor modifies the bytes of a command, which then need no copy. */
+    readonly borrowsCommands?: boolean;
   };
 }
 

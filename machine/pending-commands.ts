@@ -6,6 +6,7 @@ import type { ScopedAppendOptions } from '../client/writer.js';
 import { enclosingScope } from '../client/writer.js';
 import { shown } from '../common/option-types.js';
 import { LogLogError, withOutcome } from '../proto/errors.js';
+import { release } from '../proto/owned-bytes.js';
 import type { CommandCodec } from './command.js';
 
 interface Pending<Result> {
@@ -38,7 +39,10 @@ export class PendingCommands<Result> {
       const options: ScopedAppendOptions = { [enclosingScope]: scope };
       // Until the acknowledgement, an abort rejects the append, which knows whether the entry was sent.
       this.#client.append(entry, options).then(
-        () => this.#acknowledged(number, scope),
+        () => {
+          release(entry);
+          this.#acknowledged(number, scope);
+        },
         (error: unknown) => this.#take(number)?.reject(error),
       );
     });

@@ -25,7 +25,7 @@ import { firstOffsetOf, SnapshotRestore } from './snapshot-restore.js';
 import { SpaceReports } from './space-reports.js';
 import type { StateStore } from './state-store.js';
 import { KeyValueStore } from './key-value-store.js';
-import { ownedCopy } from '../proto/owned-bytes.js';
+import { ownedCopy, release } from '../proto/owned-bytes.js';
 
 /** After this long without a piece, any `begin` takes over. */
 const silenceMsMax = 30_000;
@@ -392,6 +392,7 @@ export class Snapshots<State> {
       hash.update(piece);
       bytes += piece.length;
       const appended = this.#append('piece', number, piece);
+      release(piece);
       appended.catch(() => undefined); // awaited below, unless the snapshot is abandoned first
       if (inFlight.push(appended) >= piecesInFlightMax) await inFlight.shift();
       // The state was replaced, or this snapshot was so slow that another took its place.
@@ -405,8 +406,11 @@ export class Snapshots<State> {
     await this.#append('end', number, Buffer.from(JSON.stringify(ending)));
   }
 
-  #append(kind: Sent['kind'], number: number, data: Buffer): Promise<Appended> {
+  async #append(kind: Sent['kind'], number: number, data: Buffer): Promise<Appended> {
     const { client, codec, session } = this.#parts;
-    return client.append(codec.encode({ kind, session, number, data }));
+    const entry = codec.encode({ kind, session, number, data });
+    const appended = await client.append(entry);
+    release(entry);
+    return appended;
   }
 }

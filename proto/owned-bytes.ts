@@ -8,3 +8,16 @@ export function ownedCopy(bytes: Uint8Array): Buffer {
   copy.set(bytes);
   return copy;
 }
+
+/** Below this size, a garbage collection is cheaper than a release. */
+const releasedBytesMin = 16 * 2 ** 10;
+
+/**
+ * Frees a large buffer at once, and leaves it and all views of it empty. The caller must have allocated it, and must know
+ * that nothing reads it any more. Otherwise V8 marks the whole heap after every 25 MB or so of such buffers. Does nothing
+ * for a part of a larger allocation, or on Node.js 20.
+ */
+export function release({ buffer, length }: Uint8Array): void {
+  if (length >= releasedBytesMin && length === buffer.byteLength)
+    (buffer as Partial<Pick<ArrayBuffer, 'transfer'>>).transfer?.(0);
+}

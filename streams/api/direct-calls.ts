@@ -30,6 +30,7 @@ import {
 } from './call-arguments.js';
 import { callError, unlessMissing } from './call-errors.js';
 import { checkSupportsLimits, checkUpgraded } from './upgrade.js';
+import { release } from '../../proto/owned-bytes.js';
 
 const noBytes: Buffer = Buffer.alloc(0);
 
@@ -124,10 +125,9 @@ export async function append(
       sequence,
     };
     const reply = accepted(await service.append(command, body));
-    return {
-      nextOffset: tailOffset(reply),
-      duplicate: producer !== undefined && body.length > 0 && reply.code !== 'PRODUCED',
-    };
+    const duplicate = producer !== undefined && body.length > 0 && reply.code !== 'PRODUCED';
+    release(body);
+    return { nextOffset: tailOffset(reply), duplicate };
   });
 }
 

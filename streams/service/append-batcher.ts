@@ -8,6 +8,7 @@ import type { Reply } from '../state/rejected.js';
 import type { StreamCommand } from '../state/stream-command.js';
 import { encodeCommand, groupsVersion } from '../state/stream-command.js';
 import { internal } from '../../client/internal.js';
+import { release } from '../../proto/owned-bytes.js';
 
 /** A larger append gains little, and would be copied once more. */
 const batchedBytesMax = 16 * 2 ** 10;
@@ -75,7 +76,10 @@ export class AppendBatcher {
   #send(command: Buffer, isGrowth: boolean): Promise<Applied> {
     const applied = this.#machine[internal].submit(command, isGrowth, this.#limits);
     this.#inFlight += 1;
-    applied.then(this.#onSettled, this.#onSettled);
+    applied.then(() => {
+      release(command);
+      this.#onSettled();
+    }, this.#onSettled);
     return applied;
   }
 

@@ -40,7 +40,9 @@ export async function openGateway(
   let packer: Packer | undefined = undefined;
   let sweeper: Sweeper | undefined = undefined;
   const onRebuilt = (): void => watchers.notifyAll();
-  const host: HostOptions = { [internal]: { neighbors: settings.neighbors, onRebuilt } };
+  const host: HostOptions = {
+    [internal]: { neighbors: settings.neighbors, onRebuilt, borrowsCommands: true },
+  };
   const machine = await Machine.open<Applied>(shared, {
     ...options,
     ...host,
