@@ -58,7 +58,7 @@ export class PageChecksums {
   /** Takes over the checkpoints of a connection. Without usable checksums, the file is accepted as it is. */
   attach(database: SqliteDatabase): string | undefined {
     database.exec(`PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${walBytesMax}`);
-    this.renew(database);
+    this.recompute(database);
     return this.checkpoint(database);
   }
 
@@ -103,7 +103,7 @@ export class PageChecksums {
   }
 
   /** Computes the checksums from the file, if they were dropped. */
-  renew(database: SqliteDatabase): void {
+  recompute(database: SqliteDatabase): void {
     if (this.#record !== undefined) return;
     this.discard();
     const { page_size: pageBytes } = database.prepare('PRAGMA page_size').get() as {

@@ -196,7 +196,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
       // Afterwards, so that it also finds what the disk has returned only to this copy.
       this.#checkPages((pages) => pages.checkpoint(this.#database) ?? pages.verify());
       this.#checkIntact();
-      if (this.#hasFileOpen) this.#pages.renew(this.#database);
+      if (this.#hasFileOpen) this.#pages.recompute(this.#database);
     } catch (error) {
       rmSync(copy, { force: true });
       throw error;
@@ -277,7 +277,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   async close(): Promise<void> {
     try {
       await this.flush();
-      if (this.#damage === undefined && this.#hasFileOpen) this.#pages.renew(this.#database);
+      if (this.#damage === undefined && this.#hasFileOpen) this.#pages.recompute(this.#database);
       this.#checkPages((pages) => pages.checkpoint(this.#database));
     } finally {
       if (this.#damage === undefined || !this.#hasFileOpen) this.#database.close();
