@@ -1,7 +1,7 @@
 /** `@loglog/loglog/resumable`: the context of the package `resumable-stream`, on streams instead of Redis. */
 import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../common/option-types.js';
-import { asLogLogError } from '../proto/errors.js';
+import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { createTypes, invalid } from './api/call-arguments.js';
 import type { Streams } from './streams.js';
 
@@ -55,6 +55,8 @@ const resumableTypes: OptionTypes<ResumableOptions> = {
   leaseMs: createTypes.leaseMs,
 };
 
+const attemptsMax = 4;
+
 const contentType = 'text/plain; charset=utf-8';
 
 /**
@@ -90,38 +92,60 @@ export function createResumableStreamContext(options: ResumableOptions): Resumab
     const info = await streams.inspect(path);
     if (info === undefined) return undefined;
     // A reader that returns after a failure receives the text so far, and then the error.
-    return info.closed && info.error === undefined ? null : follow(streams, path, skip);
+    return info.closed && info.error === undefined
+      ? null
+      : follow(streams, path, info.firstOffset, skip);
   };
-  const start = async (
+  /** Undefined if a reply with this path exists. */
+  const produce = async (
     path: string,
     makeStream: MakeStream,
-    skip: number,
-  ): Promise<ReadableStream<string> | null> => {
+  ): Promise<ReadableStream<string> | undefined> => {
     const creation = await streams
       .create(path, { contentType, ttlSeconds, leaseMs })
       .catch(unlessConflict);
-    if (!creation?.created) return (await resume(path, skip)) ?? null;
+    if (!creation?.created) return undefined;
     // It continues when the reader leaves. The reader sees only stored text, so it can resume anywhere.
     // `expect` stops it if another request has replaced the reply since its creation.
     const expect = creation.nextOffset;
     const writing = streams.pipe(path, itemsOf(makeStream), { leaseMs, expect });
     const settled = writing.catch(() => {});
     waitUntil?.(settled);
-    return follow(streams, path, 0, writing);
+    return follow(streams, path, expect, 0, writing);
   };
   return {
-    resumableStream: async (id, makeStream, skip) =>
-      start(pathOf(id), makeStream, checkedSkip(skip)),
+    async resumableStream(id, makeStream, skipCharacters) {
+      const [path, skip] = [pathOf(id), checkedSkip(skipCharacters)];
+      return despiteRaces(
+        path,
+        async () => (await produce(path, makeStream)) ?? resume(path, skip),
+      );
+    },
     resumeExistingStream: async (id, skip) => resume(pathOf(id), checkedSkip(skip)),
     async createNewResumableStream(id, makeStream) {
-      await streams.delete(pathOf(id));
-      return start(pathOf(id), makeStream, 0);
+      const path = pathOf(id);
+      return despiteRaces(path, () => streams.delete(path).then(() => produce(path, makeStream)));
     },
     async hasExistingStream(id) {
       const info = await streams.inspect(pathOf(id));
       return info === undefined ? null : info.closed ? 'DONE' : true;
     },
   };
+}
+
+/** `attempt` resolves with undefined if another request has created or deleted the reply between its steps. */
+async function despiteRaces<Reply>(
+  path: string,
+  attempt: () => Promise<Reply | undefined>,
+): Promise<Reply> {
+  for (let left = attemptsMax; left > 0; left -= 1) {
+    const reply = await attempt();
+    if (reply !== undefined) return reply;
+  }
+  throw new LogLogError(
+    'STREAM_CONFLICT',
+    `${path}: other requests keep replacing this reply; give each reply its own id`,
+  );
 }
 
 /** The pipe receives an error of `makeStream` like one of the stream, and closes the reply with it. */
@@ -135,19 +159,28 @@ function itemsOf(makeStream: MakeStream): ReadableStream<string> {
   }
 }
 
-/** Reads only on demand, because an error discards what a ReadableStream has queued. */
+/**
+ * Reads only on demand, because an error discards what a ReadableStream has queued. The offset `from` names the reply,
+ * which may have been replaced by then.
+ */
 function follow(
   streams: Streams,
   path: string,
+  from: string,
   skip: number,
   writing?: Promise<unknown>,
 ): ReadableStream<string> {
   const cancelled = new AbortController();
-  const chunks = streams.read(path, { follow: true, signal: cancelled.signal });
+  const chunks = streams.read(path, { from, follow: true, signal: cancelled.signal });
   let left = skip;
   const pull = async (controller: ReadableStreamDefaultController<string>): Promise<void> => {
     for (;;) {
       const { done, value } = await chunks.next().catch(async (error: unknown) => {
+        const { code } = asLogLogError(error);
+        if (code === 'OFFSET_TRIMMED' || code === 'STREAM_NOT_FOUND') {
+          const message = `${path}: the reply is incomplete, because it was replaced or deleted`;
+          throw new LogLogError('STREAM_CLOSED', message, { cause: error });
+        }
         // The producer's own request can have the cause.
         if (writing !== undefined && (await streams.inspect(path))?.error === 'writer-failed')
           await writing;

@@ -192,6 +192,67 @@ t.test(
 );
 
 t.test(
+  'a reader never receives the reply that has replaced its own',
+  simulated(async (t, { open, pause }) => {
+    const context = createResumableStreamContext({ streams: await open() });
+    const { stream, controller } = fed();
+    const own = await context.createNewResumableStream('r', () => stream);
+    controller.enqueue('old');
+    await pause(100);
+    const reading = drained(await context.resumeExistingStream('r'));
+    const unread = [own, await context.resumeExistingStream('r', 3)];
+    await pause(100);
+    const next = await context.createNewResumableStream('r', () =>
+      ReadableStream.from(['NEW reply']),
+    );
+    t.same(await drained(next), ['NEW reply']);
+    const replaced =
+      'resumable-stream/r: the reply is incomplete, because it was replaced or deleted';
+    t.same(await Promise.all([reading, ...unread.map(drained)]), [
+      ['old', replaced],
+      ['', replaced],
+      ['', replaced],
+    ]);
+  }),
+);
+
+t.test(
+  'each of concurrent new replies has its own text or an error, and one is complete',
+  simulated(async (t, { open, pause }) => {
+    const gateways = [await open(), await open(), await open()];
+    for (let gapMs = 0; gapMs < 12; gapMs += 1) {
+      const results = await Promise.all(
+        gateways.map(async (streams, index) => {
+          await pause(index * gapMs);
+          const make = () => ReadableStream.from([`text ${index}`]);
+          const context = createResumableStreamContext({ streams });
+          const [received, error] = await drained(
+            await context.createNewResumableStream('r', make),
+          );
+          if (received === `text ${index}`) return 'own';
+          return received === '' && error !== undefined ? 'error' : `received '${received}'`;
+        }),
+      );
+      t.match(results.toSorted().join(), /^(error,|own,){2}own$/, `${gapMs} ms apart`);
+    }
+  }),
+);
+
+t.test(
+  'a reply that is deleted while a request joins it is produced again',
+  simulated(async (t, { open }) => {
+    const streams = await open();
+    const context = createResumableStreamContext({ streams });
+    await context.resumableStream('r', () => fed().stream);
+    const inspect = streams.inspect.bind(streams);
+    streams.inspect = (path) => streams.delete(path).then(() => inspect(path));
+    t.same(await drained(await context.resumableStream('r', () => ReadableStream.from(['b']))), [
+      'b',
+    ]);
+  }),
+);
+
+t.test(
   'a reply is stored exactly while leaders crash',
   simulated(async (t, { cluster, open, pause }) => {
     const context = createResumableStreamContext({ streams: await open() });
