@@ -18,14 +18,15 @@ import { HostedShards } from '../shards/hosted-shards.js';
 import { streamsService } from '../shards/relay-frames.js';
 import { relayHandler } from '../shards/relay-server.js';
 import { ShardRouter } from '../shards/shard-router.js';
+import { schedulesPrefix, ticksPath } from '../state/groups.js';
 import type { Reply } from '../state/rejected.js';
 import { Rejected } from '../state/rejected.js';
 import { routesIn, routesKey } from '../state/routes.js';
 import type { AppendCommand } from '../state/stream-command.js';
 import { Followers } from './followers.js';
-import type { Gateway } from './gateway.js';
+import type { AtPath, Gateway } from './gateway.js';
 import type { GatewaySettings } from './open-gateway.js';
-import type { Perform } from './operations.js';
+import type { Operation, Perform } from './operations.js';
 import { isWrite } from './operations.js';
 import type { Reducer } from './reducer.js';
 import { Reductions } from './reductions.js';
@@ -96,9 +97,12 @@ export class StreamService {
     root.forEachGateway((gateway) => void this.#followRoutes(gateway).catch(() => {}));
   }
 
+  /** Refuses to change the stream of a schedule, whose own writes go to the router. */
   readonly perform: Perform = (name, request, signal) => {
+    if (!isWrite(name)) return this.router.perform(name, request, signal);
+    if (changesData(name) && isTicksPath((request as AtPath).path))
+      return Promise.reject(reservedForSchedules());
     const result = this.router.perform(name, request, signal);
-    if (!isWrite(name)) return result;
     this.#writes += 1;
     result.then(this.#onWritten, this.#onWritten);
     return result;
@@ -164,10 +168,12 @@ export class StreamService {
       .then(() => this.perform('append', request));
   }
 
-  /** Section 6 of the protocol reserves `__ds`. Streams that an earlier release created there remain usable. */
+  /** Section 6 of the protocol reserves `__ds`. Streams that an earlier release created under a reserved prefix remain usable. */
   async checkNotReserved(path: string): Promise<void> {
-    if (!/^__ds(\/|$)/.test(path) || (await this.perform('find', { path })).stream !== undefined)
-      return;
+    const isSchedules = path.startsWith(schedulesPrefix);
+    if (!isSchedules && !/^__ds(\/|$)/.test(path)) return;
+    if ((await this.perform('find', { path })).stream !== undefined) return;
+    if (isSchedules) throw reservedForSchedules();
     throw new Rejected(
       'RESERVED_PATH',
       'the prefix __ds is reserved for subscriptions, which this server does not implement; use another path for streams',
@@ -178,4 +184,22 @@ export class StreamService {
   nextTurn(): Promise<void> {
     return new Promise((resolve) => this.clock.soon(resolve));
   }
+}
+
+function changesData(name: Operation): boolean {
+  return name === 'append' || name === 'create' || name === 'remove';
+}
+
+function isTicksPath(path: string): boolean {
+  return (
+    path.startsWith(schedulesPrefix) &&
+    path === ticksPath(path.slice(schedulesPrefix.length).split('/', 1)[0] ?? '')
+  );
+}
+
+function reservedForSchedules(): Rejected {
+  return new Rejected(
+    'INVALID_ARGUMENT',
+    `the prefix ${schedulesPrefix} is reserved for schedules; use another path, or 'loglog groups delete' to delete a schedule`,
+  );
 }

@@ -2,7 +2,7 @@
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { boundPrefixes, checkNoReducer } from './bindings.js';
 import { removeLetter } from './dead-letters.js';
-import { cursorAt, newCursor, replaceCursor } from './group-cursors.js';
+import { cursorAt, makeExclusive, newCursor, replaceCursor } from './group-cursors.js';
 import type { Group, GroupIdentity, GroupSettings } from './groups.js';
 import {
   checkSettings,
@@ -11,6 +11,7 @@ import {
   groupNamed,
   groupsIn,
   groupsMax,
+  isSchedule,
   writeGroup,
 } from './groups.js';
 import { firstOwed } from './missed-data.js';
@@ -122,6 +123,8 @@ function remove(store: KeyValues, { name, token }: DeleteGroup): void {
 function resolveFailures(step: GroupStep, change: ResolveFailures): void {
   const { store, timeMs } = step;
   const group = existingGroup(store, change);
+  if (step.isLimitsVersion && change.action === 'retry' && isSchedule(group))
+    makeExclusive(store, group);
   for (const [key, position] of change.cursors) {
     const cursor = cursorAt(store, group, key);
     if (cursor?.queue !== 'parked' || cursor.position !== position) continue;

@@ -6,7 +6,7 @@ import { DecodedJson } from '../../machine/decoded-values.js';
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { rawOf } from '../../machine/key-value-store.js';
 import type { Group } from './groups.js';
-import { groupChange, groupsCovering, hasScanned } from './groups.js';
+import { groupChange, groupsCovering, hasScanned, schedulesPrefix } from './groups.js';
 import { dataPrefix, padded } from './stream-record.js';
 
 /**
@@ -58,6 +58,7 @@ export interface Tally {
 export const cursorPrefix = (group: Pick<Group, 'id'>): string => `${dataPrefix(group.id)}c/`;
 export const queuePrefix = (group: Group, queue: Queue): string =>
   `${dataPrefix(group.id)}${queue}/`;
+const holderKey = (group: Group): string => `${dataPrefix(group.id)}x`;
 const tallyKey = (group: Group): string => `${dataPrefix(group.id)}t`;
 
 export function keyOf({ id, position, letter }: Cursor): string {
@@ -124,18 +125,44 @@ export function replaceCursor(
   after: Cursor | undefined,
 ): void {
   if (before !== undefined) store.delete(queueKey(group, before));
+  if (holderOf(store, group) !== undefined) noteHolder(store, group, before, after);
   if (after !== undefined) {
     rawOf(store).adopt(cursorPrefix(group) + keyOf(after), decoded(after));
     rawOf(store).adopt(queueKey(group, after), 'null');
   } else if (before !== undefined) store.delete(cursorPrefix(group) + keyOf(before));
 }
 
-/** The cursor of a queue that is due first. */
+/**
+ * Version 4: from now on, the group has one lease at a time. A schedule needs that once its dead letters are retried,
+ * because each has a cursor of its own.
+ */
+export function makeExclusive(store: KeyValues, group: Group): void {
+  if (holderOf(store, group) !== undefined) return;
+  const cursors = [...store.entries<Cursor>({ prefix: cursorPrefix(group) })];
+  const [, leased] = cursors.find(([, { fence }]) => fence !== undefined) ?? [];
+  store.set(holderKey(group), leased === undefined ? '' : keyOf(leased));
+}
+
+/** The key of the leased cursor of an exclusive group, or ''. Undefined for other groups. */
+function holderOf(store: KeyValues, group: Group): string | undefined {
+  return group.prefix.startsWith(schedulesPrefix) ? store.get<string>(holderKey(group)) : undefined;
+}
+
+function noteHolder(store: KeyValues, group: Group, before?: Cursor, after?: Cursor): void {
+  if (after?.fence !== undefined) store.set(holderKey(group), keyOf(after));
+  else if (before?.fence !== undefined) store.set(holderKey(group), '');
+}
+
+/** The cursor of a queue that is due first. In an exclusive group, all others wait for the one that is leased. */
 export function headOf(
   store: KeyValues,
   group: Group,
   queue: Queue,
 ): { readonly key: string; readonly dueMs: number } | undefined {
+  const holder = holderOf(store, group);
+  const leased = holder ? cursorAt(store, group, holder) : undefined;
+  if (leased !== undefined)
+    return leased.queue === queue ? { key: keyOf(leased), dueMs: leased.dueMs } : undefined;
   const prefix = queuePrefix(group, queue);
   const [dueMs, key] = rawOf(store).firstKey(prefix)?.slice(prefix.length).split('/') ?? [];
   return key === undefined ? undefined : { key, dueMs: Number(dueMs) };

@@ -8,6 +8,7 @@
  * | `data/GROUP/c/KEY`        | a `Cursor` (group-cursors.ts)                            |
  * | `data/GROUP/QUEUE/MS/KEY` | null; the cursors by queue and due time                  |
  * | `data/GROUP/d/KEY`        | a zero byte and a dead letter's data (dead-letters.ts)   |
+ * | `data/GROUP/x`            | for an exclusive group, the KEY of its leased cursor     |
  * | `data/GROUP/t`            | a `Tally`                                                |
  *
  * GROUP is an id like that of a stream, so the keys of a deleted group are removed like a stream's data.
@@ -48,6 +49,15 @@ export interface Group extends GroupSettings, GroupIdentity {
   readonly skipsExisting: boolean;
   /** The first path that the scan of existing streams has not reached. Absent when the scan is complete. */
   readonly scanFrom?: string | undefined;
+}
+
+export function isSchedule({ name, prefix }: Group): boolean {
+  return prefix === `${schedulesPrefix}${name}/`;
+}
+
+/** The one stream of a schedule. */
+export function ticksPath(name: string): string {
+  return `${schedulesPrefix}${name}/ticks`;
 }
 
 export function groupsIn(store: KeyValues): readonly Group[] {

@@ -5,8 +5,9 @@ import { callError } from '../api/call-errors.js';
 import type { GroupLag } from '../../common/group-lag.js';
 import type { LogLag } from '../service/group-reads.js';
 import type { StreamService } from '../service/stream-service.js';
+import { isSchedule } from '../state/groups.js';
 import type { Registered } from './registry.js';
-import { identityOf, isSchedule, logError, registeredGroups, unlessMissing } from './registry.js';
+import { identityOf, logError, registeredGroups, unlessMissing } from './registry.js';
 
 /** Counting takes time in proportion to the backlog, so metrics and the console reuse a result for so long. */
 export const backlogReuseMs = 5000;

@@ -1,17 +1,18 @@
 /** A member of a consumer group. It shares its slots among the logs that the group spans. */
 import type { CallOptions } from '../../client/call-scope.js';
-import { callOptionTypes, deferred, Scope, sleep, untilAborted } from '../../client/call-scope.js';
+import { callOptionTypes, deferred, Scope, untilAborted } from '../../client/call-scope.js';
 import { checkOptions } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import { callError } from '../api/call-errors.js';
 import type { StreamService } from '../service/stream-service.js';
-import { hasCode } from '../state/rejected.js';
+import type { GroupIdentity } from '../state/groups.js';
 import { FailureLog } from './failure-log.js';
 import type { LaneContext } from './lane.js';
 import { Lane } from './lane.js';
 import type { Lease } from './lease.js';
 import type { Registered } from './registry.js';
-import { findGroup, identityOf } from './registry.js';
+import { identityOf } from './registry.js';
+import { followGroup } from './registry-poll.js';
 import type { ConsumeOptions, Delivery, StreamWorker } from './worker-options.js';
 
 const defaults = { concurrency: 16, leaseMs: 30_000, attempts: 10, backoffMs: 1000 };
@@ -19,9 +20,6 @@ const closeTimeoutMsDefault = 30_000;
 
 /** After their signals are aborted, how long `close` waits for handlers. The leases of the others expire. */
 const abortGraceMs = 1000;
-
-/** How often the worker looks for new shards. */
-const routesPollMs = 2000;
 
 /** A log that has not answered a claim for so long no longer keeps its slots from the others. */
 const reservationMs = 1000;
@@ -83,7 +81,16 @@ export class GroupWorker implements StreamWorker {
     };
     service.workers.add(this);
     this.#addLanes(logs);
-    void this.#followRoutes();
+    followGroup(service, {
+      group,
+      stopped: this.stopped,
+      onLogs: (current) => this.#addLanes(current),
+      onDeleted: (error) => this.#stop(error),
+    });
+  }
+
+  get group(): GroupIdentity {
+    return this.#context.group;
   }
 
   get stopped(): AbortSignal {
@@ -115,19 +122,6 @@ export class GroupWorker implements StreamWorker {
   #addLanes(logs: Registered['logs']): void {
     for (const log of logs)
       if (!this.#lanes.has(log)) this.#lanes.set(log, new Lane(this.#context, log));
-  }
-
-  async #followRoutes(): Promise<void> {
-    const { service, clock, group, stopped } = this.#context;
-    while (!stopped.aborted) {
-      try {
-        await sleep(clock, routesPollMs, stopped);
-        this.#addLanes((await findGroup(service, group.name, group.token)).logs);
-      } catch (error) {
-        // The lanes report outages.
-        if (hasCode(error, 'STREAM_NOT_FOUND')) this.#stop(error);
-      }
-    }
   }
 
   #dispatch(): void {

@@ -5,7 +5,7 @@
 import { LogLogError } from '../../proto/errors.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { Group, GroupIdentity, GroupSettings } from '../state/groups.js';
-import { checkSettings, schedulesPrefix } from '../state/groups.js';
+import { checkSettings, isSchedule, ticksPath } from '../state/groups.js';
 import { accepted, hasCode, Rejected } from '../state/rejected.js';
 import { logsUnder, shardOf } from '../state/routes.js';
 import type { Route } from '../state/stream-command.js';
@@ -20,15 +20,6 @@ export interface Registered {
 
 export function identityOf({ name, token }: GroupIdentity): GroupIdentity {
   return { name, token };
-}
-
-/** The one stream under the prefix of a schedule's group. */
-export function ticksPath(prefix: string): string {
-  return `${prefix}ticks`;
-}
-
-export function isSchedule({ name, prefix }: Group): boolean {
-  return prefix === `${schedulesPrefix}${name}/`;
 }
 
 /** For `catch`: a shard lacks a group until a worker has added it. */
@@ -88,7 +79,15 @@ export async function findGroup(
   name: string,
   token?: string,
 ): Promise<Registered> {
-  const found = (await registeredGroups(service)).find(({ group }) => group.name === name);
+  return groupAmong(await registeredGroups(service), name, token);
+}
+
+export function groupAmong(
+  groups: readonly Registered[],
+  name: string,
+  token?: string,
+): Registered {
+  const found = groups.find(({ group }) => group.name === name);
   if (found !== undefined && found.group.token === (token ?? found.group.token)) return found;
   const reason = token === undefined ? "does not exist; see 'loglog groups list'" : 'was deleted';
   throw new Rejected('STREAM_NOT_FOUND', `consumer group ${name} ${reason}`);
@@ -184,7 +183,15 @@ export async function deleteGroup(service: StreamService, name: string): Promise
   };
   const inShards = await Promise.all(routes.flatMap(({ logs }) => logs).map(deleteIn));
   const existed = (await deleteIn(undefined)) || inShards.includes(true);
-  if (root !== undefined && isSchedule(root))
-    await service.perform('remove', { path: ticksPath(root.prefix) });
-  return existed;
+  // Without a group, the stream is left from an interrupted deletion.
+  const hadTicks = (root === undefined || isSchedule(root)) && (await deleteTicks(service, name));
+  return existed || hadTicks;
+}
+
+async function deleteTicks(service: StreamService, name: string): Promise<boolean> {
+  const path = ticksPath(name);
+  const found = await service.perform('find', { path });
+  if (found.stream === undefined || found.stream.isGone) return false;
+  await service.router.perform('remove', { path });
+  return true;
 }

@@ -1,48 +1,68 @@
 /**
  * Appends the ticks of a schedule to its stream. Every instance runs one, and a conditional append lets one of them
- * succeed. The stream's sequence is the time of the last tick and the digest of the calendar.
+ * succeed. tick-record.ts describes what they share.
  */
 import { Backoff, sleep } from '../../client/call-scope.js';
 import { assert } from '../../proto/errors.js';
 import type { StreamService } from '../service/stream-service.js';
-import { accepted, hasCode, Rejected } from '../state/rejected.js';
+import type { GroupIdentity } from '../state/groups.js';
+import { ticksPath } from '../state/groups.js';
+import { accepted, hasCode } from '../state/rejected.js';
 import type { AppendCommand } from '../state/stream-command.js';
 import type { StreamRecord } from '../state/stream-record.js';
-import { offsetToken } from '../state/stream-record.js';
+import { isJson, offsetToken } from '../state/stream-record.js';
 import type { Calendar } from './calendar.js';
+import { findGroup } from './registry.js';
+import type { Progress, TickRecord } from './tick-record.js';
+import { hasAppended, readRecord, writeRecord } from './tick-record.js';
 
 /** Timers do not count the time for which the host is suspended, so the wall clock is checked this often. */
 const napMs = 10_000;
 
+/** A calendar that lags another by this much has no instances. If one starts, it has missed nothing. */
+const replacedMs = 60_000;
+
+/** An instance with `missed: 'all'` reserves its next two ticks, and those within this time. */
+const keepMs = 60_000;
+
+/** How often the ticker checks whether a stream that it must replace has been drained. */
+const drainPollMs = 1000;
+
 const contentType = 'application/json';
 const noBytes: Buffer = Buffer.alloc(0);
 
+/** The progress after one more tick, or without one. */
+interface Advance {
+  readonly progress: Progress;
+  readonly tickMs?: number | undefined;
+}
+
 export class Ticker {
   readonly #service: StreamService;
+  readonly #group: GroupIdentity;
   readonly #path: string;
   readonly #calendar: Calendar;
   readonly #runsAll: boolean;
+  /** As last seen. It outlasts a record that is overwritten by release 0.3.0 or a concurrent change. */
+  #progress: Progress | undefined;
 
-  constructor(service: StreamService, path: string, calendar: Calendar, runsAll: boolean) {
+  constructor(service: StreamService, group: GroupIdentity, calendar: Calendar, runsAll: boolean) {
     this.#service = service;
-    this.#path = path;
+    this.#group = group;
+    this.#path = ticksPath(group.name);
     this.#calendar = calendar;
     this.#runsAll = runsAll;
   }
 
-  /** A new or changed calendar starts now, and has missed nothing. */
+  /** Records the calendar. A new or changed one starts now, and has missed nothing. */
   async prepare(): Promise<void> {
-    const path = this.#path;
-    const command = { op: 'create', path, contentType, isClosed: false } as const;
-    accepted(await this.#service.perform('create', { path, command, bytes: noBytes }));
+    await this.#create();
     for (;;) {
       const stream = await this.#current();
-      if (stream.sequence?.endsWith(this.#calendar.digest) === true) return;
-      const startMs =
-        stream.sequence === undefined
-          ? stream.usedMs
-          : Math.max(stream.usedMs, this.#lastTickMs(stream) + 1);
-      if (await this.#record(stream, startMs, noBytes)) return;
+      if (!this.#isUsable(stream)) return;
+      const record = readRecord(stream.sequence, this.#calendar);
+      const progress = this.#ownProgress(record, stream.usedMs);
+      if (await this.#write(stream, record, { progress })) return;
     }
   }
 
@@ -52,9 +72,15 @@ export class Ticker {
     let failure: unknown;
     for (let beforeMs = 0; !signal.aborted;) {
       try {
-        if (hasCode(failure, 'STREAM_NOT_FOUND')) await this.prepare();
+        if (hasCode(failure, 'STREAM_NOT_FOUND')) {
+          // The stream of a deleted schedule must not come back.
+          await findGroup(this.#service, this.#group.name, this.#group.token);
+          await this.#create();
+        }
         const stream = await this.#current();
-        const nextMs = await this.#appendDue(stream);
+        const nextMs = await (this.#isUsable(stream)
+          ? this.#appendDue(stream)
+          : this.#replace(stream));
         failure = undefined;
         // The log's time stands still after the leader's clock was set back.
         if (stream.usedMs > beforeMs) backoff.reset();
@@ -64,30 +90,139 @@ export class Ticker {
         if (signal.aborted) return;
         if (failure === undefined && !hasCode(error, 'STREAM_NOT_FOUND')) report(error);
         failure = error;
-        // A schedule that is being deleted stops within this time.
-        await sleep(
-          this.#service.clock,
-          hasCode(error, 'STREAM_NOT_FOUND') ? napMs : backoff.next(),
-          signal,
-        ).catch(() => {});
+        await sleep(this.#service.clock, backoff.next(), signal).catch(() => {});
       }
     }
   }
 
+  /** The router admits writes to reserved paths. A stream with other settings is a conflict, and is replaced later. */
+  async #create(): Promise<void> {
+    const path = this.#path;
+    const command = { op: 'create', path, contentType, isClosed: false } as const;
+    const reply = await this.#service.router.perform('create', { path, command, bytes: noBytes });
+    if (reply.stream === undefined) accepted(reply);
+  }
+
+  /** In release 0.3.0, any client could write to the stream. */
+  #isUsable({ isClosed, contentType: type, sequence }: StreamRecord): boolean {
+    const isRecord = sequence === undefined || readRecord(sequence, this.#calendar) !== undefined;
+    return !isClosed && isJson(type) && isRecord;
+  }
+
+  /** Deletes the stream when its ticks have run. Returns the time at which to look again. */
+  async #replace(stream: StreamRecord): Promise<number> {
+    const [service, path] = [this.#service, this.#path];
+    this.#ownProgress(readRecord(stream.sequence, this.#calendar), stream.usedMs);
+    const { pendingBytes } = await service.perform('groupLag', this.#group);
+    if (pendingBytes > 0) return stream.usedMs + drainPollMs;
+    // Another instance may have replaced it.
+    if ((await service.perform('find', { path })).stream?.id === stream.id)
+      await service.router.perform('remove', { path });
+    return stream.usedMs;
+  }
+
   /** Returns the time at which to look again. */
   async #appendDue(stream: StreamRecord): Promise<number> {
-    const lastMs = this.#lastTickMs(stream);
     const nowMs = stream.usedMs;
-    const nextMs = this.#calendar.next(lastMs);
-    if (nextMs > nowMs) return nextMs;
-    const tickMs = this.#runsAll ? nextMs : this.#calendar.latest(nextMs, nowMs);
-    const isRecorded = await this.#record(
-      stream,
-      tickMs,
-      Buffer.from(JSON.stringify([new Date(tickMs)])),
+    const record = readRecord(stream.sequence, this.#calendar);
+    const advance = this.#advance(this.#ownProgress(record, nowMs), record, nowMs);
+    if (!(await this.#write(stream, record, advance))) return nowMs;
+    return this.#calendar.next(advance.progress.untilMs);
+  }
+
+  /** Combines the record with what this instance knows, and remembers the result. */
+  #ownProgress(record: TickRecord | undefined, nowMs: number): Progress {
+    const calendar = this.#calendar;
+    const stored = record?.progress.find((each) => each.calendar === calendar);
+    let own = this.#progress ?? this.#initialProgress(record, stored, nowMs);
+    if (stored !== undefined) {
+      const [older, newer] = stored.untilMs >= own.untilMs ? [own, stored] : [stored, own];
+      own =
+        older.keepUntilMs > newer.keepUntilMs
+          ? { ...newer, keepUntilMs: older.keepUntilMs }
+          : newer;
+    } else if (record?.progress.length === 0 && record.timeMs > own.untilMs)
+      // Release 0.3.0 does not say which of the earlier ticks it has appended.
+      own = { ...own, untilMs: record.timeMs };
+    return (this.#progress = own);
+  }
+
+  #initialProgress(
+    record: TickRecord | undefined,
+    stored: Progress | undefined,
+    nowMs: number,
+  ): Progress {
+    const calendar = this.#calendar;
+    const startingAt = (timeMs: number): Progress => ({
+      calendar,
+      fromMs: timeMs,
+      untilMs: timeMs,
+      keepUntilMs: 0,
+    });
+    const known = stored ?? (record?.digest === calendar.digest && startingAt(record.timeMs));
+    if (known === false || record === undefined) return startingAt(nowMs);
+    const dueMs = calendar.next(known.untilMs);
+    if (record.progress.some(({ untilMs }) => untilMs > dueMs + replacedMs))
+      return startingAt(nowMs);
+    // The stream may be left from a deleted schedule. A token begins with the time of the group's creation.
+    const createdMs = Number.parseInt(this.#group.token, 10);
+    return known.untilMs < createdMs ? startingAt(createdMs) : known;
+  }
+
+  #advance(own: Progress, record: TickRecord | undefined, nowMs: number): Advance {
+    const calendar = this.#calendar;
+    const nextMs = calendar.next(own.untilMs);
+    if (nextMs > nowMs) return { progress: own };
+    // If a reserved tick is late, the instance that reserved it may be waiting out the same outage.
+    const isKept = this.#runsAll || nextMs <= own.keepUntilMs;
+    const latestMs = calendar.latest(nextMs, nowMs);
+    const tickMs = isKept ? nextMs : latestMs;
+    const progress = {
+      calendar,
+      fromMs: tickMs === nextMs ? own.fromMs : tickMs - 1,
+      untilMs: tickMs,
+      keepUntilMs: isKept ? Math.max(own.keepUntilMs, latestMs) : own.keepUntilMs,
+    };
+    const isAppended = record?.progress.some((each) => hasAppended(each, tickMs)) === true;
+    return { progress, tickMs: isAppended ? undefined : tickMs };
+  }
+
+  /** Does nothing if the record is up to date. False if another instance has changed it since `stream` was read. */
+  async #write(
+    stream: StreamRecord,
+    record: TickRecord | undefined,
+    { progress: given, tickMs }: Advance,
+  ): Promise<boolean> {
+    const calendar = this.#calendar;
+    const nowMs = stream.usedMs;
+    const progress = this.#runsAll ? this.#reserved(given, nowMs) : given;
+    const stored = record?.progress.find((each) => each.calendar === calendar);
+    if (stored?.untilMs === progress.untilMs && stored.keepUntilMs === progress.keepUntilMs)
+      return true;
+    const sequence = writeRecord(
+      Math.max(record === undefined ? progress.untilMs : record.timeMs + 1, tickMs ?? 0),
+      progress,
+      record?.progress.filter((each) => each !== stored) ?? [],
     );
-    // The winner of a race may have had another calendar, or have been behind.
-    return isRecorded ? this.#calendar.next(tickMs) : nowMs;
+    const bytes = tickMs === undefined ? noBytes : Buffer.from(JSON.stringify([new Date(tickMs)]));
+    try {
+      await this.#append({ sequence, ifMatch: offsetToken(stream, stream.tail) }, bytes);
+    } catch (error) {
+      if (hasCode(error, 'CONDITION_FAILED') || hasCode(error, 'STREAM_CONFLICT')) return false;
+      throw error;
+    }
+    this.#progress = progress;
+    return true;
+  }
+
+  /** The result changes at most once per tick, and once in `keepMs`. */
+  #reserved(progress: Progress, nowMs: number): Progress {
+    const calendar = this.#calendar;
+    const nextMs = calendar.next(nowMs);
+    const ticks =
+      nextMs === Infinity ? [] : [nextMs, calendar.next(nextMs)].filter(Number.isFinite);
+    const soonMs = (Math.ceil(nowMs / keepMs) + 1) * keepMs;
+    return { ...progress, keepUntilMs: Math.max(progress.keepUntilMs, soonMs, ...ticks) };
   }
 
   /** An empty append returns the leader's time in `usedMs`, so this instance's clock decides nothing. */
@@ -95,43 +230,16 @@ export class Ticker {
     return this.#append({}, noBytes);
   }
 
-  /** False if another instance has recorded something since `stream` was read. */
-  async #record(stream: StreamRecord, timeMs: number, bytes: Buffer): Promise<boolean> {
-    const sequence = `${new Date(timeMs).toISOString()} ${this.#calendar.digest}`;
-    try {
-      await this.#append({ sequence, ifMatch: offsetToken(stream, stream.tail) }, bytes);
-      return true;
-    } catch (error) {
-      if (hasCode(error, 'CONDITION_FAILED') || hasCode(error, 'STREAM_CONFLICT')) return false;
-      throw error;
-    }
-  }
-
   async #append(
     conditions: Pick<AppendCommand, 'sequence' | 'ifMatch'>,
     bytes: Buffer,
   ): Promise<StreamRecord> {
-    const command = {
-      op: 'append',
-      path: this.#path,
-      contentType,
-      closes: false,
-      ...conditions,
-    } as const;
-    const { stream } = accepted(await this.#service.append(command, bytes));
+    const path = this.#path;
+    const command = { op: 'append', path, contentType, closes: false, ...conditions } as const;
+    const reply = await this.#service.router.perform('append', { path, command, bytes });
+    const { stream } = accepted(reply);
     assert(stream !== undefined, 'an accepted append returns its stream');
     return stream;
-  }
-
-  #lastTickMs({ sequence }: StreamRecord): number {
-    if (sequence === undefined)
-      throw new Rejected('STREAM_NOT_FOUND', `stream ${this.#path} was created again`);
-    const timeMs = Date.parse(/^(\S+Z) [\da-f]+$/.exec(sequence)?.[1] ?? '');
-    if (!Number.isNaN(timeMs)) return timeMs;
-    throw new Rejected(
-      'STREAM_CONFLICT',
-      `another writer has set the sequence of ${this.#path}; delete that stream`,
-    );
   }
 
   async #wait(delayMs: number, signal: AbortSignal): Promise<void> {

@@ -1,4 +1,4 @@
-/** Faults in consumer groups, schedules and batched appends. */
+/** Faults in consumer groups and batched appends. */
 import type { Mutation } from './mutation.js';
 import { breaks } from './mutation.js';
 

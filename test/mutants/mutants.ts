@@ -13,6 +13,7 @@ import { operatorMutations } from './operator-mutants.js';
 import { raftMutations } from './raft-mutants.js';
 import { repairMutations } from './repair-mutants.js';
 import { restoreMutations } from './restore-mutants.js';
+import { scheduleMutations } from './schedule-mutants.js';
 import { serverMutations } from './server-mutants.js';
 import { streamMutations } from './stream-mutants.js';
 import { streamSpaceMutations } from './stream-space-mutants.js';
@@ -192,6 +193,12 @@ export const areas: readonly Area[] = [
       'streams/deployments.test.js',
       'streams/groups-simulation.slow.js',
     ],
+  },
+  {
+    name: 'schedules',
+    mutations: scheduleMutations,
+    isCore: false,
+    tests: ['streams/calendar.test.js', 'streams/schedule-deployments.test.js'],
   },
   {
     name: 'embedding',

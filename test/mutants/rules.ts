@@ -108,6 +108,7 @@ export const rules = {
   'every append is delivered': 'promptly and in order, until its group has acknowledged it',
   'no work vanishes silently': 'it is acknowledged, a dead letter, or counted as missed',
   'a lease measures silence': 'time without a leader does not count against it',
+  'every tick runs once': 'across daylight saving, and whichever instances run side by side',
   'appends fail separately': 'also when they share a command',
   'trims preserve reduced state': 'or are refused, whichever reducers a gateway has',
   'calls store what they were given': 'in the stream that they began with, or reject it',

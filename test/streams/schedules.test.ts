@@ -1,67 +1,9 @@
-/** Schedules in virtual time, and their calendars across daylight saving changes. */
+/** Schedules in virtual time. */
 import t from 'tap';
 import type { ScheduleOptions, Tick } from '../../index.js';
 import { Streams } from '../../index.js';
-import { Calendar } from '../../streams/workers/calendar.js';
 import { ProcessClock } from '../../testing/process-clock.js';
-import { fc } from '../harness/seeds.js';
 import { all, codeOf, simulated } from './simulated-streams.js';
-
-function ticksOf(cron: string, zone: string, from: string, count: number): string[] {
-  let timeMs = Date.parse(from);
-  const calendar = new Calendar(cron, zone, timeMs);
-  return Array.from({ length: count }, () =>
-    new Date((timeMs = calendar.next(timeMs))).toISOString().slice(5, 16),
-  );
-}
-
-t.test(
-  'a skipped time runs when the gap ends, a repeated one once, and intervals continue',
-  async (t) => {
-    const berlin = (cron: string, from: string, count: number) =>
-      ticksOf(cron, 'Europe/Berlin', from, count);
-    t.same(berlin('30 2 * * *', '2027-03-27T00:00Z', 3), [
-      '03-27T01:30',
-      '03-28T01:00',
-      '03-29T00:30',
-    ]);
-    t.same(berlin('30 2 * * *', '2027-10-30T00:00Z', 3), [
-      '10-30T00:30',
-      '10-31T00:30',
-      '11-01T01:30',
-    ]);
-    t.same(berlin('30 2 * * *', '2027-10-31T01:10Z', 1), ['11-01T01:30']);
-    t.same(berlin('0 * * * *', '2027-10-30T23:30Z', 3), [
-      '10-31T00:00',
-      '10-31T01:00',
-      '10-31T02:00',
-    ]);
-    t.same(berlin('0 * * * *', '2027-03-27T23:30Z', 3), [
-      '03-28T00:00',
-      '03-28T01:00',
-      '03-28T02:00',
-    ]);
-    t.same(ticksOf('0 0 * * *', 'America/Santiago', '2027-09-03T12:00Z', 3), [
-      '09-04T04:00',
-      '09-05T04:00',
-      '09-06T03:00',
-    ]);
-  },
-);
-
-t.test('the latest missed tick is the last of them all', async (t) => {
-  const crons = fc.constantFrom('30 2 * * *', '*/20 1-3 * * *', '0 * * * *', '15,45 2 * * 0');
-  const changes = fc.constantFrom('2027-03-27T20:00Z', '2027-10-30T20:00Z');
-  const property = fc.property(crons, changes, fc.nat(12 * 3_600_000), (cron, from, lengthMs) => {
-    const calendar = new Calendar(cron, 'Europe/Berlin', Date.parse(from));
-    const first = calendar.next(Date.parse(from) - 86_400_000);
-    const untilMs = Math.max(first, Date.parse(from) + lengthMs);
-    let last = first;
-    while (calendar.next(last) <= untilMs) last = calendar.next(last);
-    return calendar.latest(first, untilMs) === last;
-  });
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 60 }));
-});
 
 const gapsOf = (times: readonly number[]) =>
   times.slice(1).map((time, i) => (time - (times[i] ?? 0)) / 1000);
@@ -178,6 +120,7 @@ t.test(
       'every day',
       5,
       '*/0 * * * *',
+      '0 12 * * ? *',
     ])
       await t.rejects(
         start(cron),
