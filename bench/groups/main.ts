@@ -8,6 +8,7 @@ import { checkDisk, describeMachine } from '../machine.js';
 import { rate, table, writeReport } from '../report.js';
 import { inDirectory, sync } from '../run.js';
 import { bullmqQueue } from './bullmq-queue.js';
+import { measureIdleSchedules } from './idle-schedules.js';
 import { jetstreamQueue } from './jetstream-queue.js';
 import { loglogQueue } from './loglog-queue.js';
 import { measureOverheads } from './overheads.js';
@@ -22,7 +23,7 @@ interface Flags {
 }
 
 const script = 'bench:groups';
-const parts = ['drain', 'overheads'];
+const parts = ['drain', 'overheads', 'idle'];
 
 const systems = [
   loglogQueue('LogLog, 100 jobs per stream', 100),
@@ -32,7 +33,9 @@ const systems = [
 ];
 
 const command = new Command(script)
-  .description('measures how fast a consumer group drains a backlog, and its latency')
+  .description(
+    'measures how fast a consumer group drains a backlog, its latency, and idle schedules',
+  )
   .addOption(names('--only <part,...>', 'parts to run', parts))
   .addOption(number('--rounds <count>', 'rounds of each measurement', countRange, 3))
   .addOption(number('--jobs <count>', 'size of the backlog', countRange, 100_000))
@@ -107,6 +110,8 @@ await runProgram(command, async (flags: Flags, signal) => {
   if (only.includes('drain')) sections.push(await measureDrains(flags, signal));
   if (only.includes('overheads'))
     sections.push(await inDirectory(directory, 'groups', (own) => measureOverheads(own, rounds)));
+  if (only.includes('idle'))
+    sections.push(await inDirectory(directory, 'groups', measureIdleSchedules));
   const report = `${sections.map((lines) => lines.join('\n')).join('\n\n')}\n`;
   process.stdout.write(report);
   if (flags.report && flags.only === undefined) await writeReport(script, report);

@@ -59,7 +59,7 @@ function connections(): { key: string; processId: number; bytes: number }[] {
   });
 }
 
-function totalsOf(processId: number | undefined): { cpuSeconds: number; diskBytes: number } {
+export function totalsOf(processId: number | undefined): { cpuSeconds: number; diskBytes: number } {
   const stat = readFileSync(`/proc/${processId}/stat`, 'utf8');
   const [user, system] = stat
     .slice(stat.lastIndexOf(')') + 2)

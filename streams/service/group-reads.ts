@@ -3,10 +3,10 @@ import type { GroupLag } from '../../common/group-lag.js';
 import type { StreamData } from '../state/chunks.js';
 import { letterData } from '../state/dead-letters.js';
 import { ColdData } from '../state/extents.js';
-import type { Cursor } from '../state/group-cursors.js';
+import type { Cursor, Queue } from '../state/group-cursors.js';
 import { cursorAt, cursorPrefix, headOf, queuePrefix, tallyOf } from '../state/group-cursors.js';
 import type { Group, GroupIdentity } from '../state/groups.js';
-import { existingGroup, groupChange, groupsIn } from '../state/groups.js';
+import { existingGroup, groupChange, groupNamed, groupsIn } from '../state/groups.js';
 import type { DueWork } from '../state/leases.js';
 import { dueWork, leaseBytesMax, leaseEndMs } from '../state/leases.js';
 import { streamOf } from '../state/progress.js';
@@ -15,6 +15,7 @@ import type { Route } from '../state/stream-command.js';
 import { pageBytesMax, readPage } from '../state/stream-page.js';
 import { padded } from '../state/stream-record.js';
 import type { Gateway } from './gateway.js';
+import { shuttingDown } from './watchers.js';
 
 /** Below the timeout of a forwarded call. */
 const waitMs = 4000;
@@ -83,6 +84,61 @@ export async function awaitWork(
   }
   if (signal?.aborted !== true) await gateway.checkConnected();
   return { ready: false, suspect: false };
+}
+
+/**
+ * One wait for many idle groups. Resolves with the indexes of those that have due work or are gone, or with none after
+ * a few seconds.
+ */
+export async function awaitAnyWork(
+  gateway: Gateway,
+  request: { readonly groups: readonly GroupIdentity[] },
+  signal?: AbortSignal,
+): Promise<{ indexes: number[] }> {
+  const { clock, watchers, turns } = gateway.parts;
+  const endMs = clock.monotonicMs() + waitMs;
+  const dueMs = request.groups.map((group) => firstDueMs(gateway, group));
+  const changed = new Map<number, GroupIdentity>();
+  const removals: (() => void)[] = [];
+  let wake = (): void => {};
+  const onAbort = (): void => wake();
+  signal?.addEventListener('abort', onAbort);
+  try {
+    for (const [index, group] of request.groups.entries())
+      removals.push(
+        watchers.add(groupChange(group.name), () => changed.set(index, group) && wake()),
+      );
+    while (clock.monotonicMs() < endMs && signal?.aborted !== true) {
+      if (watchers.isClosed) throw shuttingDown();
+      for (const [index, group] of changed) dueMs[index] = firstDueMs(gateway, group);
+      changed.clear();
+      const { logMs, isAfterReplay } = turns;
+      const isDue = (ms: number): boolean => ms <= logMs || (isAfterReplay && ms < Infinity);
+      const indexes = dueMs.flatMap((ms, index) => (isDue(ms) ? index : []));
+      if (indexes.length > 0) return { indexes };
+      const delayMs = Math.min(Math.min(...dueMs) - logMs, endMs - clock.monotonicMs());
+      await new Promise<void>((resolve) => {
+        const timer = clock.after(Math.ceil(delayMs), resolve);
+        wake = () => {
+          timer.cancel();
+          resolve();
+        };
+      });
+    }
+  } finally {
+    signal?.removeEventListener('abort', onAbort);
+    for (const remove of removals) remove();
+  }
+  if (signal?.aborted !== true) await gateway.checkConnected();
+  return { indexes: [] };
+}
+
+/** In the leader's time. A group that is gone or has not finished its scan needs its worker now. */
+function firstDueMs({ store }: Gateway, { name, token }: GroupIdentity): number {
+  const group = groupNamed(store, name);
+  if (group?.token !== token || group.scanFrom !== undefined) return -Infinity;
+  const dueMs = (queue: Queue): number => headOf(store, group, queue)?.dueMs ?? Infinity;
+  return Math.min(dueMs('ready'), dueMs('suspect'));
 }
 
 /** The appends of a lease. There are none if it has ended, or if they were trimmed. */

@@ -5,6 +5,7 @@ import type { RelayedCall, RelayHandler } from '../../proto/relay.js';
 import type { Operation, Perform } from '../service/operations.js';
 import { isOperation, isWrite } from '../service/operations.js';
 import type { PageRequest, StreamPage } from '../service/read-operations.js';
+import { groupsMax } from '../state/groups.js';
 import { claimsMax } from '../state/leases.js';
 import { listedMax } from '../state/stream-limits.js';
 import { pageBytesMax } from '../state/stream-page.js';
@@ -84,6 +85,10 @@ function isBounded(name: Operation, request: object): boolean {
     case 'leasedAppends': {
       const { keys } = request as { keys?: unknown };
       return Array.isArray(keys) && keys.length <= claimsMax;
+    }
+    case 'awaitAnyWork': {
+      const { groups } = request as { groups?: unknown };
+      return Array.isArray(groups) && groups.length <= groupsMax;
     }
     case 'list':
       return field('limit') <= listedMax;

@@ -14,6 +14,7 @@ import type { StreamService } from '../service/stream-service.js';
 import type { GroupIdentity } from '../state/groups.js';
 import type { DueWork, Settlement } from '../state/leases.js';
 import { hasCode } from '../state/rejected.js';
+import { waitForWork } from './idle-waits.js';
 import type { LeaseContext } from './lease.js';
 import { Lease } from './lease.js';
 import { findGroup, install, installOthers } from './registry.js';
@@ -163,7 +164,7 @@ export class Lane {
       return;
     this.#isWatching = true;
     const request = { ...group, worker, takesSuspect, applied: this.#applied };
-    void this.#perform('awaitWork', request, stopped)
+    void waitForWork(this.#context.service, this.#log, request, stopped)
       .then(
         // The result of a command in flight is more recent.
         (due) => this.isIdle && (this.due = due),
