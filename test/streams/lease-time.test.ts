@@ -141,7 +141,7 @@ t.test(
       { logger: undefined, hotBytes: Infinity },
       {},
     );
-    const [{ name = '', token = '' } = {}] = groupsIn(gateway.store);
+    const { name, token } = groupsIn(gateway.store)[0] ?? { name: '', token: '' };
     const request = {
       name,
       token,
