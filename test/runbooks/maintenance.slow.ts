@@ -77,13 +77,16 @@ t.test('back up, trim, restore, and export entries', async (t) => {
   t.match(await site.attempt('loglog cat --from 0'), { status: 8, stderr: 'OFFSET_TRIMMED' });
   t.match(await site.attempt('loglog backup outdated'), { status: 8, stderr: 'OFFSET_TRIMMED' });
 
-  const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore a backup');
+  const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore the cluster');
   await restore.run(1);
   await site.stop('n1');
   await site.run('mv n1/data old');
   await restore.run(3);
   await restore.serve(4);
   t.match(await restore.retry(5), /last$/);
+  restore.skip(6);
+  await restore.retry(7);
+  await restore.retry(8);
   t.equal(await site.run(`loglog cat --from ${offset}`), 'last');
   t.match(await site.attempt('loglog cat --frame u32 | cmp - backup.u32'), { status: 0 });
 

@@ -51,6 +51,11 @@ export class Procedure {
       .replace(/10\.0\.0\.(\d):7601/g, (_, n: string) => site.node(`n${n}`).peerAddress);
   }
 
+  /** For a step whose condition does not hold. */
+  skip(step: number): void {
+    this.#unused.delete(step);
+  }
+
   run(step: number, id?: string): Promise<string> {
     return this.#site.run(this.commands(step, id));
   }

@@ -17,7 +17,7 @@ t.test('named logs', async (t) => {
     await deletion.run(2);
     t.notMatch(await deletion.run(3), /^orders /m);
 
-    const restore = new Procedure(t, site, 'named-logs.md: Restore one log');
+    const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore one log');
     await site.stop('n1');
     await restore.run(1);
     await site.start('n1');
@@ -27,7 +27,11 @@ t.test('named logs', async (t) => {
   });
 
   await t.test('recover a log', async (t) => {
-    const recovery = new Procedure(t, site, 'named-logs.md: Recover one log from quorum loss');
+    const recovery = new Procedure(
+      t,
+      site,
+      'backup-and-recovery.md: Recover one log from quorum loss',
+    );
     await site.stop('n1', 'n2');
     t.match(await recovery.run(1), 'n2/data');
     await recovery.run(2, 'n2');
@@ -59,17 +63,18 @@ t.test('named logs', async (t) => {
   });
 
   await t.test('restore the whole cluster', async (t) => {
-    const restore = new Procedure(t, site, 'named-logs.md: Restore the whole cluster');
+    const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore the cluster');
     await site.run('rm -r backup; loglog backup backup --all');
     await restore.run(1);
     await site.killAll();
     await site.run('rm -r n?/data');
-    await restore.run(2);
-    await restore.serve(3);
-    await untilUnregistered();
-    await restore.retry(4);
+    await restore.run(3);
+    await restore.serve(4);
     await restore.retry(5);
-    t.notMatch(await restore.retry(6, /^orders .*n1/m), 'unregistered');
+    await untilUnregistered();
+    await restore.retry(6);
+    await restore.retry(7);
+    t.notMatch(await restore.retry(8, /^orders .*n1/m), 'unregistered');
     t.equal(await site.run('loglog cat --log orders'), 'first');
   });
 });
@@ -84,13 +89,17 @@ t.test('the archive', async (t) => {
   await site.retry("loglog status | grep 'lag 0 bytes' | grep 'on disk from [1-9]'");
 
   await t.test('restore it', async (t) => {
-    const restore = new Procedure(t, site, 'archive.md: Restore');
-    restore.values.set('s3://example-bucket/loglog', url).set('--archive $url', `--archive ${url}`);
+    const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore the cluster');
+    restore.values.set('/backup/orders', url).set('serve', `serve --archive ${url}`);
+    await restore.run(1);
     await site.killAll();
     await site.run('rm -r n1/data');
-    await restore.run(2);
-    await restore.serve(3);
-    t.match(await restore.retry(4), /last$/);
+    await restore.run(3);
+    await restore.serve(4);
+    t.match(await restore.retry(5), /last$/);
+    restore.skip(6);
+    await restore.retry(7);
+    await restore.retry(8);
   });
 
   await t.test('revert to a copy, and move it', async (t) => {
