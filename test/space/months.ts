@@ -17,6 +17,9 @@ const capBytes = 32 * KiB;
 /** Per log: the minimum garbage of a snapshot and what arrives during one, a segment, and the reserve files. */
 const slackBytes = 2 * MiB;
 
+/** Each has a bounded size, and stays once it exists: the tokens of deleted groups, and the total of the outages. */
+const permanentKeys = new Set(['groups-deleted', 'outages']);
+
 export interface MonthsOptions {
   readonly seed: number;
   readonly days: number;
@@ -78,12 +81,11 @@ export class Months {
     return this.#small.on(this.#dice.pick(this.#small.ids));
   }
 
-  /** The tokens of deleted groups are one key of bounded size. */
   #keyCounts(): number[][] {
     return this.#small.ids.map((id) =>
       this.#small
         .stores(id)
-        .map((disk) => [...disk.keys()].filter((key) => key !== 'groups-deleted').length),
+        .map((disk) => [...disk.keys()].filter((key) => !permanentKeys.has(key)).length),
     );
   }
 
