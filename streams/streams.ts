@@ -194,6 +194,7 @@ export class Streams {
    *
    * ```js
    * await streams.create('chats/42', { contentType: 'text/plain', ttlSeconds: 3600 });
+   * await streams.create('exports/7', { content: { format: 'csv' } });
    * await streams.create('metrics', { maxBytes: 2 ** 20, maxAgeSeconds: 86_400 });
    * ```
    */

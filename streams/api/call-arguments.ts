@@ -33,7 +33,9 @@ export interface StreamLimits {
 }
 
 export interface StreamCreateOptions extends StreamLifetime, StreamLimits {
-  /** `application/octet-stream` by default. `application/json` preserves message boundaries. */
+  /** The first append, committed together with the stream. It is not appended to a stream that already exists. */
+  readonly content?: StreamContent | undefined;
+  /** `application/json` preserves message boundaries, and is the default if `content` is an object. Otherwise `application/octet-stream`. */
   readonly contentType?: string | undefined;
   /** The stream is closed with an error unless a pipe with `leaseMs` starts within this time. */
   readonly leaseMs?: number | undefined;
@@ -173,6 +175,10 @@ const limitType = (name: keyof StreamLimits) => ({
 });
 
 export const createTypes: OptionTypes<StreamCreateOptions> = {
+  content: {
+    what: 'a string, a Uint8Array or an object',
+    accepts: (value) => typeof value === 'string' || optionTypes.object.accepts(value),
+  },
   // It becomes a response header.
   contentType: {
     what: 'a media type, such as text/plain',

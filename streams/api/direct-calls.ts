@@ -2,6 +2,7 @@
 import { checkOptions } from '../../common/option-types.js';
 import { isPlainName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
+import { release } from '../../proto/owned-bytes.js';
 import { accepted, tailOffset } from '../state/rejected.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { AppendCommand, CreateCommand } from '../state/stream-command.js';
@@ -28,9 +29,9 @@ import {
   invalid,
   isRaw,
 } from './call-arguments.js';
+import { isJson } from '../state/stream-record.js';
 import { callError, unlessMissing } from './call-errors.js';
 import { checkSupportsLimits, checkUpgraded } from './upgrade.js';
-import { release } from '../../proto/owned-bytes.js';
 
 const noBytes: Buffer = Buffer.alloc(0);
 
@@ -48,15 +49,22 @@ export async function onStream<Result>(
   }
 }
 
-export function create(
+export async function create(
   service: StreamService,
   name: string,
   options: StreamCreateOptions,
 ): Promise<StreamCreated> {
-  return onStream(service, name, (path) => {
-    checkOptions('create', options, createTypes);
-    return submitCreate(service, path, options);
-  });
+  checkOptions('create', options, createTypes);
+  const { content } = options;
+  const isObject = content !== undefined && !isRaw(content);
+  const { contentType = isObject ? 'application/json' : undefined } = options;
+  if (isObject && !isJson(contentType ?? ''))
+    throw invalid(`content is an object, which requires application/json, not ${contentType}`);
+  // Before the first await, after which the caller may change the content.
+  const bytes = content === undefined ? noBytes : bodyOf(content);
+  return await onStream(service, name, (path) =>
+    submitCreate(service, path, { ...options, contentType }, { bytes }),
+  );
 }
 
 export function fork(
@@ -67,7 +75,8 @@ export function fork(
 ): Promise<StreamCreated> {
   return onStream(service, name, async (path) => {
     checkOptions('fork', options, forkTypes);
-    return submitCreate(service, path, options, await service.resolve(checkedPath(source)));
+    const from = await service.resolve(checkedPath(source));
+    return submitCreate(service, path, options, { source: from });
   });
 }
 
@@ -75,7 +84,7 @@ async function submitCreate(
   service: StreamService,
   path: string,
   options: StreamCreateOptions & StreamForkOptions,
-  source?: string,
+  { source, bytes = noBytes }: { readonly source?: string; readonly bytes?: Buffer },
 ): Promise<StreamCreated> {
   const { contentType, ttlSeconds, expiresAt, at, leaseMs, maxBytes, maxAgeSeconds } = options;
   if (ttlSeconds !== undefined && expiresAt !== undefined)
@@ -96,7 +105,7 @@ async function submitCreate(
     anchor: at === 'now' ? undefined : at,
   };
   await checkSupportsLimits(service, command);
-  const reply = accepted(await service.perform('create', { path, command, bytes: noBytes }));
+  const reply = accepted(await service.perform('create', { path, command, bytes }));
   return { created: reply.code === 'CREATED', nextOffset: tailOffset(reply) };
 }
 

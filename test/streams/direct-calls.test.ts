@@ -14,6 +14,29 @@ import {
 } from './simulated-streams.js';
 
 t.test(
+  'create stores its content once, and creates nothing if that is invalid',
+  simulated(async (t, { open }) => {
+    const streams = await open();
+    const first = await streams.create('s', { content: [{ n: 1 }, { n: 2 }] });
+    t.same(await streams.create('s', { content: { n: 3 } }), { ...first, created: false });
+    t.same(await messagesOf(streams.read('s')), [{ n: 1 }, { n: 2 }]);
+    const bytes = Buffer.from('mine');
+    const creating = streams.create('t', { ...text, content: bytes });
+    bytes.fill('x');
+    await creating;
+    t.equal(await textOf(streams.read('t')), 'mine');
+    for (const options of [
+      { ...text, content: {} },
+      { ...json, content: '{' },
+      { content: new Map() },
+      { content: 1 as never },
+    ])
+      t.equal(await codeOf(streams.create('u', options)), 'INVALID_ARGUMENT');
+    t.equal(await streams.inspect('u'), undefined);
+  }),
+);
+
+t.test(
   'appends are conditional or idempotent, and visible on every gateway',
   simulated(async (t, { open }) => {
     const [a, b] = [await open(), await open()];
