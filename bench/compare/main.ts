@@ -5,7 +5,6 @@ import { countRange, number, secondsRange } from '../../test/harness/command-lin
 import { repositoryRoot } from '../../test/project/repository.js';
 import { invocation, names, runProgram, tell } from '../command.js';
 import { checkDisk, describeMachine } from '../machine.js';
-import { writeReport } from '../report.js';
 import { rotated } from '../run.js';
 import { versionOf } from '../servers.js';
 import { workloads } from '../workloads.js';
@@ -20,7 +19,6 @@ interface Flags {
   readonly rounds: number;
   readonly seconds: number;
   readonly directory: string;
-  readonly report?: true;
 }
 
 const script = 'bench:compare';
@@ -35,7 +33,6 @@ const command = new Command(script)
   .addOption(names('--only <name,...>', 'rows', allRows).default(defaultRows, defaultRows.join()))
   .addOption(number('--rounds <count>', 'rounds of all measurements', countRange, 5))
   .addOption(number('--seconds <count>', 'seconds per row, round and checkout', secondsRange, 6))
-  .option('--report', 'write the table to docs/BENCHMARKS.md')
   .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 
 async function main(flags: Flags, signal: AbortSignal): Promise<void> {
@@ -65,7 +62,6 @@ async function main(flags: Flags, signal: AbortSignal): Promise<void> {
     'Operations per second, or median latency. Medians of the rounds, with their range in parentheses. Ratios are formed within each round; the last column is their geometric mean, with its 95 % confidence interval. **Bold** means that this checkout is significantly behind.\n',
   ].join('\n\n');
   process.stdout.write(report);
-  if (flags.report) await writeReport(script, report);
 }
 
 async function checkWrk(): Promise<void> {
