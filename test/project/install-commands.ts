@@ -1,4 +1,4 @@
-/** The README's install commands, with each supported release of npm. */
+/** The README's install commands, with a given release of npm. */
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
@@ -7,7 +7,6 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { installInto } from '../harness/installed-package.js';
 import { temporaryDirectory } from '../harness/temporary.js';
-import { npmVersions } from '../interop/third-party.js';
 import { readText, repositoryRoot } from './repository.js';
 import { runSnippet, snippetsIn } from './snippets.js';
 
@@ -21,7 +20,10 @@ const clone = /^git clone .*/m.exec(readme)?.[0];
 /** Without the settings that `npm run` passes on from this repository. */
 const variables = Object.entries(process.env).filter(([name]) => !name.startsWith('npm_'));
 
-for (const version of npmVersions) {
+// `open` warns about this variable, and the examples must print no warning.
+delete process.env['LOGLOG_SEED'];
+
+export function testInstallCommands(version: string): void {
   t.test(`npm ${version}`, async (t) => {
     const home = await temporaryDirectory(t);
     await installInto(home, `npm@${version}`);
