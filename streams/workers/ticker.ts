@@ -127,7 +127,16 @@ export class Ticker {
     const record = readRecord(stream.sequence, this.#calendar);
     const advance = this.#advance(this.#ownProgress(record, nowMs), record, nowMs);
     if (!(await this.#write(stream, record, advance))) return nowMs;
-    return this.#calendar.next(advance.progress.untilMs);
+    const { untilMs } = advance.progress;
+    return Math.min(this.#calendar.next(untilMs), this.#replacementMs(record, untilMs));
+  }
+
+  /** When another calendar will count as replaced, unless it advances. This one must then have advanced, even without a tick. */
+  #replacementMs(record: TickRecord | undefined, afterMs: number): number {
+    const times = (record?.progress ?? [])
+      .filter(({ calendar }) => calendar !== this.#calendar)
+      .map(({ calendar, untilMs }) => calendar.next(untilMs) + replacedMs + 1);
+    return Math.min(...times.filter((timeMs) => timeMs > afterMs));
   }
 
   /** Combines the record with what this instance knows, and remembers the result. */
@@ -172,10 +181,13 @@ export class Ticker {
   #advance(own: Progress, record: TickRecord | undefined, nowMs: number): Advance {
     const calendar = this.#calendar;
     const nextMs = calendar.next(own.untilMs);
-    if (nextMs > nowMs) return { progress: own };
+    if (nextMs > nowMs) {
+      const replaces = this.#replacementMs(record, own.untilMs) <= nowMs;
+      return { progress: replaces ? { ...own, untilMs: nowMs } : own };
+    }
     // If a reserved tick is late, the instance that reserved it may be waiting out the same outage.
     const isKept = this.#runsAll || nextMs <= own.keepUntilMs;
-    const latestMs = calendar.latest(nextMs, nowMs);
+    const latestMs = this.#runsAll ? nextMs : calendar.latest(nextMs, nowMs);
     const tickMs = isKept ? nextMs : latestMs;
     const progress = {
       calendar,

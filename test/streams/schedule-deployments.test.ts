@@ -130,6 +130,22 @@ t.test(
 );
 
 t.test(
+  'an expression that returns has missed nothing, even if its replacement never ticked',
+  simulated(async (t, { open, pause }) => {
+    const streams = await open();
+    let runs = 0;
+    const start = (cron: string) =>
+      streams.schedule('s', cron, () => (runs += 1), { missed: 'all' });
+    await (await start(every(10))).close();
+    await start('@yearly');
+    await pause(100_000);
+    await start(every(10));
+    await pause(10_000);
+    t.equal(runs, 1);
+  }),
+);
+
+t.test(
   'retried dead letters run one at a time, and not beside a tick',
   simulated(async (t, { open, pause }) => {
     const gateways = [await open(), await open(), await open()] as const;
