@@ -67,7 +67,8 @@ export class ShutdownSignals {
     };
     void finished.then(() => {
       systemClock.after(exitMsMax, exit);
-      return close().then(exit);
+      // Process warnings, such as the last counts of suppressed failures, are printed on the next tick.
+      return close().then(() => systemClock.soon(exit));
     });
   };
 
