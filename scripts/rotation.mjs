@@ -54,6 +54,7 @@ export const groups = [
       'node/liveness.slow',
       'bench/scale.slow',
       'streams/conformance.slow',
+      'streams/deployments.slow',
       'streams/group-processes.slow',
       'streams/groups-simulation.slow',
       'streams/simulation.slow',
