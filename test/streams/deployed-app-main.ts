@@ -81,7 +81,7 @@ async function* slowly(words: readonly string[]): AsyncGenerator<string> {
 let written: Promise<unknown> = Promise.resolve();
 const context = createResumableStreamContext({
   streams,
-  waitUntil: (promise) => (written = promise),
+  waitUntil: (promise) => void (written = promise),
   // The test moves the clock by months.
   ttlSeconds: 365 * 86_400,
 });
