@@ -2,7 +2,8 @@
 import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../common/option-types.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
-import { createTypes, invalid } from './api/call-arguments.js';
+import type { PipeStartOption, StreamPipeOptions } from './api/call-arguments.js';
+import { createTypes, invalid, startsAt } from './api/call-arguments.js';
 import type { Streams } from './streams.js';
 
 export interface ResumableOptions {
@@ -106,12 +107,13 @@ export function createResumableStreamContext(options: ResumableOptions): Resumab
       .catch(unlessConflict);
     if (!creation?.created) return undefined;
     // It continues when the reader leaves. The reader sees only stored text, so it can resume anywhere.
-    // `expect` stops it if another request has replaced the reply since its creation.
-    const expect = creation.nextOffset;
-    const writing = streams.pipe(path, itemsOf(makeStream), { leaseMs, expect });
+    // The offset stops it if another request has replaced the reply since its creation.
+    const from = creation.nextOffset;
+    const pipeOptions: StreamPipeOptions & PipeStartOption = { leaseMs, [startsAt]: from };
+    const writing = streams.pipe(path, itemsOf(makeStream), pipeOptions);
     const settled = writing.catch(() => {});
     waitUntil?.(settled);
-    return follow(streams, path, expect, 0, writing);
+    return follow(streams, path, from, 0, writing);
   };
   return {
     async resumableStream(id, makeStream, skipCharacters) {

@@ -60,6 +60,13 @@ export interface StreamPipeOptions extends StreamWriteOptions {
   readonly leaseMs?: number | undefined;
 }
 
+/** The key of an option of `pipe`: like `expect`, but checked only once, so that the appends can be retried. */
+export const startsAt: unique symbol = Symbol.for('@loglog/loglog pipe start');
+
+export interface PipeStartOption {
+  readonly [startsAt]?: string;
+}
+
 export interface StreamAppendOptions extends StreamWriteOptions {
   /** Deduplicates retries. Sequences count from 0 in each epoch, and a higher epoch fences lower ones. */
   readonly producer?: ProducerRequest | undefined;

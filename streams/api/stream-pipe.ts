@@ -10,8 +10,13 @@ import type { Place } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { AppendCommand } from '../state/stream-command.js';
 import { isJson } from '../state/stream-record.js';
-import type { StreamContent, StreamPipeOptions, StreamPosition } from './call-arguments.js';
-import { bodyOf, checkWellFormed, isRaw, pipeTypes } from './call-arguments.js';
+import type {
+  PipeStartOption,
+  StreamContent,
+  StreamPipeOptions,
+  StreamPosition,
+} from './call-arguments.js';
+import { bodyOf, checkWellFormed, isRaw, pipeTypes, startsAt } from './call-arguments.js';
 import { onStream } from './direct-calls.js';
 import type { OpenSource, StreamSource } from './pipe-source.js';
 import { openSource } from './pipe-source.js';
@@ -53,7 +58,7 @@ function pipeWithin(
   service: StreamService,
   name: string,
   source: OpenSource,
-  options: StreamPipeOptions,
+  options: StreamPipeOptions & PipeStartOption,
 ): Promise<StreamPosition> {
   return new Promise((resolve, reject) => {
     if (scope.reason !== undefined) throw scope.reason;
@@ -66,6 +71,8 @@ function pipeWithin(
       if (options.leaseMs !== undefined) await checkUpgraded(service, 'option leaseMs', path);
       const start = await service.perform('locate', { path, offset: 'now', isRead: false });
       if (scope.reason !== undefined) throw scope.reason;
+      if ((options[startsAt] ?? start.offset) !== start.offset)
+        throw new Rejected('STREAM_CONFLICT', 'another writer has replaced or changed the stream');
       running = new Pipe(service, path, start, options);
       return running.run(source, options.close ?? true);
     }).then(resolve, reject);

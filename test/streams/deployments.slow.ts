@@ -225,16 +225,13 @@ function checkLog(t: Test, apps: readonly App[]): void {
 
 async function checkReplies(t: Test, apps: readonly App[]): Promise<void> {
   const results = await Promise.all(apps.map(({ replies }) => Promise.all(replies)));
-  const faults = results.flatMap((own, index) => {
-    // A client without a replica does not repeat a conditional append whose node was killed, so that reply ends with an error.
-    const cut = Math.floor(index / 3) === outageAfter ? own.indexOf('interrupted') : -1;
-    const mayEndEarly = (i: number): boolean => i === cut || i === own.length - 1;
-    return own.filter(
-      (result, i) => result !== 'complete' && (result !== 'interrupted' || !mayEndEarly(i)),
-    );
-  });
+  const faults = results.flatMap((own) =>
+    own.filter(
+      (result, i) => result !== 'complete' && (result !== 'interrupted' || i < own.length - 1),
+    ),
+  );
   t.ok(results.flat().includes('complete'), `${results.flat().length} replies`);
-  t.same(faults, [], 'a reply is complete, unless its instance has stopped or its node was killed');
+  t.same(faults, [], 'a reply is complete, unless its instance has stopped');
 }
 
 /** Starts three instances. Each replaces a different old one when it is ready. */

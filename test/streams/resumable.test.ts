@@ -3,6 +3,7 @@ import t from 'tap';
 import { Streams } from '../../index.js';
 import { createResumableStreamContext } from '../../streams/resumable.js';
 import { ProcessClock } from '../../testing/process-clock.js';
+import { ShardedCluster } from './sharded-cluster.js';
 import {
   all,
   codeOf,
@@ -275,3 +276,21 @@ t.test(
     t.same(await reply, [sent]);
   }),
 );
+
+t.test('a client without a replica completes a reply although answers are lost', async (t) => {
+  const site = await ShardedCluster.start(1);
+  const { clock } = site.cluster;
+  const streams = await clock.run(site.outside('app'));
+  const context = createResumableStreamContext({ streams });
+  const { stream, controller } = fed();
+  const reply = drained(await clock.run(context.createNewResumableStream('a', () => stream)));
+  let writes = 0;
+  site.losesReply = ({ right }) => right === 'append' && (writes += 1) % 2 === 1;
+  for (const piece of ['one ', 'two ', 'three']) {
+    controller.enqueue(piece);
+    await clock.pass(1000);
+  }
+  controller.close();
+  t.same(await clock.run(reply), ['one two three']);
+  t.ok(writes >= 8, `${writes} writes`);
+});
