@@ -44,7 +44,7 @@ async function load(code: string, streams: Streams, log: (...values: unknown[]) 
   };
   const scope = {
     streams: given,
-    open: async () => ({ streams: given }),
+    open: async () => ({ streams: given, close: nothing }),
     Node: { start: async () => ({ stop: nothing }) },
     Streams: { open: async () => given },
     console: { log },
