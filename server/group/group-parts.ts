@@ -178,11 +178,7 @@ export class GroupParts {
     this.retention = this.#createRetention(matched, onFailed);
     this.historyPolicy = this.#createHistoryPolicy(directory.identity, environment);
     this.reclaimer = new Reclaimer({ ...this.#spaceParts, onFailed });
-    this.usage = new SpaceUsage({
-      ...this.#spaceParts,
-      reclaimer: this.reclaimer,
-      hasRetention: () => this.limits.hasAny,
-    });
+    this.usage = this.#createUsage();
     this.ballast = new Ballast(store);
     this.service = this.#createService(
       { directory, processStatus, repairedAtStart: repaired },
@@ -301,6 +297,14 @@ export class GroupParts {
       quota: this.capacity.quota,
       isLeading: (): boolean => this.replica.leadingTerm === store.committed.lastTerm,
     };
+  }
+
+  #createUsage(): SpaceUsage {
+    return new SpaceUsage({
+      ...this.#spaceParts,
+      reclaimer: this.reclaimer,
+      hasRetention: () => this.limits.hasAny,
+    });
   }
 
   #createGrace(matched: () => number): TrimGrace {
