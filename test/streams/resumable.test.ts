@@ -294,3 +294,27 @@ t.test('a client without a replica completes a reply although answers are lost',
   t.same(await clock.run(reply), ['one two three']);
   t.ok(writes >= 8, `${writes} writes`);
 });
+
+for (let seed = 1; seed <= 3; seed += 1) {
+  t.test(`a client without a replica continues after a loss of quorum, seed ${seed}`, async (t) => {
+    const site = await ShardedCluster.start(seed);
+    const { cluster } = site;
+    const { clock } = cluster;
+    const context = createResumableStreamContext({ streams: await clock.run(site.outside('app')) });
+    const { stream, controller } = fed();
+    await clock.run(context.createNewResumableStream('a', () => stream));
+    controller.enqueue('one ');
+    await clock.pass(seed * 7);
+    const leader = (await cluster.leader()).id;
+    const down = [leader, ...cluster.nodes.map(({ id }) => id).filter((id) => id !== leader)];
+    for (const id of down.slice(0, 3)) site.kill(id);
+    controller.enqueue('two ');
+    await clock.pass(15_000);
+    await clock.run(Promise.all(down.slice(0, 3).map((id) => site.restart(id))));
+    const reply = drained(await clock.run(context.resumeExistingStream('a')));
+    await clock.pass(15_000);
+    controller.enqueue('three');
+    controller.close();
+    t.same(await clock.run(reply), ['one two three']);
+  });
+}
