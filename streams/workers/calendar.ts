@@ -12,6 +12,9 @@ import { misreadingOf } from './cron-dialects.js';
 import { TimeZone } from './time-zone.js';
 
 const expressionLengthMax = 256;
+
+/** Calendars that alternate this often without a common tick are taken to have none. */
+const sharedStepsMax = 200;
 const secondMs = 1000;
 
 /** No zone changes its offset twice within this time, or by more. */
@@ -94,6 +97,17 @@ export class Calendar {
     return this.next(timeMs - 1) === timeMs;
   }
 
+  /** The first tick of both calendars after `afterMs` and up to `untilMs`. Undefined also if the search takes too long. */
+  firstShared(other: Calendar, afterMs: number, untilMs: number): number | undefined {
+    let tickMs = this.next(afterMs);
+    for (let step = 0; step < sharedStepsMax && tickMs <= untilMs; step += 1) {
+      const otherMs = other.next(tickMs - 1);
+      if (otherMs === tickMs) return tickMs;
+      tickMs = otherMs > untilMs ? otherMs : this.next(otherMs - 1);
+    }
+    return undefined;
+  }
+
   /** The last tick up to `untilMs`, given one of them. It bisects, because an outage can cover millions of ticks. */
   latest(tickMs: number, untilMs: number): number {
     let found = tickMs;
@@ -115,7 +129,7 @@ export class Calendar {
   }
 }
 
-const unparsable = `expected five or six fields in at most ${expressionLengthMax} characters`;
+const unparsable = `expected five to seven fields of integers, names and operators, in at most ${expressionLengthMax} characters`;
 
 /** Returns the reason if that fails. */
 function parse(expression: string): Cron | string {

@@ -54,7 +54,7 @@ export class Ticker {
     this.#runsAll = runsAll;
   }
 
-  /** Records the calendar. A new or changed one starts now, and has missed nothing. */
+  /** Records the calendar. A new or changed one has missed only ticks from the first that its predecessor has missed too. */
   async prepare(): Promise<void> {
     await this.#create();
     for (;;) {
@@ -168,14 +168,17 @@ export class Ticker {
       untilMs: timeMs,
       keepUntilMs: 0,
     });
-    const known = stored ?? (record?.digest === calendar.digest && startingAt(record.timeMs));
-    if (known === false || record === undefined) return startingAt(nowMs);
-    const dueMs = calendar.next(known.untilMs);
-    if (record.progress.some(({ untilMs }) => untilMs > dueMs + replacedMs))
-      return startingAt(nowMs);
+    if (record === undefined) return startingAt(nowMs);
     // The stream may be left from a deleted schedule. A token begins with the time of the group's creation.
     const createdMs = Number.parseInt(this.#group.token, 10);
-    return known.untilMs < createdMs ? startingAt(createdMs) : known;
+    const known = stored ?? (record.digest === calendar.digest && startingAt(record.timeMs));
+    const dueMs = known === false ? -Infinity : calendar.next(known.untilMs);
+    if (known !== false && record.progress.every(({ untilMs }) => untilMs <= dueMs + replacedMs))
+      return known.untilMs < createdMs ? startingAt(createdMs) : known;
+    const [last] = record.progress.toSorted((a, b) => b.untilMs - a.untilMs);
+    const sharedMs =
+      last && calendar.firstShared(last.calendar, Math.max(last.untilMs, createdMs), nowMs);
+    return startingAt(sharedMs === undefined ? nowMs : sharedMs - 1);
   }
 
   #advance(own: Progress, record: TickRecord | undefined, nowMs: number): Advance {
@@ -188,7 +191,7 @@ export class Ticker {
     // If a reserved tick is late, the instance that reserved it may be waiting out the same outage.
     const isKept = this.#runsAll || nextMs <= own.keepUntilMs;
     const latestMs = this.#runsAll ? nextMs : calendar.latest(nextMs, nowMs);
-    const tickMs = isKept ? nextMs : latestMs;
+    const tickMs = isKept || this.#isAheadOfAnother(own, record) ? nextMs : latestMs;
     const progress = {
       calendar,
       fromMs: tickMs === nextMs ? own.fromMs : tickMs - 1,
@@ -197,6 +200,14 @@ export class Ticker {
     };
     const isAppended = record?.progress.some((each) => hasAppended(each, tickMs)) === true;
     return { progress, tickMs: isAppended ? undefined : tickMs };
+  }
+
+  /** A skip forgets which ticks were appended before it, and a calendar that has yet to pass those would repeat them. */
+  #isAheadOfAnother({ untilMs }: Progress, record: TickRecord | undefined): boolean {
+    return (record?.progress ?? []).some((other) => {
+      const dueMs = other.calendar.next(other.untilMs);
+      return other.calendar !== this.#calendar && dueMs <= untilMs && untilMs <= dueMs + replacedMs;
+    });
   }
 
   /** Does nothing if the record is up to date. False if another instance has changed it since `stream` was read. */

@@ -44,7 +44,8 @@ const deployments = fc.array(
   { minLength: 10, maxLength: 10 },
 );
 
-for (const seed of seeds(3, 30))
+// With the last seed, an expression catches up after another has skipped ticks.
+for (const seed of [...seeds(3, 30), 59_153_862])
   t.test(
     `instances with different expressions and options lose no tick, seed ${seed}`,
     simulated(async (t, { cluster, open, pause }) => {
@@ -126,6 +127,30 @@ t.test(
     await streams.schedule('s', '10 * * * * *', record, { missed: 'all' });
     await until(255);
     t.same(runs, [40, 100, 160, 250]);
+  }),
+);
+
+t.test(
+  'a tick that falls into a restart runs only if the old and the new expression share it',
+  simulated(async (t, { cluster, open, pause }) => {
+    const { clock } = await cluster.leader();
+    const originMs = Math.ceil(clock.wallMs() / 60_000) * 60_000;
+    const until = (second: number) => pause(originMs + second * 1000 - clock.wallMs());
+    const runs: string[] = [];
+    await until(0);
+    const streams = await open();
+    const start = (name: string, seconds: string) =>
+      streams.schedule(
+        name,
+        `${seconds} * * * * *`,
+        ({ time }) => runs.push(`${name} ${time.getUTCSeconds()}`),
+        { missed: 'all' },
+      );
+    for (const name of ['shared', 'moved']) await (await start(name, '20')).close();
+    await until(30);
+    await Promise.all([start('shared', '10,20,40'), start('moved', '10,25')]);
+    await until(45);
+    t.same(runs, ['shared 20', 'shared 40']);
   }),
 );
 

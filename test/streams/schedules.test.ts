@@ -31,7 +31,7 @@ t.test(
 );
 
 t.test(
-  'after an outage the latest tick runs, or all of them, but none of a new expression',
+  'after an outage the latest tick runs, or all of them, also if a new expression shares them',
   simulated(async (t, { open, pause, cluster }) => {
     const streams = await open();
     const leader = await cluster.leader();
@@ -53,7 +53,7 @@ t.test(
     t.same([runs.latest, runs.all, runs.changed].map(gapsOf), [
       [40, 10],
       [10, 10, 10, 10, 10],
-      [50],
+      [40, 10],
     ]);
     t.equal(await streams.groups.delete('all'), true);
     t.same(
