@@ -225,13 +225,22 @@ function checkLog(t: Test, apps: readonly App[]): void {
 
 async function checkReplies(t: Test, apps: readonly App[]): Promise<void> {
   const results = await Promise.all(apps.map(({ replies }) => Promise.all(replies)));
-  const faults = results.flatMap((own) =>
-    own.filter(
-      (result, i) => result !== 'complete' && (result !== 'interrupted' || i < own.length - 1),
-    ),
-  );
+  const faults = results.flatMap((own, index) => {
+    const generation = Math.floor(index / 3);
+    // The clocks move by months during the outage, so a stream forgets the producer of the reply in progress.
+    const cut = generation === outageAfter ? own.indexOf('interrupted') : -1;
+    return own.flatMap((result, i) =>
+      result === 'complete' || (result === 'interrupted' && (i === cut || i === own.length - 1))
+        ? []
+        : `deployment ${generation}, reply ${i} of ${own.length}: ${result}`,
+    );
+  });
   t.ok(results.flat().includes('complete'), `${results.flat().length} replies`);
-  t.same(faults, [], 'a reply is complete, unless its instance has stopped');
+  t.same(
+    faults,
+    [],
+    'a reply is complete, unless its instance has stopped or the clocks have moved',
+  );
 }
 
 /** Starts three instances. Each replaces a different old one when it is ready. */
