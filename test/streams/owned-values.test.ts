@@ -48,7 +48,7 @@ t.test('new, open and full chunks of a stream own their memory', async (t) => {
 
 t.test('a dead letter owns its memory', async (t) => {
   const store = await KeyValueStore.open(null);
-  const group = { id: 7, name: 'mail' } as Group;
+  const group = { id: 7, name: 'mail', prefix: 'mail/' } as Group;
   const parked: Cursor = {
     path: 'a',
     id: 1,
