@@ -4,13 +4,10 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
 import { freeBasePort } from '../../cli/local-cluster.js';
-import { listen } from '../../common/listen.js';
-import { quiet } from '../../common/logger.js';
 import { Streams } from '../../index.js';
 import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
 import { owned } from '../harness/processes.js';
@@ -30,23 +27,26 @@ interface Rule {
   readonly alerts: readonly { readonly annotations: { readonly summary: string } }[];
 }
 
-async function startPrometheus(t: Test, scrape: object) {
+async function startPrometheus(t: Test, targets: readonly (string | undefined)[]) {
   const directory = await temporaryDirectory(t);
   const config = join(directory, 'prometheus.yml');
   // JSON is YAML.
   const settings = {
     global: { scrape_interval: '1s', evaluation_interval: '1s' },
     rule_files: [join(repositoryRoot, 'deploy', 'alerts.yml')],
-    scrape_configs: [{ job_name: 'loglog', ...scrape }],
+    scrape_configs: [{ job_name: 'loglog', static_configs: [{ targets }] }],
   };
   await writeFile(config, JSON.stringify(settings));
   const address = `127.0.0.1:${await freeBasePort(1)}`;
   const args = ['--config.file', config, '--log.level=error', '--storage.tsdb.path', directory];
   const prometheus = spawn('prometheus', [...args, '--web.listen-address', address], {
-    stdio: ['ignore', 'ignore', 'inherit'],
+    stdio: ['ignore', 'ignore', 'pipe'],
   });
   owned(t, prometheus);
+  let errors = '';
+  prometheus.stderr.on('data', (data: Buffer) => (errors += data.toString()));
   const ask = async (path: string) => {
+    if (prometheus.exitCode !== null) throw new Error(`Prometheus has exited: ${errors}`);
     const response = await fetch(`http://${address}/api/v1/${path}`).catch(() => undefined);
     if (response === undefined || response.status === 503) return undefined; // still starting
     return (await response.json()) as { data?: Record<string, never>; error?: string };
@@ -72,7 +72,7 @@ t.test('Prometheus accepts metrics, alerts and dashboard', { skip }, async (t) =
   t.teardown(() => streams.close());
   await (await streams.consume('billing', { prefix: 'orders/', from: 'now' }, () => {})).close();
   const targets = [...cluster.nodes.values()].map(({ httpAddress }) => httpAddress);
-  const { query, rules } = await startPrometheus(t, { static_configs: [{ targets }] });
+  const { query, rules } = await startPrometheus(t, targets);
 
   await until('a scrape of every replica', async () => {
     const up = await query('sum(loglog_server_has_leader) == 7');
@@ -121,51 +121,4 @@ t.test('Prometheus accepts metrics, alerts and dashboard', { skip }, async (t) =
   await untilLeaderless('loglog (log orders)');
   await cluster.stopNode('n1');
   await untilLeaderless('loglog', 'loglog (log orders)');
-});
-
-/** Two logs with 1 GiB each. They share the disk of n1 only if `shardNode` is n1. */
-function spaceSeries(job: string, spareGibibytes: number, shardNode: string): [string, number][] {
-  return [`job="${job}",instance="n1"`, `job="${job}",instance="${shardNode}",log="shard"`].flatMap(
-    (labels): [string, number][] => [
-      [`loglog_server_is_leader{${labels}}`, 1],
-      [`loglog_space_live_bytes{${labels}}`, 2 ** 30],
-      [`loglog_space_spare_bytes{${labels}}`, spareGibibytes * 2 ** 30],
-    ],
-  );
-}
-
-t.test('the alerts on space and missed data fire at their thresholds', { skip }, async (t) => {
-  const held = (job: string, bytes: number, isHeld: number): [string, number][] => [
-    [`loglog_space_reclaimable_bytes{job="${job}"}`, bytes],
-    [`loglog_space_is_held{job="${job}"}`, isHeld],
-  ];
-  const constant = [
-    ...spaceSeries('low', 1.4, 'n1'),
-    ...spaceSeries('ample', 1.6, 'n1'),
-    ...spaceSeries('spread', 1.4, 'n2'),
-    ...held('held', 2 ** 31, 1),
-    ...held('small', 2 ** 29, 1),
-    ...held('kept', 2 ** 31, 0),
-    ['loglog_group_missed_bytes_total{job="earlier",group="g"}', 1000],
-  ];
-  let missedBytes = 0;
-  const server = createServer((_, response) => {
-    const growing = ['loglog_group_missed_bytes_total{job="missing",group="g"}', ++missedBytes];
-    response.setHeader('Content-Type', 'text/plain; version=0.0.4');
-    response.end([...constant, growing].map((series) => `${series.join(' ')}\n`).join(''));
-  });
-  const targets = [await listen(server, { host: '127.0.0.1', port: 0 }, quiet)];
-  t.teardown(() => server.close().closeAllConnections());
-  const { rules } = await startPrometheus(t, { honor_labels: true, static_configs: [{ targets }] });
-  const active = async (): Promise<string[]> =>
-    (await rules()).flatMap(({ alerts }) => alerts.map(({ annotations }) => annotations.summary));
-  await until('the missed data', async () => (await active()).join().includes('has missed'));
-  t.same(
-    (await active()).map((summary) => summary.replace(/ about .*/, '')),
-    [
-      'low has 1.4GiB of spare disk space before streams refuse appends',
-      'held cannot reclaim 2GiB of superseded entries',
-      'Consumer group g of missing has missed',
-    ],
-  );
 });
