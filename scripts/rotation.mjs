@@ -31,7 +31,7 @@ export const groups = [
       'repair/corrupt-tails.slow',
       'repair/repair-crash.slow',
       'checker/million.slow',
-      'group/trim-crash.slow',
+      'replica/trim-crash.slow',
     ],
   },
   {

@@ -11,7 +11,7 @@ export type { Recovered } from './offline/lineage.js';
 export { recoverNode } from './offline/lineage.js';
 export type { VerifyReport } from './offline/verify-directory.js';
 export { verifyDirectory } from './offline/verify-directory.js';
-export type { NodeEvent } from './group/node-event.js';
+export type { NodeEvent } from './replica/node-event.js';
 export { checkNode, ServerNode } from './node/node.js';
 export type { StreamsDoor } from './node/streams-door.js';
 export { openStreamsDoor } from './node/streams-door.js';

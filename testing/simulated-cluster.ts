@@ -1,5 +1,5 @@
 /**
- * Real groups with disks, links and clients in memory, on virtual time: a run follows from its
+ * Real replicas with disks, links and clients in memory, on virtual time: a run follows from its
  * seed alone.
  */
 import type { Client } from '../client/client.js';
@@ -11,7 +11,7 @@ import type { LogLogError } from '../proto/errors.js';
 import type { NodeStatus } from '../proto/service.js';
 import { openDirectory } from '../server/identity/directory.js';
 import { recoverReplicas } from '../server/identity/replica-label.js';
-import type { ProcessStatus } from '../server/group/node-service.js';
+import type { ProcessStatus } from '../server/replica/node-service.js';
 import type { LogRouter } from '../server/node/log-router.js';
 import { createRouter } from '../server/node/log-router.js';
 import { LogHost } from '../server/node/logs/log-host.js';

@@ -1,5 +1,5 @@
 /**
- * A disk whose user can be shut out. A stopped group may still be in the middle of a trim, which must not remove or
+ * A disk whose user can be shut out. A stopped replica may still be in the middle of a trim, which must not remove or
  * rename files once the same process has opened the directory again. After the fence, it ends as in a crash.
  */
 import { LogLogError } from '../../proto/errors.js';

@@ -3,7 +3,7 @@
  * turns out to be a member of another cluster of the same name.
  */
 import type { Disk } from '../disk/disk.js';
-import type { Group } from '../group/group.js';
+import type { Replica } from '../replica/replica.js';
 import type { ClusterAnswer } from '../identity/bootstrap.js';
 import { claimError, isClaim, isClaimable, saveClaim } from '../identity/claim.js';
 import type { PeerHello } from '../peers/peer-codec.js';
@@ -23,7 +23,7 @@ export class ClaimWatch {
   readonly #ask: Discovery;
   readonly #inquiries = new Set<string>();
   #announced: ClusterAnswer | undefined;
-  #opened: { readonly defaultLog: Group; readonly disk: Disk } | undefined;
+  #opened: { readonly defaultLog: Replica; readonly disk: Disk } | undefined;
   #isClaimed = false;
 
   constructor(settings: NodeSettings, ask: Discovery) {
@@ -42,7 +42,7 @@ export class ClaimWatch {
   }
 
   /** `disk` must reject writes once the node has stopped. */
-  start(defaultLog: Group, disk: Disk): void {
+  start(defaultLog: Replica, disk: Disk): void {
     this.#opened = { defaultLog, disk };
   }
 

@@ -5,8 +5,8 @@ import { Semaphore } from '../../common/semaphore.js';
 import { LogLogError } from '../../proto/errors.js';
 import { logsMax } from '../../proto/logs.js';
 import { ColdCache } from '../archive/cold-cache.js';
-import type { Budgets } from '../group/budgets.js';
-import { electionTicks } from '../group/create-raft.js';
+import type { Budgets } from '../replica/budgets.js';
+import { electionTicks } from '../replica/create-raft.js';
 import type { LogSettings } from '../settings/log-settings.js';
 
 /** Each upload holds up to one segment in memory. */

@@ -5,7 +5,7 @@ import type { NodeApi, UnaryApi } from '../../proto/methods.js';
 import { forwardUnary } from '../../proto/methods.js';
 import type { LocalRelays, RelayHost } from '../../proto/relay.js';
 import type { LogLogService, NodeStatus } from '../../proto/service.js';
-import { closedStream, closedTail } from '../group/node-service.js';
+import { closedStream, closedTail } from '../replica/node-service.js';
 import { isLive } from '../log/catalogue.js';
 import type { LogHost } from './logs/log-host.js';
 import { Relays } from './relays.js';
@@ -117,8 +117,8 @@ function checkCluster(host: LogHost, clusterId: string, signal: AbortSignal): Pr
 function route(host: LogHost, id: string | undefined): LogLogService | LogLogError {
   const { service, identity } = host.defaultLog;
   if (!isNamed(host, id)) return service;
-  const replica = host.findReplica(id);
-  if (replica !== undefined) return replica.group.service;
+  const running = host.findReplica(id);
+  if (running !== undefined) return running.replica.service;
   const record = host.findRecord(id);
   if (record === undefined) return service;
   if (!isLive(record))

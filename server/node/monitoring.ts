@@ -1,7 +1,7 @@
 /** What a node reports about itself: metrics, probes and the process part of its status. */
 import { packageVersion } from '../../proto/generated.js';
 import type { Access } from '../access/access.js';
-import type { ProcessStatus } from '../group/node-service.js';
+import type { ProcessStatus } from '../replica/node-service.js';
 import { ResourceMonitor } from '../observe/node-resources.js';
 import type { Observer } from '../observe/observer.js';
 import { startObserver } from '../observe/observer.js';

@@ -10,7 +10,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { FromNode, Port, ToNode } from '../../proto/port.js';
 import { codeOf } from '../disk/system-errors.js';
 import { isolated, isolatedLogger } from './application-callbacks.js';
-import type { OnNodeEvent } from '../group/node-event.js';
+import type { OnNodeEvent } from '../replica/node-event.js';
 import type { NodeOptions } from '../settings/options.js';
 import { resolveOptions } from '../settings/options.js';
 import { PortRelays } from './relay-port.js';

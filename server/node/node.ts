@@ -20,7 +20,7 @@ import type { LogRouter } from './log-router.js';
 import { createRouter } from './log-router.js';
 import { LogHost } from './logs/log-host.js';
 import type { LogLink, LogResources } from './logs/running-replica.js';
-import type { OnNodeEvent } from '../group/node-event.js';
+import type { OnNodeEvent } from '../replica/node-event.js';
 import type { Disk } from '../disk/disk.js';
 import { fencedDisk } from '../disk/fenced-disk.js';
 import { systemDisk, systemDiskWith } from '../disk/system-disk.js';

@@ -3,7 +3,7 @@ import type { Logger } from '../../common/logger.js';
 import { errorDetail } from '../../proto/error-codec.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { asBuffer } from '../../proto/port.js';
-import type { NodeEvent } from '../group/node-event.js';
+import type { NodeEvent } from '../replica/node-event.js';
 import type { NodeOptions } from '../settings/options.js';
 
 /** For the worker: MessagePorts for calls to the node, and for those that it relays to the application. */

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { LogLogError } from '../../proto/errors.js';
 import type { ReclaimedRange } from '../../proto/space.js';
 import { coversGap } from '../../proto/space.js';
-import { scanPage } from '../group/space/application-entries.js';
+import { scanPage } from '../replica/space/application-entries.js';
 import { saveManifest } from '../log/backup-manifest.js';
 import { decodeBase } from '../log/base.js';
 import { isProtected } from '../log/cursors.js';

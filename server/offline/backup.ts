@@ -11,7 +11,7 @@ import { batchEnd, decodeBatch, hasDigest, nextChain } from '../../proto/batch.j
 import { LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import type { DirectoryLock, Disk } from '../disk/disk.js';
-import type { Store } from '../group/store.js';
+import type { Store } from '../replica/store.js';
 import { checkEmpty } from '../identity/directory.js';
 import { replicasDirectoryName } from '../identity/replica-label.js';
 import { checkName } from '../settings/options.js';

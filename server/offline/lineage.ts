@@ -23,7 +23,7 @@ import type { LogState } from '../log/log-state.js';
 import { membershipBody } from '../log/membership-body.js';
 import { findMember, foundedBy } from '../raft/membership.js';
 import type { Membership, NodeId } from '../raft/types.js';
-import { ownProposal } from '../group/proposal.js';
+import { ownProposal } from '../replica/proposal.js';
 import type { OfflineEnvironment } from './offline-log.js';
 import { OfflineLog } from './offline-log.js';
 

@@ -14,7 +14,7 @@ import type { Disk } from '../disk/disk.js';
 import { createSlots } from '../disk/slot-file.js';
 import type { OfflineEnvironment } from './offline-log.js';
 import { OfflineLog } from './offline-log.js';
-import { ownProposal } from '../group/proposal.js';
+import { ownProposal } from '../replica/proposal.js';
 import { checkEmpty } from '../identity/directory.js';
 import { HardState } from '../identity/hard-state.js';
 import { saveIdentity } from '../identity/identity.js';

@@ -6,7 +6,7 @@ import { assert, LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { defaults } from '../settings/options.js';
 import type { SegmentFormat } from '../log/segment.js';
-import { Store } from '../group/store.js';
+import { Store } from '../replica/store.js';
 
 export interface OfflineEnvironment {
   readonly disk: Disk;

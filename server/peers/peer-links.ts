@@ -1,6 +1,6 @@
 /**
  * Lets two parts of a node share its transport, one after the other: the repair of its log while it
- * starts, and the whole group from then on.
+ * starts, and the whole replica from then on.
  */
 import type { NodeId, PeerState } from '../raft/types.js';
 import type { PeerHandlers, PeerMessage, PeerTransport } from './peer-messages.js';

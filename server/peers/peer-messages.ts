@@ -6,7 +6,7 @@
 import type { Message, NodeId, PeerState } from '../raft/types.js';
 import type { HostReport } from './host-report.js';
 
-/** What a node asks for of another one's base (server/group/base-transfer.ts). */
+/** What a node asks for of another one's base (server/replica/base-transfer.ts). */
 export interface BasePart {
   /** Of the base in the log. */
   readonly offset: number;

@@ -3,7 +3,7 @@ import type { Batch, BatchKind } from '../../proto/batch.js';
 import { buildBatch, genesisChain } from '../../proto/batch.js';
 import { encodeEntries } from '../../proto/entries.js';
 import { ObjectNames } from '../../server/archive/object-names.js';
-import { ownProposal } from '../../server/group/proposal.js';
+import { ownProposal } from '../../server/replica/proposal.js';
 import { archiveBody } from '../../server/log/archive-state.js';
 import { encodeManifest } from '../../server/log/backup-manifest.js';
 import { encodeBase } from '../../server/log/base.js';

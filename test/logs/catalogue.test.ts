@@ -178,7 +178,7 @@ t.test('a retention change reopens replicas that are in the middle of a trim', a
   const { key } = await site.create('a');
   const node = site.cluster.node('n1');
   await site.append('a', ...large);
-  // Only the creation of a base file is slow, so the old group outlasts its stop.
+  // Only the creation of a base file is slow, so the old replica outlasts its stop.
   let isSavingBase = false;
   node.diskDelayMs = () => {
     const before = isSavingBase;

@@ -38,7 +38,7 @@ export const memberMutations: readonly Mutation[] = [
     'members-from-memory',
     'says what the members are without asking a quorum',
     [
-      'await this.#replica.readIndex(); if (this.#replica.leadingTerm === term) return;',
+      'await this.#driver.readIndex(); if (this.#driver.leadingTerm === term) return;',
       'return;',
       'MemberRequests',
     ],

@@ -24,7 +24,7 @@ export const namedLogMutations: readonly Mutation[] = [
     'HostedReplica',
   ]),
   breaks(kept, 'replaced-removed', 'removes the entries that a recovered log gave up', [
-    'this.running?.group.control.store.endOffset === 0',
+    'this.running?.replica.control.store.endOffset === 0',
     "record.state === 'replaced'",
     'HostedReplica',
   ]),

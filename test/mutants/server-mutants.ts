@@ -139,7 +139,7 @@ export const serverMutations: readonly Mutation[] = [
     ['(inForce === null || !inForce.equals(token))', 'false'],
   ),
   breaks('rejections are true', 'reject-alone', 'rejects without asking a quorum', [
-    'await this.#replica.readIndex();',
+    'await this.#driver.readIndex();',
     '',
     '#isStillLeading',
   ]),
@@ -148,8 +148,8 @@ export const serverMutations: readonly Mutation[] = [
     'reject-uncommitted',
     'rejects before what the rejection rests on is committed',
     [
-      'const decidedAt = this.#store.endOffset; const term = this.#replica.leadingTerm;',
-      'const decidedAt = 0; const term = this.#replica.leadingTerm;',
+      'const decidedAt = this.#store.endOffset; const term = this.#driver.leadingTerm;',
+      'const decidedAt = 0; const term = this.#driver.leadingTerm;',
     ],
   ),
   breaks(

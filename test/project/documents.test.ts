@@ -51,7 +51,7 @@ t.test('every document is there and its links lead somewhere', async (t) => {
   }
 });
 
-// [`orderer.ts`](../../server/group/write/orderer.ts): `submit`, `flush`
+// [`orderer.ts`](../../server/replica/write/orderer.ts): `submit`, `flush`
 const namedFunctions = /\]\((?<file>[^)\s]+\.ts)\):(?<names>(,?\s+`#?\w+`)+)/g;
 
 t.test('a function that a document names after its file is in that file', async (t) => {
@@ -175,12 +175,12 @@ t.test('every logged warning and error is documented', async (t) => {
       'cli/serve.ts', // configuration warnings
       'embed/running-instance.ts', // configuration warnings
       'embed/running-instance.ts', // logger wrapper
-      'server/group/group.ts', // malformed peer messages
-      'server/group/opening.ts', // malformed peer messages
       'server/node/application-callbacks.ts', // logger wrapper
       'server/node/logs/running-replica.ts', // logger wrapper: warn
       'server/node/logs/running-replica.ts', // logger wrapper: error
       'server/node/node-thread.ts', // messages from the worker thread
+      'server/replica/opening.ts', // malformed peer messages
+      'server/replica/replica.ts', // malformed peer messages
     ],
     'only these calls log text that is built elsewhere',
   );

@@ -28,10 +28,10 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^server\/peers\//, /^(proto|common|server\/(peers|identity|log))\//],
   [/^server\/repair\//, /^(proto|common|server\/(repair|peers|identity|settings|log|disk))\//],
   [/^server\/archive\//, /^(proto|common|server\/(archive|log|disk))\//],
-  [/^server\/group\//, /^(proto|common|server\/(?!api|observe|offline|node))/],
+  [/^server\/replica\//, /^(proto|common|server\/(?!api|observe|offline|node))/],
   [
     /^server\/offline\//,
-    /^(proto|common|server\/(offline|archive|group|repair|identity|settings|log|disk|raft))\//,
+    /^(proto|common|server\/(offline|archive|replica|repair|identity|settings|log|disk|raft))\//,
   ],
   [/^server\/(node\/|[^/]+$)/, /^(proto|common|server)\//],
   [/^client\//, /^(proto|common|client)\//],
@@ -167,7 +167,7 @@ t.test('the rules above find what they look for', async (t) => {
     forbiddenImports(
       graph({
         'server/raft/a.ts': "import x from 'ws';\nimport type { B } from './b.js';",
-        'server/log/a.ts': "import {\n  x,\n} from '../raft/raft.js';\nimport '../group/b.js';",
+        'server/log/a.ts': "import {\n  x,\n} from '../raft/raft.js';\nimport '../replica/b.js';",
         'server/api/a.ts': "import type { T } from '../raft/types.js';\nimport '../node.js';",
         'proto/a.ts': "export * from '../client/a.js';",
         'client/a.ts': "const x = await import('../server/log/a.js');",
@@ -179,7 +179,7 @@ t.test('the rules above find what they look for', async (t) => {
     [
       'server/raft/a.ts -> ws',
       'server/log/a.ts -> server/raft/raft.ts',
-      'server/log/a.ts -> server/group/b.ts',
+      'server/log/a.ts -> server/replica/b.ts',
       'server/api/a.ts -> server/node.ts',
       'proto/a.ts -> client/a.ts',
       'client/a.ts -> server/log/a.ts',
@@ -207,6 +207,6 @@ t.test('the rules above find what they look for', async (t) => {
   t.match('setTimeout(f, 1)', worldlyWords);
   t.match('new Date()', worldlyWords);
   t.notMatch('new Date(header.timeMs)', worldlyWords);
-  t.ok(isDeterministic('server/group/replica.ts'));
+  t.ok(isDeterministic('server/replica/raft-driver.ts'));
   t.notOk(isDeterministic('server/api/a.ts'));
 });

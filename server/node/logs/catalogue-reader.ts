@@ -1,27 +1,27 @@
 /** Reads the catalogue from this node's replica of the default log. */
-import type { Group } from '../../group/group.js';
+import type { Replica } from '../../replica/replica.js';
 import type { Catalogue } from '../../log/catalogue.js';
 
 export class CatalogueReader {
-  readonly #group: Group;
+  readonly #replica: Replica;
 
-  constructor(defaultLog: Group) {
-    this.#group = defaultLog;
+  constructor(defaultLog: Replica) {
+    this.#replica = defaultLog;
   }
 
   /** Committed, but possibly far behind: a node that joins replays every earlier catalogue. */
   get local(): Catalogue {
-    return this.#group.control.store.committed.catalogue;
+    return this.#replica.control.store.committed.catalogue;
   }
 
   /** See `LogRecord.epoch`. */
   get epoch(): number {
-    return this.#group.identity.lineage;
+    return this.#replica.identity.lineage;
   }
 
   /** Includes every change that was committed before the call. Rejects without a quorum. */
   async current(signal: AbortSignal = new AbortController().signal): Promise<Catalogue> {
-    await this.#group.service.end({ linearizable: true }, signal);
+    await this.#replica.service.end({ linearizable: true }, signal);
     return this.local;
   }
 

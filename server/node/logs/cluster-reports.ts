@@ -1,8 +1,8 @@
 /** The state of all named logs, as the reachable nodes last reported it. It is advisory and may be stale. */
 import type { ListLogsReply, LogHost, LogInfo, ReplicaInfo } from '../../../proto/logs.js';
 import { missingBytes } from '../../../proto/logs.js';
-import { fittingBytes, reservedBytes } from '../../group/space/disk-quota.js';
-import type { Group } from '../../group/group.js';
+import { fittingBytes, reservedBytes } from '../../replica/space/disk-quota.js';
+import type { Replica } from '../../replica/replica.js';
 import type { Catalogue, LiveRecord } from '../../log/catalogue.js';
 import { findRecord, heldBy, isLive } from '../../log/catalogue.js';
 import type { HostReport, LeaderReport, ReplicaReport } from '../../peers/host-report.js';
@@ -23,7 +23,7 @@ export class ClusterReports {
   readonly #freeBytes = new Map<NodeId, number>();
   readonly #segmentBytesMax: number;
 
-  constructor({ control, identity }: Group, own: HostReport, zones: KnownZones) {
+  constructor({ control, identity }: Replica, own: HostReport, zones: KnownZones) {
     const { reports } = control.capacity;
     this.#segmentBytesMax = identity.segmentBytesMax;
     this.nodes = control.members.addresses.map(({ id, address }) => {

@@ -3,7 +3,7 @@ import type { Clock } from '../../../common/clock.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { ChangeLogsReply, LogChange } from '../../../proto/logs.js';
 import { logsVersion } from '../../../proto/logs.js';
-import type { Group } from '../../group/group.js';
+import type { Replica } from '../../replica/replica.js';
 import { beganWith } from '../../identity/identity.js';
 import type { Catalogue } from '../../log/catalogue.js';
 import { findRecord, isLive, isSettled } from '../../log/catalogue.js';
@@ -19,7 +19,7 @@ const reportWaitMs = 1200;
 
 export interface ControllerParts extends Pick<ChangeContext, 'drawKey'> {
   readonly hasArchive: () => boolean;
-  readonly defaultLog: Group;
+  readonly defaultLog: Replica;
   readonly clock: Clock;
   readonly reports: () => ClusterReports;
 }
@@ -33,10 +33,10 @@ export class Controller {
 
   async change(change: LogChange, signal: AbortSignal): Promise<ChangeLogsReply> {
     const { defaultLog, reports } = this.#parts;
-    const { orderer, replica, store } = defaultLog.control;
+    const { orderer, driver, store } = defaultLog.control;
     if (orderer.problem !== undefined) throw orderer.problem;
     if (change.type === 'adopt') this.#checkNotDefaultLog(change.key);
-    if (replica.membership.version < logsVersion) await this.#finalize(change, signal);
+    if (driver.membership.version < logsVersion) await this.#finalize(change, signal);
     if (change.type === 'move') await this.#awaitSizes(change.key, change.nodes);
     await orderer.changeCatalogue((tip) => decideChange(change, this.#context(tip)));
     if (change.type === 'delete') return {};
@@ -53,7 +53,7 @@ export class Controller {
   review(): void {
     const { control, identity } = this.#parts.defaultLog;
     const { catalogue } = control.store.tip;
-    if (control.replica.leadingTerm === null) return;
+    if (control.driver.leadingTerm === null) return;
     if (catalogue.filter(isLive).every((record) => isSettled(record, identity.lineage))) return;
     const records = decideProgress(this.#context(catalogue));
     // Reports are repeated every second, also to the next leader.
@@ -97,9 +97,9 @@ export class Controller {
 
   #context(catalogue: Catalogue): ChangeContext {
     const { defaultLog, hasArchive, drawKey } = this.#parts;
-    const { store, replica, clusterClock } = defaultLog.control;
+    const { store, driver, clusterClock } = defaultLog.control;
     const reports = this.#parts.reports();
-    const { members, voters, previousVoters } = store.tip.memberships.at(-1) ?? replica.membership;
+    const { members, voters, previousVoters } = store.tip.memberships.at(-1) ?? driver.membership;
     const staying = members
       .map(({ id }) => id)
       .filter((id) => voters.includes(id) || !previousVoters.includes(id));

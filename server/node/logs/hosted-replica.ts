@@ -58,20 +58,20 @@ export class HostedReplica {
   get serving(): RunningReplica | undefined {
     const { record, running } = this;
     if (record === undefined || !isLive(record)) return undefined;
-    return record.identity?.lineage === running?.group.identity.lineage ? running : undefined;
+    return record.identity?.lineage === running?.replica.identity.lineage ? running : undefined;
   }
 
   /** False once the replica counts toward a quorum of its log, and if it has failed. */
   get isJoining(): boolean {
-    return this.#failure === undefined && this.running?.group.hasJoined !== true;
+    return this.#failure === undefined && this.running?.replica.hasJoined !== true;
   }
 
   get report(): ReplicaReport | undefined {
     const { key, running, record } = this;
     const name = record?.name ?? this.#label?.name;
     if (name === undefined || (record !== undefined && !isLive(record))) return undefined;
-    const store = running?.group.control.store;
-    const isLost = record?.state === 'ready' && running?.group.control.replica.admitted === false;
+    const store = running?.replica.control.store;
+    const isLost = record?.state === 'ready' && running?.replica.control.driver.admitted === false;
     const problem = this.#failure?.message ?? (isLost ? lostState : running?.mover.problem);
     const leading = running?.leading;
     const unlisted = this.#record === undefined && record && { record: JSON.stringify(record) };
@@ -134,7 +134,7 @@ export class HostedReplica {
     if (this.#label?.record?.state === 'replaced') return;
     if (record !== undefined && this.#mustStop(record)) return this.#retire(record);
     if (this.#failure !== undefined) {
-      if (this.running?.group.hasFailed === true) await this.#close();
+      if (this.running?.replica.hasFailed === true) await this.#close();
       if (this.#context.clock.monotonicMs() < this.#retryDueMs) return;
       this.#failure = undefined;
     }
@@ -159,7 +159,7 @@ export class HostedReplica {
     await saveLabel(disk, this.#directory, label);
     this.#label = label;
     // If the start of the log is damaged later, the checkpoint still names the members that can repair it.
-    await this.running?.group.control.store.saveCheckpoint();
+    await this.running?.replica.control.store.saveCheckpoint();
   }
 
   async #open(saved: ReplicaLabel, current: LogRecord | undefined): Promise<void> {
@@ -179,13 +179,13 @@ export class HostedReplica {
       if (signal.aborted && error === signal.reason) return;
       throw error;
     }
-    void this.running.group.failed.then((error) => this.#fail(error));
+    void this.running.replica.failed.then((error) => this.#fail(error));
     onChange();
   }
 
   async #retire(record: LogRecord): Promise<void> {
     const { catalogue, nowMs, settings } = this.#context;
-    const isEmpty = this.running?.group.control.store.endOffset === 0;
+    const isEmpty = this.running?.replica.control.store.endOffset === 0;
     await this.#close();
     if (isLive(record)) {
       // The log may have been moved back since the record was read, and counted on this replica until it stopped.

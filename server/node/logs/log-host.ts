@@ -1,10 +1,10 @@
 /** All logs of one node: the default log, and the replicas that the catalogue places here. */
 import type { LogLogError } from '../../../proto/errors.js';
 import type { ListLogsReply } from '../../../proto/logs.js';
-import type { Budgets } from '../../group/budgets.js';
+import type { Budgets } from '../../replica/budgets.js';
 import { createBudgets } from '../create-budgets.js';
-import type { Environment } from '../../group/group-parts.js';
-import { Group } from '../../group/group.js';
+import type { Environment } from '../../replica/replica-parts.js';
+import { Replica } from '../../replica/replica.js';
 import type { Directory } from '../../identity/directory.js';
 import type { ReplicaDirectory } from '../../identity/replica-label.js';
 import { drawLogKey, replicaDirectory } from '../../identity/replica-label.js';
@@ -29,7 +29,7 @@ const reportDelayMs = 5;
 const leaderWaitMsMax = 5000;
 
 export class LogHost {
-  readonly defaultLog: Group;
+  readonly defaultLog: Replica;
   readonly controller: Controller;
   readonly zones: KnownZones;
   /** Resolves with the reason if the default log or the disk fails. */
@@ -50,21 +50,21 @@ export class LogHost {
   #isReportDue = false;
   #isStopping = false;
 
-  /** Opens the default log. Throws as `Group.open`. */
+  /** Opens the default log. Throws as `Replica.open`. */
   static async open(
     settings: LogSettings,
     directory: Directory,
     environment: HostEnvironment & Omit<Environment, keyof Budgets>,
   ): Promise<LogHost> {
     const budgets = createBudgets(environment.clock, settings, () => host.#replicaCount + 1);
-    const defaultLog = await Group.open(settings, directory, { ...environment, ...budgets });
+    const defaultLog = await Replica.open(settings, directory, { ...environment, ...budgets });
     const host: LogHost = new LogHost(settings, defaultLog, { ...environment, ...budgets });
     return host;
   }
 
   private constructor(
     settings: LogSettings,
-    defaultLog: Group,
+    defaultLog: Replica,
     environment: HostEnvironment & Budgets,
   ) {
     let fail: (error: LogLogError) => void;
@@ -206,7 +206,7 @@ export class LogHost {
 
   #findHosted(id: string): HostedReplica | undefined {
     for (const replica of this.#replicas.values()) {
-      if (replica.serving?.group.identity.clusterId === id) return replica;
+      if (replica.serving?.replica.identity.clusterId === id) return replica;
     }
     return undefined;
   }
@@ -234,7 +234,7 @@ export class LogHost {
     if (this.#isStopping) return;
     const { settings, catalogue } = this.#context;
     const current = this.#current ?? [];
-    for (const { id, address } of this.defaultLog.control.replica.membership.members) {
+    for (const { id, address } of this.defaultLog.control.driver.membership.members) {
       const known = settings.peers.get(id) ?? address;
       if (known !== '') this.#addresses.set(id, known);
     }

@@ -7,7 +7,7 @@
  */
 import type { Clock } from '../../../common/clock.js';
 import { logsVersion } from '../../../proto/logs.js';
-import type { Group } from '../../group/group.js';
+import type { Replica } from '../../replica/replica.js';
 import type { LogRecord } from '../../log/catalogue.js';
 import { findRecord, isLive, isSettled } from '../../log/catalogue.js';
 import type { ChangeState, MemberChange, NodeId } from '../../raft/types.js';
@@ -31,13 +31,13 @@ export class Mover {
   /** Why the next step is not possible yet. */
   problem: string | undefined;
   readonly #key: string;
-  readonly #group: Group;
+  readonly #replica: Replica;
   readonly #parts: MoverParts;
   #isRunning = false;
 
-  constructor(key: string, group: Group, parts: MoverParts) {
+  constructor(key: string, replica: Replica, parts: MoverParts) {
     this.#key = key;
-    this.#group = group;
+    this.#replica = replica;
     this.#parts = parts;
   }
 
@@ -54,13 +54,13 @@ export class Mover {
     } finally {
       this.#isRunning = false;
       this.problem = undefined;
-      this.#group.expect(null);
+      this.#replica.expect(null);
     }
   }
 
   #isDue(record: LogRecord | undefined): record is LogRecord {
     if (record === undefined || !isLive(record)) return false;
-    if (record.identity?.lineage !== this.#group.identity.lineage) return false;
+    if (record.identity?.lineage !== this.#replica.identity.lineage) return false;
     return (
       record.revision !== this.confirmedRevision && !isSettled(record, this.#parts.catalogue.epoch)
     );
@@ -68,23 +68,23 @@ export class Mover {
 
   /** Returns whether another step is needed. */
   async #step(): Promise<boolean> {
-    const { replica } = this.#group.control;
-    const term = replica.leadingTerm;
+    const { driver } = this.#replica.control;
+    const term = driver.leadingTerm;
     if (term === null) return false;
     const record = findRecord((await this.#parts.catalogue.tryCurrent()) ?? [], this.#key);
-    if (!this.#isDue(record) || replica.leadingTerm !== term) return false;
+    if (!this.#isDue(record) || driver.leadingTerm !== term) return false;
     const change = this.#nextChange(record.target, this.#absentOf(record));
     // A new log is empty, and starts even if a minority of its nodes is full.
     const obstacle = record.state === 'creating' ? undefined : this.#obstacleTo(change);
-    if (change.type === 'add' && obstacle === undefined) this.#group.expect(change);
+    if (change.type === 'add' && obstacle === undefined) this.#replica.expect(change);
     const state: ChangeState =
       obstacle === undefined
-        ? await replica.changeMembers(change)
+        ? await driver.changeMembers(change)
         : { type: 'unready', reason: obstacle };
     this.problem = 'reason' in state ? state.reason : undefined;
     if (change.type !== 'voters' || state.type !== 'done') return true;
-    const readOffset = await replica.readIndex().catch(() => undefined);
-    if (readOffset === undefined || replica.leadingTerm !== term) return false;
+    const readOffset = await driver.readIndex().catch(() => undefined);
+    if (readOffset === undefined || driver.leadingTerm !== term) return false;
     this.confirmedRevision = record.revision;
     this.#parts.onChange();
     return true;
@@ -93,10 +93,10 @@ export class Mover {
   /** A copy must not fill a disk that other logs use, and a voter without space would stop appends and the move. */
   #obstacleTo(change: MemberChange): string | undefined {
     const { catalogue, reports } = this.#parts;
-    const { replica, capacity } = this.#group.control;
+    const { driver, capacity } = this.#replica.control;
     if (change.type === 'add') return reports().shortage(catalogue.local, change.id, this.#key);
     if (change.type !== 'voters') return undefined;
-    const { voters, previousVoters } = replica.membership;
+    const { voters, previousVoters } = driver.membership;
     if (previousVoters.length > 0 && voters.join() !== change.voters.join()) {
       return `the previous move must complete first, which needs a majority of ${voters.join(', ')}`;
     }
@@ -114,7 +114,7 @@ export class Mover {
   }
 
   #nextChange(target: readonly NodeId[], absent: readonly NodeId[]): MemberChange {
-    const { members, voters, previousVoters, version } = this.#group.control.replica.membership;
+    const { members, voters, previousVoters, version } = this.#replica.control.driver.membership;
     if (version < logsVersion) return { type: 'finalize', version: logsVersion };
     const ids = members.map(({ id }) => id);
     const abandoned = ids.find((id) => ![...target, ...voters, ...previousVoters].includes(id));

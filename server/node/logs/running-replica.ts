@@ -1,14 +1,14 @@
-/** An open replica of a named log: its group, transport and metrics, and the duties of its leader. */
+/** An open replica of a named log: its `Replica`, transport and metrics, and the duties of its leader. */
 import type { Logger } from '../../../common/logger.js';
 import type { Metrics } from '../../../common/metrics.js';
 import { namedLogArchive } from '../../../common/parse/archive-url.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { LogRetention } from '../../../proto/logs.js';
 import { fencedDisk } from '../../disk/fenced-disk.js';
-import type { PolicySource } from '../../group/archiving/archive-policy.js';
-import type { Budgets } from '../../group/budgets.js';
-import type { Environment } from '../../group/group-parts.js';
-import { Group } from '../../group/group.js';
+import type { PolicySource } from '../../replica/archiving/archive-policy.js';
+import type { Budgets } from '../../replica/budgets.js';
+import type { Environment } from '../../replica/replica-parts.js';
+import { Replica } from '../../replica/replica.js';
 import type { ClusterAnswer, Neighbours } from '../../identity/bootstrap.js';
 import { openDirectory } from '../../identity/directory.js';
 import type { ReplicaDirectory, ReplicaLabel } from '../../identity/replica-label.js';
@@ -54,7 +54,7 @@ export interface ReplicaContext extends HostEnvironment, Budgets, MoverParts {
   /** Those of the default log. */
   readonly settings: LogSettings;
   readonly policySource: PolicySource;
-  readonly defaultLog: Pick<Group, 'allows'>;
+  readonly defaultLog: Pick<Replica, 'allows'>;
   readonly clientAddress: () => string;
 }
 
@@ -65,7 +65,7 @@ export interface OpenRequest extends Required<ReplicaDirectory> {
 }
 
 export class RunningReplica {
-  readonly group: Group;
+  readonly replica: Replica;
   readonly mover: Mover;
   readonly retention: LogRetention;
   /** See `ReplicaReport.pinnedTerm`. */
@@ -74,7 +74,7 @@ export class RunningReplica {
   readonly #release: () => Promise<void>;
   #transferDueMs = 0;
 
-  /** Throws as `openDirectory` and `Group.open`, and leaves nothing open then. */
+  /** Throws as `openDirectory` and `Replica.open`, and leaves nothing open then. */
   static async open(request: OpenRequest, context: ReplicaContext): Promise<RunningReplica> {
     const { key, label, signal } = request;
     const settings = settingsOf(request, context);
@@ -96,17 +96,17 @@ export class RunningReplica {
       await directory.hardState.close();
     };
     try {
-      const onEvent = (): void => replica.#roleChanged();
-      const group = await Group.open(settings, directory, {
+      const onEvent = (): void => running.#roleChanged();
+      const replica = await Replica.open(settings, directory, {
         ...context,
         ...resources,
         disk,
         signal,
         onEvent,
       });
-      const replica = new RunningReplica(request, context, group, release);
-      group.start(context.clientAddress());
-      return replica;
+      const running = new RunningReplica(request, context, replica, release);
+      replica.start(context.clientAddress());
+      return running;
     } catch (error) {
       await release();
       throw error;
@@ -116,11 +116,11 @@ export class RunningReplica {
   private constructor(
     { key, label }: OpenRequest,
     context: ReplicaContext,
-    group: Group,
+    replica: Replica,
     release: () => Promise<void>,
   ) {
-    this.group = group;
-    this.mover = new Mover(key, group, context);
+    this.replica = replica;
+    this.mover = new Mover(key, replica, context);
     this.retention = label.record?.retention ?? {};
     this.#context = context;
     this.#release = release;
@@ -128,10 +128,10 @@ export class RunningReplica {
 
   /** Undefined unless this replica leads. */
   get leading(): LeaderReport | undefined {
-    const { replica, members } = this.group.control;
-    const { role, term } = replica.role;
+    const { driver, members } = this.replica.control;
+    const { role, term } = driver.role;
     if (role !== 'leader') return undefined;
-    const { clusterId, lineage, members: founders, segmentBytesMax } = this.group.identity;
+    const { clusterId, lineage, members: founders, segmentBytesMax } = this.replica.identity;
     return {
       clusterId,
       lineage,
@@ -139,20 +139,20 @@ export class RunningReplica {
       segmentBytesMax,
       term,
       nodes: members.ids,
-      successors: this.#context.clock.monotonicMs() < this.#transferDueMs ? [] : replica.successors,
+      successors: this.#context.clock.monotonicMs() < this.#transferDueMs ? [] : driver.successors,
       confirmedRevision: this.mover.confirmedRevision,
     };
   }
 
   async handOver(to: NodeId): Promise<void> {
-    const { replica } = this.group.control;
-    if (replica.leadingTerm === null || (await replica.transfer(to))) return;
+    const { driver } = this.replica.control;
+    if (driver.leadingTerm === null || (await driver.transfer(to))) return;
     this.#postponeTransfers(transferBackoffMs);
   }
 
   async stop(): Promise<void> {
     try {
-      await this.group.stop();
+      await this.replica.stop();
     } finally {
       await this.#release();
     }

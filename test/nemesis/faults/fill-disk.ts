@@ -4,7 +4,7 @@ import { between } from '../worker.js';
 import type { Fault } from './nemesis-fault.js';
 import { timesLogged } from './nemesis-fault.js';
 
-/** As server/group/group.ts logs it. */
+/** As server/replica/replica.ts logs it. */
 const readOnlyMessage = 'disk is full; serving reads only';
 /** A node with a preallocated segment notices only after the end of that segment. */
 const noticeMs = 20_000;

@@ -2,8 +2,8 @@
 import type { BatchHeader } from '../../proto/batch.js';
 import { noKey, sumsOf } from '../../proto/batch.js';
 import { headerBytes } from '../../proto/limits.js';
-import type { PoolOptions, StagedUpload } from '../../server/group/write/staging-pool.js';
-import { StagingPool } from '../../server/group/write/staging-pool.js';
+import type { PoolOptions, StagedUpload } from '../../server/replica/write/staging-pool.js';
+import { StagingPool } from '../../server/replica/write/staging-pool.js';
 import { stagedOverheadBytes } from '../../server/settings/options.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
 

@@ -2,7 +2,7 @@ import t from 'tap';
 import type { LogLogError } from '../../proto/errors.js';
 import { bodyBytesMax } from '../../proto/limits.js';
 import type { Page } from '../../proto/service.js';
-import { creditsMax } from '../../server/group/read/readers.js';
+import { creditsMax } from '../../server/replica/read/readers.js';
 import { dataBatch, RawStager, RawWriter, stagedBody } from '../harness/raw-streams.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 

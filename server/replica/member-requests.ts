@@ -7,7 +7,7 @@ import type { ChangeState, MemberChange } from '../raft/types.js';
 import type { LogSettings } from '../settings/log-settings.js';
 import type { DiskQuota } from './space/disk-quota.js';
 import type { Members } from './members.js';
-import type { Replica } from './replica.js';
+import type { RaftDriver } from './raft-driver.js';
 import type { Store } from './store.js';
 
 /** Between two looks at a change that is under way. */
@@ -17,7 +17,7 @@ const pollMs = 50;
 const readyMsMax = 5000;
 
 export class MemberRequests {
-  readonly #replica: Replica;
+  readonly #driver: RaftDriver;
   readonly #members: Members;
   readonly #store: Store;
   readonly #quota: DiskQuota;
@@ -27,7 +27,7 @@ export class MemberRequests {
   readonly #dial: () => void;
 
   constructor(
-    replica: Replica,
+    driver: RaftDriver,
     members: Members,
     store: Store,
     quota: DiskQuota,
@@ -35,7 +35,7 @@ export class MemberRequests {
     dial: () => void,
     settings: LogSettings,
   ) {
-    this.#replica = replica;
+    this.#driver = driver;
     this.#members = members;
     this.#store = store;
     this.#quota = quota;
@@ -60,17 +60,17 @@ export class MemberRequests {
       this.#dial();
     }
     while (!signal.aborted) {
-      const term = this.#replica.leadingTerm;
+      const term = this.#driver.leadingTerm;
       if (term === null) throw this.#members.notLeader();
       const state =
         this.#checkDrained(change) ??
         this.#checkSpace(change) ??
-        (await this.#replica.changeMembers(change));
+        (await this.#driver.changeMembers(change));
       if (state.type === 'done') {
         // Without a message to the others, a leader may not know yet that there is a later one, which
         // has changed the members since.
-        await this.#replica.readIndex();
-        if (this.#replica.leadingTerm === term) return;
+        await this.#driver.readIndex();
+        if (this.#driver.leadingTerm === term) return;
         continue;
       }
       const isLate = this.#clock.monotonicMs() >= readyEndMs;
@@ -88,7 +88,7 @@ export class MemberRequests {
     // Named logs take their addresses from the default log.
     if (name !== undefined) return;
     const address = peers.get(id) ?? '';
-    const [only, ...others] = this.#replica.membership.members;
+    const [only, ...others] = this.#driver.membership.members;
     if (only?.id !== id || others.length > 0 || !isDialable(address)) return;
     if (only.address !== '' && only.address !== address)
       await this.change({ type: 'add', id, address }, signal);
@@ -103,7 +103,7 @@ export class MemberRequests {
   /** Rejects a change that would remove a node with replicas of named logs. */
   #checkDrained(change: MemberChange): ChangeState | undefined {
     if (change.type === 'add' || change.type === 'finalize') return undefined;
-    const { voters } = this.#replica.membership;
+    const { voters } = this.#driver.membership;
     const leaving =
       change.type === 'voters' ? voters.filter((id) => !change.voters.includes(id)) : [change.id];
     // Draining one node at a time could move replicas back and forth between them.

@@ -25,7 +25,7 @@ import { trimBody } from '../../log/trim.js';
 import type { Members } from '../members.js';
 import type { Outbox } from './outbox.js';
 import type { Proposal } from '../proposal.js';
-import type { Replica } from '../replica.js';
+import type { RaftDriver } from '../raft-driver.js';
 import type { Store } from '../store.js';
 import type { SpaceState } from '../../log/space-state.js';
 import { spaceBody } from '../../log/space-state.js';
@@ -68,7 +68,7 @@ export type AppendResult =
   | { readonly type: 'failed'; readonly error: LogLogError };
 
 export class Orderer {
-  readonly #replica: Replica;
+  readonly #driver: RaftDriver;
   readonly #store: Store;
   readonly #outbox: Outbox;
   readonly #members: Members;
@@ -81,7 +81,7 @@ export class Orderer {
   readonly #onRoom = new Set<() => void>();
 
   constructor(parts: {
-    replica: Replica;
+    driver: RaftDriver;
     store: Store;
     outbox: Outbox;
     members: Members;
@@ -89,7 +89,7 @@ export class Orderer {
     waits: CommitWaits;
     capacity: Capacity;
   }) {
-    this.#replica = parts.replica;
+    this.#driver = parts.driver;
     this.#store = parts.store;
     this.#outbox = parts.outbox;
     this.#members = parts.members;
@@ -100,7 +100,7 @@ export class Orderer {
 
   /** False asks clients to wait for `onRoom`. A node that does not lead rejects appends at once. */
   get hasRoom(): boolean {
-    if (this.#replica.leadingTerm === null) return true;
+    if (this.#driver.leadingTerm === null) return true;
     if (this.#capacity.pacing.mustPause()) return false;
     const pendingBytes = this.#store.endOffset - this.#store.readableOffset;
     return pendingBytes < this.#capacity.shareOf(pendingBytesMax) && this.#waits.count < waitingMax;
@@ -169,7 +169,7 @@ export class Orderer {
 
   /** Starts a new segment, so that everything ordered so far can be removed in whole segments. */
   roll(): void {
-    if (this.problem === undefined) this.#replica.proposeOwn('roll', Buffer.alloc(0));
+    if (this.problem === undefined) this.#driver.proposeOwn('roll', Buffer.alloc(0));
   }
 
   /** Commits the records that `decide` returns. Its error, or an empty result, holds for a committed catalogue. */
@@ -209,10 +209,10 @@ export class Orderer {
         const reason = `the log has ${cursorsMax} cursors; remove unused ones`;
         throw new LogLogError('RESOURCE_EXHAUSTED', reason, { retry: 'no', limit: cursorsMax });
       }
-      this.#replica.proposeOwn('cursor', cursorBody(oldest, undefined));
+      this.#driver.proposeOwn('cursor', cursorBody(oldest, undefined));
     }
     if (offset === undefined && cursors.has(name) && machineCursors.test(name)) {
-      this.#replica.proposeOwn('cursor', cursorBody(tombstoneOf(name), tombstoneOffset));
+      this.#driver.proposeOwn('cursor', cursorBody(tombstoneOf(name), tombstoneOffset));
     }
     await this.#commitOwn('cursor', cursorBody(name, offset));
   }
@@ -236,7 +236,7 @@ export class Orderer {
     body: Buffer,
   ): Promise<void> {
     if (this.problem !== undefined) throw this.problem;
-    const end = batchEnd(this.#replica.proposeOwn(kind, body).header);
+    const end = batchEnd(this.#driver.proposeOwn(kind, body).header);
     await new Promise<void>((resolve, reject) => {
       this.#waitFor(end, (problem) => (problem === undefined ? resolve() : reject(problem)));
     });
@@ -299,7 +299,7 @@ export class Orderer {
 
   /** Why this node cannot accept any append now. */
   get problem(): LogLogError | undefined {
-    if (this.#replica.leadingTerm === null) return this.#members.notLeader();
+    if (this.#driver.leadingTerm === null) return this.#members.notLeader();
     const { endOffset, durableOffset } = this.#store;
     // One append is let through to wait for room. If the others have room, it is replicated to them, and
     // this leader steps down because its own sync hangs: then a node with room leads.
@@ -343,7 +343,7 @@ export class Orderer {
   }
 
   #propose(proposal: Proposal, body: Buffer, stagedAt: readonly NodeId[]): Batch {
-    const batch = this.#replica.propose(proposal, body);
+    const batch = this.#driver.propose(proposal, body);
     this.#outbox.ordered(batch, stagedAt);
     return batch;
   }
@@ -391,7 +391,7 @@ export class Orderer {
    */
   async #confirm(): Promise<void> {
     const decidedAt = this.#store.endOffset;
-    const term = this.#replica.leadingTerm;
+    const term = this.#driver.leadingTerm;
     this.#confirming += 1;
     const isLeading = await this.#isStillLeading(term);
     this.#confirming -= 1;
@@ -403,11 +403,11 @@ export class Orderer {
 
   async #isStillLeading(term: number | null): Promise<boolean> {
     try {
-      await this.#replica.readIndex();
+      await this.#driver.readIndex();
     } catch {
       return false; // whatever the reason: nothing may be said about the log
     }
-    return this.#replica.leadingTerm === term;
+    return this.#driver.leadingTerm === term;
   }
 
   /** Calls back as soon as the log is committed up to `end`. */

@@ -1,6 +1,6 @@
 import { fc } from '../harness/seeds.js';
 import t from 'tap';
-import type { PoolClient, StagingPool } from '../../server/group/write/staging-pool.js';
+import type { PoolClient, StagingPool } from '../../server/replica/write/staging-pool.js';
 import { ageMsMax, batchBytes, cost, headerOf, staging, upload } from './staging.js';
 
 const ignore = () => {};

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { LogLogError } from '../../proto/errors.js';
-import { pendingBytesMax } from '../../server/group/write/orderer.js';
+import { pendingBytesMax } from '../../server/replica/write/orderer.js';
 import { dataBatch, RawWriter } from '../harness/raw-streams.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 

@@ -1,4 +1,4 @@
-/** What the leader's archive tasks need of their group. */
+/** What the leader's archive tasks need of their replica. */
 import type { Clock } from '../../../common/clock.js';
 import type { Semaphore } from '../../../common/semaphore.js';
 import type { Buckets } from '../../archive/bucket.js';
@@ -8,7 +8,7 @@ import type { NodeReport } from '../../peers/peer-messages.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Members } from '../members.js';
 import type { Orderer } from '../write/orderer.js';
-import type { Replica } from '../replica.js';
+import type { RaftDriver } from '../raft-driver.js';
 import type { RetentionLimits } from '../space/retention-limits.js';
 import type { Store } from '../store.js';
 import type { Trimmer } from '../space/trimmer.js';
@@ -33,7 +33,7 @@ export interface ArchiveContext {
   readonly members: Members;
   /** The latest report of each connected peer. */
   readonly reports: ReadonlyMap<NodeId, NodeReport>;
-  readonly replica: Pick<Replica, 'leadingTerm' | 'membership' | 'changeMembers'>;
+  readonly driver: Pick<RaftDriver, 'leadingTerm' | 'membership' | 'changeMembers'>;
   readonly orderer: Pick<Orderer, 'trim' | 'archive'>;
   readonly trimmer: Pick<Trimmer, 'trim' | 'checkTrim' | 'baseAt' | 'firstOffset'>;
 }

@@ -1,7 +1,7 @@
 /** What becomes of a node with an older release when the cluster was upgraded without it. */
 import t from 'tap';
 import { buildBatch } from '../../proto/batch.js';
-import { ownProposal } from '../../server/group/proposal.js';
+import { ownProposal } from '../../server/replica/proposal.js';
 import { membershipBody } from '../../server/log/membership-body.js';
 import { foundedBy } from '../../server/raft/membership.js';
 import { peerVersions } from '../../server/raft/types.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { BatchHeader } from '../../proto/batch.js';
-import { candidatesMax } from '../../server/group/write/staging-pool.js';
+import { candidatesMax } from '../../server/replica/write/staging-pool.js';
 import { batchBytes, bodyBytes, cost, headerOf, staging, upload } from './staging.js';
 
 const ignore = () => {};

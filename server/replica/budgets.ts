@@ -1,4 +1,4 @@
-/** What a group uses of the limits and timers that all logs of a node share. */
+/** What a replica uses of the limits and timers that all logs of a node share. */
 import type { Metronome } from '../../common/metronome.js';
 import type { Semaphore } from '../../common/semaphore.js';
 import type { ColdCache } from '../archive/cold-cache.js';

@@ -1,6 +1,6 @@
 /**
  * Drives the consensus core: gives it one event at a time and carries out the effects that it returns,
- * in order, on the disk and the links. What concerns the rest of the group it reports.
+ * in order, on the disk and the links. What concerns the rest of the replica it reports.
  */
 import type { Batch, BatchKind } from '../../proto/batch.js';
 import { buildBatch } from '../../proto/batch.js';
@@ -37,8 +37,8 @@ const eventsMax = 16_384;
 
 export type RoleChange = Omit<Extract<Effect, { type: 'role' }>, 'type'>;
 
-/** What a replica reports, between two events of its core. */
-export interface ReplicaHandlers {
+/** What the driver reports, between two events of its core. */
+export interface RaftDriverHandlers {
   onCommit(offset: number): void;
   onRole(change: RoleChange): void;
   /** The log was cut back to `offset`. */
@@ -58,7 +58,7 @@ interface Queued {
   readonly batches: readonly Batch[];
 }
 
-export class Replica {
+export class RaftDriver {
   readonly #raft: Raft;
   readonly #store: Store;
   readonly #hardState: HardState;
@@ -66,7 +66,7 @@ export class Replica {
   readonly #clock: Clock;
   readonly #clusterClock: ClusterClock;
   readonly #logger: Logger;
-  readonly #handlers: ReplicaHandlers;
+  readonly #handlers: RaftDriverHandlers;
   /** The first one is being carried out, unless the state is `idle`. */
   readonly #queue: Queued[] = [];
   /** Part of the store's tip, and not yet of the log and the core. */
@@ -91,7 +91,7 @@ export class Replica {
     clock: Clock;
     clusterClock: ClusterClock;
     logger: Logger;
-    handlers: ReplicaHandlers;
+    handlers: RaftDriverHandlers;
   }) {
     this.#raft = parts.raft;
     this.#role = { role: 'follower', term: parts.raft.state.term, leader: null };

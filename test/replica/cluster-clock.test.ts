@@ -1,7 +1,7 @@
 /** How entries are dated when a clock is wrong. */
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
-import { apartMsMax, ClusterClock } from '../../server/group/cluster-clock.js';
+import { apartMsMax, ClusterClock } from '../../server/replica/cluster-clock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 
 const daysMs = 86_400_000;

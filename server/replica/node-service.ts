@@ -47,7 +47,7 @@ import type { Archiver } from './archiving/archiver.js';
 import type { History } from './archiving/history.js';
 import type { Readers } from './read/readers.js';
 import { waitMsMax } from './read/readers.js';
-import type { Replica } from './replica.js';
+import type { RaftDriver } from './raft-driver.js';
 import type { RetentionLimits } from './space/retention-limits.js';
 import type { Store } from './store.js';
 import { StageSession } from './write/stage-session.js';
@@ -72,7 +72,7 @@ export interface ServiceParts {
   readonly processStatus: () => ProcessStatus;
   readonly members: Members;
   readonly store: Store;
-  readonly replica: Replica;
+  readonly driver: RaftDriver;
   readonly orderer: Orderer;
   readonly pool: StagingPool;
   readonly readers: Readers;
@@ -176,22 +176,22 @@ export class Service implements LogLogService {
 
   /** This node answers from its own state, and may be behind the leader. */
   async #catchUp(signal: AbortSignal): Promise<void> {
-    const { replica, readers, store } = this.#parts;
-    const offset = await replica.readIndex();
+    const { driver, readers, store } = this.#parts;
+    const offset = await driver.readIndex();
     while (store.readableOffset < offset) await readers.wait(offset - 1, waitMsMax, signal);
   }
 
   async status(request: { clusterId?: string }): Promise<NodeStatus> {
     this.#check(request.clusterId);
-    const { store, members, replica, pool, orderer, history, archiver } = this.#parts;
+    const { store, members, driver, pool, orderer, history, archiver } = this.#parts;
     const { status: archive } = archiver;
     const { status: space } = this.#parts.usage;
-    const { role, term } = replica.role;
+    const { role, term } = driver.role;
     const retentionProblem = role === 'leader' ? this.#parts.limits.dispute : undefined;
     const { clusterId, lineage, nodeId, incarnation, bootstrapRelease } = this.#identity;
     return {
       versions: protocolVersions,
-      clusterVersion: replica.membership.version,
+      clusterVersion: driver.membership.version,
       clusterId,
       lineage,
       nodeId,
@@ -207,7 +207,7 @@ export class Service implements LogLogService {
       nodes: members.addresses,
       staged: pool.counters,
       incarnation,
-      admitted: replica.admitted,
+      admitted: driver.admitted,
       repairs: this.#repairs,
       ...this.#parts.processStatus(),
       ...(archive !== undefined && { archive }),
@@ -231,16 +231,16 @@ export class Service implements LogLogService {
 
   async transfer(request: { to?: string; clusterId?: string }): Promise<TransferReply> {
     this.#check(request.clusterId);
-    const { replica, members } = this.#parts;
+    const { driver, members } = this.#parts;
     const { nodeId: id } = this.#identity;
     const { to } = request;
     if (to !== undefined && !members.ids.includes(to)) {
       const reason = `node ${to} is not in this cluster of ${members.ids.join(', ')}`;
       throw new LogLogError('UNKNOWN_NODE', reason);
     }
-    if (replica.leadingTerm === null) throw members.notLeader();
+    if (driver.leadingTerm === null) throw members.notLeader();
     if (to !== id) {
-      const ok = await replica.transfer(to);
+      const ok = await driver.transfer(to);
       if (!ok) {
         const reason = `${to ?? 'no other node'} did not take over the leadership`;
         throw new LogLogError('TRANSFER_FAILED', reason);
@@ -252,8 +252,8 @@ export class Service implements LogLogService {
 
   async trim({ before, clusterId }: TrimRequest, signal: AbortSignal): Promise<TrimReply> {
     this.#check(clusterId);
-    const { replica, members } = this.#parts;
-    if (replica.leadingTerm === null) throw members.notLeader();
+    const { driver, members } = this.#parts;
+    if (driver.leadingTerm === null) throw members.notLeader();
     // A new leader, or one that was replaced, may not know yet how far the log goes.
     await this.#catchUp(signal);
     return this.#parts.archiver.trim(before);

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import t from 'tap';
-import { Store } from '../../server/group/store.js';
+import { Store } from '../../server/replica/store.js';
 import type { MemoryDisk } from '../../testing/memory-disk.js';
 import { directory, SimulatedCluster } from '../../testing/simulated-cluster.js';
 

@@ -3,7 +3,7 @@ import { dataBatch, RawStager, RawWriter, stagedBody } from '../harness/raw-stre
 import type { SimulatedNode } from '../../testing/simulated-cluster.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import type { PeerAppend } from '../../server/peers/peer-messages.js';
-import { Assembler } from '../../server/group/write/assembler.js';
+import { Assembler } from '../../server/replica/write/assembler.js';
 import { Batches } from '../log/log-fixture.js';
 import { staging } from './staging.js';
 

@@ -38,7 +38,7 @@ export function exportFsyncs(metrics: Metrics): (durationMs: number) => void {
   return (durationMs) => durations.observe(durationMs);
 }
 
-export function exportGroup(metrics: Metrics, parts: Parts): void {
+export function exportReplica(metrics: Metrics, parts: Parts): void {
   exportServer(metrics, parts);
   exportLog(metrics, parts);
   exportDisk(metrics, parts);

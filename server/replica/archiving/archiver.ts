@@ -123,7 +123,7 @@ export class Archiver {
     });
   }
 
-  /** Call after the replica has stopped. */
+  /** Call after the Raft driver has stopped. */
   stop(): void {
     this.#review();
     this.#context.history.stop();
@@ -139,8 +139,8 @@ export class Archiver {
   /** Tasks start once the first batch of the term is committed: the recorded archive is final then. */
   #review(): Leadership | undefined {
     if (this.#leadership === undefined && !this.isEnabled) return undefined;
-    const { replica, store } = this.#context;
-    const term = this.isEnabled ? replica.leadingTerm : null;
+    const { driver, store } = this.#context;
+    const term = this.isEnabled ? driver.leadingTerm : null;
     if (this.#leadership?.term === term) return this.#leadership;
     this.#leadership?.ending.abort();
     const isReady = term === store.committed.lastTerm;
@@ -149,11 +149,11 @@ export class Archiver {
   }
 
   #begin(term: number): Leadership {
-    const { replica, members, clock } = this.#context;
+    const { driver, members, clock } = this.#context;
     const ending = new AbortController();
     const { signal } = ending;
     const checkLeading = (): void => {
-      if (signal.aborted || replica.leadingTerm !== term) throw members.notLeader();
+      if (signal.aborted || driver.leadingTerm !== term) throw members.notLeader();
     };
     const context = { ...this.#context, signal, checkLeading };
     const uploads = new UploadSession(context);

@@ -1,7 +1,7 @@
 /** What a store remembers for the next start. */
 import t from 'tap';
 import { batchEnd, buildBatch, noKey, sumsOf } from '../../proto/batch.js';
-import { Store } from '../../server/group/store.js';
+import { Store } from '../../server/replica/store.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
 import { Batches, clusterId } from '../log/log-fixture.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';

@@ -35,15 +35,15 @@ export async function reconcileLocation(context: LeaderContext): Promise<Archive
 }
 
 /** A leader of an earlier release would trim entries that are not archived. */
-async function isFinalized({ replica, isNewCluster }: LeaderContext): Promise<boolean> {
-  if (replica.membership.version >= archiveVersion) return true;
+async function isFinalized({ driver, isNewCluster }: LeaderContext): Promise<boolean> {
+  if (driver.membership.version >= archiveVersion) return true;
   const requirement = `archiving requires peer protocol ${archiveVersion}`;
   if (!isNewCluster) {
     throw new LogLogError('CONFIG_INVALID', `${requirement}; run 'loglog upgrade finalize'`);
   }
-  const state = await replica.changeMembers({ type: 'finalize', version: archiveVersion });
+  const state = await driver.changeMembers({ type: 'finalize', version: archiveVersion });
   if ('reason' in state) throw new LogLogError('UNAVAILABLE', `${requirement}: ${state.reason}`);
-  return replica.membership.version >= archiveVersion;
+  return driver.membership.version >= archiveVersion;
 }
 
 async function startAt(context: LeaderContext, url: string): Promise<ArchiveState | null> {

@@ -1,4 +1,4 @@
-/** Constructs the parts of a group and connects them. The events between them are handled in group.ts. */
+/** Constructs the parts of a replica and connects them. The events between them are handled in replica.ts. */
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Metrics } from '../../common/metrics.js';
 import { noMetrics } from '../../common/metrics.js';
@@ -19,7 +19,7 @@ import { Capacity } from './space/capacity.js';
 import { createRaft } from './create-raft.js';
 import { ClusterClock } from './cluster-clock.js';
 import { CommitWaits } from './read/commit-waits.js';
-import { exportGroup } from './group-metrics.js';
+import { exportReplica } from './replica-metrics.js';
 import type { Directory } from '../identity/directory.js';
 import type { Disk } from '../disk/disk.js';
 import type { PeerLinks } from '../peers/peer-links.js';
@@ -35,8 +35,8 @@ import type { Raft } from '../raft/raft.js';
 import type { LogSummary } from '../raft/types.js';
 import { Readers } from './read/readers.js';
 import type { PeerDonors } from '../repair/donors.js';
-import type { ReplicaHandlers } from './replica.js';
-import { Replica } from './replica.js';
+import type { RaftDriverHandlers } from './raft-driver.js';
+import { RaftDriver } from './raft-driver.js';
 import { Retention } from './space/retention.js';
 import { RetentionLimits } from './space/retention-limits.js';
 import { Scrubber } from '../repair/scrubber.js';
@@ -82,14 +82,14 @@ export interface Opened extends OpenedStore {
   readonly members: Members;
 }
 
-/** What the parts report to the group. */
-export interface GroupHandlers extends ReplicaHandlers {
+/** What the parts report to the replica. */
+export interface ReplicaHandlers extends RaftDriverHandlers {
   readonly onTrimmed: (origin: Place) => void;
   /** Dials the current members. */
   readonly dial: () => void;
 }
 
-export class GroupParts {
+export class ReplicaParts {
   readonly service: Service;
   readonly clusterClock: ClusterClock;
   readonly links: PeerLinks;
@@ -98,7 +98,7 @@ export class GroupParts {
   readonly store: Store;
   readonly pool: StagingPool;
   readonly outbox: Outbox;
-  readonly replica: Replica;
+  readonly driver: RaftDriver;
   readonly orderer: Orderer;
   readonly assembler: Assembler;
   readonly readers: Readers;
@@ -123,7 +123,7 @@ export class GroupParts {
     directory: Directory,
     environment: Environment,
     { links, donors, members, store, repaired }: Opened,
-    handlers: GroupHandlers,
+    handlers: ReplicaHandlers,
   ) {
     const { clock, random, processStatus, logCount, coldCache, metrics = noMetrics } = environment;
     this.#logCount = logCount;
@@ -139,7 +139,7 @@ export class GroupParts {
     this.pool = new StagingPool({ shareOf, ...poolOptions(settings) }, clock);
     this.outbox = new Outbox(store.log, members, links, clock, onFailed);
     const raft = createRaft(settings, directory, store, random);
-    this.replica = new Replica({
+    this.driver = new RaftDriver({
       raft,
       store,
       hardState: directory.hardState,
@@ -152,7 +152,7 @@ export class GroupParts {
     this.capacity = this.#createCapacity();
     this.orderer = new Orderer({
       capacity: this.capacity,
-      replica: this.replica,
+      driver: this.driver,
       store,
       outbox: this.outbox,
       members: this.members,
@@ -166,7 +166,7 @@ export class GroupParts {
     this.history = new History({ store, clock, buckets, coldCache, expectsArchive });
     this.readers = new Readers(store, this.history, clock, onFailed);
     this.scrubber = new Scrubber(store.log, store.repair, clock, { logCount, ...settings });
-    const onFetched = (base: LogSummary) => this.replica.step({ type: 'baseFetched', base });
+    const onFetched = (base: LogSummary) => this.driver.step({ type: 'baseFetched', base });
     const bases = new BaseTransfer({ store, clock, links, onFetched, peers: () => members.others });
     this.bases = bases;
     const common = { clock, store, orderer: this.orderer, logger: settings.logger, onFailed };
@@ -189,7 +189,7 @@ export class GroupParts {
 
   #export(metrics: Metrics, raft: Raft): void {
     const { members, store, orderer, pool, readers, history, archiver } = this;
-    exportGroup(metrics, {
+    exportReplica(metrics, {
       clock: this.#clock,
       members,
       raft,
@@ -207,10 +207,10 @@ export class GroupParts {
     node: Pick<ServiceParts, 'directory' | 'processStatus' | 'repairedAtStart'>,
     dial: () => void,
   ): Service {
-    const { members, store, replica, orderer, pool, readers, archiver, history, bases } = this;
+    const { members, store, driver, orderer, pool, readers, archiver, history, bases } = this;
     const { capacity, reclaimer, usage } = this;
     const memberRequests = new MemberRequests(
-      replica,
+      driver,
       members,
       store,
       capacity.quota,
@@ -222,7 +222,7 @@ export class GroupParts {
       ...node,
       members,
       store,
-      replica,
+      driver,
       orderer,
       pool,
       readers,
@@ -245,7 +245,7 @@ export class GroupParts {
   }
 
   #createArchiver({ identity }: Directory, buckets: Buckets, environment: Environment): Archiver {
-    const { store, history, members, replica, orderer, trimmer } = this;
+    const { store, history, members, driver, orderer, trimmer } = this;
     return new Archiver({
       settings: this.#settings,
       policy: this.#createPolicy(identity, environment),
@@ -261,7 +261,7 @@ export class GroupParts {
       history,
       buckets,
       members,
-      replica,
+      driver,
       orderer,
       trimmer,
     });
@@ -295,7 +295,7 @@ export class GroupParts {
       limits: this.limits,
       clock: this.#clock,
       quota: this.capacity.quota,
-      isLeading: (): boolean => this.replica.leadingTerm === store.committed.lastTerm,
+      isLeading: (): boolean => this.driver.leadingTerm === store.committed.lastTerm,
     };
   }
 
@@ -320,14 +320,14 @@ export class GroupParts {
   #createLimits(): RetentionLimits {
     return new RetentionLimits({
       settings: this.#settings,
-      voters: () => this.replica.membership.voters,
+      voters: () => this.driver.membership.voters,
       reports: this.capacity.reports,
     });
   }
 
   #createAssembler(): Assembler {
     return new Assembler(this.pool, this.#clock, this.#settings.referenceWaitMs, {
-      onAppend: (...append) => this.replica.append(...append),
+      onAppend: (...append) => this.driver.append(...append),
       onMissing: (producer, sequence) => this.service.requestBody(producer, sequence),
       send: (to, message) => this.links.send(to, message),
       recentBatch: (offset) => this.store.log.recentBatch(offset),
@@ -341,13 +341,13 @@ export class GroupParts {
       clock: this.#clock,
       store: this.store,
       logCount: this.#logCount,
-      membership: () => this.replica.membership,
+      membership: () => this.driver.membership,
       isDeferred: () => this.retention.isDeferred,
       onResume: () => this.orderer.resume(),
     });
   }
 
-  #createRetention(matched: () => number, onFailed: GroupHandlers['onFailed']): Retention {
+  #createRetention(matched: () => number, onFailed: ReplicaHandlers['onFailed']): Retention {
     return new Retention({
       settings: this.#settings,
       limits: this.limits,

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { LogLogError } from '../../proto/errors.js';
 import { headerBytes } from '../../proto/limits.js';
-import { pendingBytesMax } from '../../server/group/write/orderer.js';
+import { pendingBytesMax } from '../../server/replica/write/orderer.js';
 import { defaults } from '../../server/settings/options.js';
 import { dataBatch, RawWriter } from '../harness/raw-streams.js';
 import type { SimulatedNode } from '../../testing/simulated-cluster.js';

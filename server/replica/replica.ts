@@ -2,16 +2,16 @@
  * One replicated log on this node: everything but the sockets. Time, randomness, disk and links come from
  * the environment, so that a simulator can run it.
  *
- * On the leader, an append passes session, orderer and replica; the replica writes it to the store, and
- * sends it through the outbox. On a follower it passes assembler, replica and store. Each part calls only
- * the next one. Whatever comes back (synced, committed, deposed, truncated) is reported to the group, which
+ * On the leader, an append passes session, orderer and Raft driver; the driver writes it to the store, and
+ * sends it through the outbox. On a follower it passes assembler, driver and store. Each part calls only
+ * the next one. Whatever comes back (synced, committed, deposed, truncated) is reported to the replica, which
  * tells the parts that it concerns. In this way the orderer learns of the commit, and acknowledges.
  */
 import type { Clock, Timer } from '../../common/clock.js';
 import { noMetrics } from '../../common/metrics.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { Budgets } from './budgets.js';
-import { exportFsyncs } from './group-metrics.js';
+import { exportFsyncs } from './replica-metrics.js';
 import type { Directory } from '../identity/directory.js';
 import type { Identity } from '../identity/identity.js';
 import { beganWith } from '../identity/identity.js';
@@ -30,21 +30,21 @@ import type { PeerMessage } from '../peers/peer-messages.js';
 import { firstIncarnation, termMax } from '../raft/types.js';
 import type { LogSummary, Member, NodeId } from '../raft/types.js';
 import { PeerDonors } from '../repair/donors.js';
-import type { RoleChange } from './replica.js';
+import type { RoleChange } from './raft-driver.js';
 import type { OnNodeEvent } from './node-event.js';
 import type { Service } from './node-service.js';
 import type { Place } from '../log/scan.js';
-import type { Environment, GroupHandlers, Opened } from './group-parts.js';
-import { GroupParts } from './group-parts.js';
+import type { Environment, ReplicaHandlers, Opened } from './replica-parts.js';
+import { ReplicaParts } from './replica-parts.js';
 
 /** How long a node that stops waits for another one to take over. */
 const handoverMsMax = 2000;
 
 /** The parts with which a node manages its logs. */
-export type GroupControl = Pick<
-  GroupParts,
+export type ReplicaControl = Pick<
+  ReplicaParts,
   | 'store'
-  | 'replica'
+  | 'driver'
   | 'orderer'
   | 'members'
   | 'capacity'
@@ -54,7 +54,7 @@ export type GroupControl = Pick<
 >;
 
 /** Connects the default log to the node's named logs. */
-export interface GroupHost {
+export interface ReplicaHost {
   report(): HostReport | undefined;
   onCommit(): void;
   /** A peer has reported on its named logs. */
@@ -63,19 +63,19 @@ export interface GroupHost {
   onTick(): void;
 }
 
-export class Group {
+export class Replica {
   readonly service: Service;
-  /** Resolves with the reason if the group had to stop by itself. */
+  /** Resolves with the reason if the replica had to stop by itself. */
   readonly failed: Promise<LogLogError>;
   readonly #settings: LogSettings;
   readonly #clock: Clock;
   readonly #timers: Pick<Budgets, 'ticks' | 'chores'>;
   readonly #directory: Directory;
-  readonly #parts: GroupParts;
+  readonly #parts: ReplicaParts;
   readonly #onEvent: OnNodeEvent;
   /** Connected peers, including those that are not members. */
   readonly #linked = new Set<NodeId>();
-  #host: GroupHost | undefined;
+  #host: ReplicaHost | undefined;
   #isDegraded = false;
   #reportFailure: (error: LogLogError) => void = () => undefined;
   #chores: Timer | null = null;
@@ -86,7 +86,7 @@ export class Group {
     settings: LogSettings,
     directory: Directory,
     environment: Environment,
-  ): Promise<Group> {
+  ): Promise<Replica> {
     const { disk, clock, transport, signal, metrics = noMetrics } = environment;
     const links = new PeerLinks(transport);
     const founding = foundedBy(directory.identity.members, settings.peers);
@@ -105,19 +105,19 @@ export class Group {
       signal,
     });
     const parts = { ...opened, links, donors, members };
-    const group = new Group(settings, directory, environment, parts);
-    members.follow(() => group.#parts.replica.membership);
+    const replica = new Replica(settings, directory, environment, parts);
+    members.follow(() => replica.#parts.driver.membership);
     // Without a log, this node knows only the founders.
     if (opened.store.endOffset > 0 && settings.name === undefined)
       warnOfStrangers(settings, members);
     await opened.store.start({
-      largeWriteBytes: () => group.#largeWriteBytes(environment),
+      largeWriteBytes: () => replica.#largeWriteBytes(environment),
       onWritten: exportFsyncs(metrics),
-      onDurable: (offset, generation) => group.#durable(offset, generation),
-      onFailed: (error) => group.#fail(error),
-      onStalled: (reason) => group.#stalled(reason),
+      onDurable: (offset, generation) => replica.#durable(offset, generation),
+      onFailed: (error) => replica.#fail(error),
+      onStalled: (reason) => replica.#stalled(reason),
     });
-    return group;
+    return replica;
   }
 
   private constructor(
@@ -132,11 +132,11 @@ export class Group {
     this.#timers = environment;
     this.#directory = directory;
     this.failed = new Promise((resolve) => (this.#reportFailure = resolve));
-    this.#parts = new GroupParts(settings, directory, environment, opened, this.#handlers());
+    this.#parts = new ReplicaParts(settings, directory, environment, opened, this.#handlers());
     this.service = this.#parts.service;
   }
 
-  #handlers(): GroupHandlers {
+  #handlers(): ReplicaHandlers {
     return {
       onTrimmed: (origin) => this.#trimmed(origin),
       dial: () => this.#dial(),
@@ -151,7 +151,7 @@ export class Group {
     };
   }
 
-  get control(): GroupControl {
+  get control(): ReplicaControl {
     return this.#parts;
   }
 
@@ -161,7 +161,7 @@ export class Group {
 
   /** Whether this node is admitted and knows a leader. */
   get hasJoined(): boolean {
-    const { admitted, role } = this.#parts.replica;
+    const { admitted, role } = this.#parts.driver;
     return admitted && role.leader !== null;
   }
 
@@ -196,7 +196,7 @@ export class Group {
   }
 
   /** Joins the cluster. `clientAddress` is where clients reach this node. */
-  start(clientAddress: string, host?: GroupHost): void {
+  start(clientAddress: string, host?: ReplicaHost): void {
     this.#host = host;
     const { id, logger } = this.#settings;
     const { term } = this.#directory.hardState;
@@ -208,7 +208,7 @@ export class Group {
       onLink: (peer, incarnation) => {
         this.#parts.outbox.link(peer, incarnation !== null);
         this.#parts.donors.linkChanged(peer, incarnation !== null);
-        this.#parts.replica.step({ type: 'link', peer, incarnation });
+        this.#parts.driver.step({ type: 'link', peer, incarnation });
         // Before a vote: a new leader has to know the time.
         if (incarnation !== null) {
           this.#linked.add(peer);
@@ -219,8 +219,8 @@ export class Group {
         }
       },
       onHandshake: (peer, state, version) =>
-        this.#parts.replica.step({ type: 'handshake', peer, state, version }),
-      onGone: (peer) => this.#parts.replica.step({ type: 'gone', peer }),
+        this.#parts.driver.step({ type: 'handshake', peer, state, version }),
+      onGone: (peer) => this.#parts.driver.step({ type: 'gone', peer }),
       onAddress: (peer, address) => {
         if (this.#parts.members.setAddress(peer, address)) this.service.leaderChanged();
       },
@@ -228,7 +228,7 @@ export class Group {
       state: () => this.#directory.peerState(this.#parts.store.durableOffset),
     });
     this.#dial();
-    this.#parts.replica.start(this.#timers.ticks);
+    this.#parts.driver.start(this.#timers.ticks);
     this.#parts.scrubber.start();
     this.#measure();
     this.#chores = this.#timers.chores.subscribe(() => this.#doChores());
@@ -246,11 +246,11 @@ export class Group {
     const { hasFailed } = this;
     if (
       !hasFailed &&
-      this.#parts.replica.leadingTerm !== null &&
+      this.#parts.driver.leadingTerm !== null &&
       this.#parts.members.ids.length > 1
     ) {
       const timeout = new Promise<void>((resolve) => this.#clock.after(handoverMsMax, resolve));
-      await Promise.race([this.#parts.replica.transfer(), timeout]);
+      await Promise.race([this.#parts.driver.transfer(), timeout]);
     }
     this.#end(new LogLogError('SHUTTING_DOWN', 'the node is shutting down'));
     this.#state = 'stopped';
@@ -266,11 +266,11 @@ export class Group {
   }
 
   #dial(): void {
-    const { members, links, replica, store } = this.#parts;
+    const { members, links, driver, store } = this.#parts;
     const { peers } = this.#settings;
     const { incarnation } = this.#directory.peerState(store.durableOffset);
     const outdated = members.outdatedPeers(peers, incarnation);
-    links.follow(members.peerAddresses(peers), replica.membership.version, outdated);
+    links.follow(members.peerAddresses(peers), driver.membership.version, outdated);
   }
 
   #received(from: NodeId, incarnation: number, message: PeerMessage): void {
@@ -307,7 +307,7 @@ export class Group {
           this.#parts.bases.received(from, message);
           break;
         default:
-          this.#parts.replica.step({ type: 'message', from, incarnation, message });
+          this.#parts.driver.step({ type: 'message', from, incarnation, message });
       }
     } catch (error) {
       if (error instanceof LogLogError && error.code === 'INVALID_ARGUMENT') {
@@ -319,7 +319,7 @@ export class Group {
   }
 
   #durable(offset: number, generation: number): void {
-    this.#parts.replica.step({ type: 'synced', offset, generation });
+    this.#parts.driver.step({ type: 'synced', offset, generation });
     this.#parts.orderer.synced();
     this.#parts.readers.advanced();
     this.#parts.trimmer.advance();
@@ -330,7 +330,7 @@ export class Group {
   }
 
   #trimmed({ offset, chain }: Place): void {
-    this.#parts.replica.step({ type: 'trimmed', offset, chain });
+    this.#parts.driver.step({ type: 'trimmed', offset, chain });
     this.#parts.retention.look();
     this.#parts.reclaimer.look();
     this.#measure();
@@ -354,7 +354,7 @@ export class Group {
   }
 
   #report(peer: NodeId): void {
-    const { leadingTerm, membership } = this.#parts.replica;
+    const { leadingTerm, membership } = this.#parts.driver;
     const isCommitted =
       (this.#parts.store.tip.memberships.at(-1)?.end ?? 0) <= this.#parts.store.commitOffset;
     const notMember =
@@ -377,7 +377,7 @@ export class Group {
   #noteRemoval(leader: NodeId): void {
     const { id, logger } = this.#settings;
     const wasMember = this.#parts.store.endOffset > 0 && this.#parts.members.ids.includes(id);
-    if (!wasMember || this.#parts.replica.admitted || this.#parts.members.isRemoved) return;
+    if (!wasMember || this.#parts.driver.admitted || this.#parts.members.isRemoved) return;
     this.#parts.members.isRemoved = true;
     // The node removes the replica of a named log automatically.
     if (this.#settings.name !== undefined) return;
@@ -459,7 +459,7 @@ export class Group {
     this.#parts.scrubber.stop();
     this.#parts.trimmer.stop();
     this.#parts.donors.stop();
-    this.#parts.replica.stop();
+    this.#parts.driver.stop();
     this.#parts.archiver.stop();
     this.#parts.assembler.stop();
     this.#parts.orderer.stop(error);
