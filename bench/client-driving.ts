@@ -1,6 +1,6 @@
 /** Drives LogLog, or what speaks its protocol, by its own client. */
-import { appendFor, bulkFor, fill, readAllOf, tailFor } from '../cli/bench/client-load.js';
-import type { Span } from '../cli/bench/measurement.js';
+import { appendFor, bulkFor, fill, readAllOf, tailFor } from '../cli/commands/bench/client-load.js';
+import type { Span } from '../cli/commands/bench/measurement.js';
 import type { Client } from '../index.js';
 import type { Measured } from './contender.js';
 import { warmUpSecondsFor } from './driving.js';

@@ -1,7 +1,7 @@
 /** What the command lines of the benchmarks share. */
 import type { Command, OptionValues } from 'commander';
 import { InvalidArgumentError, Option } from 'commander';
-import { tuneV8 } from '../cli/v8.js';
+import { tuneV8 } from '../cli/shared/v8.js';
 
 /** Parses the command line, runs `main`, and exits. */
 export async function runProgram<Flags extends OptionValues>(

@@ -2,7 +2,7 @@
  * A contender is a cluster of three nodes on this machine, started empty for every measurement, and
  * a client that is fast enough not to be what is measured.
  */
-import type { LatencyMs } from '../cli/bench/measurement.js';
+import type { LatencyMs } from '../cli/commands/bench/measurement.js';
 import type { Workload } from './workloads.js';
 
 /** The result of one workload, in the same terms for every contender. */

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { Command } from 'commander';
-import { untilStatus } from '../cli/local-cluster.js';
+import { untilStatus } from '../cli/serve/local-cluster.js';
 import type { Client } from '../index.js';
 import { countRange, number } from '../test/harness/command-line.js';
 import { runProgram } from './command.js';

@@ -1,7 +1,7 @@
 /** Drives a peer by a client of this process: the same loops for all that have one. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Payload } from '../cli/bench/ledger.js';
-import { Latencies, Tally } from '../cli/bench/measurement.js';
+import { Payload } from '../cli/commands/bench/ledger.js';
+import { Latencies, Tally } from '../cli/commands/bench/measurement.js';
 import type { Measured } from './contender.js';
 import type { ReadWorkload, TailWorkload, Workload } from './workloads.js';
 

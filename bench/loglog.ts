@@ -1,5 +1,5 @@
 /** LogLog as anybody starts it: three `loglog serve` processes and the client of the package. */
-import { freeBasePort, hasLeader, LocalCluster, untilStatus } from '../cli/local-cluster.js';
+import { freeBasePort, hasLeader, LocalCluster, untilStatus } from '../cli/serve/local-cluster.js';
 import type { Client } from '../index.js';
 import { connect } from '../index.js';
 import { measureClient } from './client-driving.js';

@@ -1,5 +1,5 @@
 /** What the samples of all rounds come to; its JSON is what `--json` writes. */
-import type { LatencyMs } from '../cli/bench/measurement.js';
+import type { LatencyMs } from '../cli/commands/bench/measurement.js';
 import type { ContenderName } from './contender.js';
 import { contenderNames } from './contender.js';
 import type { Sample } from './run.js';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { cpus } from 'node:os';
 import { join, resolve } from 'node:path';
-import { orDeadline } from '../cli/command-options.js';
+import { orDeadline } from '../cli/shared/command-options.js';
 import type { Cluster, Contender, ContenderName, Measured } from './contender.js';
 import type { Workload } from './workloads.js';
 

@@ -4,8 +4,8 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { clientPorts, freeBasePort, localHost } from '../cli/local-cluster.js';
-import { Subprocess } from '../cli/subprocess.js';
+import { clientPorts, freeBasePort, localHost } from '../cli/serve/local-cluster.js';
+import { Subprocess } from '../cli/serve/subprocess.js';
 import { lastLinesOf } from '../test/harness/processes.js';
 
 const nodeCount = 3;

@@ -1,43 +1,46 @@
 #!/usr/bin/env node
-/** The command line. Commands have files of their own; those of one call are in status.ts. */
+/** The command line. Commands have files of their own; those of one call are in commands/status/status.ts. */
 import { Command, CommanderError } from 'commander';
 import { LogLogError } from '../proto/errors.js';
 import { packageVersion } from '../proto/generated.js';
-import { examples } from './command-options.js';
-import { addIdentityOptions } from './identity-options.js';
-import { exitCodeOf, exitCodes, reportError, warn } from './output.js';
-import { tuneV8 } from './v8.js';
-import { clientSettings, unknownVariables, unsetBlankVariables } from './variables.js';
+import { examples } from './shared/command-options.js';
+import { addIdentityOptions } from './shared/identity-options.js';
+import { exitCodeOf, exitCodes, reportError, warn } from './shared/output.js';
+import { tuneV8 } from './shared/v8.js';
+import { clientSettings, unknownVariables, unsetBlankVariables } from './shared/variables.js';
 
 /** Loaded on demand: without the server, a client command starts in half the time. */
 const commands = new Map<string, () => Promise<Command>>([
-  ['dev', async () => (await import('./dev.js')).devCommand()],
-  ['serve', async () => (await import('./serve.js')).serveCommand()],
-  ['append', async () => (await import('./append.js')).appendCommand()],
-  ['tail', async () => (await import('./tail.js')).tailCommand()],
-  ['cat', async () => (await import('./cat.js')).catCommand()],
-  ['end', async () => (await import('./status.js')).endCommand()],
-  ['status', async () => (await import('./status.js')).statusCommand()],
-  ['health', async () => (await import('./health.js')).healthCommand()],
-  ['logs', async () => (await import('./logs/logs.js')).logsCommand()],
-  ['members', async () => (await import('./members.js')).membersCommand()],
-  ['transfer', async () => (await import('./status.js')).transferCommand()],
-  ['trim', async () => (await import('./status.js')).trimCommand()],
-  ['reclaim', async () => (await import('./reclaim.js')).reclaimCommand()],
-  ['cursors', async () => (await import('./status.js')).cursorsCommand()],
-  ['upgrade', async () => (await import('./status.js')).upgradeCommand()],
-  ['streams', async () => (await import('./streams.js')).streamsCommand()],
-  ['groups', async () => (await import('./groups.js')).groupsCommand()],
-  ['verify', async () => (await import('./verify.js')).verifyCommand()],
-  ['backup', async () => (await import('./backup.js')).backupCommand()],
-  ['restore', async () => (await import('./restore.js')).restoreCommand()],
-  ['migrate', async () => (await import('./migrate.js')).migrateCommand()],
-  ['survey', async () => (await import('./survey.js')).surveyCommand()],
-  ['recover', async () => (await import('./recover.js')).recoverCommand()],
-  ['certs', async () => (await import('./certs.js')).certsCommand()],
-  ['token', async () => (await import('./token.js')).tokenCommand()],
-  ['bench', async () => (await import('./bench.js')).benchCommand()],
-  ['completion', async () => (await import('./completion.js')).completionCommand(createProgram)],
+  ['dev', async () => (await import('./serve/dev.js')).devCommand()],
+  ['serve', async () => (await import('./serve/serve.js')).serveCommand()],
+  ['append', async () => (await import('./commands/append.js')).appendCommand()],
+  ['tail', async () => (await import('./commands/tail.js')).tailCommand()],
+  ['cat', async () => (await import('./commands/cat.js')).catCommand()],
+  ['end', async () => (await import('./commands/status/status.js')).endCommand()],
+  ['status', async () => (await import('./commands/status/status.js')).statusCommand()],
+  ['health', async () => (await import('./commands/health.js')).healthCommand()],
+  ['logs', async () => (await import('./commands/logs/logs.js')).logsCommand()],
+  ['members', async () => (await import('./commands/members.js')).membersCommand()],
+  ['transfer', async () => (await import('./commands/status/status.js')).transferCommand()],
+  ['trim', async () => (await import('./commands/status/status.js')).trimCommand()],
+  ['reclaim', async () => (await import('./commands/reclaim.js')).reclaimCommand()],
+  ['cursors', async () => (await import('./commands/status/status.js')).cursorsCommand()],
+  ['upgrade', async () => (await import('./commands/status/status.js')).upgradeCommand()],
+  ['streams', async () => (await import('./commands/streams/streams.js')).streamsCommand()],
+  ['groups', async () => (await import('./commands/groups/groups.js')).groupsCommand()],
+  ['verify', async () => (await import('./commands/verify.js')).verifyCommand()],
+  ['backup', async () => (await import('./commands/backup.js')).backupCommand()],
+  ['restore', async () => (await import('./commands/restore.js')).restoreCommand()],
+  ['migrate', async () => (await import('./commands/migrate.js')).migrateCommand()],
+  ['survey', async () => (await import('./commands/survey.js')).surveyCommand()],
+  ['recover', async () => (await import('./commands/recover.js')).recoverCommand()],
+  ['certs', async () => (await import('./commands/certs/certs.js')).certsCommand()],
+  ['token', async () => (await import('./commands/token.js')).tokenCommand()],
+  ['bench', async () => (await import('./commands/bench/bench.js')).benchCommand()],
+  [
+    'completion',
+    async () => (await import('./commands/completion.js')).completionCommand(createProgram),
+  ],
 ]);
 
 const exitHelp = `
@@ -79,7 +82,7 @@ async function warnOfMisspelledVariables(command: Command): Promise<void> {
     );
   if (misspelled(clientSettings).length === 0) return;
   // The variables of `serve` are not typos. Loading it is slow, so this check comes second.
-  const { options } = (await import('./serve.js')).serveCommand();
+  const { options } = (await import('./serve/serve.js')).serveCommand();
   const settings = [...clientSettings, ...options.map((option) => option.name())];
   for (const { warning } of misspelled(settings)) warn(warning);
 }

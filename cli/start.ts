@@ -10,7 +10,7 @@ import type { Readable, Writable } from 'node:stream';
 import type { Client } from '../index.js';
 import { connect } from '../client/connect.js';
 import { assert, LogLogError } from '../proto/errors.js';
-import { defaultDirectory, defaultPort, runUntilInterrupted } from './dev.js';
+import { defaultDirectory, defaultPort, runUntilInterrupted } from './serve/dev.js';
 import {
   firstPortInUse,
   freeBasePort,
@@ -20,9 +20,9 @@ import {
   untilLeader,
   untilStatus,
   withTemporaryCluster,
-} from './local-cluster.js';
-import { exitCodeOf, exitCodes, Output, reportError } from './output.js';
-import { serveDevConsole } from './serve-console.js';
+} from './serve/local-cluster.js';
+import { exitCodeOf, exitCodes, Output, reportError } from './shared/output.js';
+import { serveDevConsole } from './serve/serve-console.js';
 
 const nodeCount = 3;
 const texts = ['one log', 'three nodes', 'the same bytes on each'];

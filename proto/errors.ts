@@ -36,7 +36,7 @@ export type Outcome = 'none' | 'unknown';
  */
 export type Retry = 'safe' | 'may-duplicate' | 'no';
 
-/** How a command ends (cli/output.ts gives the numbers). */
+/** How a command ends (cli/shared/output.ts gives the numbers). */
 export type ExitKind =
   'failed' | 'usage' | 'unavailable' | 'deadline' | 'unknown' | 'conflict' | 'denied' | 'trimmed';
 

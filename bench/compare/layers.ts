@@ -7,7 +7,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { localHost } from '../../cli/local-cluster.js';
+import { localHost } from '../../cli/serve/local-cluster.js';
 import type * as Library from '../../index.js';
 import { repeat } from '../driving.js';
 import { urlOf } from '../servers.js';

@@ -5,10 +5,11 @@
  *
  * Arguments: CHECKOUT ROW DIRECTORY
  */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type * as Launcher from '../../cli/local-cluster.js';
-import { tuneV8 } from '../../cli/v8.js';
+import type * as Launcher from '../../cli/serve/local-cluster.js';
+import { tuneV8 } from '../../cli/shared/v8.js';
 import type * as Library from '../../index.js';
 import { measurePrepared, prepare } from '../client-driving.js';
 import { startLogLog } from '../loglog.js';
@@ -35,7 +36,9 @@ async function start(): Promise<Load | null> {
   const workload = workloads.find(({ name }) => name === row);
   if (workload === undefined) throw new Error(`unknown row ${row}`);
   tuneV8();
-  const { LocalCluster } = (await load('cli/local-cluster.js')) as typeof Launcher;
+  // Releases up to 0.3.0 have the launcher directly in cli/.
+  const launcher = existsSync(join(checkout, 'dist', 'cli', 'serve')) ? 'cli/serve' : 'cli';
+  const { LocalCluster } = (await load(`${launcher}/local-cluster.js`)) as typeof Launcher;
   const cluster = await startLogLog(directory, { LocalCluster, connect: library.connect });
   stop = () => cluster.stop();
   await prepare(cluster.client, workload);

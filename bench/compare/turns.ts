@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { orDeadline } from '../../cli/command-options.js';
+import { orDeadline } from '../../cli/shared/command-options.js';
 import { warmUpSecondsFor } from '../driving.js';
 import { inDirectory, rotated, sync } from '../run.js';
 import { wrkLayers } from './layers.js';

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { tuneV8 } from '../../cli/v8.js';
+import { tuneV8 } from '../../cli/shared/v8.js';
 import type { ServerPlan } from '../servers.js';
 import { eventually } from '../servers.js';
 import type { AppendWorkload } from '../workloads.js';

@@ -1,8 +1,8 @@
 /** Clusters with many logs, and one way to append to each. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { freeBasePort } from '../../cli/local-cluster.js';
-import type { NodePlan } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
+import type { NodePlan } from '../../cli/serve/local-cluster.js';
 import { connect } from '../../index.js';
 import { current, loglog } from '../../test/compat/releases.js';
 import { ProcessCluster } from '../../test/harness/process-cluster.js';

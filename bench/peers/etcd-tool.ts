@@ -1,7 +1,7 @@
 /** etcd's own load generator, `tools/benchmark` of its sources: a client in Go. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { localHost } from '../../cli/local-cluster.js';
+import { localHost } from '../../cli/serve/local-cluster.js';
 import type { Measured } from '../contender.js';
 import { warmUpSecondsFor } from '../driving.js';
 import { versionOf } from '../servers.js';

@@ -1,7 +1,7 @@
 /** NATS JetStream: a stream in files with three replicas, as it comes and synced like LogLog. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { orDeadline } from '../../cli/command-options.js';
+import { orDeadline } from '../../cli/shared/command-options.js';
 import type { Cluster, Contender, ContenderName } from '../contender.js';
 import type { PeerLog } from '../driving.js';
 import { measurePeer, repeat } from '../driving.js';

@@ -1,5 +1,5 @@
 /** Redis Streams: a primary that always syncs, and two replicas. */
-import { localHost } from '../../cli/local-cluster.js';
+import { localHost } from '../../cli/serve/local-cluster.js';
 import type { Cluster, Contender } from '../contender.js';
 import type { PeerLog } from '../driving.js';
 import { measurePeer, repeat } from '../driving.js';

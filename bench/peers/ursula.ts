@@ -1,7 +1,7 @@
 /** Ursula, a multi-Raft server of the Durable Streams protocol, with the durability of LogLog. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { localHost } from '../../cli/local-cluster.js';
+import { localHost } from '../../cli/serve/local-cluster.js';
 import type { Contender } from '../contender.js';
 import type { ServerPlan } from '../servers.js';
 import {

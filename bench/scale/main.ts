@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { tuneV8 } from '../../cli/v8.js';
+import { tuneV8 } from '../../cli/shared/v8.js';
 import { number, secondsRange } from '../../test/harness/command-line.js';
 import { checkDisk, describeMachine } from '../machine.js';
 import { table, writeReport } from '../report.js';

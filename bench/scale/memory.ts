@@ -1,5 +1,5 @@
 /** The peak memory of nodes while much more data than fits their caches passes through them. */
-import { fill } from '../../cli/bench/client-load.js';
+import { fill } from '../../cli/commands/bench/client-load.js';
 import { formatSize } from '../../common/wording.js';
 import { peakResidentBytes } from '../../test/harness/peak-memory.js';
 import type { Row, ScaleOptions } from './row.js';

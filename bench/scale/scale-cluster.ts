@@ -1,6 +1,11 @@
 /** LogLog as anybody starts it, with as many nodes as wanted, each of which can be started again. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freeBasePort, hasLeader, LocalCluster, untilStatus } from '../../cli/local-cluster.js';
+import {
+  freeBasePort,
+  hasLeader,
+  LocalCluster,
+  untilStatus,
+} from '../../cli/serve/local-cluster.js';
 import type { Client, ClusterStatus, ReachableNode } from '../../index.js';
 import { connect } from '../../index.js';
 

@@ -1,5 +1,5 @@
 /** Many who wait for entries at one node. */
-import { appendFor, tailFor } from '../../cli/bench/client-load.js';
+import { appendFor, tailFor } from '../../cli/commands/bench/client-load.js';
 import type { Client, Entry } from '../../index.js';
 import { connect } from '../../index.js';
 import { warmUpSecondsFor } from '../driving.js';

@@ -1,5 +1,5 @@
 /** Whether anything grows with the log but the log: the cost of an append, memory, a restart. */
-import { appendFor, fill } from '../../cli/bench/client-load.js';
+import { appendFor, fill } from '../../cli/commands/bench/client-load.js';
 import { warmUpSecondsFor } from '../driving.js';
 import { rate } from '../report.js';
 import type { Row, ScaleOptions } from './row.js';

@@ -1,7 +1,7 @@
 /** Three, five and seven nodes: what appends cost, and what the leader sends to the others. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { appendFor } from '../../cli/bench/client-load.js';
+import { appendFor } from '../../cli/commands/bench/client-load.js';
 import { warmUpSecondsFor } from '../driving.js';
 import { rate } from '../report.js';
 import type { Row, ScaleOptions } from './row.js';

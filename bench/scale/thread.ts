@@ -1,6 +1,6 @@
 /** What the worker thread of an embedded node costs, compared with `thread: false`. */
 import { join } from 'node:path';
-import { appendFor } from '../../cli/bench/client-load.js';
+import { appendFor } from '../../cli/commands/bench/client-load.js';
 import { Node } from '../../index.js';
 import { withRange } from '../compare/ratios.js';
 import type { Row, ScaleOptions } from './row.js';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { orDeadline } from '../../cli/command-options.js';
+import { orDeadline } from '../../cli/shared/command-options.js';
 import type { OpenOptions } from '../../index.js';
 import { inDirectory } from '../run.js';
 import { planServers } from '../servers.js';

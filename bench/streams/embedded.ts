@@ -8,7 +8,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { parseCount } from '../../cli/command-options.js';
+import { parseCount } from '../../cli/shared/command-options.js';
 import type { Streams } from '../../index.js';
 import { open } from '../../index.js';
 import { table } from '../report.js';

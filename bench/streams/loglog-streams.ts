@@ -1,12 +1,12 @@
 /** LogLog nodes that each serve streams over HTTP. */
-import type { NodePlan } from '../../cli/local-cluster.js';
+import type { NodePlan } from '../../cli/serve/local-cluster.js';
 import {
   freeBasePort,
   LocalCluster,
   localHost,
   startTimeoutMs,
   untilLeader,
-} from '../../cli/local-cluster.js';
+} from '../../cli/serve/local-cluster.js';
 import { connect } from '../../index.js';
 import type { Contender } from '../contender.js';
 import { eventually } from '../servers.js';

@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { parseCount } from '../../cli/command-options.js';
+import { parseCount } from '../../cli/shared/command-options.js';
 import { connect, Streams } from '../../index.js';
 import { peakResidentBytes } from '../../test/harness/peak-memory.js';
 import { runProgram } from '../command.js';

@@ -2,7 +2,7 @@
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import t from 'tap';
-import { parseRestorePoint } from '../../cli/restore.js';
+import { parseRestorePoint } from '../../cli/commands/restore.js';
 import { connect, Node } from '../../index.js';
 import { Deployment } from '../runbooks/deployment.js';
 import { appendEntries, entriesOf, untilArchived, untilEvicted } from './archive-processes.js';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { LatencyMs } from '../../cli/bench/measurement.js';
+import type { LatencyMs } from '../../cli/commands/bench/measurement.js';
 import { chartOf } from '../../bench/chart.js';
 import { intervalOf } from '../../bench/compare/interval.js';
 import { ratioTable } from '../../bench/compare/ratios.js';

@@ -1,7 +1,7 @@
 /** Backups of a cluster that reclaims space. */
 import assert from 'node:assert/strict';
 import t from 'tap';
-import { backUp } from '../../cli/backup.js';
+import { backUp } from '../../cli/commands/backup.js';
 import { restoreBackup } from '../../server/offline/backup.js';
 import { recoverNode } from '../../server/offline/lineage.js';
 import { verifyDirectory } from '../../server/offline/verify-directory.js';

@@ -2,7 +2,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
-import { backUp } from '../../cli/backup.js';
+import { backUp } from '../../cli/commands/backup.js';
 import { systemClock, systemRandom } from '../../common/system.js';
 import type { Client } from '../../index.js';
 import { Node, verifyDirectory } from '../../index.js';

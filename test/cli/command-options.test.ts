@@ -14,9 +14,9 @@ import {
   parsePort,
   parsePosition,
   parseSeconds,
-} from '../../cli/command-options.js';
-import { defaultPort } from '../../cli/dev.js';
-import { planNodes } from '../../cli/local-cluster.js';
+} from '../../cli/shared/command-options.js';
+import { defaultPort } from '../../cli/serve/dev.js';
+import { planNodes } from '../../cli/serve/local-cluster.js';
 
 t.test('sizes have decimal and binary units', async (t) => {
   t.equal(parseBytes('65536'), 65_536);

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
-import { frameEntry } from '../../cli/frames.js';
+import { frameEntry } from '../../cli/shared/frames.js';
 import { entryBytesMax } from '../../proto/limits.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 import { stableLeaderFlags } from '../harness/stable-leader.js';

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import t from 'tap';
-import { mainFile } from '../../cli/local-cluster.js';
+import { mainFile } from '../../cli/serve/local-cluster.js';
 import { resultOf } from './shell.js';
 
 const startFile = join(dirname(mainFile), 'start.js');

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort, mainFile, planNodes } from '../../cli/local-cluster.js';
+import { freeBasePort, mainFile, planNodes } from '../../cli/serve/local-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import type { CommandResult } from './shell.js';
 import { Printed, resultOf, Shell } from './shell.js';

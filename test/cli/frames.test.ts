@@ -1,7 +1,7 @@
 import { fc } from '../harness/seeds.js';
 import t from 'tap';
-import type { Framing } from '../../cli/frames.js';
-import { entriesOf, frameEntry } from '../../cli/frames.js';
+import type { Framing } from '../../cli/shared/frames.js';
+import { entriesOf, frameEntry } from '../../cli/shared/frames.js';
 import { entryBytesMax } from '../../proto/limits.js';
 
 async function* inPieces(bytes: Buffer, sizes: readonly number[]): AsyncGenerator<Buffer, void> {

@@ -1,6 +1,6 @@
 /** `loglog logs` and `--log`, against a development cluster that grows from two nodes to four. */
 import t from 'tap';
-import { freeBasePort, planNodes } from '../../cli/local-cluster.js';
+import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
 import { connect } from '../../index.js';
 import { until } from '../harness/embedded-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';

@@ -8,8 +8,8 @@ import {
   Output,
   startProgress,
   printLines,
-} from '../../cli/output.js';
-import { readable } from '../../cli/serve.js';
+} from '../../cli/shared/output.js';
+import { readable } from '../../cli/serve/serve.js';
 import type { ErrorCode } from '../../proto/errors.js';
 import { LogLogError } from '../../proto/errors.js';
 

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { Receipts } from '../../cli/append.js';
+import { Receipts } from '../../cli/commands/append.js';
 import type { Outcome } from '../../proto/errors.js';
 import { LogLogError } from '../../proto/errors.js';
 

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
-import { mainFile } from '../../cli/local-cluster.js';
+import { mainFile } from '../../cli/serve/local-cluster.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { Printed, Shell } from './shell.js';

@@ -5,7 +5,7 @@ import { cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort, localHost, mainFile } from '../../cli/local-cluster.js';
+import { freeBasePort, localHost, mainFile } from '../../cli/serve/local-cluster.js';
 import { createSlots } from '../../server/disk/slot-file.js';
 import { systemDisk } from '../../server/disk/system-disk.js';
 import { temporaryDirectory } from '../harness/temporary.js';

@@ -2,7 +2,7 @@
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { mainFile } from '../../cli/local-cluster.js';
+import { mainFile } from '../../cli/serve/local-cluster.js';
 
 type Input = string | Buffer;
 

@@ -1,8 +1,8 @@
 /** What `loglog status` and the log of a node say about disk space, on a simulated cluster. */
 import type { Test } from 'tap';
 import t from 'tap';
-import { checkLogs } from '../../cli/cluster-check.js';
-import { problemIn, statusJson, statusLines } from '../../cli/status-report.js';
+import { checkLogs } from '../../cli/commands/status/cluster-check.js';
+import { problemIn, statusJson, statusLines } from '../../cli/commands/status/status-report.js';
 import { internal } from '../../client/internal.js';
 import { spaceIn } from '../../client/log-checks.js';
 import { quiet } from '../../common/logger.js';

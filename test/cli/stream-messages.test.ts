@@ -1,8 +1,8 @@
 /** The input of `loglog streams append` for a JSON stream. */
 import { Readable } from 'node:stream';
 import t from 'tap';
-import { entriesOf } from '../../cli/frames.js';
-import { messagesOf } from '../../cli/stream-messages.js';
+import { entriesOf } from '../../cli/shared/frames.js';
+import { messagesOf } from '../../cli/commands/streams/stream-messages.js';
 import { entryBytesMax } from '../../proto/limits.js';
 
 /** The batches, followed by the error if there is one. */

@@ -1,6 +1,6 @@
 /** `loglog streams list`, `append`, `tail`, `delete` and `shard`, and the records of streams in the log. */
 import t from 'tap';
-import { messageLines } from '../../cli/stream-data.js';
+import { messageLines } from '../../cli/commands/streams/stream-data.js';
 import { internal } from '../../client/internal.js';
 import { Streams } from '../../index.js';
 import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { furthestOf } from '../../cli/survey.js';
+import { furthestOf } from '../../cli/commands/survey.js';
 import type { VerifyReport } from '../../index.js';
 
 const log = (nodeId: string, lastTerm: number, endOffset: number, ok = true): VerifyReport => ({

@@ -3,7 +3,7 @@ import { createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort, localHost } from '../../cli/local-cluster.js';
+import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
 import { Node } from '../../index.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { Shell } from './shell.js';

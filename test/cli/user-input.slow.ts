@@ -1,8 +1,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { certsCommand } from '../../cli/certs.js';
-import { readable } from '../../cli/serve.js';
+import { certsCommand } from '../../cli/commands/certs/certs.js';
+import { readable } from '../../cli/serve/serve.js';
 import type { NodeOptions } from '../../index.js';
 import { connect, Node } from '../../index.js';
 import { hashOf } from '../access/access-fixture.js';

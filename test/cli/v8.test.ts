@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
-import { v8Flags } from '../../cli/v8.js';
+import { v8Flags } from '../../cli/shared/v8.js';
 
 t.test('this Node.js knows every flag that it is given', async (t) => {
   const flags = v8Flags(process.versions.v8);

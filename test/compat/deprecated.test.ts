@@ -1,8 +1,8 @@
 /** The API and flags of format 1 builds (commit 9c74c51). */
 import { rm } from 'node:fs/promises';
 import t from 'tap';
-import { freeBasePort, planNodes } from '../../cli/local-cluster.js';
-import { describeError } from '../../cli/output.js';
+import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
+import { describeError } from '../../cli/shared/output.js';
 import { quiet } from '../../common/logger.js';
 import { errorCodes, LogLogError, Node } from '../../index.js';
 import { Printed, resultOf, Shell } from '../cli/shell.js';

@@ -4,7 +4,7 @@ import { dirname, join, relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort, planNodes } from '../../cli/local-cluster.js';
+import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
 import { systemClock } from '../../common/system.js';
 import type { Entry } from '../../index.js';
 import { Node } from '../../index.js';

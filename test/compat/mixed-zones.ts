@@ -1,6 +1,6 @@
 /** Nodes with zones beside a node of a release that knows none, which leads the default log. */
 import type { Test } from 'tap';
-import type { NodePlan } from '../../cli/local-cluster.js';
+import type { NodePlan } from '../../cli/serve/local-cluster.js';
 import { Shell } from '../cli/shell.js';
 import { until } from '../harness/embedded-cluster.js';
 import { ProcessCluster } from '../harness/process-cluster.js';

@@ -1,5 +1,5 @@
 /** The steps of a rolling upgrade or rollback. */
-import { untilStatus } from '../../cli/local-cluster.js';
+import { untilStatus } from '../../cli/serve/local-cluster.js';
 import type { Client, LogLogError } from '../../index.js';
 import { packageVersion } from '../../proto/generated.js';
 import type { ProcessCluster } from '../harness/process-cluster.js';

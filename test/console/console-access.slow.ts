@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import t from 'tap';
-import { serveNodeConsole } from '../../cli/serve-console.js';
+import { serveNodeConsole } from '../../cli/serve/serve-console.js';
 import { queriesMax, sessionsMax } from '../../console/backend/console-session.js';
 import { Streams } from '../../index.js';
 import { hashOf } from '../access/access-fixture.js';

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort, localHost, untilLeader } from '../../cli/local-cluster.js';
+import { freeBasePort, localHost, untilLeader } from '../../cli/serve/local-cluster.js';
 import { rowsMax } from '../../console/backend/console-messages.js';
 import type { Client } from '../../index.js';
 import { connect, Streams } from '../../index.js';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort, localHost, mainFile } from '../../cli/local-cluster.js';
+import { freeBasePort, localHost, mainFile } from '../../cli/serve/local-cluster.js';
 import { resultOf, Shell } from '../cli/shell.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { readText, repositoryRoot } from '../project/repository.js';

@@ -2,8 +2,8 @@
 import type { Option } from 'commander';
 import { Command } from 'commander';
 import t from 'tap';
-import { Configuration, variableOf } from '../../cli/configuration.js';
-import { nodeOptions } from '../../cli/serve-options.js';
+import { Configuration, variableOf } from '../../cli/serve/configuration.js';
+import { nodeOptions } from '../../cli/serve/serve-options.js';
 import type { OpenOptions } from '../../embed/open-settings.js';
 import { settingsOf } from '../../embed/open-settings.js';
 

@@ -1,6 +1,6 @@
 /** The examples with a page, in a real browser, if there is one: the page itself misses nothing. */
 import t from 'tap';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { connect } from '../../index.js';
 import { Printed } from '../cli/shell.js';
 import { launchBrowser, withoutBrowser } from '../harness/browser.js';

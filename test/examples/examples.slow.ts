@@ -1,6 +1,6 @@
 /** Runs the examples from the clone, as their READMEs say. */
 import t from 'tap';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { Node } from '../../index.js';
 import { Printed, resultOf } from '../cli/shell.js';
 import { temporaryDirectory } from '../harness/temporary.js';

@@ -3,7 +3,7 @@ import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t from 'tap';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { firstSeed } from '../harness/seeds.js';
 import { temporaryDirectory } from '../harness/temporary.js';

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
-import { freeBasePort, planNodes } from '../../cli/local-cluster.js';
+import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
 import type { Client, NodeOptions } from '../../index.js';
 import { connect, Node } from '../../index.js';
 import { temporaryDirectory } from './temporary.js';

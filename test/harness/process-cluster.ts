@@ -1,7 +1,12 @@
 /** Clusters of `loglog serve` processes, to be killed, paused and started again. */
 import type { Test } from 'tap';
-import type { LocalClusterOptions, NodeProcess } from '../../cli/local-cluster.js';
-import { freeBasePort, hasLeader, LocalCluster, untilStatus } from '../../cli/local-cluster.js';
+import type { LocalClusterOptions, NodeProcess } from '../../cli/serve/local-cluster.js';
+import {
+  freeBasePort,
+  hasLeader,
+  LocalCluster,
+  untilStatus,
+} from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
 import { peakResidentBytes } from './peak-memory.js';
 import { temporaryDirectory } from './temporary.js';

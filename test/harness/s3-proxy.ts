@@ -4,7 +4,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, request as send } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import type { Test } from 'tap';
-import { localHost } from '../../cli/local-cluster.js';
+import { localHost } from '../../cli/serve/local-cluster.js';
 import { listen } from '../../common/listen.js';
 import { quiet } from '../../common/logger.js';
 

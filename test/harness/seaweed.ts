@@ -6,7 +6,7 @@ import { closeSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { devNull } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { freeBasePort, localHost } from '../../cli/local-cluster.js';
+import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
 import { s3Settings } from '../../server/archive/stores/s3-settings.js';
 import { readText } from '../project/repository.js';
 import { until } from './embedded-cluster.js';

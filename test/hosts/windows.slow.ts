@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { connect } from '../../index.js';
 import { findProgram } from '../harness/browser.js';
 import { installPacked } from '../harness/installed-package.js';

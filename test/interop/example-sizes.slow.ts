@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { linesOf, Printed, resultOf } from '../cli/shell.js';
 import { runExample } from '../examples/run-example.js';
 import { installPacked } from '../harness/installed-package.js';

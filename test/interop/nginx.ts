@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { findProgram } from '../harness/browser.js';
 import type { CertificateFiles } from '../harness/certificates.js';
 import { until } from '../harness/embedded-cluster.js';

@@ -1,6 +1,6 @@
 /** Kills and pauses nodes, one after the other or all at once, and moves leadership. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { LocalCluster } from '../../cli/local-cluster.js';
+import type { LocalCluster } from '../../cli/serve/local-cluster.js';
 import type { RandomSource } from '../../common/clock.js';
 import type { Client } from '../../index.js';
 

@@ -5,7 +5,7 @@ import {
   LocalCluster,
   startTimeoutMs,
   untilLeader,
-} from '../../cli/local-cluster.js';
+} from '../../cli/serve/local-cluster.js';
 import type { RandomSource } from '../../common/clock.js';
 import { connect } from '../../index.js';
 import { seededRandom } from '../../testing/seeded-random.js';

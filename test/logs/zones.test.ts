@@ -1,8 +1,8 @@
 import t from 'tap';
-import { checkLogs, notes, zoneProblems } from '../../cli/cluster-check.js';
-import type { Plan } from '../../cli/logs/plan.js';
-import { planDrain, planRebalance } from '../../cli/logs/plan.js';
-import { problemIn, statusLines } from '../../cli/status-report.js';
+import { checkLogs, notes, zoneProblems } from '../../cli/commands/status/cluster-check.js';
+import type { Plan } from '../../cli/commands/logs/plan.js';
+import { planDrain, planRebalance } from '../../cli/commands/logs/plan.js';
+import { problemIn, statusLines } from '../../cli/commands/status/status-report.js';
 import { resolveOptions } from '../../server/settings/options.js';
 import { LogsCluster } from './logs-cluster.js';
 

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { verifyPage } from '../../client/pages.js';
-import { mainFile } from '../../cli/local-cluster.js';
+import { mainFile } from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
 import { LogLogError } from '../../index.js';
 import { batchEnd } from '../../proto/batch.js';

@@ -1,8 +1,8 @@
 /** The nodes of a run as processes, what they are doing, and the ends that nobody asked for. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { join } from 'node:path';
-import type { NodePlan } from '../../cli/local-cluster.js';
-import { freeBasePort, planNodes, serveArguments } from '../../cli/local-cluster.js';
+import type { NodePlan } from '../../cli/serve/local-cluster.js';
+import { freeBasePort, planNodes, serveArguments } from '../../cli/serve/local-cluster.js';
 import type { Client, ReachableNode } from '../../index.js';
 import { connect } from '../../index.js';
 import { assert } from '../../proto/errors.js';

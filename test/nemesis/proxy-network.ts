@@ -1,6 +1,6 @@
 /** The links of a run: a proxy for every pair of a party that dials and a node that listens. */
 import { assert } from '../../proto/errors.js';
-import type { NodePlan } from '../../cli/local-cluster.js';
+import type { NodePlan } from '../../cli/serve/local-cluster.js';
 import { parseHostPort } from '../../server/settings/host-port.js';
 import type { Passage } from './proxy.js';
 import { open, Proxy } from './proxy.js';

@@ -1,8 +1,8 @@
 /** One `loglog serve` process, whether anybody asked it to end, and what it logged last. */
 import type { ChildProcess } from 'node:child_process';
 import { spawn } from 'node:child_process';
-import type { NodePlan } from '../../cli/local-cluster.js';
-import { NodeProcess } from '../../cli/local-cluster.js';
+import type { NodePlan } from '../../cli/serve/local-cluster.js';
+import { NodeProcess } from '../../cli/serve/local-cluster.js';
 import { lastLinesOf } from '../harness/processes.js';
 
 export interface ProcessEnd {

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { readFile, writeFile } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import t from 'tap';
-import { clientPorts, freeBasePort } from '../../cli/local-cluster.js';
+import { clientPorts, freeBasePort } from '../../cli/serve/local-cluster.js';
 import { grpcTransport } from '../../client/transport.js';
 import type { ErrorCode, NodeOptions } from '../../index.js';
 import { connect, LogLogError, Node } from '../../index.js';

@@ -1,6 +1,6 @@
 /** A node whose log lists its former peer address, as after a restore on another host. */
 import t from 'tap';
-import { freeBasePort, localHost } from '../../cli/local-cluster.js';
+import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
 import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
 
 const timeoutMs = 60_000;

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import t from 'tap';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { Node } from '../../index.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import t from 'tap';
 import { WebSocket } from 'ws';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { Node } from '../../index.js';
 import { systemClock } from '../../common/system.js';
 import { askPeers } from '../../server/identity/discovery.js';

@@ -1,7 +1,7 @@
 /** Members that change while a cluster works: real nodes, and a client that goes on appending. */
 import { rm } from 'node:fs/promises';
 import t from 'tap';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
 import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
 

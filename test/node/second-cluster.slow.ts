@@ -2,7 +2,7 @@
 import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import type { Client, LogLogError } from '../../index.js';
 import { connect, Node } from '../../index.js';
 import { collect, textsOf } from '../client/helpers.js';

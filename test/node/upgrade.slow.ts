@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
-import { untilStatus } from '../../cli/local-cluster.js';
+import { untilStatus } from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
 import { connect } from '../../index.js';
 import { peerVersions } from '../../server/raft/types.js';

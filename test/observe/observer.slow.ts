@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect as connectSocket } from 'node:net';
 import type { Socket } from 'node:net';
 import t from 'tap';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { Node } from '../../index.js';
 import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';

@@ -7,7 +7,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { Streams } from '../../index.js';
 import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
 import { owned } from '../harness/processes.js';

@@ -1,6 +1,6 @@
 /** A simulated cluster as its operator sees it: nodes with flags and streams, archive locations, and `loglog status`. */
-import { checkLogs } from '../../cli/cluster-check.js';
-import { problemIn, statusLines } from '../../cli/status-report.js';
+import { checkLogs } from '../../cli/commands/status/cluster-check.js';
+import { problemIn, statusLines } from '../../cli/commands/status/status-report.js';
 import type { Client } from '../../client/client.js';
 import { createClient } from '../../client/client.js';
 import { internal } from '../../client/internal.js';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { freeBasePort, planNodes } from '../../cli/local-cluster.js';
+import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
 import { splitAddress } from '../../common/parse/address.js';
 import { foundingVersion } from '../../server/raft/types.js';
 import { until } from '../api/grpc-fixture.js';

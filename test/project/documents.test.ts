@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Command } from 'commander';
 import t from 'tap';
-import { addIdentityOptions } from '../../cli/identity-options.js';
-import { exitCodes } from '../../cli/output.js';
+import { addIdentityOptions } from '../../cli/shared/identity-options.js';
+import { exitCodes } from '../../cli/shared/output.js';
 import { errorCodes } from '../../proto/errors.js';
 import * as limits from '../../proto/limits.js';
 import { codeOf, sourceFiles } from './imports.js';
@@ -124,7 +124,7 @@ const stringLiteral = /'[^'\n]*'|"[^"\n]*"|`[^`]*`/g;
 /** A warning, an error or a call with a computed level, up to its message argument. */
 const loggerCall = /(?:\.warn|logger\??\.error|logger\[[^\]]+\])\(\s*(?:\{[^{}]*\}|[\w.]+),\s*/g;
 
-/** `warn` of cli/output.ts, up to a literal message. */
+/** `warn` of cli/shared/output.ts, up to a literal message. */
 const commandLineWarning = /\swarn\(\s*(?=['"`])/g;
 
 /** The messages that the argument at `index` can evaluate to; empty if they are built elsewhere. */
@@ -172,7 +172,7 @@ t.test('every logged warning and error is documented', async (t) => {
   t.same(
     forwarding.toSorted(),
     [
-      'cli/serve.ts', // configuration warnings
+      'cli/serve/serve.ts', // configuration warnings
       'embed/running-instance.ts', // configuration warnings
       'embed/running-instance.ts', // logger wrapper
       'server/node/application-callbacks.ts', // logger wrapper

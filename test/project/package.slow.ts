@@ -5,7 +5,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { freeBasePort, localHost } from '../../cli/local-cluster.js';
+import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
 import { s3Variables } from '../harness/seaweed.js';
 import { installPacked } from '../harness/installed-package.js';
 import { linksIn } from './markdown.js';

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort } from '../../cli/local-cluster.js';
+import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { launchBrowser, withoutBrowser } from '../harness/browser.js';
 import { installPacked } from '../harness/installed-package.js';
 import { until } from '../hosts/host-process.js';

@@ -1,6 +1,6 @@
 /** Procedures on a running cluster. */
 import assert from 'node:assert/strict';
-import { freeBasePort, localHost } from '../../cli/local-cluster.js';
+import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
 import { issueAll } from '../runbooks/tls-deployment.js';
 import type { Procedure } from './stage.js';
 import { everyNode, voters } from './stage.js';

@@ -1,6 +1,6 @@
 /** The procedures of docs/operations/zones.md, and the loss of each zone, with real processes. */
 import t from 'tap';
-import type { NodePlan } from '../../cli/local-cluster.js';
+import type { NodePlan } from '../../cli/serve/local-cluster.js';
 import { ClusterSurvey } from '../../console/backend/cluster-overview.js';
 import { connect } from '../../index.js';
 import { Shell } from '../cli/shell.js';

@@ -1,8 +1,13 @@
 /** Three members, each a process. In time every one of them is replaced by another on an empty disk. */
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { NodePlan } from '../../cli/local-cluster.js';
-import { freeBasePort, NodeProcess, planNodes, serveArguments } from '../../cli/local-cluster.js';
+import type { NodePlan } from '../../cli/serve/local-cluster.js';
+import {
+  freeBasePort,
+  NodeProcess,
+  planNodes,
+  serveArguments,
+} from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
 import { lastLinesOf } from '../harness/processes.js';
 

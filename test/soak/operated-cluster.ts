@@ -1,8 +1,8 @@
 /** A fleet with an archive, as its operator and its application see it: commands, `loglog status` and a client. */
 import { AssertionError } from 'node:assert';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { checkLogs } from '../../cli/cluster-check.js';
-import { problemIn, statusLines } from '../../cli/status-report.js';
+import { checkLogs } from '../../cli/commands/status/cluster-check.js';
+import { problemIn, statusLines } from '../../cli/commands/status/status-report.js';
 import { archiveIn } from '../../client/log-checks.js';
 import type { Client } from '../../index.js';
 import { connect, Streams } from '../../index.js';

@@ -1,6 +1,6 @@
 /** A cluster that runs as it would for years: written to all the time, trimmed, replaced and killed. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { untilStatus } from '../../cli/local-cluster.js';
+import { untilStatus } from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
 import { connect } from '../../index.js';
 import type { RandomSource } from '../../common/clock.js';

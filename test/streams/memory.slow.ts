@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
-import { mainFile } from '../../cli/local-cluster.js';
+import { mainFile } from '../../cli/serve/local-cluster.js';
 import { Printed } from '../cli/shell.js';
 import { runExample } from '../examples/run-example.js';
 

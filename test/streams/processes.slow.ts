@@ -4,7 +4,7 @@ import { DurableStream, IdempotentProducer, stream } from '@durable-streams/clie
 import t from 'tap';
 import type { Client, ClusterStatus } from '../../index.js';
 import { connect } from '../../index.js';
-import { hasLeader, untilStatus } from '../../cli/local-cluster.js';
+import { hasLeader, untilStatus } from '../../cli/serve/local-cluster.js';
 import { StreamsProcesses } from './streams-processes.js';
 
 const messages = 5000;

@@ -6,7 +6,7 @@ import { Agent, request } from 'node:https';
 import { join } from 'node:path';
 import { text as textOf } from 'node:stream/consumers';
 import t from 'tap';
-import { mainFile } from '../../cli/local-cluster.js';
+import { mainFile } from '../../cli/serve/local-cluster.js';
 import { readCertificates } from '../../common/certificates.js';
 import { Printed } from '../cli/shell.js';
 import { runExample } from '../examples/run-example.js';

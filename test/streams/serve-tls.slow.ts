@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
 import { readCertificates } from '../../common/certificates.js';
-import { mainFile } from '../../cli/local-cluster.js';
+import { mainFile } from '../../cli/serve/local-cluster.js';
 import { Printed, Shell } from '../cli/shell.js';
 import { runExample } from '../examples/run-example.js';
 import { launchBrowser, withoutBrowser } from '../harness/browser.js';

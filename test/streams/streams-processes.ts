@@ -1,7 +1,7 @@
 /** A cluster of `loglog serve --streams` processes. Each has a port of its own for streams. */
 import { rm } from 'node:fs/promises';
-import type { NodePlan } from '../../cli/local-cluster.js';
-import { localHost } from '../../cli/local-cluster.js';
+import type { NodePlan } from '../../cli/serve/local-cluster.js';
+import { localHost } from '../../cli/serve/local-cluster.js';
 import { until } from '../harness/embedded-cluster.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 

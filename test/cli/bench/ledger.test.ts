@@ -1,5 +1,5 @@
 import t from 'tap';
-import { Ledger, Payload } from '../../../cli/bench/ledger.js';
+import { Ledger, Payload } from '../../../cli/commands/bench/ledger.js';
 import type { Entry } from '../../../index.js';
 
 const headBytes = 4;

@@ -1,6 +1,6 @@
 import t from 'tap';
-import type { Snapshot } from '../../../cli/bench/measurement.js';
-import { Latencies, Tally, usageBetween } from '../../../cli/bench/measurement.js';
+import type { Snapshot } from '../../../cli/commands/bench/measurement.js';
+import { Latencies, Tally, usageBetween } from '../../../cli/commands/bench/measurement.js';
 import type { ReachableNode } from '../../../index.js';
 import { LogLogError } from '../../../index.js';
 import { status } from '../../api/recording-service.js';

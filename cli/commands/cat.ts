@@ -1,0 +1,91 @@
+/** `loglog cat`: writes the bytes of a range, exactly as they were appended. */
+import { Command, Option } from 'commander';
+import type { Entry } from '../../index.js';
+import { LogLogError } from '../../proto/errors.js';
+import { lineOf } from '../../streams/entry-decoder.js';
+import type { ClusterOptions, NodeOption } from '../shared/command-options.js';
+import {
+  clusterOption,
+  examples,
+  lineageOption,
+  logOption,
+  nodeOption,
+  parseOffset,
+  parsePosition,
+  timeoutOption,
+  withClient,
+  withinDeadline,
+} from '../shared/command-options.js';
+import type { RecordsOption } from '../shared/entry-reading.js';
+import { isShown, operationsOf, readEntries, recordsOption } from '../shared/entry-reading.js';
+import type { OutputFrame } from '../shared/frames.js';
+import { frameEntry, outputFrames } from '../shared/frames.js';
+import { Output } from '../shared/output.js';
+
+interface CatCommandOptions extends ClusterOptions, NodeOption, RecordsOption {
+  readonly from: number | 'start' | 'end';
+  readonly lineage?: number;
+  readonly to?: number;
+  readonly frame: OutputFrame;
+  readonly verify?: true;
+}
+
+export function catCommand(): Command {
+  return new Command('cat')
+    .summary('write entries as raw bytes')
+    .description('Write entries to standard output, byte for byte as they were appended.')
+    .addOption(
+      new Option('--from <offset>', "start offset, or 'start'")
+        .argParser(parsePosition)
+        .default('start'),
+    )
+    .addOption(
+      new Option('--to <offset>', 'stop before this offset (default: the current end)').argParser(
+        parseOffset,
+      ),
+    )
+    .addOption(
+      new Option(
+        '--frame <frame>',
+        'entry framing: none, a trailing newline, or a 32-bit length prefix',
+      )
+        .choices(outputFrames)
+        .default('none'),
+    )
+    .option('--verify', 'verify SHA-256 digests and the hash chain')
+    .addOption(recordsOption())
+    .addOption(lineageOption())
+    .addOption(nodeOption())
+    .addOption(clusterOption())
+    .addOption(logOption())
+    .addOption(timeoutOption('the whole command'))
+    .addHelpText(
+      'after',
+      examples('loglog cat > backup.tar', 'loglog cat --frame u32 --node n2 | sha256sum'),
+    )
+    .action((options: CatCommandOptions) =>
+      withClient(options, (client) =>
+        withinDeadline(options.timeout, async (signal) => {
+          const output = new Output();
+          const { from, lineage, to, node, verify } = options;
+          if (typeof from === 'number' && to !== undefined && from > to) {
+            throw new LogLogError('CONFIG_INVALID', `--from ${from} must not be after --to ${to}`);
+          }
+          const range = { from, lineage, to, node, verify, signal };
+          for await (const entry of readEntries(client, range, options)) {
+            for (const part of partsOf(entry, options)) await output.write(part);
+            if (output.closed) break;
+          }
+          await output.flush();
+        }),
+      ),
+    );
+}
+
+function partsOf(entry: Entry, options: CatCommandOptions): Buffer[] {
+  if (!isShown(entry, options)) return [];
+  const operations = operationsOf(entry, options);
+  if (operations === undefined) return frameEntry(entry.data, options.frame);
+  const frame = options.frame === 'none' ? 'line' : options.frame;
+  return operations.flatMap((operation) => frameEntry(Buffer.from(lineOf(operation)), frame));
+}

@@ -1,0 +1,151 @@
+/** `loglog certs`: an authority, and certificates for the nodes and clients of a cluster. */
+import { Command, Option } from 'commander';
+import { existsSync, readFileSync } from 'node:fs';
+import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { splitList } from '../../../common/parse/address.js';
+import { LogLogError } from '../../../proto/errors.js';
+import { checkName } from '../../../server/index.js';
+import type { CertificateAuthority, CertifiedKey } from './certificate-authority.js';
+import { examples, parseLimit } from '../../shared/command-options.js';
+import { printLines } from '../../shared/output.js';
+import { parsePath } from '../../../common/paths.js';
+
+const authorityName = 'ca';
+const daysDefault = 1825;
+
+interface CertsOptions {
+  readonly directory: string;
+  readonly days: number;
+}
+
+export function certsCommand(): Command {
+  const command = new Command('certs')
+    .summary('create a CA and issue TLS certificates')
+    .description(
+      'Create a certificate authority (CA) and issue node and client certificates. Do not store ' +
+        'ca-key.pem on the nodes: it can issue certificates with full access to the cluster.',
+    )
+    .addHelpText(
+      'after',
+      examples(
+        'loglog certs ca prod',
+        'loglog certs node n1 db1.example.com 10.0.0.1',
+        'loglog certs client billing',
+      ),
+    );
+  const parts = [
+    part('ca', 'create the CA of a cluster', 'ca prod')
+      .argument('<cluster-name>', 'must match --cluster-name of the nodes')
+      .action(async (clusterName: string, options: CertsOptions) => {
+        checkName('cluster name', clusterName);
+        checkNoAuthority(options);
+        await mkdir(options.directory, { recursive: true });
+        const certified = await (await loadAuthority()).create(clusterName, options.days);
+        await save(options, authorityName, certified);
+      }),
+    part('node', 'issue or renew a node certificate', 'node n1 db1.example.com 10.0.0.1')
+      .argument('<ids>', 'node id, or comma-separated ids for a shared certificate')
+      .argument('<hosts...>', 'host names or IP addresses that clients connect to')
+      .action(async (text: string, hosts: readonly string[], options: CertsOptions) => {
+        const ids = splitList(text);
+        for (const id of ids) checkName('id', id);
+        checkKeepsOtherKeys(options, ids.join('_'));
+        const authority = await openAuthority(options);
+        const certified = await authority.certifyNodes(ids, hosts, options.days);
+        await save(options, ids.join('_'), certified);
+      }),
+    part('client', 'issue or renew a client certificate', 'client billing')
+      .argument('<name>', 'client name in the access control file')
+      .action(async (name: string, options: CertsOptions) => {
+        checkKeepsOtherKeys(options, name);
+        const authority = await openAuthority(options);
+        await save(options, name, await authority.certifyClient(name, options.days));
+      }),
+  ];
+  for (const each of parts) command.addCommand(each);
+  return command;
+}
+
+function part(name: string, summary: string, example: string): Command {
+  return new Command(name)
+    .summary(summary)
+    .description(`${summary[0]?.toUpperCase()}${summary.slice(1)}.`)
+    .option('--directory <directory>', 'directory for certificates and keys', parsePath, 'certs')
+    .addOption(
+      new Option('--days <number>', 'validity period in days')
+        .argParser(parseLimit)
+        .default(daysDefault),
+    )
+    .addHelpText('after', examples(`loglog certs ${example}`));
+}
+
+/** Loaded on demand: the X.509 library would add a third to the start-up time of help and shell completion. */
+async function loadAuthority(): Promise<typeof CertificateAuthority> {
+  return (await import('./certificate-authority.js')).CertificateAuthority;
+}
+
+async function openAuthority({ directory }: CertsOptions): Promise<CertificateAuthority> {
+  const { certificate, key } = pathsOf(directory, authorityName);
+  try {
+    return await (
+      await loadAuthority()
+    ).open({
+      certificate: await readFile(certificate, 'utf8'),
+      key: await readFile(key, 'utf8'),
+    });
+  } catch (error) {
+    if (error instanceof LogLogError) throw error;
+    const message = `cannot read the CA in ${directory}: ${String(error)}; create one with 'loglog certs ca'`;
+    throw new LogLogError('CONFIG_INVALID', message, { cause: error });
+  }
+}
+
+/** An old certificate is replaced, which renews it. */
+async function save({ directory }: CertsOptions, name: string, pem: CertifiedKey): Promise<void> {
+  const { certificate, key } = pathsOf(directory, name);
+  try {
+    await replaceFile(key, pem.key, 0o600);
+    await replaceFile(certificate, pem.certificate, 0o644);
+  } catch (error) {
+    throw new LogLogError('CONFIG_INVALID', `cannot write ${key}: ${String(error)}`, {
+      cause: error,
+    });
+  }
+  await printLines(certificate, key);
+}
+
+/** At once: a node that serves may read the file at any time. */
+async function replaceFile(path: string, content: string, mode: number): Promise<void> {
+  await writeFile(`${path}.new`, content, { mode });
+  await rename(`${path}.new`, path);
+}
+
+/** A second authority would shut out everybody whom the first has signed. */
+function checkNoAuthority({ directory }: CertsOptions): void {
+  const { certificate, key } = pathsOf(directory, authorityName);
+  const existing = [certificate, key].find((path) => existsSync(path));
+  if (existing === undefined) return;
+  const message = `${existing} exists, and replacing the CA would invalidate its certificates; use another --directory`;
+  throw new LogLogError('CONFIG_INVALID', message);
+}
+
+/** The files for `ca` are those of the CA, and the certificate for `n1-key` would replace the key of n1. */
+function checkKeepsOtherKeys({ directory }: CertsOptions, name: string): void {
+  const { certificate } = pathsOf(directory, name);
+  const holdsKey =
+    existsSync(certificate) && readFileSync(certificate, 'utf8').includes('PRIVATE KEY');
+  if (name.toLowerCase() !== authorityName && !(holdsKey && /-key$/i.test(name))) return;
+  throw new LogLogError(
+    'CONFIG_INVALID',
+    `the name '${name}' would overwrite ${certificate}; choose another name`,
+  );
+}
+
+function pathsOf(directory: string, name: string): CertifiedKey {
+  if (/^[\w.@-]+$/.test(name)) {
+    return { certificate: join(directory, `${name}.pem`), key: join(directory, `${name}-key.pem`) };
+  }
+  const message = `name may contain only letters, digits and . _ @ -, got '${name}'`;
+  throw new LogLogError('CONFIG_INVALID', message);
+}

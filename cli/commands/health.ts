@@ -1,0 +1,101 @@
+/** `loglog health`: whether nodes are ready, for scripts. */
+import { Command, Option } from 'commander';
+import { printable } from '../../common/printable.js';
+import type { Client, ClusterStatus } from '../../index.js';
+import { readinessOf } from '../../common/node-checks.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { LogsCheck } from './status/cluster-check.js';
+import {
+  availabilityProblems,
+  checkLogs,
+  checkSelectedLog,
+  dataProblems,
+  noLogs,
+  notes,
+  zoneProblems,
+} from './status/cluster-check.js';
+import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
+import {
+  clusterOption,
+  examples,
+  jsonOption,
+  logOption,
+  timeoutOption,
+  withClient,
+} from '../shared/command-options.js';
+import { printLines, warn } from '../shared/output.js';
+import { spaceProblems } from './status/status-space.js';
+
+/** A node that takes longer to answer is not ready. */
+const answerTimeoutMs = 3000;
+
+interface HealthOptions extends ClusterOptions, JsonOption {
+  readonly node?: string;
+}
+
+interface NodeHealth {
+  readonly id: string;
+  readonly ready: boolean;
+  readonly problems: readonly string[];
+}
+
+export function healthCommand(): Command {
+  return new Command('health')
+    .summary('check whether nodes are ready')
+    .description(
+      'Check whether each node and each named log is ready for clients. Exits with status 3 if one ' +
+        "is not. Archive, retention, space and zone problems are warnings; 'loglog status' fails for those too.",
+    )
+    .addOption(jsonOption())
+    .addOption(clusterOption())
+    .addOption(logOption())
+    .addOption(new Option('--node <id>', 'check this node only'))
+    .addOption(timeoutOption('each node', '3s'))
+    .addHelpText(
+      'after',
+      examples('loglog health', 'loglog health --node n1 || echo n1 has a problem'),
+    )
+    .action(async (options: HealthOptions) => {
+      const timeoutMs = options.timeout ?? answerTimeoutMs;
+      const asked = { timeoutMs, ...(options.node !== undefined && { node: options.node }) };
+      const { status, logs } = await withClient(options, async (client) => {
+        const found = await client.status(asked);
+        return { status: found, logs: await checkAsked(client, found, options, timeoutMs) };
+      });
+      const nodes = status.nodes.map(healthOf);
+      const lines = nodes.map(
+        ({ id, ready, problems }) =>
+          `${id} ${ready ? 'ready' : `not ready: ${printable(problems.join('; '))}`}`,
+      );
+      await printLines(...(options.json ? nodes.map((node) => JSON.stringify(node)) : lines));
+      const warnings = [
+        ...dataProblems(status, logs),
+        ...zoneProblems(status, logs),
+        ...spaceProblems(status, logs),
+        ...notes(logs),
+      ];
+      for (const problem of warnings) warn(problem);
+      const unready = nodes.flatMap(({ id, ready }) => (ready ? [] : [id]));
+      // An unregistered replica serves no clients, and may be a leftover.
+      const faults = availabilityProblems({ ...logs, unregistered: [] });
+      const reason = unready.length > 0 ? unready.join(', ') : faults.join('; ');
+      if (reason !== '') throw new LogLogError('UNAVAILABLE', `not ready: ${reason}`);
+    });
+}
+
+async function checkAsked(
+  client: Client,
+  status: ClusterStatus,
+  { node, log }: HealthOptions,
+  timeoutMs: number,
+): Promise<LogsCheck> {
+  if (node !== undefined) return noLogs;
+  return log === undefined ? checkLogs(client, status, timeoutMs) : checkSelectedLog(log, status);
+}
+
+function healthOf(node: ClusterStatus['nodes'][number]): NodeHealth {
+  const { id } = node;
+  if (!node.reachable) return { id, ready: false, problems: [node.error.message] };
+  const problems = readinessOf(node).flatMap(({ problem }) => problem ?? []);
+  return { id, ready: problems.length === 0, problems };
+}

@@ -1,0 +1,46 @@
+/** What the subcommands of `loglog logs` share. */
+import { Command } from 'commander';
+import type { CallOptions } from '../../../client/call-scope.js';
+import { splitList } from '../../../common/parse/address.js';
+import { printable } from '../../../common/printable.js';
+import { LogLogError } from '../../../proto/errors.js';
+import type { LogInfo } from '../../../proto/logs.js';
+import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
+import { clusterOption, jsonOption, timeoutOption } from '../../shared/command-options.js';
+import { printLines } from '../../shared/output.js';
+
+export type LogsOptions = ClusterOptions & JsonOption;
+
+export function subcommand(
+  name: string,
+  summary: string,
+  timeout = timeoutOption('the request', '30s'),
+): Command {
+  return new Command(name)
+    .summary(summary)
+    .addOption(jsonOption())
+    .addOption(clusterOption())
+    .addOption(timeout);
+}
+
+export function limitOf({ timeout }: LogsOptions): CallOptions {
+  return timeout === undefined ? {} : { timeoutMs: timeout };
+}
+
+export function printResult(
+  { json }: JsonOption,
+  result: object,
+  ...lines: readonly string[]
+): Promise<void> {
+  return printLines(...(json ? [JSON.stringify(result)] : lines).map(printable));
+}
+
+export function printPlacement(options: JsonOption, log: LogInfo): Promise<void> {
+  return printResult(options, log, `log ${log.name} is on ${log.nodes.join(', ')}`);
+}
+
+export function parseNodeIds(text: string): string[] {
+  const ids = splitList(text);
+  if (ids.length > 0) return ids;
+  throw new LogLogError('CONFIG_INVALID', 'the node list is empty: use ids such as n1,n2,n3');
+}

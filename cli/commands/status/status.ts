@@ -1,0 +1,188 @@
+/** Commands of one call: `loglog status`, `end`, `transfer`, `trim`, `cursors` and `upgrade`. */
+import { Command } from 'commander';
+import { printable } from '../../../common/printable.js';
+import { formatSize } from '../../../common/wording.js';
+import type { Client } from '../../../index.js';
+import type { LogLogError } from '../../../proto/errors.js';
+import { checkLogs, checkSelectedLog } from './cluster-check.js';
+import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
+import {
+  callTimeoutMs,
+  clusterOption,
+  examples,
+  jsonOption,
+  logOption,
+  parsePosition,
+  timeoutOption,
+  withClient,
+} from '../../shared/command-options.js';
+import { formatTable, printLines } from '../../shared/output.js';
+import { checkGroups } from './status-groups.js';
+import { clusterVersionIn, problemIn, statusJson, statusLines } from './status-report.js';
+
+/** A node that takes longer to answer counts as unreachable. */
+const answerTimeoutMs = 3000;
+
+/** The leader reads what is to be removed. */
+const trimTimeoutMs = 30_000;
+
+/** The leader waits 5 s for nodes that have just been restarted. */
+const finalizeTimeoutMs = 30_000;
+
+type QuestionOptions = ClusterOptions & JsonOption;
+
+export function statusCommand(): Command {
+  return logQuestion('status', 'show the leader and the state of every node')
+    .description(
+      'Show the leader and the state of every node, and check the replicas, zones, archive and space of every ' +
+        'log, and whether consumer groups have missed data. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
+    )
+    .addOption(timeoutOption('each node', '3s'))
+    .addHelpText('after', examples('loglog status', 'loglog status --json | jq .leader'))
+    .action(async (options: QuestionOptions) => {
+      let problem: LogLogError | undefined;
+      await ask(options, async (client) => {
+        const timeoutMs = options.timeout ?? answerTimeoutMs;
+        const status = await client.status({ timeoutMs });
+        const logs =
+          options.log === undefined
+            ? {
+                ...(await checkLogs(client, status, timeoutMs)),
+                groups: await checkGroups(client, status, timeoutMs),
+              }
+            : checkSelectedLog(options.log, status);
+        problem = problemIn(status, logs);
+        return { json: statusJson(status, logs), lines: statusLines(status, logs) };
+      });
+      if (problem !== undefined) throw problem;
+    });
+}
+
+export function endCommand(): Command {
+  return logQuestion('end', 'print the end offset of the log')
+    .description(
+      "Print the end offset of the last entry. Pass it to 'loglog append --expect' for a " +
+        'conditional append.',
+    )
+    .addOption(timeoutOption('the request', '10s'))
+    .addHelpText('after', examples('loglog append mine --expect $(loglog end)'))
+    .action((options: QuestionOptions) =>
+      ask(options, async (client) => {
+        const {
+          end,
+          dataEnd,
+          lineage = null,
+        } = await client.end({ timeoutMs: options.timeout ?? callTimeoutMs });
+        return { json: { end, dataEnd, lineage }, lines: [String(dataEnd)] };
+      }),
+    );
+}
+
+export function transferCommand(): Command {
+  return logQuestion('transfer', 'transfer leadership to another node')
+    .description(
+      'Transfer leadership to another node, for example before maintenance on the leader.',
+    )
+    .argument('<id>', 'the new leader')
+    .addOption(timeoutOption('the transfer', '10s'))
+    .addHelpText('after', examples('loglog transfer n2'))
+    .action((id: string, options: QuestionOptions) =>
+      ask(options, async (client) => {
+        const timeoutMs = options.timeout ?? callTimeoutMs;
+        const { leader, term } = await client.transfer(id, { timeoutMs });
+        return { json: { leader, term }, lines: [`${leader} leads, term ${term}`] };
+      }),
+    );
+}
+
+export function trimCommand(): Command {
+  return logQuestion('trim', 'remove old entries')
+    .description(
+      'Permanently delete the entries before an offset on all nodes. Only whole segments are ' +
+        'deleted, so up to one segment of older entries may remain.',
+    )
+    .argument('<before>', 'an offset, or "end"', parsePosition)
+    .addOption(timeoutOption('the request', '30s'))
+    .addHelpText('after', examples('loglog trim 1048576', 'loglog trim end'))
+    .action((before: ReturnType<typeof parsePosition>, options: QuestionOptions) =>
+      ask(options, async (client) => {
+        const timeoutMs = options.timeout ?? trimTimeoutMs;
+        const offset = before === 'end' ? (await client.end({ timeoutMs })).end : before;
+        const { firstOffset } = await client.trim(offset === 'start' ? 0 : offset, { timeoutMs });
+        return { json: { firstOffset }, lines: [`the log starts at offset ${firstOffset}`] };
+      }),
+    );
+}
+
+export function cursorsCommand(): Command {
+  return logQuestion('cursors', 'list consumer cursors and their lag')
+    .description('List the named cursors with their offsets and their lag.')
+    .addOption(timeoutOption('the request', '10s'))
+    .addHelpText('after', examples('loglog cursors', 'loglog cursors --json | jq .cursors'))
+    .action((options: QuestionOptions) =>
+      ask(options, async (client) => {
+        const timeoutMs = options.timeout ?? callTimeoutMs;
+        const positions = await client.cursors({ timeoutMs });
+        const { dataEnd } = await client.end({ timeoutMs });
+        const cursors = positions.map((each) => ({
+          ...each,
+          lagBytes: Math.max(0, dataEnd - each.offset),
+        }));
+        const rows = cursors.map(({ name, offset, lagBytes }) => [
+          name,
+          `${offset}`,
+          formatSize(lagBytes),
+        ]);
+        return { json: { cursors }, lines: formatTable([['name', 'offset', 'lag'], ...rows]) };
+      }),
+    );
+}
+
+export function upgradeCommand(): Command {
+  const finalize = question('finalize', 'enable features that require the new release')
+    .description(
+      'Enable features that require the new release on all nodes. Downgrading is not possible ' +
+        'afterwards. Fails without changes if a node is unreachable or still runs the old ' +
+        'release.',
+    )
+    .addOption(timeoutOption('the change', '30s'))
+    .addHelpText('after', examples('loglog upgrade finalize'))
+    .action((options: QuestionOptions) =>
+      ask(options, async (client) => {
+        await client.changeMembers(
+          { type: 'finalize' },
+          { timeoutMs: options.timeout ?? finalizeTimeoutMs },
+        );
+        const clusterVersion = clusterVersionIn(await client.status());
+        return {
+          json: { clusterVersion },
+          lines: [`the cluster protocol version is ${clusterVersion}`],
+        };
+      }),
+    );
+  return new Command('upgrade')
+    .summary('complete a rolling upgrade')
+    .description(
+      'Complete a rolling upgrade after all nodes have been restarted with the new release.',
+    )
+    .addCommand(finalize)
+    .addHelpText('after', examples('loglog upgrade finalize'));
+}
+
+function question(name: string, summary: string): Command {
+  return new Command(name).summary(summary).addOption(jsonOption()).addOption(clusterOption());
+}
+
+function logQuestion(name: string, summary: string): Command {
+  return question(name, summary).addOption(logOption());
+}
+
+function ask(
+  options: QuestionOptions,
+  work: (client: Client) => Promise<{ json: object; lines: readonly string[] }>,
+): Promise<void> {
+  return withClient(options, async (client) => {
+    const { json, lines } = await work(client);
+    await printLines(...(options.json ? [printable(JSON.stringify(json))] : lines));
+  });
+}

@@ -1,0 +1,314 @@
+/** `loglog streams list`, `show`, `append`, `tail` and `delete`. */
+import { Command, Option } from 'commander';
+import { formatDuration } from '../../../common/parse/duration.js';
+import { parseAge, parseBytes } from '../../../common/parse/setting-values.js';
+import { printable } from '../../../common/printable.js';
+import { formatSize } from '../../../common/wording.js';
+import type { Client, StreamChunk, StreamInfo } from '../../../index.js';
+import { LogLogError, Streams } from '../../../index.js';
+import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
+import {
+  clusterOption,
+  examples,
+  jsonOption,
+  parseLimit,
+  timeoutOption,
+  withClient,
+} from '../../shared/command-options.js';
+import type { YesOption } from '../../shared/confirmation.js';
+import { confirmDeletion, yesOption } from '../../shared/confirmation.js';
+import { entriesOf } from '../../shared/frames.js';
+import { formatTable, Output, printLines, warn } from '../../shared/output.js';
+import { messagesOf } from './stream-messages.js';
+
+export type StreamsCommandOptions = ClusterOptions & JsonOption;
+
+interface AppendOptions extends StreamsCommandOptions {
+  readonly create?: string;
+  readonly maxBytes?: number;
+  /** In seconds. */
+  readonly maxAge?: number;
+  readonly expect?: string;
+  readonly close?: true;
+}
+
+interface TailOptions extends StreamsCommandOptions {
+  readonly from?: string;
+  readonly consumer?: string;
+  readonly follow: boolean;
+}
+
+export function streamsSubcommand(name: string, ...usages: readonly string[]): Command {
+  return new Command(name)
+    .addOption(jsonOption())
+    .addOption(clusterOption())
+    .addOption(timeoutOption('connecting'))
+    .addHelpText('after', examples(...usages));
+}
+
+export function listSubcommand(): Command {
+  return streamsSubcommand('list', 'loglog streams list chats/')
+    .summary('list streams')
+    .description(
+      'Print the path, content type, tail offset and status of each stream, separated by tabs.',
+    )
+    .argument('[prefix]', 'list only paths that start with it')
+    .addOption(new Option('--limit <count>', 'maximum number of streams').argParser(parseLimit))
+    .action((prefix: string | undefined, options: StreamsCommandOptions & { limit?: number }) =>
+      withStreams(options, async (streams) => {
+        const output = new Output();
+        for await (const stream of streams.list({ prefix, limit: options.limit })) {
+          const cells = [
+            stream.path,
+            stream.contentType,
+            stream.nextOffset,
+            stream.closed ? 'closed' : 'open',
+          ];
+          await output.line(
+            (options.json ? [JSON.stringify(stream)] : cells).map(printable).join('\t'),
+          );
+          if (output.closed) break;
+        }
+        await output.flush();
+      }),
+    );
+}
+
+export function showSubcommand(): Command {
+  return streamsSubcommand('show', 'loglog streams show notes')
+    .summary('show the size, offsets and limits of a stream')
+    .description('Print the settings of a stream, its size and its first and next offsets.')
+    .argument('<path>', 'the stream')
+    .action((path: string, options: StreamsCommandOptions) =>
+      withStreams(options, async (streams) => {
+        const stream = await existing(streams, path, "see 'loglog streams list'");
+        await printLines(
+          ...(options.json ? [printable(JSON.stringify(stream))] : streamLines(stream)),
+        );
+      }),
+    );
+}
+
+function streamLines(stream: StreamInfo): string[] {
+  const { maxBytes, maxAgeSeconds, ttlSeconds, error } = stream;
+  const duration = (seconds: number | undefined): string | undefined =>
+    seconds === undefined ? undefined : formatDuration(seconds * 1000);
+  const facts = {
+    stream: stream.path,
+    'content type': stream.contentType,
+    status: !stream.closed ? 'open' : error === undefined ? 'closed' : `closed (${error})`,
+    size: formatSize(stream.bytes),
+    'first offset': stream.firstOffset,
+    'next offset': stream.nextOffset,
+    'size limit': maxBytes === undefined ? 'none' : formatSize(maxBytes),
+    'age limit': duration(maxAgeSeconds) ?? 'none',
+    TTL: duration(ttlSeconds),
+    expires: stream.expiresAt?.toISOString(),
+    'forked from': stream.source,
+  };
+  const rows = Object.entries(facts).flatMap(([name, value]) =>
+    value === undefined ? [] : [[name, printable(value)]],
+  );
+  return formatTable(rows, 2);
+}
+
+export function appendSubcommand(): Command {
+  return streamsSubcommand(
+    'append',
+    'loglog streams append notes --create text/plain hello',
+    'loglog streams append orders < orders.jsonl',
+    'loglog streams append recent --create text/plain --max-bytes 1MiB --max-age 1d hello',
+  )
+    .summary('append to a stream and print its tail offset')
+    .description(
+      'Append to a stream. For a JSON stream, each argument or input line is one message; other input is copied unchanged.',
+    )
+    .argument('<path>', 'the stream')
+    .argument('[lines...]', 'lines to append (default: read standard input)')
+    .option('--create <content-type>', 'create the stream if it does not exist')
+    .option(
+      '--max-bytes <size>',
+      'with --create: drop the oldest appends beyond this size',
+      parseBytes,
+    )
+    .option('--max-age <duration>', 'with --create: drop appends at this age', parseMaxAge)
+    .option('--expect <offset>', 'append only if the stream ends at this offset')
+    .option('--close', 'close the stream afterwards')
+    .action((path: string, lines: string[], options: AppendOptions) =>
+      withStreams(options, (streams) => append(streams, path, lines, options)),
+    );
+}
+
+function parseMaxAge(text: string): number {
+  const seconds = parseAge(text) / 1000;
+  if (Number.isInteger(seconds)) return seconds;
+  throw new LogLogError(
+    'INVALID_ARGUMENT',
+    `invalid age '${text}': use a whole number of seconds, such as 90s or 30d`,
+  );
+}
+
+export function tailSubcommand(): Command {
+  return streamsSubcommand(
+    'tail',
+    'loglog streams tail notes',
+    'loglog streams tail orders --consumer billing --no-follow',
+  )
+    .summary('print a stream and follow it')
+    .description(
+      'Print a stream, and follow it until it is closed. A JSON stream is printed as one message per line.',
+    )
+    .argument('<path>', 'the stream')
+    .option('--from <offset>', "an offset, 'start' or 'end' (default: start)")
+    .option(
+      '--consumer <name>',
+      'resume at the position of this consumer if it has one, and save it',
+    )
+    .option('-f, --follow', 'wait for new data', true)
+    .option('--no-follow', 'stop at the tail')
+    .action((path: string, options: TailOptions) =>
+      withStreams(options, (streams) => tail(streams, path, options)),
+    );
+}
+
+export function deleteSubcommand(): Command {
+  return streamsSubcommand('delete', 'loglog streams delete notes')
+    .summary('delete a stream permanently')
+    .description('Delete a stream with its consumers and state. Its forks remain.')
+    .argument('<path>', 'the stream')
+    .addOption(yesOption())
+    .action((path: string, options: StreamsCommandOptions & YesOption) =>
+      withStreams(options, async (streams) => {
+        await existing(streams, path, "see 'loglog streams list'");
+        await confirmDeletion('stream', path, options);
+        await streams.delete(path);
+        const result = options.json ? JSON.stringify({ deleted: path }) : `deleted stream ${path}`;
+        await printLines(printable(result));
+      }),
+    );
+}
+
+export function withStreams(
+  options: ClusterOptions,
+  work: (streams: Streams) => Promise<void>,
+): Promise<void> {
+  return withClient(options, async (client) => {
+    await using streams = await openStreams(client);
+    await work(streams);
+  });
+}
+
+export async function openStreams(client: Client): Promise<Streams> {
+  // Loading all streams into this process is the last resort.
+  return Streams.open(client, { replica: !(await servesStreams(client)) });
+}
+
+async function servesStreams(client: Client): Promise<boolean> {
+  // Nodes of version 0.1.0 do not have this call.
+  const listed = await client.logs.list({ linearizable: false }).catch(() => undefined);
+  return (
+    listed?.nodes.some(({ reachable, services }) => reachable && services.includes('streams')) ===
+    true
+  );
+}
+
+async function append(
+  streams: Streams,
+  path: string,
+  lines: readonly string[],
+  options: AppendOptions,
+): Promise<void> {
+  const { create: contentType, maxBytes, maxAge: maxAgeSeconds, expect, close = false } = options;
+  const hasLimits = (maxBytes ?? maxAgeSeconds) !== undefined;
+  if (hasLimits && contentType === undefined)
+    throw new LogLogError(
+      'INVALID_ARGUMENT',
+      '--max-bytes and --max-age require --create, because limits are set when a stream is created',
+    );
+  // An existing stream must have the limits that were asked for.
+  if (contentType !== undefined && (hasLimits || (await streams.inspect(path)) === undefined))
+    await streams.create(path, { contentType, maxBytes, maxAgeSeconds });
+  const stream = await existing(
+    streams,
+    path,
+    'create it with --create text/plain or --create application/json',
+  );
+  const given = lines.length > 0 ? lines.map((line) => Buffer.from(`${line}\n`)) : undefined;
+  const source = isJson(stream)
+    ? messagesOf(given ?? entriesOf(process.stdin, { type: 'text' }))
+    : (given ?? process.stdin);
+  const { nextOffset } = await streams.pipe(path, source, { expect, close });
+  await printLines(options.json ? JSON.stringify({ nextOffset }) : nextOffset);
+}
+
+async function tail(streams: Streams, path: string, options: TailOptions): Promise<void> {
+  const { from: given = 'start', follow } = options;
+  const stream = await existing(streams, path, "see 'loglog streams list'");
+  const consumer =
+    options.consumer === undefined ? undefined : streams.consumer(path, options.consumer);
+  const saved = usablePosition(stream, await consumer?.position(), options);
+  const from = saved ?? (given === 'start' ? '-1' : given === 'end' ? stream.nextOffset : given);
+  // Otherwise the next run would skip to a later end.
+  if (saved === undefined) await consumer?.save(from);
+  const output = new Output();
+  for await (const chunk of streams.read(path, { from, follow })) {
+    const data = options.json
+      ? jsonLine(stream, chunk)
+      : isJson(stream)
+        ? messageLines(chunk.data)
+        : chunk.data;
+    await output.write(
+      process.stdout.isTTY ? data.toString().replace(/[^\t\n]+/g, printable) : data,
+    );
+    await output.flush();
+    if (output.closed) break;
+    await consumer?.save(chunk.nextOffset);
+  }
+}
+
+/** A consumer whose data is gone continues only where `--from` says. */
+function usablePosition(
+  { path, firstOffset }: StreamInfo,
+  saved: string | undefined,
+  { consumer, from }: TailOptions,
+): string | undefined {
+  if (saved === undefined || saved >= firstOffset) return saved;
+  if (from === undefined) {
+    const message = `consumer ${consumer} has missed data that stream ${path} no longer has; add --from start to continue at the oldest data`;
+    throw new LogLogError('OFFSET_TRIMMED', message);
+  }
+  warn(`consumer ${consumer} has missed data that the stream no longer has; continuing at --from`);
+  return undefined;
+}
+
+function jsonLine(stream: StreamInfo, { data, nextOffset }: StreamChunk): string {
+  if (isJson(stream))
+    return `{"nextOffset":"${nextOffset}","messages":${data.toString().replace(/[\r\n]/g, '')}}\n`;
+  return `${JSON.stringify({ nextOffset, base64: data.toString('base64') })}\n`;
+}
+
+/** Splits a JSON array without parsing it, which would round large numbers. */
+export function messageLines(array: Buffer): string {
+  let depth = 0;
+  let isString = false;
+  const lines = array
+    .toString('utf8', 1, array.length - 1)
+    .replace(/\\.|["[\]{},]|\s+/g, (token) => {
+      if (token === '"') isString = !isString;
+      if (isString) return token;
+      if (token === '[' || token === '{') depth += 1;
+      if (token === ']' || token === '}') depth -= 1;
+      return token === ',' && depth === 0 ? '\n' : token.trim();
+    });
+  return `${lines}\n`;
+}
+
+async function existing(streams: Streams, path: string, remedy: string): Promise<StreamInfo> {
+  const stream = await streams.inspect(path);
+  if (stream !== undefined) return stream;
+  throw new LogLogError('STREAM_NOT_FOUND', `stream ${path} does not exist; ${remedy}`);
+}
+
+function isJson({ contentType }: StreamInfo): boolean {
+  return /^application\/json\s*(;|$)/i.test(contentType);
+}

@@ -1,0 +1,69 @@
+/** JSON Lines input for `loglog streams append`. */
+import { isUtf8 } from 'node:buffer';
+import { LogLogError } from '../../../index.js';
+import { entryBytesMax } from '../../../proto/limits.js';
+
+const carriageReturn = '\r';
+
+/** Yields each line as a batch of one, so that a line with an array stays one message. */
+export async function* messagesOf(
+  lines: AsyncIterable<Buffer> | Iterable<Buffer>,
+): AsyncGenerator<Buffer, void> {
+  let number = 1;
+  let isAppended = false;
+  const failure = (code: 'INVALID_ARGUMENT' | 'ENTRY_TOO_LARGE', problem: string): LogLogError => {
+    const outcome = isAppended ? 'only the lines before it were appended' : 'nothing was appended';
+    const details = code === 'ENTRY_TOO_LARGE' ? { limit: entryBytesMax } : {};
+    return new LogLogError(code, `line ${number} ${problem}; ${outcome}`, details);
+  };
+  try {
+    for await (const line of lines) {
+      if (line.includes(0) || !isUtf8(line))
+        throw failure(
+          'INVALID_ARGUMENT',
+          'is not valid JSON: it is not UTF-8 text; convert the input to UTF-8',
+        );
+      const whole = line.toString();
+      // Within valid JSON, a CR is white space. Otherwise it ends a line.
+      const isValid = isJson(whole.trim());
+      for (const part of isValid ? [whole] : whole.split(carriageReturn)) {
+        const text = part.trim();
+        if (text !== '') {
+          if (!isValid && !isJson(text))
+            throw failure('INVALID_ARGUMENT', `is not valid JSON: ${causeIn(text)}`);
+          yield Buffer.from(`[${text}]`);
+          isAppended = true;
+        }
+        number += 1;
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof LogLogError) || error.code !== 'ENTRY_TOO_LARGE') throw error;
+    // The line splitter recommends a flag of `loglog append`.
+    throw failure(
+      error.code,
+      `exceeds the limit of ${entryBytesMax} bytes; put each message on its own line, ending in LF or CRLF`,
+    );
+  }
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** The likely cause and its remedy. It does not quote the line, which may hold secrets. */
+function causeIn(text: string): string {
+  const structure = text.replace(/\\./g, '').replace(/"[^"]*"/g, '');
+  const isOpen = structure.split(/[[{]/).length > structure.split(/[\]}]/).length;
+  if (isOpen && text.startsWith('['))
+    return `its array does not end on that line; for one message per element, pipe the input through jq -c '.[]'`;
+  if (isOpen && text.startsWith('{'))
+    return 'its object does not end on that line; if the input is indented, pipe it through jq -c .';
+  if (text.endsWith(',') && isJson(text.slice(0, -1))) return 'remove the comma at its end';
+  return 'each line must be one JSON value, with strings in double quotes, and no comments, code fences or trailing commas';
+}

@@ -1,0 +1,110 @@
+/** `loglog survey`: which of several stopped nodes has the longest log. */
+import { Command } from 'commander';
+import { access } from 'node:fs/promises';
+import type { VerifyReport } from '../../index.js';
+import { LogLogError } from '../../proto/errors.js';
+import { selectLog, systemDisk, whileLocked } from '../../server/index.js';
+import type { JsonOption } from '../shared/command-options.js';
+import {
+  examples,
+  jsonOption,
+  logOption,
+  timeoutOption,
+  withinDeadline,
+} from '../shared/command-options.js';
+import { formatTable, printLines } from '../shared/output.js';
+import { logsIn } from '../shared/stored-logs.js';
+import { problemLines, verifyWithProgress } from './verify.js';
+
+interface SurveyCommandOptions extends JsonOption {
+  readonly log?: string;
+  readonly timeout?: number;
+}
+
+interface Surveyed extends VerifyReport {
+  readonly directory: string;
+}
+
+export function surveyCommand(): Command {
+  return new Command('survey')
+    .summary('compare the data directories of stopped nodes')
+    .description(
+      'Verify the data directories of stopped nodes and report the most up-to-date log as ' +
+        "'furthest'. After a loss of quorum, run 'loglog recover' on that node. The data is not " +
+        'modified.',
+    )
+    .argument('<directories...>', 'data directories to compare')
+    .addOption(logOption())
+    .addOption(jsonOption())
+    .addOption(timeoutOption('the whole command'))
+    .addHelpText('after', examples('loglog survey /var/lib/loglog /mnt/n2/loglog'))
+    .action(async (directories: readonly string[], options: SurveyCommandOptions) => {
+      for (const directory of directories) await access(directory);
+      const surveyed = await withinDeadline(options.timeout, async (signal) => {
+        const found: Surveyed[] = [];
+        for (const directory of directories) {
+          found.push({ directory, ...(await verifyLog(directory, options.log, signal)) });
+        }
+        return found;
+      });
+      const furthest = furthestOf(surveyed);
+      await printLines(
+        ...(options.json
+          ? surveyed.map((each) => JSON.stringify({ ...each, furthest: furthest.includes(each) }))
+          : surveyLines(surveyed, furthest)),
+      );
+    });
+}
+
+async function verifyLog(
+  data: string,
+  log: string | undefined,
+  signal: AbortSignal,
+): Promise<VerifyReport> {
+  if (log === undefined) return verifyWithProgress(data, signal);
+  const { location } = selectLog(await logsIn(data), log, data);
+  return whileLocked(systemDisk, data, () => verifyWithProgress(location, signal));
+}
+
+/**
+ * Of the intact logs, as an election compares them: one that ends in a later term has everything that was
+ * committed before, however short it is. Throws WRONG_CLUSTER if they cannot be compared.
+ */
+export function furthestOf<Log extends VerifyReport>(logs: readonly Log[]): Log[] {
+  const [first, ...others] = logs.filter(({ clusterId }) => clusterId !== null);
+  const stranger = others.find(
+    ({ clusterId, lineage }) => clusterId !== first?.clusterId || lineage !== first.lineage,
+  );
+  if (stranger !== undefined) {
+    throw new LogLogError(
+      'WRONG_CLUSTER',
+      `node ${stranger.nodeId} belongs to a different cluster than node ${first?.nodeId}, or one of them ` +
+        'has been recovered; survey them separately',
+    );
+  }
+  const intact = logs.filter(({ ok }) => ok);
+  const lastTerm = Math.max(...intact.map((log) => log.lastTerm));
+  const inTerm = intact.filter((log) => log.lastTerm === lastTerm);
+  const endOffset = Math.max(...inTerm.map((log) => log.endOffset));
+  return inTerm.filter((log) => log.endOffset === endOffset);
+}
+
+function surveyLines(surveyed: readonly Surveyed[], furthest: readonly Surveyed[]): string[] {
+  const table = formatTable([
+    ['directory', 'node', 'cluster', 'last term', 'end', 'committed'],
+    ...surveyed.map((log) => [
+      log.directory,
+      log.nodeId ?? 'unknown',
+      log.clusterName ?? 'unknown',
+      String(log.lastTerm),
+      String(log.endOffset),
+      String(log.committedOffset),
+    ]),
+  ]);
+  const problems = surveyed.flatMap((log) =>
+    problemLines(log).map((line) => `${log.directory}: ${line}`),
+  );
+  const named = furthest.map(({ directory }) => directory).join(' and ');
+  const verdict = furthest.length === 0 ? 'no log is intact' : `furthest: ${named}`;
+  return [...table, ...problems, ...(surveyed.length > 1 ? [verdict] : [])];
+}

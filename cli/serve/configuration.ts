@@ -1,0 +1,170 @@
+/**
+ * One name per setting: `--retain-bytes` is also the variable LOGLOG_RETAIN_BYTES, and the key `retain-bytes`
+ * of the file that --config names. The flag wins over the variable, and the variable over the file.
+ */
+import type { Command } from 'commander';
+import { Option } from 'commander';
+import { stringify } from 'yaml';
+import { parseBoolean } from '../../common/parse/boolean.js';
+import { lacksUnit } from '../../common/parse/duration.js';
+import { LogLogError } from '../../proto/errors.js';
+import { missingUnitWarning } from '../shared/command-options.js';
+import type { Setting } from './configuration-file.js';
+import { readConfigurationFile } from './configuration-file.js';
+import { parsePath } from '../../common/paths.js';
+import { clientSettings, unknownVariables, variableName } from '../shared/variables.js';
+
+/** Options of a command by the names that a call has for them; one that is an object has options inside. */
+export interface NamedOptions {
+  readonly [name: string]: Option | NamedOptions;
+}
+
+/** These say where settings are and what to do with them, so they are none themselves. */
+const configOption = new Option('--config <file>', 'configuration file in YAML or JSON');
+const checkOption = new Option('--check', 'validate and print the effective settings, then exit');
+
+export const variableOf = (option: Option) => variableName(option.name());
+
+/** The settings of one command. */
+export class Configuration {
+  readonly options: readonly Option[];
+  readonly #command: Command;
+  readonly #settings = new Map<Option, Setting>();
+  #file: string | undefined;
+
+  constructor(command: Command, named: NamedOptions, others: readonly Option[]) {
+    this.#command = command;
+    this.options = [...optionsIn(named), ...others];
+    for (const option of this.options) {
+      command.addOption(option).on(`option:${option.name()}`, (text?: string | null) => {
+        this.#settings.set(option, { text: text ?? 'true', from: `--${option.name()}` });
+      });
+    }
+    command.addOption(configOption).addOption(checkOption);
+    command.on('option:config', (path: string) => (this.#file = path));
+  }
+
+  /**
+   * Adds the variables and the file to what the command line says. Each value is checked, also one that
+   * another wins over. Throws CONFIG_INVALID, also if one of `required` is missing.
+   */
+  complete(required: readonly string[], variables: NodeJS.ProcessEnv = process.env): void {
+    // An empty variable says nothing: that is how container files leave a setting out.
+    const textIn = (option: Option) => {
+      const text = variables[variableOf(option)];
+      return text?.trim() === '' ? undefined : text;
+    };
+    const path = this.#file ?? textIn(configOption);
+    const inFile =
+      path === undefined ? undefined : readConfigurationFile(parsePath(path), this.options);
+    for (const option of this.options) {
+      const text = textIn(option);
+      this.#add(option, 'config', inFile?.get(option));
+      this.#add(option, 'env', text === undefined ? text : { text, from: variableOf(option) });
+      if (required.includes(option.name()) && !this.#settings.has(option)) {
+        throw invalid(
+          `${option.name()} is missing: use --${option.name()}, the variable ${variableOf(option)}, or ` +
+            `the key '${option.name()}' in the configuration file`,
+        );
+      }
+    }
+  }
+
+  /** Settings that are valid but probably unintended. Call after `complete`. */
+  warnings(variables: NodeJS.ProcessEnv = process.env): string[] {
+    const names = [...this.options, configOption].map((option) => option.name());
+    const warnings = unknownVariables(variables, [...names, ...clientSettings]).map(
+      ({ warning }) => warning,
+    );
+    for (const [option, { text, from }] of this.#settings) {
+      const unitWarning = missingUnitWarning(option, text);
+      if (unitWarning !== undefined) warnings.push(`${from}: ${unitWarning}`);
+      if (isPath(option) && parsePath(text).startsWith('~')) {
+        warnings.push(
+          `${from}: using the existing path ./${text}, not the home directory; move it, or write its absolute path`,
+        );
+      }
+    }
+    return warnings;
+  }
+
+  #add(option: Option, source: 'config' | 'env', setting: Setting | undefined): void {
+    if (setting === undefined) return;
+    const value = parsed(option, setting);
+    const name = option.attributeName();
+    if (this.#command.getOptionValueSource(name) === 'cli') return;
+    this.#command.setOptionValueWithSource(name, value, source);
+    this.#settings.set(option, setting);
+  }
+
+  /** Values that somebody has set, by the names of `options`: the call has its own defaults. */
+  valuesOf(options: NamedOptions): Record<string, unknown> {
+    const values: Record<string, unknown> = {};
+    for (const [name, option] of Object.entries(options)) {
+      if (!(option instanceof Option)) {
+        const inner = this.valuesOf(option);
+        if (Object.keys(inner).length > 0) values[name] = inner;
+      } else if (this.#settings.has(option)) {
+        values[name] = this.#command.getOptionValue(option.attributeName());
+      }
+    }
+    return values;
+  }
+
+  /** All settings that have a value, as a configuration file, with comments that say where each is from. */
+  lines(): string[] {
+    const found = this.options.flatMap((option) => {
+      const setting = this.#settings.get(option) ?? defaultOf(option);
+      if (setting === undefined) return [];
+      const line = stringify(
+        { [option.name()]: interpreted(option, setting) },
+        { lineWidth: 0 },
+      ).trim();
+      return [{ line, from: setting.from }];
+    });
+    const width = Math.max(...found.map(({ line }) => line.length));
+    return found.map(({ line, from }) => `${line.padEnd(width)}  # ${from}`);
+  }
+}
+
+function isPath(option: Option): boolean {
+  return option.parseArg === parsePath;
+}
+
+/** The value with implicit units, hosts and home directories spelled out. */
+function interpreted(option: Option, setting: Setting): string | boolean {
+  const value = parsed(option, setting) ?? false;
+  if (typeof value === 'string' || typeof value === 'boolean') return value;
+  const text = setting.text.trim();
+  return option.flags.endsWith('<duration>') && lacksUnit(text) ? `${text}s` : text;
+}
+
+function defaultOf({ defaultValue, defaultValueDescription }: Option): Setting | undefined {
+  if (defaultValue === undefined) return undefined;
+  return { text: defaultValueDescription ?? String(defaultValue), from: 'default' };
+}
+
+function optionsIn(named: NamedOptions): Option[] {
+  return Object.values(named).flatMap((each) => (each instanceof Option ? each : optionsIn(each)));
+}
+
+/** Undefined if a flag that needs no value is switched off. */
+function parsed(option: Option, { text, from }: Setting): unknown {
+  const parse = (value: string): unknown => option.parseArg?.(value, undefined) ?? value;
+  if (!option.required) {
+    const isOn = parseBoolean(text);
+    if (isOn === false) return undefined;
+    if (isOn === true) return typeof option.presetArg !== 'string' || parse(option.presetArg);
+    if (option.isBoolean()) throw invalid(`${from}: use true or false, not '${text}'`);
+  }
+  try {
+    return parse(isPath(option) ? text : text.trim());
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new LogLogError('CONFIG_INVALID', `${from}: ${reason}`, { cause: error });
+  }
+}
+
+function invalid(message: string): LogLogError {
+  return new LogLogError('CONFIG_INVALID', message);
+}

@@ -1,0 +1,132 @@
+/** The web console, for `loglog serve --console`, `loglog dev` and `npm start`. */
+import { Option } from 'commander';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { createServer, request as sendRequest } from 'node:http';
+import { pipeline } from 'node:stream';
+import { listen } from '../../common/listen.js';
+import { quiet } from '../../common/logger.js';
+import { splitList } from '../../common/parse/address.js';
+import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
+import type { Sources } from '../../console/backend/console-queries.js';
+import type { ConsoleOptions } from '../../console/backend/web-console.js';
+import type { Node, NodeOptions } from '../../index.js';
+import { assert, LogLogError } from '../../proto/errors.js';
+import type { ConsoleHandler } from '../../server/index.js';
+import {
+  consoleHost,
+  consolePath,
+  isConsoleRequest,
+  openSecurity,
+  routeUpgrades,
+} from '../../server/index.js';
+import { localHost } from './local-cluster.js';
+
+export interface ConsoleFlags {
+  readonly http?: string;
+  readonly console?: boolean;
+  readonly consoleOrigins?: readonly string[];
+}
+
+export function consoleOptions(): Option[] {
+  return [
+    new Option('--console', `serve the read-only web console at ${consolePath} on --http`),
+    new Option(
+      '--console-origins <origin,...>',
+      'further origins of the console, such as a reverse proxy',
+    ).argParser(parseOrigins),
+  ].map((option) => option.helpGroup('Console:'));
+}
+
+function parseOrigins(list: string): string[] {
+  return splitList(list).map((text) => {
+    const origin = parseOrigin(text);
+    if (origin === undefined || origin === '*')
+      throw new LogLogError('CONFIG_INVALID', invalidOrigin(text));
+    return origin;
+  });
+}
+
+/** Throws CONFIG_INVALID. */
+export function checkConsoleFlags(flags: ConsoleFlags): void {
+  if (flags.console && flags.http === undefined) {
+    throw new LogLogError(
+      'CONFIG_INVALID',
+      '--console requires --http, such as --http 127.0.0.1:7690',
+    );
+  }
+}
+
+/** Loaded on demand, because most nodes run without it. */
+async function openConsole(options: ConsoleOptions): Promise<ConsoleHandler> {
+  const { WebConsole } = await import('../../console/backend/web-console.js');
+  return new WebConsole(options);
+}
+
+/** Serves the console until the node stops, and returns its URL. */
+export async function serveNodeConsole(
+  node: Node,
+  options: NodeOptions,
+  { consoleOrigins: origins = [] }: ConsoleFlags,
+  streams: Sources['streams'],
+): Promise<string> {
+  const host = node[consoleHost];
+  assert(host !== undefined, 'the node runs in this thread');
+  const { clusterName, retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs } = options;
+  const handler = await openConsole({
+    clusterName,
+    streams,
+    origins,
+    access: host.access,
+    client: node.client(),
+    retention: { retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs },
+    addresses: [options.http, options.listen, options.advertise].filter(
+      (each) => each !== undefined,
+    ),
+  });
+  host.observer.mount(handler);
+  return `${options.tls === undefined ? 'http' : 'https'}://${node.httpAddress}${consolePath}`;
+}
+
+/** Either the port of `--http`, whose other requests are forwarded to n1, or a port to use if it is free. */
+export type DevPorts =
+  { readonly http: number; readonly nodeHttp: number } | { readonly preferred: number };
+
+/** Serves the console from the parent process of the nodes, so that it outlives each of them. Returns its URL. */
+export async function serveDevConsole(sources: Sources, ports: DevPorts): Promise<string> {
+  const clusterName = 'dev';
+  const { access } = await openSecurity({ clusterName, logger: quiet });
+  const handler = await openConsole({
+    ...sources,
+    clusterName,
+    access,
+    addresses: [],
+    origins: [],
+  });
+  const server = createServer((request, response) => {
+    if (isConsoleRequest(request)) handler.request(request, response);
+    else if ('http' in ports) forward(request, response, ports.nodeHttp);
+    else response.writeHead(404).end('metrics and probes require --http\n');
+  });
+  routeUpgrades(server, handler);
+  const bind = (port: number): Promise<string> => listen(server, { host: localHost, port }, quiet);
+  const address = await ('http' in ports
+    ? bind(ports.http)
+    : bind(ports.preferred).catch(() => bind(0)));
+  return `http://${address}${consolePath}`;
+}
+
+function forward(
+  { method, url: path }: IncomingMessage,
+  response: ServerResponse,
+  port: number,
+): void {
+  const request = sendRequest({ host: localHost, port, method, path, agent: false }, (reply) => {
+    response.writeHead(reply.statusCode ?? 502, reply.headers);
+    pipeline(reply, response, () => undefined);
+  });
+  request.on('error', () => {
+    if (!response.headersSent) response.writeHead(502).end('n1 is not running\n');
+  });
+  response.once('close', () => request.destroy());
+  request.end();
+}

@@ -1,0 +1,118 @@
+/** `--streams`: named streams over HTTP, for `loglog dev` and `loglog serve`. */
+import { Option } from 'commander';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { listen } from '../../common/listen.js';
+import type { Logger } from '../../common/logger.js';
+import { invalidAddress, splitAddress, splitList } from '../../common/parse/address.js';
+import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
+import type { Client, Node, StreamsOptions } from '../../index.js';
+import { Streams } from '../../index.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { StreamsDoor } from '../../server/index.js';
+import { parseBytes, parseDuration } from '../shared/command-options.js';
+
+/** The protocol's own. */
+export const streamsPort = 4437;
+
+const retryMs = 1000;
+
+export interface StreamsFlags {
+  /** Host and port. */
+  readonly streams?: string;
+  readonly streamsOrigins?: readonly string[];
+  /** Milliseconds. */
+  readonly longPoll?: number;
+  readonly streamsHotBytes?: number;
+}
+
+export function longPollOption(): Option {
+  return new Option('--long-poll <duration>', 'long-poll timeout for --streams (default: 20s)')
+    .argParser(parseDuration)
+    .helpGroup('Streams:');
+}
+
+export function hotBytesOption(): Option {
+  return new Option(
+    '--streams-hot-bytes <size>',
+    'stream data kept locally with tiering (default: 128MiB)',
+  )
+    .argParser(parseBytes)
+    .helpGroup('Streams:');
+}
+
+export function streamsOriginsOption(): Option {
+  return new Option('--streams-origins <origin,...>', 'web origins allowed to use --streams (CORS)')
+    .argParser(parseOrigins)
+    .helpGroup('Streams:');
+}
+
+function parseOrigins(list: string): string[] {
+  return splitList(list).map((text) => {
+    const origin = parseOrigin(text);
+    if (origin === undefined) throw new LogLogError('CONFIG_INVALID', invalidOrigin(text));
+    return origin;
+  });
+}
+
+/** The server ends with the process. Closing the streams before saves reading the log again. */
+export interface ServedStreams {
+  readonly streams: Streams;
+  /** Above all streams. */
+  readonly url: string;
+}
+
+export async function serveStreams(
+  log: Node | Client,
+  address: string,
+  door: StreamsDoor,
+  {
+    longPoll,
+    hotBytes,
+    ...options
+  }: {
+    directory: string;
+    hotBytes: number | undefined;
+    longPoll: number | undefined;
+    logger: Logger;
+  },
+): Promise<ServedStreams> {
+  const at = splitAddress(address);
+  if (at === undefined) throw new LogLogError('CONFIG_INVALID', invalidAddress(address));
+  const opening = openStreams(log, {
+    ...options,
+    authorize: door.authorize,
+    ...(hotBytes !== undefined && { hotBytes }),
+    ...(longPoll !== undefined && { longPollMs: longPoll }),
+  });
+  // Requests that come early wait.
+  const handling = opening.then((streams) => streams.handler({ origins: door.origins }));
+  const server = door.createServer((request, response) => {
+    handling.then((handle) => handle(request, response)).catch(() => response.destroy());
+  });
+  const listening = listen(server, at, options.logger);
+  const [streams, bound] = await Promise.all([opening, listening, handling]);
+  return {
+    streams,
+    url: `${'setSecureContext' in server ? 'https' : 'http'}://${bound}/v1/stream/`,
+  };
+}
+
+/** A node that starts alone waits for the others. */
+async function openStreams(
+  log: Node | Client,
+  options: StreamsOptions & { logger: Logger },
+): Promise<Streams> {
+  for (;;) {
+    try {
+      return await Streams.open(log, options);
+    } catch (error) {
+      if (!(error instanceof LogLogError) || error.retry === 'no') throw error;
+      const { code, message: reason } = error;
+      // The log stays available, and a store that is repaired or moved away needs no restart.
+      if (code === 'DISK_FAILED' || code === 'DATA_CORRUPT')
+        options.logger.warn({ code, reason }, 'cannot open the stream store; retrying');
+      else options.logger.warn({ reason }, 'waiting for a leader to open streams');
+      await sleep(retryMs);
+    }
+  }
+}

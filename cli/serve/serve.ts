@@ -1,0 +1,243 @@
+/** `loglog serve`: runs one node until a signal or a failure ends it. */
+import { Command, Option } from 'commander';
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import pino from 'pino';
+import { printable } from '../../common/printable.js';
+import type { Logger, NodeOptions, Streams } from '../../index.js';
+import { Node } from '../../index.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import type { DeprecatedNodeOptions } from '../../server/index.js';
+import { checkNode, currentOptions, openStreamsDoor } from '../../server/index.js';
+import type { LogLevel } from '../shared/command-options.js';
+import { examples, orDeadline } from '../shared/command-options.js';
+import { Configuration } from './configuration.js';
+import { colour, exitCodes, printLines, warn } from '../shared/output.js';
+import { checkConsoleFlags, serveNodeConsole } from './serve-console.js';
+import type { ProcessOptions } from './serve-options.js';
+import { nodeOptions, processOptions } from './serve-options.js';
+import type { ServedStreams } from './serve-streams.js';
+import { serveStreams } from './serve-streams.js';
+import { announce, writeOrDrop } from './service-output.js';
+import { limitGarbage } from '../shared/v8.js';
+
+/** A clean stop takes less. A disk that hangs must not keep the process. */
+const stopTimeoutMs = 5000;
+
+/** Each can also come from a variable or the configuration file. */
+const required = ['id', 'data', 'listen'];
+
+const configurationHelp = `
+Every setting can be given as a flag (--retain-bytes), an environment variable
+(LOGLOG_RETAIN_BYTES) or a configuration file key (retain-bytes), in that order
+of precedence.`;
+
+export function serveCommand(): Command {
+  const command = new Command('serve')
+    .summary('run one node of a cluster')
+    .description(
+      'Run one node, standalone or as a cluster member. SIGINT or SIGTERM shuts it down ' +
+        'gracefully.',
+    );
+  const configuration = new Configuration(command, nodeOptions, processOptions);
+  return command
+    .addOption(new Option('--new-cluster <name>', 'deprecated: use --cluster-name').hideHelp())
+    .addHelpText('after', configurationHelp)
+    .addHelpText(
+      'after',
+      examples(
+        'loglog serve --id n1 --cluster-name test --data data --listen 127.0.0.1:7600',
+        'loglog serve --config /etc/loglog.yaml --check',
+      ),
+    )
+    .action(({ check, newCluster }: { readonly check?: true; readonly newCluster?: string }) => {
+      configuration.complete(required);
+      checkConsoleFlags(command.opts());
+      // Node.start checks the types, as it does for every caller.
+      const options = {
+        ...configuration.valuesOf(nodeOptions),
+        newCluster,
+      } as DeprecatedNodeOptions;
+      return check
+        ? checkServe(configuration, options, command.opts())
+        : runServe(options, command.opts(), configuration.warnings());
+    });
+}
+
+/** Exits with status 2 whatever is wrong: `serve` itself tells a wrong node from a wrong flag. */
+async function checkServe(
+  configuration: Configuration,
+  options: DeprecatedNodeOptions,
+  { streams }: ProcessOptions,
+): Promise<void> {
+  await printLines(...configuration.lines(), '');
+  for (const warning of configuration.warnings()) warn(warning);
+  await currentOptions(options)
+    .then((current) => checkNode(current, streams))
+    .catch((error: unknown) => {
+      const reason = error instanceof Error ? error.message : String(error);
+      throw new LogLogError('CONFIG_INVALID', reason, { cause: error });
+    });
+  await printLines(`the configuration of ${options.id} is valid`);
+}
+
+async function runServe(
+  given: DeprecatedNodeOptions,
+  flags: ProcessOptions,
+  warnings: readonly string[],
+): Promise<void> {
+  const { id } = given;
+  const { logLevel, timeout } = flags;
+  const logger = createLogger(id, logLevel);
+  for (const warning of warnings) logger.warn({}, warning);
+  const startsNoLonger = endBeforeServing();
+  limitGarbage();
+  const options = await currentOptions({ ...given, logger });
+  const starting = Node.start({ ...options, thread: false });
+  const node = await orDeadline(timeout, `starting ${id}`, starting);
+  const stopping = stopReason(node);
+  startsNoLonger();
+  announce(`${node.id} serves clients on ${node.address}`);
+  if (node.httpAddress !== undefined) {
+    announce(`${node.id} answers /metrics, /livez and /readyz on ${node.httpAddress}`);
+  }
+  const streams = startStreams(node, options, flags, logger);
+  if (flags.console) {
+    const opened = flags.streams === undefined ? undefined : streams.opened;
+    announce(
+      `${node.id} serves the console at ${await serveNodeConsole(node, options, flags, opened)}`,
+    );
+  }
+  // Tells `loglog dev`, or another parent process, that the node serves.
+  process.send?.('serving');
+  tellSystemd(logger);
+  const reason = await Promise.race([stopping, streams.failed]);
+  if (typeof reason !== 'string') {
+    logger.error({ code: reason.code, reason: reason.message }, 'node failed');
+    throw reason;
+  }
+  logger.info({ reason }, 'stopping');
+  const timer = setTimeout(() => {
+    logger.error({ timeoutMs: stopTimeoutMs }, 'node did not stop in time; exiting');
+    process.exit(exitCodes.failed);
+  }, stopTimeoutMs);
+  await streams.close();
+  await node.stop();
+  clearTimeout(timer);
+  logger.info({}, 'stopped');
+}
+
+/**
+ * Nothing is acknowledged before the node serves: a signal, or the end of the parent process, may end this one at
+ * once. The kernel would keep the signal from the first process of a container if that did not listen. Returns what
+ * ends this.
+ */
+function endBeforeServing(): () => void {
+  const onSignal = () => process.exit(exitCodes.done);
+  const onOrphaned = () => process.exit(exitCodes.failed);
+  process.on('SIGINT', onSignal).on('SIGTERM', onSignal).on('disconnect', onOrphaned);
+  return () => {
+    process.off('SIGINT', onSignal).off('SIGTERM', onSignal).off('disconnect', onOrphaned);
+  };
+}
+
+/**
+ * Says READY=1 if systemd has started this process (`Type=notify`). Its program says it, because Node.js cannot send
+ * datagrams to a Unix socket.
+ */
+function tellSystemd(logger: Logger): void {
+  if (process.env['NOTIFY_SOCKET'] === undefined) return;
+  execFile('systemd-notify', ['--ready'], (error) => {
+    if (error === null) return;
+    logger.error({ reason: error.message }, 'cannot notify systemd of readiness');
+  });
+}
+
+/** `failed` resolves if there should be streams and cannot be. */
+function startStreams(
+  node: Node,
+  options: NodeOptions,
+  { streams, streamsOrigins, streamsHotBytes, longPoll, data }: ProcessOptions,
+  logger: Logger,
+): {
+  readonly failed: Promise<LogLogError>;
+  readonly opened: () => Streams | undefined;
+  close(): Promise<void>;
+} {
+  let served: ServedStreams | undefined;
+  const failed = new Promise<LogLogError>((resolve) => {
+    if (streams === undefined) return;
+    const open = async () => {
+      const door = await openStreamsDoor(streams, options, logger, streamsOrigins);
+      return serveStreams(node, streams, door, {
+        directory: join(data, 'streams'),
+        hotBytes: streamsHotBytes,
+        longPoll,
+        logger,
+      });
+    };
+    open()
+      .then((started) => {
+        served = started;
+        announce(`${node.id} serves streams below ${started.url}`);
+      })
+      .catch(async (error: unknown) => {
+        await node.stop();
+        resolve(asLogLogError(error));
+      });
+  });
+  return { failed, opened: () => served?.streams, close: async () => served?.streams.close() };
+}
+
+/**
+ * Resolves when the node has to stop: with a text if it was told to, with the error if it failed.
+ * A second signal ends the process at once.
+ */
+function stopReason(node: Node): Promise<string | LogLogError> {
+  return new Promise((resolve) => {
+    const onSignal = (signal: NodeJS.Signals) => {
+      resolve(signal);
+      process.removeListener('SIGINT', onSignal);
+      process.removeListener('SIGTERM', onSignal);
+    };
+    process.on('SIGINT', onSignal);
+    process.on('SIGTERM', onSignal);
+    // The kernel closes the IPC channel when the parent process ends, however it ends.
+    if (process.connected) process.once('disconnect', () => resolve('parent process ended'));
+    void node.failed.then(resolve);
+  });
+}
+
+/** Logs to stderr: lines for people on a terminal, JSON for everything else. */
+export function createLogger(node: string, level: LogLevel): pino.Logger {
+  const options: pino.LoggerOptions = {
+    level,
+    base: { node },
+    timestamp: pino.stdTimeFunctions.isoTime,
+    formatters: { level: (label) => ({ level: label }) },
+  };
+  const { stderr } = process;
+  return pino(options, {
+    write: (json) => writeOrDrop(stderr, stderr.isTTY ? readable(json) : json),
+  });
+}
+
+/** `12:34:56.789 warn n1 what happened field=value` */
+export function readable(json: string): string {
+  const { level, time, node, msg, ...fields } = JSON.parse(json) as Record<string, unknown>;
+  const colours = { warn: 'yellow', error: 'red' } as const;
+  const shownLevel =
+    level === 'warn' || level === 'error'
+      ? colour(process.stderr, colours[level], level)
+      : String(level);
+  const shownFields = Object.entries(fields).map(([name, value]) => `${name}=${shown(value)}`);
+  const text = printable([node, msg, ...shownFields].join(' '));
+  return `${String(time).slice(11, 23)} ${shownLevel} ${text}\n`;
+}
+
+/** Errors are shown without their stack, which the JSON has. */
+function shown(value: unknown): string {
+  if (typeof value === 'string') return value;
+  const isError = typeof value === 'object' && value !== null && 'message' in value;
+  return isError ? String(value.message) : JSON.stringify(value);
+}

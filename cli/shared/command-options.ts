@@ -1,0 +1,272 @@
+/** What commands share: their options, and a client for the time of one command. */
+import { Option } from 'commander';
+import { lacksUnit } from '../../common/parse/duration.js';
+import {
+  parseAddresses,
+  parseAge,
+  parseBytes,
+  parseBytesOrZero,
+  parseDuration,
+} from '../../common/parse/setting-values.js';
+import { parseTimeOrAge } from '../../common/parse/time.js';
+import type { Client } from '../../index.js';
+import { connect } from '../../client/connect.js';
+import { LogLogError } from '../../proto/errors.js';
+import { checkLogName } from '../../proto/logs.js';
+import type { IdentityOptions } from './identity-options.js';
+import { identityOf } from './identity-options.js';
+import { RefusalWatch } from './refusal.js';
+
+export * from '../../common/parse/setting-values.js';
+
+/** The nodes of `loglog dev`. All three, so that commands work while one of them is down. */
+export const defaultCluster = ['127.0.0.1:7600', '127.0.0.1:7610', '127.0.0.1:7620'];
+
+/** How long a command waits for the first node to answer, and for the reply to a single request. */
+export const callTimeoutMs = 10_000;
+
+/** After a command has failed, its client gets this long to close. */
+const closeTimeoutMs = 1000;
+
+/** A day. */
+const secondsMax = 86_400;
+
+export interface ClusterOptions extends IdentityOptions {
+  readonly cluster: readonly string[];
+  readonly log?: string | undefined;
+  readonly timeout?: number;
+}
+
+export interface JsonOption {
+  readonly json?: true;
+}
+
+export interface NodeOption {
+  readonly node?: string;
+}
+
+export const clusterOption = () =>
+  new Option('--cluster <host:port,...>', 'client addresses of one or more nodes')
+    .env('LOGLOG_CLUSTER')
+    .default(defaultCluster, "the 'loglog dev' cluster")
+    .argParser(parseAddresses);
+
+export const logOption = (): Option =>
+  new Option('--log <name>', 'use this named log instead of the default log').argParser(
+    parseLogName,
+  );
+
+export const lineageOption = (): Option =>
+  new Option(
+    '--lineage <number>',
+    "fail unless the log has this lineage, as printed by 'loglog end --json'",
+  ).argParser(parseOffset);
+
+export const nodeOption = () => new Option('--node <id>', 'read from this node only');
+
+export const jsonOption = () => new Option('--json', 'print one JSON object per line');
+
+/** `limits` names what may take this long; `byDefault` is shown. */
+export const timeoutOption = (limits: string, byDefault = 'none') =>
+  new Option(
+    '--timeout <duration>',
+    `timeout for ${limits}, such as 500ms or 2m (default: ${byDefault})`,
+  ).argParser(parseDuration);
+
+export const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
+export type LogLevel = (typeof logLevels)[number];
+
+export const logLevelOption = (level: LogLevel) =>
+  new Option('--log-level <level>', 'minimum level of log messages on standard error')
+    .choices(logLevels)
+    .argParser(parseLogLevel)
+    .default(level);
+
+function parseLogLevel(text: string): LogLevel {
+  const name = text.trim().toLowerCase().replace('warning', 'warn');
+  const level = logLevels.find((each) => each === name);
+  if (level !== undefined) return level;
+  throw invalid(`invalid log level '${text}': use one of ${logLevels.join(', ')}`);
+}
+
+export interface RetentionOptions {
+  readonly retainBytes?: number;
+  /** Milliseconds. */
+  readonly retainAge?: number;
+  /** Bytes. */
+  readonly retainFree?: number;
+}
+
+const retentionGroup = 'Retention (by default, your own entries are kept forever):';
+
+export function keepHistoryOption(): Option {
+  const what = 'also keep the superseded entries of streams and state machines';
+  return new Option('--keep-history', what).helpGroup(retentionGroup);
+}
+
+/** For nodes: which old entries are removed. By the names that `Node.start` has for them. */
+export function retentionOptions() {
+  const option = (flags: string, what: string, parse: (text: string) => number) =>
+    new Option(flags, what).argParser(parse).helpGroup(retentionGroup);
+  return {
+    retainBytes: option('--retain-bytes <size>', 'maximum log size, such as 100GB', parseBytes),
+    retainAgeMs: option('--retain-age <duration>', 'maximum entry age, such as 30d', parseAge),
+    retainFreeBytes: option(
+      '--retain-free <size>',
+      'trim the log to keep this much disk space free',
+      parseBytesOrZero,
+    ),
+  };
+}
+
+/** For `addHelpText('after', …)`. */
+export function examples(...commands: readonly string[]): string {
+  return ['', commands.length === 1 ? 'Example:' : 'Examples:', ...commands]
+    .map((line, index) => (index < 2 ? line : `  ${line}`))
+    .join('\n');
+}
+
+/**
+ * Connects, calls `work` and closes the client whatever happens. `--timeout` limits the wait for
+ * the first node; `work` applies it to the rest.
+ */
+export async function withClient<T>(
+  options: ClusterOptions,
+  work: (client: Client) => Promise<T>,
+): Promise<T> {
+  const client = await connectTo(options);
+  try {
+    if (options.log === undefined) return await work(client);
+    const named = client.log(options.log);
+    await named.ready({ timeoutMs: options.timeout ?? callTimeoutMs });
+    return await work(named);
+  } finally {
+    await client.close({ timeoutMs: closeTimeoutMs });
+  }
+}
+
+async function connectTo({ cluster, timeout, ...identity }: ClusterOptions): Promise<Client> {
+  // Only who sets a time limit waits for a cluster that is not running yet.
+  const refusal = timeout === undefined ? new RefusalWatch(cluster) : undefined;
+  const signal = refusal?.signal;
+  try {
+    const timeoutMs = timeout ?? callTimeoutMs;
+    const given = { ...identityOf(identity), ...(signal !== undefined && { signal }) };
+    return await connect(cluster, { ...given, timeoutMs });
+  } catch (error) {
+    const reason = `connection refused by ${cluster.join(', ')}`;
+    throw withAdvice(signal?.aborted ? new LogLogError('UNAVAILABLE', reason) : error);
+  } finally {
+    refusal?.stop();
+  }
+}
+
+/** Most first-time users get here because no cluster is running. */
+function withAdvice(error: unknown): unknown {
+  if (!(error instanceof LogLogError) || error.code !== 'UNAVAILABLE') return error;
+  const advice =
+    "start a cluster with 'loglog dev', select a running one with --cluster, " +
+    'or wait for one with --timeout 30s';
+  return new LogLogError('UNAVAILABLE', `${error.message}; ${advice}`, { cause: error });
+}
+
+/** For work without a deadline of its own: aborts the signal after `timeoutMs`, if given. */
+export async function withinDeadline<T>(
+  timeoutMs: number | undefined,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  if (timeoutMs === undefined) return work(new AbortController().signal);
+  const signal = AbortSignal.timeout(timeoutMs);
+  try {
+    return await work(signal);
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    throw new LogLogError('DEADLINE', `the command timed out after ${timeoutMs} ms`, {
+      cause: error,
+    });
+  }
+}
+
+/**
+ * Rejects with DEADLINE if `promise` takes longer, and leaves the work behind it running. `what`
+ * begins the message, as in "starting the nodes".
+ */
+export async function orDeadline<T>(
+  timeoutMs: number | undefined,
+  what: string,
+  promise: Promise<T>,
+): Promise<T> {
+  if (timeoutMs === undefined) return promise;
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<never>((_resolve, reject) => {
+    timer = setTimeout(() => {
+      reject(new LogLogError('DEADLINE', `${what} timed out after ${timeoutMs} ms`));
+    }, timeoutMs);
+  });
+  return Promise.race([promise, late]).finally(() => clearTimeout(timer));
+}
+
+export function parseLogName(text: string): string {
+  checkLogName(text);
+  return text;
+}
+
+export function parsePort(text: string): number {
+  return parseCount('port', text, 65_535);
+}
+
+export function parseNodes(text: string): number {
+  if (/^[1357]$/.test(text)) return Number(text);
+  throw invalid(`a cluster must have 1, 3, 5 or 7 nodes, got '${text}'`);
+}
+
+/** `name` is that of the value, for the message. */
+export function parseCount(name: string, text: string, max: number): number {
+  const count = /^\d+$/.test(text) ? Number(text) : 0;
+  if (count >= 1 && count <= max) return count;
+  throw invalid(`${name} must be an integer between 1 and ${max}, got '${text}'`);
+}
+
+export function parseSeconds(text: string): number {
+  const seconds = /^\d+(\.\d+)?$/.test(text) ? Number(text) : 0;
+  if (seconds > 0 && seconds <= secondsMax) return seconds;
+  throw invalid(`seconds must be a number above 0 and at most ${secondsMax}, got '${text}'`);
+}
+
+/** A bare number means seconds, but `retain-age: 90` is usually meant as days. */
+export function missingUnitWarning(option: Option, text: string): string | undefined {
+  if (!option.flags.endsWith('<duration>') || !lacksUnit(text) || Number(text) === 0)
+    return undefined;
+  const count = text.trim();
+  return `${option.name()} has no unit and is read as ${count} seconds; add one, as in ${count}ms, ${count}s or ${count}d`;
+}
+
+export function parseTime(text: string): Date {
+  const time = new Date(parseTimeOrAge(text, Date.now()) ?? Number.NaN);
+  if (!Number.isNaN(time.getTime())) return time;
+  throw invalid(
+    `invalid time '${text}': use an age (10m), a valid ISO 8601 date (2026-01-31, ` +
+      '2026-01-31T12:00+01:00) or a Unix time',
+  );
+}
+
+export function parseOffset(text: string): number {
+  const offset = /^\d+$/.test(text) ? Number(text) : Number.NaN;
+  if (Number.isSafeInteger(offset)) return offset;
+  const message = `offset must be an integer between 0 and 2^53 - 1, got '${text}'`;
+  throw new LogLogError('OFFSET_INVALID', message);
+}
+
+export function parsePosition(text: string): number | 'start' | 'end' {
+  return text === 'start' || text === 'end' ? text : parseOffset(text);
+}
+
+export function parseLimit(text: string): number {
+  const limit = /^\d+$/.test(text) ? Number(text) : 0;
+  if (Number.isSafeInteger(limit) && limit >= 1) return limit;
+  throw new LogLogError('LIMIT_INVALID', `limit must be a positive integer, got '${text}'`);
+}
+
+function invalid(message: string): LogLogError {
+  return new LogLogError('CONFIG_INVALID', message);
+}

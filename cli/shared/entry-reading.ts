@@ -1,0 +1,48 @@
+/** What `loglog tail` and `loglog cat` share. */
+import { Option } from 'commander';
+import type { UnconfirmedEndOption } from '../../client/reader.js';
+import { onUnconfirmedEnd } from '../../client/reader.js';
+import type { Client, Entry, ReadOptions } from '../../index.js';
+import type { DecodedOperation } from '../../streams/entry-decoder.js';
+import { decodeEntry, isRecord } from '../../streams/entry-decoder.js';
+import type { ClusterOptions } from './command-options.js';
+import { warn } from './output.js';
+
+export interface RecordsOption {
+  readonly records: 'raw' | 'decode' | 'hide';
+}
+
+export function recordsOption(): Option {
+  return new Option('--records <mode>', 'how to print the records of streams and state machines')
+    .choices(['raw', 'decode', 'hide'])
+    .default('raw');
+}
+
+export function isShown({ data }: Entry, { records }: RecordsOption): boolean {
+  return records !== 'hide' || !isRecord(data);
+}
+
+/** Undefined if the entry is to be printed as it is. */
+export function operationsOf(
+  { data }: Entry,
+  { records }: RecordsOption,
+): DecodedOperation[] | undefined {
+  return records === 'decode' ? decodeEntry(data) : undefined;
+}
+
+/** Warns if the range ends early for lack of a leader, because the output would look complete. */
+export function readEntries(
+  client: Client,
+  range: ReadOptions,
+  { log }: Pick<ClusterOptions, 'log'>,
+): AsyncIterable<Entry> {
+  const subject = log === undefined ? 'the default log' : `log ${log}`;
+  const options: ReadOptions & UnconfirmedEndOption = {
+    ...range,
+    [onUnconfirmedEnd]: (end) =>
+      warn(
+        `${subject} has no leader, so entries after offset ${end} may be missing; see 'loglog status'`,
+      ),
+  };
+  return client.read(options);
+}

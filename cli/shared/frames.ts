@@ -1,0 +1,185 @@
+/**
+ * Splits a stream of bytes into entries, and frames entries to join them again. At most one entry
+ * and one chunk are in memory.
+ */
+import { assert, LogLogError } from '../../proto/errors.js';
+import { entryBytesMax } from '../../proto/limits.js';
+
+/** `u32` puts the length before each entry: four bytes, little-endian. */
+export const inputFrames = ['line', 'text', 'whole', 'u32'] as const;
+export const outputFrames = ['none', 'line', 'u32'] as const;
+export type OutputFrame = (typeof outputFrames)[number];
+
+export type Framing =
+  | { readonly type: (typeof inputFrames)[number] }
+  | { readonly type: 'split'; readonly bytes: number };
+
+type Chunks = AsyncIterable<Buffer>;
+
+const newline = 0x0a;
+const carriageReturn = 0x0d;
+const utf8Mark = Buffer.from('\ufeff');
+const u32Bytes = 4;
+
+/** Throws ENTRY_TOO_LARGE, and BAD_FRAMING for truncated `u32` input. */
+export function entriesOf(chunks: Chunks, framing: Framing): AsyncGenerator<Buffer, void> {
+  switch (framing.type) {
+    case 'line':
+      return lines(chunks);
+    case 'text':
+      return textLines(chunks);
+    case 'whole':
+      return whole(chunks);
+    case 'u32':
+      return lengthPrefixed(chunks);
+    case 'split':
+      return slices(chunks, framing.bytes);
+  }
+}
+
+export function frameEntry(entry: Buffer, frame: OutputFrame): Buffer[] {
+  switch (frame) {
+    case 'none':
+      return [entry];
+    case 'line':
+      return [entry, Buffer.of(newline)];
+    case 'u32': {
+      const length = Buffer.alloc(u32Bytes);
+      length.writeUInt32LE(entry.length);
+      return [length, entry];
+    }
+  }
+}
+
+/** Without newlines. The last line needs none. A blank line is an empty entry. */
+async function* lines(chunks: Chunks): AsyncGenerator<Buffer, void> {
+  const line = new ByteQueue();
+  for await (const chunk of chunks) {
+    let start = 0;
+    for (let end = chunk.indexOf(newline); end !== -1; end = chunk.indexOf(newline, start)) {
+      line.push(chunk.subarray(start, end));
+      checkLength(line.length);
+      yield line.take(line.length);
+      start = end + 1;
+    }
+    line.push(chunk.subarray(start));
+    checkLength(line.length);
+  }
+  if (line.length > 0) yield line.take(line.length);
+}
+
+/** Like `lines`, but strips the CR of CRLF and a leading byte order mark. Rejects UTF-16. */
+async function* textLines(chunks: Chunks): AsyncGenerator<Buffer, void> {
+  let isFirst = true;
+  for await (const line of lines(chunks)) {
+    if (isFirst && hasUtf16Mark(line)) throw new LogLogError('BAD_FRAMING', utf16Advice);
+    const start = isFirst && hasUtf8Mark(line) ? utf8Mark.length : 0;
+    isFirst = false;
+    yield line.subarray(start, line.at(-1) === carriageReturn ? -1 : undefined);
+  }
+}
+
+const utf16Advice = 'the input is UTF-16, which cannot be split into lines; convert it to UTF-8';
+
+/** A warning if an entry of `--frame line` has bytes that are probably not meant as content. */
+export function lineWarning(line: Buffer): string | undefined {
+  if (hasUtf16Mark(line)) return utf16Advice;
+  if (!hasUtf8Mark(line) && line.at(-1) !== carriageReturn) return undefined;
+  return 'the input has CRLF line endings or a byte order mark, which become part of the entries; use --frame text to strip them';
+}
+
+function hasUtf8Mark(line: Buffer): boolean {
+  return line[0] === utf8Mark[0] && utf8Mark.equals(line.subarray(0, utf8Mark.length));
+}
+
+function hasUtf16Mark(line: Buffer): boolean {
+  return (line[0] === 0xff && line[1] === 0xfe) || (line[0] === 0xfe && line[1] === 0xff);
+}
+
+/** The whole input as one entry. Empty input has none. */
+async function* whole(chunks: Chunks): AsyncGenerator<Buffer, void> {
+  const bytes = new ByteQueue();
+  for await (const chunk of chunks) {
+    bytes.push(chunk);
+    checkLength(bytes.length);
+  }
+  if (bytes.length > 0) yield bytes.take(bytes.length);
+}
+
+async function* lengthPrefixed(chunks: Chunks): AsyncGenerator<Buffer, void> {
+  const bytes = new ByteQueue();
+  let length: number | undefined;
+  for await (const chunk of chunks) {
+    bytes.push(chunk);
+    while (bytes.length >= (length ?? u32Bytes)) {
+      if (length === undefined) {
+        length = bytes.take(u32Bytes).readUInt32LE();
+        checkLength(length);
+      } else {
+        yield bytes.take(length);
+        length = undefined;
+      }
+    }
+  }
+  if (length !== undefined || bytes.length > 0) {
+    const missing = length === undefined ? 'a length' : `an entry of ${length} bytes`;
+    throw new LogLogError('BAD_FRAMING', `input ends in the middle of ${missing}`);
+  }
+}
+
+/** The last slice may be shorter. */
+async function* slices(chunks: Chunks, size: number): AsyncGenerator<Buffer, void> {
+  checkLength(size);
+  const bytes = new ByteQueue();
+  for await (const chunk of chunks) {
+    bytes.push(chunk);
+    while (bytes.length >= size) yield bytes.take(size);
+  }
+  if (bytes.length > 0) yield bytes.take(bytes.length);
+}
+
+function checkLength(bytes: number): void {
+  if (bytes <= entryBytesMax) return;
+  const message = `entry exceeds the limit of ${entryBytesMax} bytes; split the input with --split`;
+  throw new LogLogError('ENTRY_TOO_LARGE', message, { limit: entryBytesMax });
+}
+
+/** Takes bytes in chunks of one size and hands them out in another. */
+class ByteQueue {
+  #parts: Buffer[] = [];
+  #length = 0;
+
+  get length(): number {
+    return this.#length;
+  }
+
+  /** Keeps a reference: do not write to `part` afterwards. */
+  push(part: Buffer): void {
+    if (part.length === 0) return;
+    this.#parts.push(part);
+    this.#length += part.length;
+  }
+
+  /** Copies only if the bytes arrived in several parts. */
+  take(count: number): Buffer {
+    assert(count <= this.#length, 'the queue holds the bytes that are taken');
+    const taken: Buffer[] = [];
+    let missing = count;
+    let used = 0;
+    for (const part of this.#parts) {
+      if (part.length > missing) break;
+      taken.push(part);
+      missing -= part.length;
+      used++;
+    }
+    this.#parts.splice(0, used);
+    const [first] = this.#parts;
+    if (missing > 0 && first !== undefined) {
+      taken.push(first.subarray(0, missing));
+      this.#parts[0] = first.subarray(missing);
+    }
+    this.#length -= count;
+    const [only] = taken;
+    return taken.length === 1 && only !== undefined ? only : Buffer.concat(taken, count);
+  }
+}

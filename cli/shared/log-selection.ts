@@ -1,0 +1,68 @@
+/** For commands that work on the default log, on one named log or on all logs. */
+import { Option } from 'commander';
+import type { Client, ListLogsReply } from '../../index.js';
+import { LogLogError } from '../../proto/errors.js';
+import { describeError, warn } from './output.js';
+
+/** Longer than an election. */
+const quorumTimeoutMs = 5000;
+
+export interface LogSelection {
+  readonly log?: string;
+  readonly all?: true;
+}
+
+export const allOption = (what = 'the default log and every named log'): Option =>
+  new Option('--all', what).conflicts('log');
+
+export async function listEvenWithoutQuorum(
+  { logs }: Client,
+  timeoutMs = quorumTimeoutMs,
+): Promise<ListLogsReply> {
+  try {
+    return await logs.list({ timeoutMs });
+  } catch (error) {
+    if (!(error instanceof LogLogError) || error.code !== 'DEADLINE') throw error;
+    warn('no quorum of the default log has responded, so the list of logs may be outdated');
+    return logs.list({ linearizable: false, timeoutMs });
+  }
+}
+
+/** `what` has happened to them, as in "were not backed up". */
+export function warnOfOmitted(names: readonly string[], what: string): void {
+  if (names.length > 0) warn(`named logs ${what}: ${names.join(', ')}; use --all or --log`);
+}
+
+/** `selection` is a log name or `--all`. */
+export function adoptionAdvice(selection: string): string {
+  return `start the node, then run 'loglog logs adopt ${selection} --replace'`;
+}
+
+/** Lets a command continue with the other logs after one has failed, and fail at its end. */
+export class LogFailures {
+  readonly #failures = new Map<string, unknown>();
+
+  /** `log` is undefined for the default log. */
+  async attempt(log: string | undefined, work: () => Promise<unknown>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      this.add(log, error);
+    }
+  }
+
+  add(log: string | undefined, error: unknown): void {
+    const subject = log === undefined ? 'the default log' : `log ${log}`;
+    warn(`skipping ${subject}: ${describeError(error).message}`);
+    this.#failures.set(subject, error);
+  }
+
+  /** Throws with the code of the first failure, if there was one. */
+  check(verb: string, remedy = 'see the warnings above'): void {
+    const [cause] = this.#failures.values();
+    if (this.#failures.size === 0) return;
+    if (!(cause instanceof LogLogError)) throw cause;
+    const message = `could not ${verb} ${[...this.#failures.keys()].join(', ')}; ${remedy}`;
+    throw new LogLogError(cause.code, message, { cause });
+  }
+}

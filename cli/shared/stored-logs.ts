@@ -1,0 +1,22 @@
+/** The real disk, clock and object stores for the commands that work on directories and archives. */
+import { access } from 'node:fs/promises';
+import { isUrl } from '../../common/parse/archive-url.js';
+import { systemClock, systemRandom } from '../../common/system.js';
+import type { RandomSource } from '../../common/clock.js';
+import type { SourceEnvironment, StoredLog } from '../../server/index.js';
+import { openStore, storedLogs, systemDisk } from '../../server/index.js';
+import { warn } from './output.js';
+
+export const sourceEnvironment: SourceEnvironment & { readonly random: RandomSource } = {
+  disk: systemDisk,
+  clock: systemClock,
+  random: systemRandom,
+  openStore,
+  onRetry: ({ message }, delayMs) => warn(`retrying in ${delayMs / 1000} s: ${message}`),
+};
+
+/** `source` is a data directory, a backup or an archive URL. */
+export async function logsIn(source: string): Promise<StoredLog[]> {
+  if (!isUrl(source)) await access(source);
+  return storedLogs(sourceEnvironment, source);
+}
