@@ -14,7 +14,7 @@ import type {
 } from '../proto/service.js';
 import { withProtocolVersion } from '../proto/service.js';
 import type { ClusterView, KnownLeader, Member } from './cluster-view.js';
-import { Backoff, explained, reasonOf, Scope, sleep, untilAborted } from './call-scope.js';
+import { Backoff, explained, reasonOf, Scope, sleep, untilAborted } from '../common/call-scope.js';
 
 /** Who is to answer: the leader if it can be found, any node, or one node and no other. */
 export type Route =

@@ -2,7 +2,7 @@
 import { assert, LogLogError } from '../proto/errors.js';
 import type { ChangeLogsReply, ListLogsReply, LogChange, LogInfo } from '../proto/logs.js';
 import { checkLogName } from '../proto/logs.js';
-import { explained, reasonOf, sleep } from './call-scope.js';
+import { explained, reasonOf, sleep } from '../common/call-scope.js';
 import type { Route } from './calls.js';
 import { ask } from './calls.js';
 import type { ClusterView } from './cluster-view.js';

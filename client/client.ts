@@ -32,17 +32,17 @@ import { Logs } from './logs.js';
 import { OpenLogs } from './open-logs.js';
 import type { RelayCall } from './relay.js';
 import { relay } from './relay.js';
-import { sharedTransport } from './shared-transport.js';
-import type { Appended } from './outgoing-batch.js';
-import type { PageOptions } from './pages.js';
-import { pageOptionTypes, readPage } from './pages.js';
+import { sharedTransport } from './transport/shared-transport.js';
+import type { Appended } from './write/outgoing-batch.js';
+import type { PageOptions } from './read/pages.js';
+import { pageOptionTypes, readPage } from './read/pages.js';
 import { tombstoneOffset } from '../proto/protective-cursors.js';
-import { Cursor, readCursors } from './cursor.js';
-import type { ReadOptions } from './reader.js';
-import { Reader } from './reader.js';
-import type { CallOptions, Limits } from './call-scope.js';
-import { callOptionTypes, closedError, Scope } from './call-scope.js';
-import type { AppendOptions, WriterOptions } from './writer.js';
+import { Cursor, readCursors } from './read/cursor.js';
+import type { ReadOptions } from './read/reader.js';
+import { Reader } from './read/reader.js';
+import type { CallOptions, Limits } from '../common/call-scope.js';
+import { callOptionTypes, closedError, Scope } from '../common/call-scope.js';
+import type { AppendOptions, WriterOptions } from './write/writer.js';
 import {
   Appender,
   appendOptionTypes,
@@ -51,7 +51,7 @@ import {
   intakeLimits,
   Writer,
   writerOptionTypes,
-} from './writer.js';
+} from './write/writer.js';
 import type { ReportStateReply, ReportStateRequest } from '../proto/space.js';
 
 /** Framed bytes of all appends of a client; further appends wait. */

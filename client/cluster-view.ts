@@ -14,9 +14,9 @@ import type {
   NodeStatus,
 } from '../proto/service.js';
 import { commonVersion, lineagesDiffer, protocolVersions } from '../proto/service.js';
-import { Backoff, deferred, Scope, untilAborted } from './call-scope.js';
-import { FanOut } from './fan-out.js';
-import type { Connection, Transport } from './transport.js';
+import { Backoff, deferred, Scope, untilAborted } from '../common/call-scope.js';
+import { FanOut } from './write/fan-out.js';
+import type { Connection, Transport } from './transport/transport.js';
 
 export interface Environment {
   readonly transport: Transport;

@@ -3,13 +3,13 @@ import { checkOptions, optionTypes } from '../common/option-types.js';
 import { systemClock, systemRandom } from '../common/system.js';
 import { loadTracing } from '../common/tracing.js';
 import { parseAddresses } from './arguments.js';
-import { checkedTokenSource } from './bearer-token.js';
+import { checkedTokenSource } from './transport/bearer-token.js';
 import type { Client } from './client.js';
 import { createTracedClient } from './traced-client.js';
-import type { ClientIdentity } from './transport.js';
-import { grpcTransportAs } from './transport.js';
-import type { CallOptions } from './call-scope.js';
-import { callOptionTypes } from './call-scope.js';
+import type { ClientIdentity } from './transport/transport.js';
+import { grpcTransportAs } from './transport/transport.js';
+import type { CallOptions } from '../common/call-scope.js';
+import { callOptionTypes } from '../common/call-scope.js';
 
 export interface ConnectOptions extends CallOptions, ClientIdentity {
   /** Connect to no other cluster than this. */

@@ -16,16 +16,16 @@ export type {
   TrimReply,
 } from '../proto/service.js';
 export type { Bytes } from './arguments.js';
-export type { CallOptions } from './call-scope.js';
+export type { CallOptions } from '../common/call-scope.js';
 export type { ClusterStatus, ReachableNode, UnreachableNode } from './calls.js';
 export type { Client, StatusOptions } from './client.js';
 export type { ConnectOptions } from './connect.js';
 export { connect } from './connect.js';
-export type { Cursor } from './cursor.js';
+export type { Cursor } from './read/cursor.js';
 export type { AdoptLogOptions, CreateLogOptions, Logs, MoveLogOptions } from './logs.js';
-export type { Appended } from './outgoing-batch.js';
-export type { PageOptions } from './pages.js';
-export type { ReadOptions } from './reader.js';
+export type { Appended } from './write/outgoing-batch.js';
+export type { PageOptions } from './read/pages.js';
+export type { ReadOptions } from './read/reader.js';
 export type {
   AppendOptions,
   Position,
@@ -33,4 +33,4 @@ export type {
   WriteOptions,
   Writer,
   WriterOptions,
-} from './writer.js';
+} from './write/writer.js';

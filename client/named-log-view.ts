@@ -5,7 +5,7 @@
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import type { LogInfo } from '../proto/logs.js';
 import type { NodeStatus } from '../proto/service.js';
-import { closedError, Scope, sleep, untilAborted } from './call-scope.js';
+import { closedError, Scope, sleep, untilAborted } from '../common/call-scope.js';
 import { deletedLog, listLogs, unknownLog } from './catalogue.js';
 import { ClusterView } from './cluster-view.js';
 

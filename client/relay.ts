@@ -3,7 +3,7 @@ import { asLogLogError, LogLogError, withOutcome } from '../proto/errors.js';
 import { wasNeverSent } from '../proto/grpc.js';
 import type { RelayRight } from '../proto/relay.js';
 import { checkRelayed } from '../proto/relay.js';
-import { reasonOf, untilAborted } from './call-scope.js';
+import { reasonOf, untilAborted } from '../common/call-scope.js';
 import type { ClusterView } from './cluster-view.js';
 
 export interface RelayCall {

@@ -6,9 +6,9 @@ import type { Bytes } from './arguments.js';
 import type { ClientOptions } from './client.js';
 import { Client, createClient, defaultLogView } from './client.js';
 import type { ClusterView } from './cluster-view.js';
-import type { Appended } from './outgoing-batch.js';
-import type { PageOptions } from './pages.js';
-import type { AppendOptions } from './writer.js';
+import type { Appended } from './write/outgoing-batch.js';
+import type { PageOptions } from './read/pages.js';
+import type { AppendOptions } from './write/writer.js';
 
 /** With spans if the application has a tracer. */
 export function createTracedClient(options: ClientOptions): Client {

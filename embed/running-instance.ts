@@ -1,6 +1,6 @@
 /** Starts the node or client and the streams behind `open`, and closes them in order. */
 import { join } from 'node:path';
-import { Scope, sleep, timeoutMsMax } from '../client/call-scope.js';
+import { Scope, sleep, timeoutMsMax } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
 import { connect } from '../client/connect.js';
 import { internal } from '../client/internal.js';

@@ -1,5 +1,5 @@
 /** Follows the log and applies a machine's entries to its store. Rebuilds the store when the log requires it. */
-import { Backoff, Scope, sleep } from '../client/call-scope.js';
+import { Backoff, Scope, sleep } from '../common/call-scope.js';
 import { internal } from '../client/internal.js';
 import type { Client } from '../client/client.js';
 import type { Timer } from '../common/clock.js';
@@ -25,8 +25,8 @@ import type { Snapshots } from './snapshots.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
 import type { Watches } from './watches.js';
-import type { GapOption, ReadOptions, TermOption } from '../client/reader.js';
-import { onTerm, withoutGaps } from '../client/reader.js';
+import type { GapOption, ReadOptions, TermOption } from '../client/read/reader.js';
+import { onTerm, withoutGaps } from '../client/read/reader.js';
 import { ownedCopy } from '../proto/owned-bytes.js';
 
 /** Commands are applied for so long before other work of the process gets its turn. */

@@ -1,6 +1,6 @@
 /** Waits until the state has every command that was in the log when the wait began. */
-import type { Deferred } from '../client/call-scope.js';
-import { deferred } from '../client/call-scope.js';
+import type { Deferred } from '../common/call-scope.js';
+import { deferred } from '../common/call-scope.js';
 import type { LogLogError } from '../proto/errors.js';
 import type { EndReply } from '../proto/service.js';
 import { lineagesDiffer } from '../proto/service.js';

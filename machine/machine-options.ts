@@ -1,5 +1,5 @@
 /** What a machine is opened with. */
-import type { CallOptions } from '../client/call-scope.js';
+import type { CallOptions } from '../common/call-scope.js';
 import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { optionTypes } from '../common/option-types.js';

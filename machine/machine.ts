@@ -4,9 +4,9 @@
  */
 import { EventEmitter } from 'node:events';
 import type { Client } from '../client/client.js';
-import type { CallOptions } from '../client/call-scope.js';
-import { callOptionTypes, deferred, Scope, untilAborted } from '../client/call-scope.js';
-import type { Deferred } from '../client/call-scope.js';
+import type { CallOptions } from '../common/call-scope.js';
+import { callOptionTypes, deferred, Scope, untilAborted } from '../common/call-scope.js';
+import type { Deferred } from '../common/call-scope.js';
 import type { Logger } from '../common/logger.js';
 import { checkOptions } from '../common/option-types.js';
 import { asLogLogError, LogLogError, withOutcome } from '../proto/errors.js';

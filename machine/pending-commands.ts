@@ -1,9 +1,9 @@
 /** Commands of this replica, from `submit` until they are applied or given up. */
-import type { Limits } from '../client/call-scope.js';
-import { Scope } from '../client/call-scope.js';
+import type { Limits } from '../common/call-scope.js';
+import { Scope } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
-import type { ScopedAppendOptions } from '../client/writer.js';
-import { enclosingScope } from '../client/writer.js';
+import type { ScopedAppendOptions } from '../client/write/writer.js';
+import { enclosingScope } from '../client/write/writer.js';
 import { shown } from '../common/option-types.js';
 import { LogLogError, withOutcome } from '../proto/errors.js';
 import { release } from '../proto/owned-bytes.js';

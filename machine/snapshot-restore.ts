@@ -3,12 +3,12 @@
  * command if there is none.
  */
 import { createHash } from 'node:crypto';
-import type { CallOptions } from '../client/call-scope.js';
-import { reasonOf } from '../client/call-scope.js';
+import type { CallOptions } from '../common/call-scope.js';
+import { reasonOf } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
-import type { Cursor } from '../client/cursor.js';
-import type { GapOption, ReadOptions } from '../client/reader.js';
-import { withoutGaps } from '../client/reader.js';
+import type { Cursor } from '../client/read/cursor.js';
+import type { GapOption, ReadOptions } from '../client/read/reader.js';
+import { withoutGaps } from '../client/read/reader.js';
 import type { Entry } from '../proto/entries.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { tombstoneOf } from '../proto/protective-cursors.js';

@@ -7,11 +7,11 @@
  * author falls silent, a later `begin` takes over.
  */
 import { createHash } from 'node:crypto';
-import type { Deferred } from '../client/call-scope.js';
-import { deferred, sleep, untilAborted } from '../client/call-scope.js';
+import type { Deferred } from '../common/call-scope.js';
+import { deferred, sleep, untilAborted } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
-import type { Appended } from '../client/outgoing-batch.js';
-import type { Cursor } from '../client/cursor.js';
+import type { Appended } from '../client/write/outgoing-batch.js';
+import type { Cursor } from '../client/read/cursor.js';
 import type { Clock, Timer } from '../common/clock.js';
 import type { Entry } from '../proto/entries.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';

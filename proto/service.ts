@@ -1,6 +1,6 @@
 /**
  * What a node offers its clients, independent of the transport. The server implements it once. gRPC
- * carries it between processes (client/transport.ts, server/api); in one process the client calls the
+ * carries it between processes (client/transport/transport.ts, server/api); in one process the client calls the
  * object itself. Every failure is a LogLogError. loglog.proto explains the fields.
  */
 import type { Chain } from './batch.js';

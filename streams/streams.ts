@@ -1,5 +1,5 @@
 /** Named streams on a log: for application code, and over HTTP with the Durable Streams protocol. */
-import type { CallOptions } from '../client/call-scope.js';
+import type { CallOptions } from '../common/call-scope.js';
 import { internal } from '../client/internal.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
 import type { MachineLog } from '../machine/machine.js';

@@ -2,7 +2,7 @@
  * Ways from clients to nodes in memory: calls and streams take time, keep their order as TCP does,
  * and break when the way is cut or one end is gone.
  */
-import type { Transport } from '../client/transport.js';
+import type { Transport } from '../client/transport/transport.js';
 import type { Clock, RandomSource } from '../common/clock.js';
 import type { LogLogError } from '../proto/errors.js';
 import type { NodeApi, UnaryApi } from '../proto/methods.js';

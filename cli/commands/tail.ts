@@ -22,7 +22,7 @@ import type { RecordsOption } from '../shared/entry-reading.js';
 import { isShown, operationsOf, readEntries, recordsOption } from '../shared/entry-reading.js';
 import { frameEntry } from '../shared/frames.js';
 import { Output } from '../shared/output.js';
-import { findLast, findTime } from '../../client/tail-start.js';
+import { findLast, findTime } from '../../client/read/tail-start.js';
 
 interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption, RecordsOption {
   readonly from: number | 'start' | 'end';

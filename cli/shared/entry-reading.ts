@@ -1,7 +1,7 @@
 /** What `loglog tail` and `loglog cat` share. */
 import { Option } from 'commander';
-import type { UnconfirmedEndOption } from '../../client/reader.js';
-import { onUnconfirmedEnd } from '../../client/reader.js';
+import type { UnconfirmedEndOption } from '../../client/read/reader.js';
+import { onUnconfirmedEnd } from '../../client/read/reader.js';
 import type { Client, Entry, ReadOptions } from '../../index.js';
 import type { DecodedOperation } from '../../streams/entry-decoder.js';
 import { decodeEntry, isRecord } from '../../streams/entry-decoder.js';

@@ -1,15 +1,15 @@
 /** Collects the state of all nodes and logs. */
 import type { ClusterStatus } from '../../client/calls.js';
 import type { Client } from '../../client/client.js';
-import type { LeaderCheck } from '../../client/log-checks.js';
-import { archiveIn, checkLeader, spaceIn } from '../../client/log-checks.js';
+import type { LeaderCheck } from './checks/log-checks.js';
+import { archiveIn, checkLeader, spaceIn } from './checks/log-checks.js';
 import {
   defaultLogRisks,
   namedLogRisks,
   nodesWithoutZone,
   riskLines,
   withZones,
-} from '../../client/zone-checks.js';
+} from './checks/zone-checks.js';
 import type { Retention } from '../../common/wording.js';
 import { conditionOf, roleOf } from '../../common/wording.js';
 import type { LogInfo } from '../../proto/logs.js';

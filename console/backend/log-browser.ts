@@ -1,8 +1,8 @@
 /** Reads one screen of a log at a time, at a cost that does not depend on the length or speed of the log. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.js';
-import { verifyPage } from '../../client/pages.js';
-import { findTime } from '../../client/tail-start.js';
+import { verifyPage } from '../../client/read/pages.js';
+import { findTime } from '../../client/read/tail-start.js';
 import { Semaphore } from '../../common/semaphore.js';
 import type { Entry } from '../../proto/entries.js';
 import { entriesOf } from '../../proto/entries.js';

@@ -1,5 +1,5 @@
 /** The direct calls that return an async iterable. */
-import { reasonOf, Scope, untilAborted } from '../../client/call-scope.js';
+import { reasonOf, Scope, untilAborted } from '../../common/call-scope.js';
 import { checkOptions } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import { asArray } from '../state/json-messages.js';

@@ -1,5 +1,5 @@
 /** Appends the items of an iterable in order. Items that arrive during one append are combined into the next. */
-import { deferred, Scope } from '../../client/call-scope.js';
+import { deferred, Scope } from '../../common/call-scope.js';
 import type { Timer } from '../../common/clock.js';
 import { checkOptions } from '../../common/option-types.js';
 import { withOutcome } from '../../proto/errors.js';

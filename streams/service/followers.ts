@@ -1,6 +1,6 @@
 /** Readers that move through a stream page by page. Those at the same position share one operation. */
-import type { Deferred } from '../../client/call-scope.js';
-import { deferred } from '../../client/call-scope.js';
+import type { Deferred } from '../../common/call-scope.js';
+import { deferred } from '../../common/call-scope.js';
 import type { Clock } from '../../common/clock.js';
 import type { Perform } from './operations.js';
 import type { PageRequest, Place, StreamPage } from './read-operations.js';

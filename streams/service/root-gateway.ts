@@ -2,7 +2,7 @@
  * The gateway of the default log. LevelDB accepts no write after it has run out of disk space, so the gateway is then
  * opened again, as by a restart, and catches up from the log.
  */
-import { Scope, sleep, timeoutMsMax } from '../../client/call-scope.js';
+import { Scope, sleep, timeoutMsMax } from '../../common/call-scope.js';
 import { isDiskFull } from '../../machine/failures.js';
 import type { OpeningLimits } from '../../machine/machine-options.js';
 import { opening } from '../../machine/machine-options.js';

@@ -2,8 +2,8 @@
  * What the HTTP handlers and the direct calls are built on. It connects the gateway of the default log, the shards on
  * this node and the forwarding to other nodes, and has the steps that combine several operations.
  */
-import type { CallOptions } from '../../client/call-scope.js';
-import { Scope } from '../../client/call-scope.js';
+import type { CallOptions } from '../../common/call-scope.js';
+import { Scope } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import type { Clock, RandomSource } from '../../common/clock.js';

@@ -3,7 +3,7 @@
  * lacks. Every gateway runs a sweeper that submits them. It waits a random time first, and leaves the work to any other
  * that has begun meanwhile.
  */
-import { Scope, sleep } from '../../client/call-scope.js';
+import { Scope, sleep } from '../../common/call-scope.js';
 import { internal } from '../../client/internal.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';

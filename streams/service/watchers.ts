@@ -1,5 +1,5 @@
 /** Who waits for something new in a stream. */
-import { deferred } from '../../client/call-scope.js';
+import { deferred } from '../../common/call-scope.js';
 import type { Clock } from '../../common/clock.js';
 import { Rejected } from '../state/rejected.js';
 

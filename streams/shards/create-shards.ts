@@ -2,7 +2,7 @@
  * Creates the logs of a prefix, and then its route. The names of the logs follow from the arguments, so repeating the
  * call completes one that was interrupted.
  */
-import type { CallOptions } from '../../client/call-scope.js';
+import type { CallOptions } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import { shown } from '../../common/option-types.js';

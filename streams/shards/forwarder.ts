@@ -1,5 +1,5 @@
 /** Runs an operation on some replica of a log: in this process if it has one, and on others while that fails. */
-import { Backoff, reasonOf, sleep } from '../../client/call-scope.js';
+import { Backoff, reasonOf, sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import type { ErrorCode } from '../../proto/errors.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';

@@ -1,5 +1,5 @@
 /** Runs a gateway for each shard that has a replica on this node, and follows the moves of their logs. */
-import { deferred, Scope, sleep, timeoutMsMax, untilAborted } from '../../client/call-scope.js';
+import { deferred, Scope, sleep, timeoutMsMax, untilAborted } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import { isDiskFull } from '../../machine/failures.js';

@@ -1,5 +1,5 @@
 /** Sends an operation to one node, once. The small appends of one turn of the event loop share a call. */
-import { sleep } from '../../client/call-scope.js';
+import { sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import { LogLogError } from '../../proto/errors.js';

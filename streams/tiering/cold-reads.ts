@@ -1,7 +1,7 @@
 /** Reads packed stream data back from the log. */
 import { crc32 } from 'node:zlib';
 import type { Client } from '../../client/client.js';
-import { verifyPage } from '../../client/pages.js';
+import { verifyPage } from '../../client/read/pages.js';
 import { Semaphore } from '../../common/semaphore.js';
 import { CommandCodec } from '../../machine/command.js';
 import type { Machine } from '../../machine/machine.js';

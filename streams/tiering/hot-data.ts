@@ -1,5 +1,5 @@
 /** Tracks how much stream data is in the store, and holds appends back when packing cannot keep up. */
-import { sleep } from '../../client/call-scope.js';
+import { sleep } from '../../common/call-scope.js';
 import type { Clock } from '../../common/clock.js';
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { firstHotChunk, hotStart } from '../state/packing.js';

@@ -1,6 +1,6 @@
 /** Collects items into `pack` commands and appends them. */
 import type { Client } from '../../client/client.js';
-import type { Writer } from '../../client/writer.js';
+import type { Writer } from '../../client/write/writer.js';
 import { CommandCodec, sessionBytes } from '../../machine/command.js';
 import type { PackItem } from '../state/stream-command.js';
 import { encodeCommand, machineName } from '../state/stream-command.js';

@@ -2,7 +2,7 @@
  * The background work of tiering: packs hot data, merges small extents, and moves live extents out of the part of the
  * log that retention wants to trim. Every gateway runs it. They take turns only to avoid duplicate work.
  */
-import { Scope, sleep } from '../../client/call-scope.js';
+import { Scope, sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import type { Clock } from '../../common/clock.js';

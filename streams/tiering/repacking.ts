@@ -5,7 +5,7 @@
  * - the log still has data that was removed from a stream, which must leave the archive in a bounded time; or
  * - the archive would shrink by at least half the size of these packs.
  */
-import { sleep } from '../../client/call-scope.js';
+import { sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import type { Machine } from '../../machine/machine.js';

@@ -1,7 +1,7 @@
 /** Starts a worker of a consumer group. `Streams` documents the call. */
 import { checkOptions, shown } from '../../common/option-types.js';
 import { canonicalName } from '../../common/stream-names.js';
-import { reasonOf } from '../../client/call-scope.js';
+import { reasonOf } from '../../common/call-scope.js';
 import { checkedPath, invalid } from '../api/call-arguments.js';
 import { callError } from '../api/call-errors.js';
 import { checkUpgraded } from '../api/upgrade.js';

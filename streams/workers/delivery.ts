@@ -1,5 +1,5 @@
 /** What a handler receives. Parsing the messages and creating a signal cost more than the rest, so they are lazy. */
-import type { Scope } from '../../client/call-scope.js';
+import type { Scope } from '../../common/call-scope.js';
 import { asArray } from '../state/json-messages.js';
 import type { Delivery } from './worker-options.js';
 

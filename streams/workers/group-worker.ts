@@ -1,6 +1,6 @@
 /** A member of a consumer group. It shares its slots among the logs that the group spans. */
-import type { CallOptions } from '../../client/call-scope.js';
-import { callOptionTypes, deferred, Scope, untilAborted } from '../../client/call-scope.js';
+import type { CallOptions } from '../../common/call-scope.js';
+import { callOptionTypes, deferred, Scope, untilAborted } from '../../common/call-scope.js';
 import { checkOptions } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import { callError } from '../api/call-errors.js';

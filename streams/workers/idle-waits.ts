@@ -2,7 +2,7 @@
  * Waits for due work. A busy worker has a call of its own. Those that have found nothing for a whole call share one
  * call per log, so the cost of idle groups hardly depends on their number.
  */
-import { deferred } from '../../client/call-scope.js';
+import { deferred } from '../../common/call-scope.js';
 import type { Perform, RequestOf } from '../service/operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { GroupIdentity } from '../state/groups.js';

@@ -4,7 +4,7 @@
  * the lane recovers: it waits until the log answers and has the group, and sends the settlements again, which is
  * harmless because each carries its fence and an absolute position.
  */
-import { Backoff, sleep } from '../../client/call-scope.js';
+import { Backoff, sleep } from '../../common/call-scope.js';
 import type { Timer } from '../../common/clock.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { callError } from '../api/call-errors.js';

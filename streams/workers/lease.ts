@@ -1,5 +1,5 @@
 /** One leased stream in a worker: calls the handler for each of its appends, and records how far that got. */
-import { Scope } from '../../client/call-scope.js';
+import { Scope } from '../../common/call-scope.js';
 import type { Clock, RandomSource, Timer } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LeasedAppends } from '../service/group-reads.js';

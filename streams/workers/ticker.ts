@@ -2,7 +2,7 @@
  * Appends the ticks of a schedule to its stream. Every instance runs one, and a conditional append lets one of them
  * succeed. tick-record.ts describes what they share.
  */
-import { Backoff, sleep } from '../../client/call-scope.js';
+import { Backoff, sleep } from '../../common/call-scope.js';
 import { assert } from '../../proto/errors.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { GroupIdentity } from '../state/groups.js';

@@ -1,5 +1,5 @@
 /** The options of `consume`, and what its handler receives. */
-import type { CallOptions } from '../../client/call-scope.js';
+import type { CallOptions } from '../../common/call-scope.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { optionTypes, shown } from '../../common/option-types.js';
 import type { StreamChunk } from '../api/call-arguments.js';

@@ -1,8 +1,8 @@
 import t from 'tap';
 import { createClient } from '../../client/client.js';
 import { connect } from '../../client/connect.js';
-import type { Transport } from '../../client/transport.js';
-import { withLocalNode } from '../../client/transport.js';
+import type { Transport } from '../../client/transport/transport.js';
+import { withLocalNode } from '../../client/transport/transport.js';
 import { FakeCluster } from './fake-cluster.js';
 import { clientOf, collect, entriesIn } from './helpers.js';
 

@@ -1,8 +1,8 @@
 import t from 'tap';
 import { parseAddresses } from '../../client/arguments.js';
-import { Backoff } from '../../client/call-scope.js';
+import { Backoff } from '../../common/call-scope.js';
 import { ClusterView } from '../../client/cluster-view.js';
-import { verifyPage } from '../../client/pages.js';
+import { verifyPage } from '../../client/read/pages.js';
 import { LogLogError } from '../../proto/errors.js';
 import { headerBytes } from '../../proto/limits.js';
 import { FakeCluster } from './fake-cluster.js';

@@ -2,7 +2,7 @@
 import type { Environment } from '../../client/cluster-view.js';
 import type { Clock } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { Transport } from '../../client/transport.js';
+import type { Transport } from '../../client/transport/transport.js';
 import type { NodeStatus } from '../../proto/service.js';
 import { FakeLog } from './fake-log.js';
 import { FakeNode } from './fake-node.js';

@@ -1,8 +1,8 @@
 import t from 'tap';
 import { createClient } from '../../client/client.js';
 import type { Environment } from '../../client/cluster-view.js';
-import type { Level } from '../../client/fan-out.js';
-import { FanOut, pauseMsMax } from '../../client/fan-out.js';
+import type { Level } from '../../client/write/fan-out.js';
+import { FanOut, pauseMsMax } from '../../client/write/fan-out.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
 import { FakeCluster } from './fake-cluster.js';

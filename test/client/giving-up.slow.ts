@@ -1,6 +1,6 @@
 import type { Test } from 'tap';
 import t from 'tap';
-import type { Ticket } from '../../client/writer.js';
+import type { Ticket } from '../../client/write/writer.js';
 import { LogLogError } from '../../proto/errors.js';
 import { FakeCluster } from './fake-cluster.js';
 import { clientOf, collect, entriesIn, numbered, textsOf } from './helpers.js';

@@ -1,5 +1,5 @@
 /** A client's outgoing link in virtual time: the bodies of all its streams queue for it. */
-import type { Transport } from '../../client/transport.js';
+import type { Transport } from '../../client/transport/transport.js';
 import type { Clock } from '../../common/clock.js';
 import type { UploadStream } from '../../proto/service.js';
 import { forwardUnary } from '../../proto/methods.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { leaderFirstTimes, stagedBodyBytesMinDefault } from '../../client/producer.js';
-import type { Ticket, Writer } from '../../client/writer.js';
+import { leaderFirstTimes, stagedBodyBytesMinDefault } from '../../client/write/producer.js';
+import type { Ticket, Writer } from '../../client/write/writer.js';
 import { entryBytesMax, entryLengthBytes, nameBytesMax } from '../../proto/limits.js';
 import { protocolVersions } from '../../proto/service.js';
 import { FakeCluster } from './fake-cluster.js';

@@ -4,7 +4,7 @@ import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
-import { spaceIn } from '../../client/log-checks.js';
+import { spaceIn } from '../../console/backend/checks/log-checks.js';
 import { quiet } from '../../common/logger.js';
 import type { Client, Command, Machine, Streams } from '../../index.js';
 import { connect, Node, open } from '../../index.js';

@@ -3,7 +3,7 @@ import { deepStrictEqual, ok } from 'node:assert/strict';
 import t from 'tap';
 import type { Plan } from '../../cli/commands/logs/plan.js';
 import { planDrain, planRebalance } from '../../cli/commands/logs/plan.js';
-import { namedLogRisks } from '../../client/zone-checks.js';
+import { namedLogRisks } from '../../console/backend/checks/zone-checks.js';
 import type { LogHost, LogInfo } from '../../proto/logs.js';
 import { Placement } from '../../server/node/logs/placement.js';
 import { fc } from '../harness/seeds.js';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { deferred } from '../../client/call-scope.js';
+import { deferred } from '../../common/call-scope.js';
 import { LogLogError } from '../../index.js';
 import { Barrier } from '../../machine/barrier.js';
 

@@ -1,7 +1,7 @@
 /** State that outlives the commands it was made of. In the simulator: retention removes them all the time. */
 import { once } from 'node:events';
 import t from 'tap';
-import { Scope } from '../../client/call-scope.js';
+import { Scope } from '../../common/call-scope.js';
 import { CommandCodec, sessionBytes } from '../../machine/command.js';
 import { KeyValueStore } from '../../machine/key-value-store.js';
 import { Machine } from '../../machine/machine.js';

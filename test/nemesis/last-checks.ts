@@ -1,7 +1,7 @@
 /** What is looked at when all faults are healed: the log of every node, and every directory. */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { verifyPage } from '../../client/pages.js';
+import { verifyPage } from '../../client/read/pages.js';
 import { mainFile } from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
 import { LogLogError } from '../../index.js';

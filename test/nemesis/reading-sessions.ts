@@ -1,5 +1,5 @@
 /** Clients that read: tails of every node, pages anywhere, waits at the end, ends of the log. */
-import { verifyPage } from '../../client/pages.js';
+import { verifyPage } from '../../client/read/pages.js';
 import { entriesOf } from '../../proto/entries.js';
 import { entryLengthBytes } from '../../proto/limits.js';
 import type { Page } from '../../index.js';

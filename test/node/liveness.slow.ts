@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import t from 'tap';
 import { headerBytes } from '../../proto/limits.js';
-import { stagedBodyBytesMinDefault } from '../../client/producer.js';
+import { stagedBodyBytesMinDefault } from '../../client/write/producer.js';
 import type { Node } from '../../index.js';
 import { everything, EmbeddedCluster, until } from '../harness/embedded-cluster.js';
 import { forge } from './forgery.js';

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import t from 'tap';
-import { grpcTransport } from '../../client/transport.js';
-import type { Connection } from '../../client/transport.js';
+import { grpcTransport } from '../../client/transport/transport.js';
+import type { Connection } from '../../client/transport/transport.js';
 import { LogLogError } from '../../index.js';
 import type { Page } from '../../proto/service.js';
 import { headerBytes } from '../../proto/limits.js';

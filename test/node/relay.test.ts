@@ -1,7 +1,7 @@
 /** Calls relayed to the application of a real node. */
 import { once } from 'node:events';
 import t from 'tap';
-import { deferred } from '../../client/call-scope.js';
+import { deferred } from '../../common/call-scope.js';
 import { internal } from '../../client/internal.js';
 import type { Client } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';

@@ -1,7 +1,7 @@
 /** Scrapes do not wait for an application that is busy or has no quorum. */
 import t from 'tap';
-import type { Deferred } from '../../client/call-scope.js';
-import { deferred } from '../../client/call-scope.js';
+import type { Deferred } from '../../common/call-scope.js';
+import { deferred } from '../../common/call-scope.js';
 import { groupSamplesService } from '../../proto/relay.js';
 import { Relays } from '../../server/node/relays.js';
 import {

@@ -4,7 +4,7 @@ import { problemIn, statusLines } from '../../cli/commands/status/status-report.
 import type { Client } from '../../client/client.js';
 import { createClient } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
-import { archiveIn } from '../../client/log-checks.js';
+import { archiveIn } from '../../console/backend/checks/log-checks.js';
 import type { NodeOptions } from '../../index.js';
 import { Machine, Streams } from '../../index.js';
 import type { MemoryObjectStore } from '../../testing/memory-object-store.js';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { Client } from '../../client/client.js';
 import { Logs } from '../../client/logs.js';
-import { Writer } from '../../client/writer.js';
+import { Writer } from '../../client/write/writer.js';
 import * as loglog from '../../index.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
 import { readText } from './repository.js';
@@ -20,7 +20,7 @@ const files = [
   'client/connect.ts',
   'client/client.ts',
   'client/logs.ts',
-  'client/writer.ts',
+  'client/write/writer.ts',
   'machine/machine.ts',
   'machine/sqlite-store.ts',
   'proto/errors.ts',

@@ -63,7 +63,7 @@ function typesIn(declared: Declared): Declared[] {
 t.test('public signatures name only exported types', async (t) => {
   const exported = new Set(exportsOf('dist/index.d.ts'));
   const used = new Set([...exported].flatMap(typesIn));
-  t.ok(used.has('dist/client/call-scope.d.ts#CallOptions'), 'the search works');
+  t.ok(used.has('dist/common/call-scope.d.ts#CallOptions'), 'the search works');
   t.strictSame(
     [...used].filter((each) => !exported.has(each) && !each.includes('#Deprecated')),
     [],

@@ -1,5 +1,5 @@
 /** All nodes lose power at once, again and again, while a writer writes. */
-import type { Position } from '../../client/writer.js';
+import type { Position } from '../../client/write/writer.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { Dice } from './dice.js';
 import { dataBatches, batchesIn, fingerprintOf, makeEntry } from './workload/made-entries.js';

@@ -1,6 +1,6 @@
 /** Simulated clients are rarely busy enough for trials, so this policy takes any level for any batch. */
-import type { Level } from '../../client/fan-out.js';
-import { FanOut, levels } from '../../client/fan-out.js';
+import type { Level } from '../../client/write/fan-out.js';
+import { FanOut, levels } from '../../client/write/fan-out.js';
 import type { Clock } from '../../common/clock.js';
 import type { Dice } from './dice.js';
 

@@ -1,8 +1,8 @@
 /** A busy client adapts its uploads to a changing link, and a node fails just as the level changes. */
 import t from 'tap';
 import { createClient } from '../../client/client.js';
-import type { Level } from '../../client/fan-out.js';
-import { FanOut, pauseMsMax } from '../../client/fan-out.js';
+import type { Level } from '../../client/write/fan-out.js';
+import { FanOut, pauseMsMax } from '../../client/write/fan-out.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { SlowLink } from '../client/slow-link.js';

@@ -3,7 +3,7 @@ import { AssertionError } from 'node:assert';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { checkLogs } from '../../cli/commands/status/cluster-check.js';
 import { problemIn, statusLines } from '../../cli/commands/status/status-report.js';
-import { archiveIn } from '../../client/log-checks.js';
+import { archiveIn } from '../../console/backend/checks/log-checks.js';
 import type { Client } from '../../index.js';
 import { connect, Streams } from '../../index.js';
 import type { ArchiveStatus } from '../../proto/service.js';

@@ -1,6 +1,6 @@
 /** The option `trim` of a group never discards what a reducer or another group still needs. */
 import t from 'tap';
-import { sleep } from '../../client/call-scope.js';
+import { sleep } from '../../common/call-scope.js';
 import { StreamService } from '../../streams/service/stream-service.js';
 import { createShards } from '../../streams/shards/create-shards.js';
 import { ShardedCluster } from './sharded-cluster.js';

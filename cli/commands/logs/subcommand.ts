@@ -1,6 +1,6 @@
 /** What the subcommands of `loglog logs` share. */
 import { Command } from 'commander';
-import type { CallOptions } from '../../../client/call-scope.js';
+import type { CallOptions } from '../../../common/call-scope.js';
 import { splitList } from '../../../common/parse/address.js';
 import { printable } from '../../../common/printable.js';
 import { LogLogError } from '../../../proto/errors.js';

@@ -1,15 +1,15 @@
 /** The problems of a cluster and of every log in its catalogue. */
 import { replicaProblems } from '../../../client/catalogue.js';
-import type { LeaderCheck } from '../../../client/log-checks.js';
-import { archiveIn, checkLeader } from '../../../client/log-checks.js';
-import type { ZoneRisk } from '../../../client/zone-checks.js';
+import type { LeaderCheck } from '../../../console/backend/checks/log-checks.js';
+import { archiveIn, checkLeader } from '../../../console/backend/checks/log-checks.js';
+import type { ZoneRisk } from '../../../console/backend/checks/zone-checks.js';
 import {
   defaultLogRisks,
   namedLogRisks,
   nodesWithoutZone,
   riskLines,
   withZones,
-} from '../../../client/zone-checks.js';
+} from '../../../console/backend/checks/zone-checks.js';
 import { Zones } from '../../../common/zones.js';
 import type { Client, ClusterStatus, ListLogsReply, LogInfo } from '../../../index.js';
 import { asLogLogError } from '../../../proto/errors.js';

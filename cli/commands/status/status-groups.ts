@@ -1,5 +1,5 @@
 /** What `loglog status` reports about consumer groups: the data that was removed before they handled it. */
-import { Scope, untilAborted } from '../../../client/call-scope.js';
+import { Scope, untilAborted } from '../../../common/call-scope.js';
 import { internal } from '../../../client/internal.js';
 import { formatSize } from '../../../common/wording.js';
 import type { Client, ClusterStatus, Streams } from '../../../index.js';

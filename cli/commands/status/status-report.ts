@@ -1,5 +1,5 @@
 /** What `loglog status` prints, and its exit status. */
-import { archiveIn, spaceIn } from '../../../client/log-checks.js';
+import { archiveIn, spaceIn } from '../../../console/backend/checks/log-checks.js';
 import { printable } from '../../../common/printable.js';
 import { conditionOf, formatSize, roleOf } from '../../../common/wording.js';
 import type { ClusterStatus } from '../../../index.js';

@@ -1,6 +1,6 @@
 /** One client of the workload, with what all of them need. */
 import type { Client } from '../../../client/client.js';
-import type { Appended } from '../../../client/outgoing-batch.js';
+import type { Appended } from '../../../client/write/outgoing-batch.js';
 import type { ErrorCode } from '../../../proto/errors.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { ProcessClock } from '../../../testing/process-clock.js';

@@ -1,6 +1,6 @@
 /** Clients that append through the real client, in every way that it has. */
-import type { Appended } from '../../../client/outgoing-batch.js';
-import type { Position, Writer } from '../../../client/writer.js';
+import type { Appended } from '../../../client/write/outgoing-batch.js';
+import type { Position, Writer } from '../../../client/write/writer.js';
 import type { Outcome } from '../../../proto/errors.js';
 import { LogLogError, withOutcome } from '../../../proto/errors.js';
 import type { Actor } from './actor.js';

@@ -1,6 +1,6 @@
 /** Where `loglog tail` begins, found with a few reads however long the log is. */
-import type { Entry } from '../proto/entries.js';
-import type { Client } from './client.js';
+import type { Entry } from '../../proto/entries.js';
+import type { Client } from '../client.js';
 import type { ReadOptions } from './reader.js';
 
 type Place = Pick<ReadOptions, 'node' | 'signal'>;

@@ -6,7 +6,7 @@
  * measures its throughput at a neighboring level, and moves there or returns. Only speed depends on the
  * result, because every batch tells the leader which nodes were sent its body.
  */
-import type { Clock } from '../common/clock.js';
+import type { Clock } from '../../common/clock.js';
 
 /**
  * `all`: every follower. `shared`: so many that the client and the leader send the same number of copies,

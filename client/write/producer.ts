@@ -9,16 +9,16 @@
  * - The numbers count within an epoch, which begins with the first welcome of a session. If the log has
  *   forgotten the producer, what cannot be in the log goes out in a new session, under new numbers.
  */
-import type { LogLogError } from '../proto/errors.js';
+import type { LogLogError } from '../../proto/errors.js';
 import type {
   Acknowledgement,
   ProducerIdentity,
   WriteHello,
   WriteReply,
-} from '../proto/service.js';
-import type { Deferred, Scope } from './call-scope.js';
-import { deferred, untilAborted } from './call-scope.js';
-import type { ClusterView } from './cluster-view.js';
+} from '../../proto/service.js';
+import type { Deferred, Scope } from '../../common/call-scope.js';
+import { deferred, untilAborted } from '../../common/call-scope.js';
+import type { ClusterView } from '../cluster-view.js';
 import type { Upload } from './fan-out.js';
 import type { IntakeLimits } from './intake.js';
 import { Intake } from './intake.js';

@@ -1,9 +1,9 @@
 /** Where entries wait for room and are packed into batches, until the producer takes the next one. */
-import { LogLogError } from '../proto/errors.js';
+import { LogLogError } from '../../proto/errors.js';
 import type { Submission } from './outgoing-batch.js';
 import { OutgoingBatch } from './outgoing-batch.js';
-import type { Scope } from './call-scope.js';
-import { explained } from './call-scope.js';
+import type { Scope } from '../../common/call-scope.js';
+import { explained } from '../../common/call-scope.js';
 
 /** How many calls may wait for room. */
 const submissionsWaitingMax = 65_536;

@@ -1,12 +1,12 @@
 /** Calls a node in another thread of this process. */
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { Metadata } from '@grpc/grpc-js';
-import type { LogLogError, Outcome } from '../proto/errors.js';
-import { withOutcome } from '../proto/errors.js';
-import { errorFromGrpc } from '../proto/grpc.js';
-import type { FromNode, Port, PortStatus, ToNode } from '../proto/port.js';
-import { asBuffer, transferable } from '../proto/port.js';
-import { reasonOf } from './call-scope.js';
+import type { LogLogError, Outcome } from '../../proto/errors.js';
+import { withOutcome } from '../../proto/errors.js';
+import { errorFromGrpc } from '../../proto/grpc.js';
+import type { FromNode, Port, PortStatus, ToNode } from '../../proto/port.js';
+import { asBuffer, transferable } from '../../proto/port.js';
+import { reasonOf } from '../../common/call-scope.js';
 import type { Channel, MessageStream, StreamHandlers } from './remote-service.js';
 
 type PortToNode = Port<ToNode, FromNode>;

@@ -2,28 +2,35 @@
  * Pages of whole batches, as they lie on disk: one page of any node, or a stream of them that goes
  * on at another node when one fails. Nothing leaves this file unverified.
  */
-import type { Clock } from '../common/clock.js';
-import type { OptionTypes } from '../common/option-types.js';
-import { optionTypes } from '../common/option-types.js';
-import type { Batch, Chain } from '../proto/batch.js';
-import { batchEnd, decodeBatch, hasDigest, nextChain } from '../proto/batch.js';
-import type { Entry } from '../proto/entries.js';
-import { checkEntries, entriesOf } from '../proto/entries.js';
-import { asLogLogError, LogLogError } from '../proto/errors.js';
+import type { Clock } from '../../common/clock.js';
+import type { OptionTypes } from '../../common/option-types.js';
+import { optionTypes } from '../../common/option-types.js';
+import type { Batch, Chain } from '../../proto/batch.js';
+import { batchEnd, decodeBatch, hasDigest, nextChain } from '../../proto/batch.js';
+import type { Entry } from '../../proto/entries.js';
+import { checkEntries, entriesOf } from '../../proto/entries.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type {
   LogLogService,
   Page,
   ReadRequest,
   TailRequest,
   TailStream,
-} from '../proto/service.js';
-import type { LogBounds, Route } from './calls.js';
-import { ask, Turns } from './calls.js';
-import type { ClusterView } from './cluster-view.js';
+} from '../../proto/service.js';
+import type { LogBounds, Route } from '../calls.js';
+import { ask, Turns } from '../calls.js';
+import type { ClusterView } from '../cluster-view.js';
 import { HistoryGuard } from './history-guard.js';
-import type { CallOptions } from './call-scope.js';
-import { Backoff, callOptionTypes, deferred, reasonOf, sleep, untilAborted } from './call-scope.js';
-import { coversGap } from '../proto/space.js';
+import type { CallOptions } from '../../common/call-scope.js';
+import {
+  Backoff,
+  callOptionTypes,
+  deferred,
+  reasonOf,
+  sleep,
+  untilAborted,
+} from '../../common/call-scope.js';
+import { coversGap } from '../../proto/space.js';
 
 export interface PageOptions extends CallOptions {
   readonly offset: number;

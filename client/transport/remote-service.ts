@@ -1,16 +1,16 @@
 /** A node that is reached by messages: the calls of NodeApi as messages of loglog.proto. */
 import type { MethodDefinition } from '@grpc/grpc-js';
-import type { UploadRequest } from '../proto/client-codec.js';
-import type { LogLogError, Outcome } from '../proto/errors.js';
-import type { NodeApi, NodeMethod } from '../proto/methods.js';
-import { forwardUnary, loglogMethods, unaryMethods } from '../proto/methods.js';
+import type { UploadRequest } from '../../proto/client-codec.js';
+import type { LogLogError, Outcome } from '../../proto/errors.js';
+import type { NodeApi, NodeMethod } from '../../proto/methods.js';
+import { forwardUnary, loglogMethods, unaryMethods } from '../../proto/methods.js';
 import type {
   TailHandlers,
   TailRequest,
   TailStream,
   UploadHandlers,
   UploadStream,
-} from '../proto/service.js';
+} from '../../proto/service.js';
 
 /** Unsent bytes per stream, beyond which it asks its caller to wait; gRPC itself has no limit. */
 const bytesUnsentMax = 2 ** 20;

@@ -3,9 +3,9 @@
  * signal, or with the client.
  */
 import { setMaxListeners } from 'node:events';
-import type { Clock, RandomSource, Timer } from '../common/clock.js';
-import type { OptionTypes } from '../common/option-types.js';
-import { optionTypes } from '../common/option-types.js';
+import type { Clock, RandomSource, Timer } from './clock.js';
+import type { OptionTypes } from './option-types.js';
+import { optionTypes } from './option-types.js';
 import { assert, LogLogError } from '../proto/errors.js';
 
 export interface CallOptions {

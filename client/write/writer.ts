@@ -2,13 +2,13 @@
  * The two ways to append. A writer takes entries in order and tells through tickets when they are
  * durable. `client.append` waits for each answer; the appends of a client share one producer.
  */
-import type { Clock } from '../common/clock.js';
-import type { OptionTypes } from '../common/option-types.js';
-import { checkOptions, optionTypes } from '../common/option-types.js';
-import type { Entry } from '../proto/entries.js';
-import { asLogLogError, LogLogError } from '../proto/errors.js';
-import { bodyBytesMax } from '../proto/limits.js';
-import type { Bytes } from './arguments.js';
+import type { Clock } from '../../common/clock.js';
+import type { OptionTypes } from '../../common/option-types.js';
+import { checkOptions, optionTypes } from '../../common/option-types.js';
+import type { Entry } from '../../proto/entries.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { bodyBytesMax } from '../../proto/limits.js';
+import type { Bytes } from '../arguments.js';
 import {
   checkEntries,
   checkLimit,
@@ -17,17 +17,17 @@ import {
   checkToken,
   toBytes,
   toEntries,
-} from './arguments.js';
-import type { LogBounds } from './calls.js';
-import { appendKeyed } from './calls.js';
-import type { ClusterView } from './cluster-view.js';
+} from '../arguments.js';
+import type { LogBounds } from '../calls.js';
+import { appendKeyed } from '../calls.js';
+import type { ClusterView } from '../cluster-view.js';
 import type { IntakeLimits } from './intake.js';
 import type { Appended, Terms } from './outgoing-batch.js';
 import { plainTerms, Submission } from './outgoing-batch.js';
-import { readLastEntry } from './pages.js';
+import { readLastEntry } from '../read/pages.js';
 import { batchesInFlightMax, Producer } from './producer.js';
-import type { CallOptions } from './call-scope.js';
-import { callOptionTypes, Scope } from './call-scope.js';
+import type { CallOptions } from '../../common/call-scope.js';
+import { callOptionTypes, Scope } from '../../common/call-scope.js';
 
 /** Larger batches cost the nodes less, and readers take about as much at a time (docs/internals/design.md). */
 const batchBytesDefault = 2 ** 20;

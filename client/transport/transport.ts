@@ -1,16 +1,16 @@
 /** Ways to reach a node: over gRPC, or directly where it runs in this process. */
 import type { ChannelOptions, ClientDuplexStream, MethodDefinition } from '@grpc/grpc-js';
 import { Client, Metadata } from '@grpc/grpc-js';
-import { isLoopback, splitAddress } from '../common/parse/address.js';
-import { systemClock } from '../common/system.js';
-import { tracing } from '../common/tracing.js';
-import { errorFromGrpc } from '../proto/grpc.js';
-import type { Outcome } from '../proto/errors.js';
-import { asLogLogError, LogLogError } from '../proto/errors.js';
-import { batchBytesMax } from '../proto/limits.js';
-import type { NodeApi } from '../proto/methods.js';
+import { isLoopback, splitAddress } from '../../common/parse/address.js';
+import { systemClock } from '../../common/system.js';
+import { tracing } from '../../common/tracing.js';
+import { errorFromGrpc } from '../../proto/grpc.js';
+import type { Outcome } from '../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { batchBytesMax } from '../../proto/limits.js';
+import type { NodeApi } from '../../proto/methods.js';
 import { AbandonedCalls } from './abandoned-calls.js';
-import { reasonOf } from './call-scope.js';
+import { reasonOf } from '../../common/call-scope.js';
 import type { ClientTls } from './channel-credentials.js';
 import { channelCredentials } from './channel-credentials.js';
 import type { Channel, MessageStream, StreamHandlers } from './remote-service.js';

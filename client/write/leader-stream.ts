@@ -2,19 +2,19 @@
  * The `Write` stream of a producer. It goes to whoever leads; it is opened when there is something to send,
  * and again whenever it has ended or another node leads.
  */
-import type { Timer } from '../common/clock.js';
-import type { LogLogError } from '../proto/errors.js';
+import type { Timer } from '../../common/clock.js';
+import type { LogLogError } from '../../proto/errors.js';
 import type {
   UploadHandlers,
   UploadStream,
   WriteBatch,
   WriteHello,
   WriteReply,
-} from '../proto/service.js';
-import { protocolVersions } from '../proto/service.js';
-import type { ClusterView, KnownLeader } from './cluster-view.js';
-import { pollBackoffMsMax } from './cluster-view.js';
-import { Backoff } from './call-scope.js';
+} from '../../proto/service.js';
+import { protocolVersions } from '../../proto/service.js';
+import type { ClusterView, KnownLeader } from '../cluster-view.js';
+import { pollBackoffMsMax } from '../cluster-view.js';
+import { Backoff } from '../../common/call-scope.js';
 
 /** If the leader does not reply for this long, ask the other nodes whether there is a new one. */
 const leaderSilenceMsMax = 2000;

@@ -1,16 +1,16 @@
 /** Entries in order, each exactly once, from the offset that the caller chooses. */
-import type { Batch } from '../proto/batch.js';
-import type { OptionTypes } from '../common/option-types.js';
-import { checkOptions, optionTypes } from '../common/option-types.js';
-import type { Entry } from '../proto/entries.js';
-import { entriesOf } from '../proto/entries.js';
-import { LogLogError } from '../proto/errors.js';
-import { batchBytesMax } from '../proto/limits.js';
-import type { LogBounds, ReadableEnd } from './calls.js';
-import { routeTo } from './calls.js';
-import type { ClusterView } from './cluster-view.js';
+import type { Batch } from '../../proto/batch.js';
+import type { OptionTypes } from '../../common/option-types.js';
+import { checkOptions, optionTypes } from '../../common/option-types.js';
+import type { Entry } from '../../proto/entries.js';
+import { entriesOf } from '../../proto/entries.js';
+import { LogLogError } from '../../proto/errors.js';
+import { batchBytesMax } from '../../proto/limits.js';
+import type { LogBounds, ReadableEnd } from '../calls.js';
+import { routeTo } from '../calls.js';
+import type { ClusterView } from '../cluster-view.js';
 import { BatchFeed, beyondEnd, beyondReach } from './pages.js';
-import type { Scope } from './call-scope.js';
+import type { Scope } from '../../common/call-scope.js';
 
 const pageBytesDefault = 2 ** 20;
 

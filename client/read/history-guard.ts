@@ -1,8 +1,8 @@
 /** Keeps a reader from continuing in another history after the cluster was restored or recovered. */
-import type { Batch, Chain } from '../proto/batch.js';
-import { nextChain } from '../proto/batch.js';
-import { LogLogError } from '../proto/errors.js';
-import { lineagesDiffer } from '../proto/service.js';
+import type { Batch, Chain } from '../../proto/batch.js';
+import { nextChain } from '../../proto/batch.js';
+import { LogLogError } from '../../proto/errors.js';
+import { lineagesDiffer } from '../../proto/service.js';
 
 export class HistoryGuard {
   /** The only lineage that the caller accepts, if it named one. */

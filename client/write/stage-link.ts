@@ -2,10 +2,15 @@
  * Copies of large bodies for the nodes that do not lead, so that the leader sends them a reference
  * instead. All of this is best effort: what a node does not get here, it gets from the leader.
  */
-import { isLoopback, splitAddress } from '../common/parse/address.js';
-import type { ProducerIdentity, StagedBody, StageReply, UploadStream } from '../proto/service.js';
-import { protocolVersions } from '../proto/service.js';
-import type { ClusterView } from './cluster-view.js';
+import { isLoopback, splitAddress } from '../../common/parse/address.js';
+import type {
+  ProducerIdentity,
+  StagedBody,
+  StageReply,
+  UploadStream,
+} from '../../proto/service.js';
+import { protocolVersions } from '../../proto/service.js';
+import type { ClusterView } from '../cluster-view.js';
 
 /** Bytes queued for a node that does not keep up. Beyond this the leader sends it the bodies. */
 export const stageQueueBytesMax = 4 * 2 ** 20;

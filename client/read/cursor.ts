@@ -1,11 +1,11 @@
 /** Where a consumer continues. The log keeps the position, and old entries that a cursor has not read. */
-import { checkOptions } from '../common/option-types.js';
-import type { CursorPosition } from '../proto/service.js';
-import { checkOffset } from './arguments.js';
-import type { CallOptions, Within } from './call-scope.js';
-import { callOptionTypes } from './call-scope.js';
-import { ask } from './calls.js';
-import type { ClusterView } from './cluster-view.js';
+import { checkOptions } from '../../common/option-types.js';
+import type { CursorPosition } from '../../proto/service.js';
+import { checkOffset } from '../arguments.js';
+import type { CallOptions, Within } from '../../common/call-scope.js';
+import { callOptionTypes } from '../../common/call-scope.js';
+import { ask } from '../calls.js';
+import type { ClusterView } from '../cluster-view.js';
 
 /** Of one attempt. */
 const attemptTimeoutMs = 5000;

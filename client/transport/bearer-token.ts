@@ -1,6 +1,6 @@
 /** Validates bearer tokens before gRPC does: its error message would contain the token. */
-import type { ErrorCode } from '../proto/errors.js';
-import { LogLogError } from '../proto/errors.js';
+import type { ErrorCode } from '../../proto/errors.js';
+import { LogLogError } from '../../proto/errors.js';
 
 type TokenSource = string | (() => string);
 

@@ -3,15 +3,15 @@
  * submissions, so it keeps only those that have to be told how it ends; the others ask the batch
  * when somebody asks them.
  */
-import { bodyChecksum } from '../proto/checksum.js';
-import type { Outcome } from '../proto/errors.js';
-import { assert, LogLogError, withOutcome } from '../proto/errors.js';
-import { batchEntriesMax, entryLengthBytes, headerBytes } from '../proto/limits.js';
-import type { Acknowledgement, WriteBatch } from '../proto/service.js';
-import { checkEntries } from './arguments.js';
-import type { Deferred } from './call-scope.js';
-import { deferred } from './call-scope.js';
-import { release } from '../proto/owned-bytes.js';
+import { bodyChecksum } from '../../proto/checksum.js';
+import type { Outcome } from '../../proto/errors.js';
+import { assert, LogLogError, withOutcome } from '../../proto/errors.js';
+import { batchEntriesMax, entryLengthBytes, headerBytes } from '../../proto/limits.js';
+import type { Acknowledgement, WriteBatch } from '../../proto/service.js';
+import { checkEntries } from '../arguments.js';
+import type { Deferred } from '../../common/call-scope.js';
+import { deferred } from '../../common/call-scope.js';
+import { release } from '../../proto/owned-bytes.js';
 
 /** Where entries lie that were appended together. */
 export interface Appended {

@@ -2,8 +2,8 @@
  * Calls of one connection whose result is no longer wanted. Cancelling a call resets its HTTP/2 stream, and nghttp2
  * terminates a connection after 1,000 resets plus 33 per second. So a read gets some time to complete instead.
  */
-import type { Clock, Timer } from '../common/clock.js';
-import type { Outcome } from '../proto/errors.js';
+import type { Clock, Timer } from '../../common/clock.js';
+import type { Outcome } from '../../proto/errors.js';
 
 const graceMs = 1000;
 

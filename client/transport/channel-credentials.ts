@@ -4,12 +4,12 @@ import type { ChannelOptions, experimental } from '@grpc/grpc-js';
 import { isIP } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import { checkServerIdentity, createSecureContext } from 'node:tls';
-import type { TlsPaths } from '../common/certificates.js';
-import { isHalfRenewed, readCertificates } from '../common/certificates.js';
-import { LiveFiles } from '../common/live-files.js';
-import { quiet } from '../common/logger.js';
-import type { OptionTypes } from '../common/option-types.js';
-import { checkOptions, optionTypes } from '../common/option-types.js';
+import type { TlsPaths } from '../../common/certificates.js';
+import { isHalfRenewed, readCertificates } from '../../common/certificates.js';
+import { LiveFiles } from '../../common/live-files.js';
+import { quiet } from '../../common/logger.js';
+import type { OptionTypes } from '../../common/option-types.js';
+import { checkOptions, optionTypes } from '../../common/option-types.js';
 
 /** PEM files. They are read again when they change. */
 export interface ClientTls extends TlsPaths {
