@@ -22,7 +22,7 @@ export type Route =
   | { readonly type: 'any' }
   | { readonly type: 'node'; readonly id: string };
 
-interface Question<Answer> {
+interface CallSpec<Answer> {
   /** Begins the error messages. */
   readonly what: string;
   readonly route: Route;
@@ -36,23 +36,23 @@ interface Question<Answer> {
 export async function ask<Answer>(
   cluster: ClusterView,
   signal: AbortSignal,
-  question: Question<Answer>,
+  spec: CallSpec<Answer>,
 ): Promise<Answer> {
   const { clock, random } = cluster.environment;
   const backoff = new Backoff(random);
-  const turns = new Turns(cluster, question.route);
+  const turns = new Turns(cluster, spec.route);
   let last: LogLogError | undefined;
   try {
     for (;;) {
       await cluster.ready(signal);
       const id = turns.next();
       try {
-        return await attempt(cluster, id, question, signal);
+        return await attempt(cluster, id, spec, signal);
       } catch (error) {
         if (signal.aborted) throw reasonOf(signal);
         last = asLogLogError(error);
       }
-      if (question.finalCodes?.includes(last.code) === true) throw last;
+      if (spec.finalCodes?.includes(last.code) === true) throw last;
       // Without a leader a node still serves what is committed.
       if (last.code !== 'NO_LEADER' && last.code !== 'NOT_LEADER') cluster.noteUnreachable(id);
       turns.noteFailure(id, last);
@@ -70,15 +70,15 @@ export async function ask<Answer>(
 async function attempt<Answer>(
   cluster: ClusterView,
   id: string,
-  question: Question<Answer>,
+  spec: CallSpec<Answer>,
   signal: AbortSignal,
 ): Promise<Answer> {
   const service = cluster.service(id);
   const { clock } = cluster.environment;
-  const limits = { timeoutMs: question.attemptTimeoutMs };
-  const scope = new Scope(clock, `${question.what} at node ${id}`, limits, signal);
+  const limits = { timeoutMs: spec.attemptTimeoutMs };
+  const scope = new Scope(clock, `${spec.what} at node ${id}`, limits, signal);
   try {
-    return await untilAborted(question.ask(service, scope.signal), scope.signal);
+    return await untilAborted(spec.ask(service, scope.signal), scope.signal);
   } finally {
     scope.end();
   }

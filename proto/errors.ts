@@ -298,7 +298,7 @@ export function withOutcome(error: LogLogError, outcome: Outcome): LogLogError {
 }
 
 /** The same error of a request that the log recognizes when it is sent again. */
-export function exactly(error: LogLogError): LogLogError {
+export function withSafeRetry(error: LogLogError): LogLogError {
   if (error.retry !== 'may-duplicate') return error;
   const extras: ErrorExtras = error;
   return new LogLogError(error.code, error.message, {

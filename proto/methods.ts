@@ -11,7 +11,7 @@ import { changeMembersReply, changeMembersRequest } from './members-codec.js';
 import { asOneBuffer } from './message-parts.js';
 import type { RelayService } from './relay.js';
 import { message, messageWithOptional } from './schema.js';
-import type { LogLogService, MakeRoom } from './service.js';
+import type { LogLogService, WaitForCapacity } from './service.js';
 import type { Codec } from './wire.js';
 
 /** Every call that a node serves. */
@@ -26,7 +26,7 @@ export type UnaryApi = {
   readonly [Name in UnaryName]: (
     request: RequestOf<Name>,
     signal: AbortSignal,
-    makeRoom?: MakeRoom,
+    waitForCapacity?: WaitForCapacity,
   ) => Promise<ReplyOf<Name>>;
 };
 
@@ -167,7 +167,7 @@ export function forwardUnary(
     name: Name,
     request: RequestOf<Name>,
     signal: AbortSignal,
-    makeRoom?: MakeRoom,
+    waitForCapacity?: WaitForCapacity,
   ) => Promise<ReplyOf<Name>>,
 ): UnaryApi {
   const methods = unaryNames.map((name) => [name, forward.bind(undefined, name)]);

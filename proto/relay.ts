@@ -5,7 +5,7 @@
 import { LogLogError } from './errors.js';
 import type { Outcome } from './errors.js';
 import { batchBytesMax } from './limits.js';
-import type { MakeRoom } from './service.js';
+import type { WaitForCapacity } from './service.js';
 
 /** Of a request or a reply: the largest batch, and space for what describes it. */
 export const relayBytesMax = batchBytesMax + 2 ** 19;
@@ -25,7 +25,11 @@ export interface RelayReply {
 }
 
 export interface RelayService {
-  relay(request: RelayRequest, signal: AbortSignal, makeRoom?: MakeRoom): Promise<RelayReply>;
+  relay(
+    request: RelayRequest,
+    signal: AbortSignal,
+    waitForCapacity?: WaitForCapacity,
+  ): Promise<RelayReply>;
 }
 
 export interface RelayedCall {

@@ -179,10 +179,10 @@ export interface TailRequest {
 }
 
 /** Waits until the receiver has room for a page. Called before one is read that is not empty. */
-export type MakeRoom = () => Promise<void> | undefined;
+export type WaitForCapacity = () => Promise<void> | undefined;
 
 export interface TailHandlers {
-  makeRoom?(): Promise<void> | undefined;
+  waitForCapacity?(): Promise<void> | undefined;
   onPage(page: Page): void;
   onClose(error?: LogLogError): void;
 }
@@ -395,7 +395,7 @@ export interface LogLogService {
   write(hello: WriteHello, handlers: UploadHandlers<WriteReply>): UploadStream<WriteBatch>;
   /** Bodies of batches, so that the leader need not send them to this node. */
   stage(hello: StageHello, handlers: UploadHandlers<StageReply>): UploadStream<StagedBody>;
-  read(request: ReadRequest, signal: AbortSignal, makeRoom?: MakeRoom): Promise<Page>;
+  read(request: ReadRequest, signal: AbortSignal, waitForCapacity?: WaitForCapacity): Promise<Page>;
   tail(request: TailRequest, handlers: TailHandlers): TailStream;
   end(
     request: { linearizable: boolean; clusterId?: string },

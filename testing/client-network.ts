@@ -1,6 +1,6 @@
 /**
- * Ways from clients to nodes in memory: calls and streams take time, keep their order as TCP does,
- * and break when the way is cut or one end is gone.
+ * Links from clients to nodes in memory: calls and streams take time, keep their order as TCP does,
+ * and break when the link is cut or one end is gone.
  */
 import type { Transport } from '../client/transport/transport.js';
 import type { Clock, RandomSource } from '../common/clock.js';
@@ -14,13 +14,13 @@ import type {
   UploadHandlers,
   UploadStream,
 } from '../proto/service.js';
-import type { Direction, WayEnds, Weather } from './client-way.js';
-import { ClientWay } from './client-way.js';
+import type { Direction, LinkEnds, LinkFaults } from './client-link.js';
+import { ClientLink } from './client-link.js';
 import type { Delay } from './delays.js';
 import type { ProcessClock } from './process-clock.js';
 import type { TraceHash } from './trace-hash.js';
 
-/** Messages of a stream that the way takes before it asks the client to wait. */
+/** Messages of a stream that the link takes before it asks the client to wait. */
 const messagesMax = 16;
 
 /** A process that serves clients. */
@@ -49,7 +49,7 @@ export class ClientNetwork {
   readonly #delays = new Map<string, Delay>();
   readonly #slow = new Map<string, Delay>();
   readonly #breaks = new Map<string, UploadBreak>();
-  readonly #ways = new Set<ClientWay>();
+  readonly #links = new Set<ClientLink>();
 
   constructor(
     clock: Clock,
@@ -77,7 +77,7 @@ export class ClientNetwork {
     this.#break((ends) => ends.client === client && ends.address === address);
   }
 
-  /** What is sent in this direction vanishes; a way that lost something breaks in the end. */
+  /** What is sent in this direction vanishes; a link that lost something breaks in the end. */
   cutOneWay(client: string, address: string, direction: Direction): void {
     this.#cut.set(pairOf(client, address), new Set([direction]));
   }
@@ -103,7 +103,7 @@ export class ClientNetwork {
     else this.#slow.set(address, delay);
   }
 
-  /** All ways work again, and none worse than another. */
+  /** All links work again, and none worse than another. */
   heal(): void {
     this.#cut.clear();
     this.#delays.clear();
@@ -121,20 +121,20 @@ export class ClientNetwork {
     this.#break((ends) => ends.client === client);
   }
 
-  #break(isAffected: (ends: WayEnds) => boolean): void {
-    for (const way of [...this.#ways]) if (isAffected(way.ends)) way.break();
+  #break(isAffected: (ends: LinkEnds) => boolean): void {
+    for (const link of [...this.#links]) if (isAffected(link.ends)) link.break();
   }
 
-  #open(ends: WayEnds, onBroken: (error: LogLogError) => void): ClientWay {
+  #open(ends: LinkEnds, onBroken: (error: LogLogError) => void): ClientLink {
     const pair = pairOf(ends.client, ends.address);
-    const weather: Weather = {
+    const faults: LinkFaults = {
       delayMs: () => this.#delayMs(pair, ends.address),
       passes: (direction) => {
         this.trace?.add(direction, ends.client, ends.address);
         return this.#cut.get(pair)?.has(direction) !== true;
       },
     };
-    return new ClientWay(this.#clock, ends, this.#ways, weather, onBroken);
+    return new ClientLink(this.#clock, ends, this.#links, faults, onBroken);
   }
 
   #delayMs(pair: string, address: string): number {
@@ -144,17 +144,17 @@ export class ClientNetwork {
   }
 
   /** Once the first message is there. */
-  #reach(way: ClientWay, serve: (service: NodeApi) => void): void {
-    way.send('request', () => {
-      const server = this.#serverAt(way.ends.address);
-      if (server === undefined) return way.break();
-      way.serverClock = server.clock;
-      way.deliver('request', () => serve(server.service));
+  #reach(link: ClientLink, serve: (service: NodeApi) => void): void {
+    link.send('request', () => {
+      const server = this.#serverAt(link.ends.address);
+      if (server === undefined) return link.break();
+      link.serverClock = server.clock;
+      link.deliver('request', () => serve(server.service));
     });
   }
 
   /** What happens to the message that is being sent. */
-  #takeBreak({ client, address }: WayEnds): UploadBreak['lastMessage'] | null {
+  #takeBreak({ client, address }: LinkEnds): UploadBreak['lastMessage'] | null {
     if (this.#breaks.size === 0) return null;
     const pair = pairOf(client, address);
     const where = this.#breaks.get(pair);
@@ -166,7 +166,7 @@ export class ClientNetwork {
     return afterMessages > 0 ? null : lastMessage;
   }
 
-  #service(ends: WayEnds): NodeApi {
+  #service(ends: LinkEnds): NodeApi {
     return {
       ...forwardUnary((name, request, signal) =>
         this.#ask(ends, (service: UnaryApi) => service[name](request, signal)),
@@ -179,15 +179,15 @@ export class ClientNetwork {
     };
   }
 
-  #ask<T>(ends: WayEnds, call: (service: NodeApi) => Promise<T>): Promise<T> {
+  #ask<T>(ends: LinkEnds, call: (service: NodeApi) => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const way = this.#open(ends, reject);
+      const link = this.#open(ends, reject);
       const settle = (run: () => void) =>
-        way.send('reply', () => {
-          way.end();
+        link.send('reply', () => {
+          link.end();
           run();
         });
-      this.#reach(way, (service) => {
+      this.#reach(link, (service) => {
         call(service).then(
           (answer) => settle(() => resolve(answer)),
           (error: unknown) => settle(() => reject(asError(error))),
@@ -197,14 +197,14 @@ export class ClientNetwork {
   }
 
   #upload<Message, Reply>(
-    ends: WayEnds,
+    ends: LinkEnds,
     open: (service: NodeApi, handlers: UploadHandlers<Reply>) => UploadStream<Message>,
     handlers: UploadHandlers<Reply>,
   ): UploadStream<Message> {
-    const way = this.#open(ends, (error) => handlers.onClose(error));
+    const link = this.#open(ends, (error) => handlers.onClose(error));
     const queue: Message[] = [];
     let stream: UploadStream<Message> | undefined;
-    let onTheirWay = 0;
+    let inFlight = 0;
     let isPaused = false;
     let isBlocked = false;
     let isFinished = false;
@@ -213,73 +213,73 @@ export class ClientNetwork {
         const message = queue.shift();
         if (message === undefined) break;
         isPaused = !stream.send(message);
-        onTheirWay -= 1;
+        inFlight -= 1;
       }
       if (isFinished && queue.length === 0) stream?.finish();
-      if (!isBlocked || onTheirWay > 0) return;
+      if (!isBlocked || inFlight > 0) return;
       isBlocked = false;
-      way.send('reply', () => handlers.onDrain());
+      link.send('reply', () => handlers.onDrain());
     };
-    this.#reach(way, (service) => {
+    this.#reach(link, (service) => {
       const onDrain = () => {
         isPaused = false;
         pump();
       };
       stream = open(service, {
-        onReply: (reply) => way.send('reply', () => handlers.onReply(reply)),
+        onReply: (reply) => link.send('reply', () => handlers.onReply(reply)),
         onDrain,
-        onClose: (error) => closed(way, handlers, error),
+        onClose: (error) => closed(link, handlers, error),
       });
-      way.onServerLost = () => stream?.close();
+      link.onServerLost = () => stream?.close();
     });
     return {
       send: (message) => {
         const lastMessage = this.#takeBreak(ends);
-        if (lastMessage === 'lost') way.break();
-        onTheirWay += 1;
-        way.send('request', () => {
+        if (lastMessage === 'lost') link.break();
+        inFlight += 1;
+        link.send('request', () => {
           queue.push(message);
           pump();
-          if (lastMessage === 'delivered') way.break();
+          if (lastMessage === 'delivered') link.break();
         });
-        isBlocked = onTheirWay >= messagesMax;
+        isBlocked = inFlight >= messagesMax;
         return !isBlocked;
       },
       finish: () =>
-        way.send('request', () => {
+        link.send('request', () => {
           isFinished = true;
           pump();
         }),
-      close: () => way.send('request', () => stream?.close()),
+      close: () => link.send('request', () => stream?.close()),
     };
   }
 
-  #tail(ends: WayEnds, request: TailRequest, handlers: TailHandlers): TailStream {
-    const way = this.#open(ends, (error) => handlers.onClose(error));
+  #tail(ends: LinkEnds, request: TailRequest, handlers: TailHandlers): TailStream {
+    const link = this.#open(ends, (error) => handlers.onClose(error));
     let stream: TailStream | undefined;
-    this.#reach(way, (service) => {
+    this.#reach(link, (service) => {
       stream = service.tail(request, {
-        onPage: (page) => way.send('reply', () => handlers.onPage(page)),
-        onClose: (error) => closed(way, handlers, error),
+        onPage: (page) => link.send('reply', () => handlers.onPage(page)),
+        onClose: (error) => closed(link, handlers, error),
       });
-      way.onServerLost = () => stream?.close();
+      link.onServerLost = () => stream?.close();
     });
     return {
-      credit: (pages) => way.send('request', () => stream?.credit(pages)),
-      finish: () => way.send('request', () => stream?.finish()),
-      close: () => way.send('request', () => stream?.close()),
+      credit: (pages) => link.send('request', () => stream?.credit(pages)),
+      finish: () => link.send('request', () => stream?.finish()),
+      close: () => link.send('request', () => stream?.close()),
     };
   }
 }
 
 /** The node has ended a stream. */
 function closed(
-  way: ClientWay,
+  link: ClientLink,
   handlers: Pick<TailHandlers, 'onClose'>,
   error?: LogLogError,
 ): void {
-  way.send('reply', () => {
-    way.end();
+  link.send('reply', () => {
+    link.end();
     handlers.onClose(error);
   });
 }

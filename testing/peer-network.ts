@@ -9,7 +9,7 @@ import { peerVersions } from '../server/raft/types.js';
 import type { NodeId, PeerState } from '../server/raft/types.js';
 import type { Delay } from './delays.js';
 import type { Reaches } from './partitions.js';
-import { PeerWay } from './peer-way.js';
+import { PeerLink } from './peer-link.js';
 import type { ProcessClock } from './process-clock.js';
 import type { TraceHash } from './trace-hash.js';
 
@@ -48,7 +48,7 @@ export class PeerNetwork {
   readonly #random: RandomSource;
   readonly #ports = new Map<NodeId, Port>();
   /** By sender and receiver. */
-  readonly #ways = new Map<NodeId, Map<NodeId, PeerWay>>();
+  readonly #links = new Map<NodeId, Map<NodeId, PeerLink>>();
   readonly #slow = new Map<NodeId, Delay>();
   readonly #flapping = new Set<() => void>();
   /** The networks of named logs. They have their own connections, and share the faults of this one. */
@@ -117,20 +117,20 @@ export class PeerNetwork {
 
   /** Both directions, noticed at once. */
   cut(a: NodeId, b: NodeId): void {
-    this.#way(a, b).isCut = true;
-    this.#way(b, a).isCut = true;
+    this.#link(a, b).isCut = true;
+    this.#link(b, a).isCut = true;
     this.#review(a, b);
   }
 
   /** Messages vanish in this direction only; the links are lost after `linkSilenceMsMax`. */
   cutOneWay(from: NodeId, to: NodeId): void {
-    this.#way(from, to).isCut = true;
+    this.#link(from, to).isCut = true;
     this.#review(from, to);
   }
 
   join(a: NodeId, b: NodeId): void {
-    this.#way(a, b).isCut = false;
-    this.#way(b, a).isCut = false;
+    this.#link(a, b).isCut = false;
+    this.#link(b, a).isCut = false;
     this.#review(a, b);
   }
 
@@ -142,7 +142,7 @@ export class PeerNetwork {
   /** Cuts and joins links such that nodes reach those that `reaches` says (partitions.ts). */
   partition(ids: readonly NodeId[], reaches: Reaches): void {
     for (const from of ids) {
-      for (const to of ids) if (from !== to) this.#way(from, to).isCut = !reaches(from, to);
+      for (const to of ids) if (from !== to) this.#link(from, to).isCut = !reaches(from, to);
     }
     for (const [index, a] of ids.entries()) {
       for (const b of ids.slice(index + 1)) this.#review(a, b);
@@ -154,7 +154,7 @@ export class PeerNetwork {
     let isStopped = false;
     const turn = () => {
       if (isStopped) return;
-      if (this.#way(a, b).isCut) this.join(a, b);
+      if (this.#link(a, b).isCut) this.join(a, b);
       else this.cut(a, b);
       this.#clock.after(this.#random.fraction() * periodMs, turn);
     };
@@ -170,7 +170,7 @@ export class PeerNetwork {
 
   /** How long messages take in this direction; null: as all others. */
   setDelay(from: NodeId, to: NodeId, delay: Delay | null): void {
-    this.#way(from, to).delay = delay;
+    this.#link(from, to).delay = delay;
   }
 
   /** What all messages from and to this node take besides. */
@@ -183,10 +183,10 @@ export class PeerNetwork {
   heal(): void {
     for (const stop of [...this.#flapping]) stop();
     this.#slow.clear();
-    for (const ways of this.#ways.values()) {
-      for (const way of ways.values()) {
-        way.delay = null;
-        if (way.isCut) this.join(way.from, way.to);
+    for (const links of this.#links.values()) {
+      for (const link of links.values()) {
+        link.delay = null;
+        if (link.isCut) this.join(link.from, link.to);
       }
     }
     this.lossRate = 0;
@@ -194,61 +194,61 @@ export class PeerNetwork {
   }
 
   #restart(id: NodeId): void {
-    for (const [from, ways] of this.#ways) {
-      for (const way of ways.values()) {
-        if ((from === id || way.to === id) && way.state !== 'down') this.#lose(way);
+    for (const [from, links] of this.#links) {
+      for (const link of links.values()) {
+        if ((from === id || link.to === id) && link.state !== 'down') this.#lose(link);
       }
     }
     this.#reviewAll(id);
   }
 
-  #way(from: NodeId, to: NodeId): PeerWay {
-    let ways = this.#ways.get(from);
-    if (ways === undefined) this.#ways.set(from, (ways = new Map()));
-    let way = ways.get(to);
-    if (way === undefined) ways.set(to, (way = new PeerWay(from, to)));
-    return way;
+  #link(from: NodeId, to: NodeId): PeerLink {
+    let links = this.#links.get(from);
+    if (links === undefined) this.#links.set(from, (links = new Map()));
+    let link = links.get(to);
+    if (link === undefined) links.set(to, (link = new PeerLink(from, to)));
+    return link;
   }
 
   #reviewAll(id: NodeId): void {
-    for (const { to } of [...(this.#ways.get(id)?.values() ?? [])]) this.#review(id, to);
+    for (const { to } of [...(this.#links.get(id)?.values() ?? [])]) this.#review(id, to);
     for (const other of this.#ports.keys()) if (other !== id) this.#review(id, other);
   }
 
   /** Makes, loses or keeps the two connections, as things are now. */
   #review(a: NodeId, b: NodeId): void {
     for (const network of this.#logs.values()) network.#review(a, b);
-    const [there, back] = [this.#way(a, b), this.#way(b, a)];
-    there.isCut = this.#root.#way(a, b).isCut;
-    back.isCut = this.#root.#way(b, a).isCut;
+    const [there, back] = [this.#link(a, b), this.#link(b, a)];
+    there.isCut = this.#root.#link(a, b).isCut;
+    back.isCut = this.#root.#link(b, a).isCut;
     const isDialled =
       this.#root === this || this.#dialled.get(a)?.has(b) || this.#dialled.get(b)?.has(a);
     const [one, other] = [this.#ports.get(a), this.#ports.get(b)];
     const isGone =
       !isDialled || one === undefined || other === undefined || (there.isCut && back.isCut);
     const isWhole = !isGone && !there.isCut && !back.isCut && ![one, other].some(isPaused);
-    for (const way of [there, back]) {
-      if (isWhole) way.silentSinceMs = null;
-      if (isWhole && way.state === 'down') this.#connect(way);
-      else if (isGone && way.state !== 'down') this.#lose(way);
-      else if (!isWhole && way.state === 'connecting') way.lose();
-      else if (!isWhole && way.state === 'up' && way.silentSinceMs === null) this.#silence(way);
+    for (const link of [there, back]) {
+      if (isWhole) link.silentSinceMs = null;
+      if (isWhole && link.state === 'down') this.#connect(link);
+      else if (isGone && link.state !== 'down') this.#lose(link);
+      else if (!isWhole && link.state === 'connecting') link.lose();
+      else if (!isWhole && link.state === 'up' && link.silentSinceMs === null) this.#silence(link);
     }
   }
 
-  #connect(way: PeerWay): void {
-    way.state = 'connecting';
-    const connection = (way.connection += 1);
-    const { from, to } = way;
+  #connect(link: PeerLink): void {
+    link.state = 'connecting';
+    const connection = (link.connection += 1);
+    const { from, to } = link;
     const { spreadMsMax } = this.#root;
     const spreadMs = spreadMsMax > 0 ? this.#random.fraction() * spreadMsMax : 0;
     this.#clock.after(noticeMs + spreadMs, () => {
       const [port, peer] = [this.#ports.get(from), this.#ports.get(to)];
-      if (way.connection !== connection || port === undefined || peer === undefined) return;
-      way.state = 'up';
+      if (link.connection !== connection || port === undefined || peer === undefined) return;
+      link.state = 'up';
       this.trace?.add('up', from, to);
       const state = port.state();
-      way.incarnation = state.incarnation;
+      link.incarnation = state.incarnation;
       const { incarnation } = peer.state();
       peer.clock.deliver(() => peer.handlers.onHandshake(from, state, peerVersions.max));
       port.clock.deliver(() => {
@@ -258,21 +258,21 @@ export class PeerNetwork {
     });
   }
 
-  #lose(way: PeerWay): void {
-    way.lose();
-    const port = this.#ports.get(way.from);
+  #lose(link: PeerLink): void {
+    link.lose();
+    const port = this.#ports.get(link.from);
     if (port === undefined) return;
     this.#clock.after(noticeMs, () => {
-      if (this.#ports.get(way.from) !== port) return;
-      this.trace?.add('down', way.from, way.to);
-      port.clock.deliver(() => port.handlers.onLink(way.to, null));
+      if (this.#ports.get(link.from) !== port) return;
+      this.trace?.add('down', link.from, link.to);
+      port.clock.deliver(() => port.handlers.onLink(link.to, null));
     });
   }
 
   /** A little after its connection was closed, the port dials again. */
   #refuse(port: Port, id: NodeId): void {
     this.#clock.after(noticeMs * (1 + this.#random.fraction()), () => {
-      const isReached = !this.#way(port.id, id).isCut && !this.#way(id, port.id).isCut;
+      const isReached = !this.#link(port.id, id).isCut && !this.#link(id, port.id).isCut;
       if (!isReached || this.#ports.has(id) || this.#ports.get(port.id) !== port) return;
       this.trace?.add('gone', id, port.id);
       port.clock.deliver(() => port.handlers.onGone(id));
@@ -280,35 +280,35 @@ export class PeerNetwork {
   }
 
   /** Nobody notices at first. */
-  #silence(way: PeerWay): void {
+  #silence(link: PeerLink): void {
     const sinceMs = this.#clock.monotonicMs();
-    const { connection } = way;
-    way.silentSinceMs = sinceMs;
+    const { connection } = link;
+    link.silentSinceMs = sinceMs;
     this.#clock.after(linkSilenceMsMax, () => {
-      if (way.connection === connection && way.silentSinceMs === sinceMs) this.#lose(way);
+      if (link.connection === connection && link.silentSinceMs === sinceMs) this.#lose(link);
     });
   }
 
   #send(from: NodeId, to: NodeId, message: PeerMessage): void {
-    const way = this.#way(from, to);
-    if (way.state !== 'up' || way.isCut || !this.passes(from, to, message)) return;
+    const link = this.#link(from, to);
+    if (link.state !== 'up' || link.isCut || !this.passes(from, to, message)) return;
     const { lossRate, repeatRate } = this.#root;
     if (lossRate > 0 && this.#random.fraction() < lossRate) return;
-    this.#carry(way, message);
+    this.#carry(link, message);
     const repeats = repeatRate > 0 && this.#random.fraction() < repeatRate;
-    if (repeats) this.#carry(way, message);
+    if (repeats) this.#carry(link, message);
   }
 
-  #carry(way: PeerWay, message: PeerMessage): void {
-    const { connection, from, to, incarnation } = way;
-    let delayMs = this.#root.#delayMs(way);
+  #carry(link: PeerLink, message: PeerMessage): void {
+    const { connection, from, to, incarnation } = link;
+    let delayMs = this.#root.#delayMs(link);
     if (!this.#root.reorders) {
       const nowMs = this.#clock.monotonicMs();
-      way.lastArrivalMs = Math.max(way.lastArrivalMs, nowMs + delayMs);
-      delayMs = way.lastArrivalMs - nowMs;
+      link.lastArrivalMs = Math.max(link.lastArrivalMs, nowMs + delayMs);
+      delayMs = link.lastArrivalMs - nowMs;
     }
     this.#clock.after(delayMs, () => {
-      if (way.connection !== connection || way.isCut) return;
+      if (link.connection !== connection || link.isCut) return;
       const port = this.#ports.get(to);
       if (port === undefined) return;
       this.trace?.add(message.type, from, to);
@@ -316,7 +316,7 @@ export class PeerNetwork {
     });
   }
 
-  #delayMs({ from, to, delay }: PeerWay): number {
+  #delayMs({ from, to, delay }: PeerLink): number {
     const random = this.#random;
     const ownMs = delay === null ? random.fraction() * this.delayMsMax : delay(random);
     if (this.#slow.size === 0) return ownMs;

@@ -33,7 +33,7 @@ import {
   untilStatus,
 } from './local-cluster.js';
 import { exitCodes, Output, warn } from '../shared/output.js';
-import { loadIdentity, membersMax, openStreamsDoor, systemDisk } from '../../server/index.js';
+import { loadIdentity, membersMax, openStreamsSecurity, systemDisk } from '../../server/index.js';
 import { parsePath } from '../../common/paths.js';
 import { serveDevConsole } from './serve-console.js';
 import type { ServedStreams, StreamsFlags } from './serve-streams.js';
@@ -152,8 +152,8 @@ async function runDev(given: DevCommandOptions): Promise<void> {
     const logger = createLogger('streams', logLevel);
     const at = { directory: join(data, 'streams'), hotBytes, longPoll, logger };
     const address = `${localHost}:${streams}`;
-    const door = await openStreamsDoor(address, { clusterName: 'dev' }, logger);
-    served = await serveStreams(client, address, door, at);
+    const security = await openStreamsSecurity(address, { clusterName: 'dev' }, logger);
+    served = await serveStreams(client, address, security, at);
     await output.line(`streams are below ${served.url}`);
   };
   await runUntilInterrupted(new LocalCluster(options), { output, timeoutMs: timeout, onServing });

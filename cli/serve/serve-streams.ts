@@ -8,7 +8,7 @@ import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
 import type { Client, Node, StreamsOptions } from '../../index.js';
 import { Streams } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { StreamsDoor } from '../../server/index.js';
+import type { StreamsSecurity } from '../../server/index.js';
 import { parseBytes, parseDuration } from '../shared/command-options.js';
 
 /** The protocol's own. */
@@ -64,7 +64,7 @@ export interface ServedStreams {
 export async function serveStreams(
   log: Node | Client,
   address: string,
-  door: StreamsDoor,
+  security: StreamsSecurity,
   {
     longPoll,
     hotBytes,
@@ -80,13 +80,13 @@ export async function serveStreams(
   if (at === undefined) throw new LogLogError('CONFIG_INVALID', invalidAddress(address));
   const opening = openStreams(log, {
     ...options,
-    authorize: door.authorize,
+    authorize: security.authorize,
     ...(hotBytes !== undefined && { hotBytes }),
     ...(longPoll !== undefined && { longPollMs: longPoll }),
   });
   // Requests that come early wait.
-  const handling = opening.then((streams) => streams.handler({ origins: door.origins }));
-  const server = door.createServer((request, response) => {
+  const handling = opening.then((streams) => streams.handler({ origins: security.origins }));
+  const server = security.createServer((request, response) => {
     handling.then((handle) => handle(request, response)).catch(() => response.destroy());
   });
   const listening = listen(server, at, options.logger);

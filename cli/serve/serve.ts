@@ -8,7 +8,7 @@ import type { Logger, NodeOptions, Streams } from '../../index.js';
 import { Node } from '../../index.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { DeprecatedNodeOptions } from '../../server/index.js';
-import { checkNode, currentOptions, openStreamsDoor } from '../../server/index.js';
+import { checkNode, currentOptions, openStreamsSecurity } from '../../server/index.js';
 import type { LogLevel } from '../shared/command-options.js';
 import { examples, orDeadline } from '../shared/command-options.js';
 import { Configuration } from './configuration.js';
@@ -168,8 +168,8 @@ function startStreams(
   const failed = new Promise<LogLogError>((resolve) => {
     if (streams === undefined) return;
     const open = async () => {
-      const door = await openStreamsDoor(streams, options, logger, streamsOrigins);
-      return serveStreams(node, streams, door, {
+      const security = await openStreamsSecurity(streams, options, logger, streamsOrigins);
+      return serveStreams(node, streams, security, {
         directory: join(data, 'streams'),
         hotBytes: streamsHotBytes,
         longPoll,

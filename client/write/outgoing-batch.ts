@@ -26,7 +26,7 @@ export interface Appended {
 }
 
 /** What the leader is asked for, beyond ordering the entries. */
-export interface Terms {
+export interface WriteConditions {
   readonly kind: 'data' | 'fence';
   readonly expect?: number;
   readonly token?: Buffer;
@@ -35,8 +35,8 @@ export interface Terms {
 /** A batch without its number. */
 export type SealedBatch = Omit<WriteBatch, 'sequence' | 'stagedAt'>;
 
-/** The terms of most entries: compared by identity, which is faster than by field. */
-export const plainTerms: Terms = { kind: 'data' };
+/** The conditions of most entries: compared by identity, which is faster than by field. */
+export const noConditions: WriteConditions = { kind: 'data' };
 
 /**
  * `waiting` for room, `collected` into a batch that has not left, `sent` at least once, or
@@ -48,7 +48,7 @@ const noLengths: readonly number[] = [];
 
 /** The entries of one call: all of them become durable together, or none. */
 export class Submission {
-  readonly terms: Terms;
+  readonly conditions: WriteConditions;
   readonly entryCount: number;
   /** Bytes that the framed entries take in the body of a batch. */
   readonly bytes: number;
@@ -69,8 +69,8 @@ export class Submission {
   #durable: Deferred<Appended> | undefined;
 
   /** Throws if the entries can never be appended. */
-  constructor(entries: readonly Uint8Array[], terms: Terms) {
-    this.terms = terms;
+  constructor(entries: readonly Uint8Array[], conditions: WriteConditions) {
+    this.conditions = conditions;
     this.entryCount = entries.length;
     this.bytes = checkEntries(entries);
     this.#entries = entries;
@@ -84,8 +84,8 @@ export class Submission {
 
   /** Needs a batch of its own: a condition that fails must fail nobody else's entries. */
   get isAlone(): boolean {
-    if (this.terms === plainTerms) return false;
-    const { kind, expect, token } = this.terms;
+    if (this.conditions === noConditions) return false;
+    const { kind, expect, token } = this.conditions;
     return kind !== 'data' || expect !== undefined || token !== undefined;
   }
 
@@ -174,7 +174,7 @@ export class OutgoingBatch {
   /** The submissions that are told how the batch ends. */
   readonly #attached = new Set<Submission>();
   /** Of the first submission. */
-  #terms = plainTerms;
+  #conditions = noConditions;
   #isAlone = false;
   #submissionCount = 0;
   #hasRemovable = false;
@@ -228,7 +228,7 @@ export class OutgoingBatch {
   add(submission: Submission): void {
     this.#grow(this.#bytes + submission.bytes);
     if (this.isEmpty) {
-      this.#terms = submission.terms;
+      this.#conditions = submission.conditions;
       this.#isAlone = submission.isAlone;
     }
     this.#submissionCount += 1;
@@ -276,7 +276,7 @@ export class OutgoingBatch {
   seal(): SealedBatch {
     this.#isSent = true;
     const body = this.#body.subarray(0, this.#bytes);
-    return { checksum: bodyChecksum(body), body, ...this.#terms };
+    return { checksum: bodyChecksum(body), body, ...this.#conditions };
   }
 
   resolve(acknowledgement: Acknowledgement): void {

@@ -22,8 +22,8 @@ import type { LogBounds } from '../calls.js';
 import { appendKeyed } from '../calls.js';
 import type { ClusterView } from '../cluster-view.js';
 import type { IntakeLimits } from './intake.js';
-import type { Appended, Terms } from './outgoing-batch.js';
-import { plainTerms, Submission } from './outgoing-batch.js';
+import type { Appended, WriteConditions } from './outgoing-batch.js';
+import { noConditions, Submission } from './outgoing-batch.js';
 import { readLastEntry } from '../read/pages.js';
 import { batchesInFlightMax, Producer } from './producer.js';
 import type { CallOptions } from '../../common/call-scope.js';
@@ -170,7 +170,7 @@ export class Writer {
     if (this.#isClosed) {
       throw new LogLogError('CLOSED', 'writer is closed; create another with client.writer()');
     }
-    const submission = new Submission([toBytes(data)], plainTerms);
+    const submission = new Submission([toBytes(data)], noConditions);
     submission.onSettled = this.#onSettled;
     const isBounded = this.#entryOptions.timeoutMs !== undefined || options.signal !== undefined;
     this.#producer.submit(submission, isBounded ? this.#scopeOf(submission, options) : undefined);
@@ -310,7 +310,7 @@ export class Appender {
 
   /** One promise and no async function: promises are much of what an append costs its thread. */
   append(
-    kind: Terms['kind'],
+    kind: WriteConditions['kind'],
     data: Bytes | readonly Bytes[],
     options: ScopedAppendOptions,
   ): Promise<Appended> {
@@ -369,13 +369,13 @@ export class Appender {
   }
 }
 
-function termsOf(kind: Terms['kind'], options: AppendOptions): Terms {
+function termsOf(kind: WriteConditions['kind'], options: AppendOptions): WriteConditions {
   const { expect, token } = options;
-  if (kind === 'data' && expect === undefined && token === undefined) return plainTerms;
+  if (kind === 'data' && expect === undefined && token === undefined) return noConditions;
   return { kind, ...conditionsOf(options) };
 }
 
-function conditionsOf({ expect, token }: AppendOptions): Omit<Terms, 'kind'> {
+function conditionsOf({ expect, token }: AppendOptions): Omit<WriteConditions, 'kind'> {
   return {
     ...(expect !== undefined && { expect: checkOffset('expect', expect) }),
     ...(token !== undefined && { token: checkToken(token) }),

@@ -6,7 +6,7 @@ import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
 import type { Retention } from '../../common/wording.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { Allowed, Visitor } from '../../server/index.js';
+import type { Allowed, Principal } from '../../server/index.js';
 import { coversLog, defaultLog, seesLog } from '../../server/index.js';
 import type { Streams } from '../../streams/streams.js';
 import { ClusterSurvey } from './cluster-overview.js';
@@ -39,10 +39,13 @@ export interface Query<Result = unknown> {
 }
 
 /** Throws if the request is invalid. */
-export type OpenQuery = (request: { name: QueryName; input: object }, visitor: Visitor) => Query;
+export type OpenQuery = (
+  request: { name: QueryName; input: object },
+  principal: Principal,
+) => Query;
 
 type QueryTable<Names extends QueryName> = {
-  readonly [Name in Names]: (input: InputOf<Name>, visitor: Visitor) => Query<ResultOf<Name>>;
+  readonly [Name in Names]: (input: InputOf<Name>, principal: Principal) => Query<ResultOf<Name>>;
 };
 
 const { text, offset } = optionTypes;
@@ -75,14 +78,14 @@ export function queriesOn(sources: Sources): OpenQuery {
   };
   return <Name extends QueryName>(
     { name, input }: { name: Name; input: InputOf<Name> },
-    visitor: Visitor,
+    principal: Principal,
   ) => {
     if (typeof name !== 'string' || !Object.hasOwn(table, name)) {
       throw new LogLogError('INVALID_ARGUMENT', 'unknown console query; reload the page');
     }
     const [types, required] = inputTypes[name];
     checkOptions(name, input, types, required);
-    return table[name](input, visitor);
+    return table[name](input, principal);
   };
 }
 
@@ -92,8 +95,8 @@ function logQueries({
   streams,
 }: Sources): QueryTable<Exclude<QueryName, `${'stream' | 'group'}${string}`>> {
   const survey = new ClusterSurvey(client, retention);
-  const overviewFor = async (visitor: Visitor): Promise<Overview> => {
-    const rules = (): Allowed['rules'] => visitor.demand('status').rules;
+  const overviewFor = async (principal: Principal): Promise<Overview> => {
+    const rules = (): Allowed['rules'] => principal.demand('status').rules;
     // The routes are stream data.
     const routes =
       coversLog(rules(), 'read', defaultLog) && rules().rights.has('read')
@@ -103,31 +106,31 @@ function logQueries({
   };
   const onLog = <Result>(
     name: string,
-    visitor: Visitor,
+    principal: Principal,
     read: (browser: LogBrowser, signal: AbortSignal) => AsyncIterable<Result>,
   ): Query<Result> => ({
-    authorize: () => visitor.demand('read', 'read', name || defaultLog),
+    authorize: () => principal.demand('read', 'read', name || defaultLog),
     results: (signal) =>
       read(new LogBrowser(name === '' ? client : client.log(name), signal), signal),
   });
   return {
-    overview: (_input, visitor) => ({
-      authorize: () => visitor.demand('status'),
-      results: (signal) => polled(() => overviewFor(visitor), signal),
+    overview: (_input, principal) => ({
+      authorize: () => principal.demand('status'),
+      results: (signal) => polled(() => overviewFor(principal), signal),
     }),
-    cursors: ({ log }, visitor) =>
-      onLog(log, visitor, (browser, signal) => polled(() => browser.cursors(), signal)),
-    entries: ({ log, ...position }, visitor) => ({
-      ...onLog(log, visitor, (browser) => browser.ranges(position)),
+    cursors: ({ log }, principal) =>
+      onLog(log, principal, (browser, signal) => polled(() => browser.cursors(), signal)),
+    entries: ({ log, ...position }, principal) => ({
+      ...onLog(log, principal, (browser) => browser.ranges(position)),
       isReader: true,
       isMetered: true,
     }),
-    entry: ({ log, offset, at }, visitor) => ({
-      ...onLog(log, visitor, (browser) => single(() => browser.entry(offset, at))),
+    entry: ({ log, offset, at }, principal) => ({
+      ...onLog(log, principal, (browser) => single(() => browser.entry(offset, at))),
       isMetered: true,
     }),
-    search: ({ log, text: wanted, from }, visitor) => ({
-      ...onLog(log, visitor, (browser) => browser.search(wanted, from)),
+    search: ({ log, text: wanted, from }, principal) => ({
+      ...onLog(log, principal, (browser) => browser.search(wanted, from)),
       isReader: true,
       isMetered: true,
       scannedBytes: ({ scannedBytes }) => scannedBytes,
@@ -138,34 +141,34 @@ function logQueries({
 function streamQueries(sources: Sources): QueryTable<QueryName & `stream${string}`> {
   const onPath = <Result>(
     path: string,
-    visitor: Visitor,
+    principal: Principal,
     read: (browser: StreamBrowser, signal: AbortSignal) => AsyncIterable<Result>,
   ): Query<Result> => ({
-    authorize: () => visitor.demandNamed('read a stream', 'read', path),
+    authorize: () => principal.demandNamed('read a stream', 'read', path),
     results(signal) {
       const streams = streamsOf(sources);
-      const rules = (): Allowed['rules'] => visitor.authenticate('read a stream').rules;
+      const rules = (): Allowed['rules'] => principal.authenticate('read a stream').rules;
       return read(new StreamBrowser(streams, rules, signal), signal);
     },
   });
   return {
-    streams: ({ prefix, after }, visitor) =>
-      onPath(prefix, visitor, (browser, signal) =>
+    streams: ({ prefix, after }, principal) =>
+      onPath(prefix, principal, (browser, signal) =>
         polled(() => browser.list(prefix, after), signal),
       ),
-    stream: ({ path }, visitor) =>
-      onPath(path, visitor, (browser, signal) => polled(() => browser.details(path), signal)),
-    streamData: ({ path, from, at }, visitor) => ({
-      ...onPath(path, visitor, (browser) => single(() => browser.slice(path, from, at))),
+    stream: ({ path }, principal) =>
+      onPath(path, principal, (browser, signal) => polled(() => browser.details(path), signal)),
+    streamData: ({ path, from, at }, principal) => ({
+      ...onPath(path, principal, (browser) => single(() => browser.slice(path, from, at))),
       isMetered: true,
     }),
-    streamTail: ({ path }, visitor) => ({
-      ...onPath(path, visitor, (browser) => browser.follow(path)),
+    streamTail: ({ path }, principal) => ({
+      ...onPath(path, principal, (browser) => browser.follow(path)),
       isReader: true,
       isMetered: true,
     }),
-    streamSearch: ({ path, text: wanted, ...start }, visitor) => ({
-      ...onPath(path, visitor, (browser) => browser.search(path, wanted, start)),
+    streamSearch: ({ path, text: wanted, ...start }, principal) => ({
+      ...onPath(path, principal, (browser) => browser.search(path, wanted, start)),
       isReader: true,
       isMetered: true,
       scannedBytes: ({ scannedBytes }) => scannedBytes,
@@ -176,10 +179,10 @@ function streamQueries(sources: Sources): QueryTable<QueryName & `stream${string
 /** Groups have no HTTP interface, so a client that is restricted to stream prefixes sees none. */
 function groupQueries(sources: Sources): QueryTable<'groups' | 'group'> {
   const onGroups = <Result>(
-    visitor: Visitor,
+    principal: Principal,
     read: (browser: GroupBrowser) => Promise<Result>,
   ): Query<Result> => {
-    const authorize = (): Allowed => visitor.demand('read', 'read', defaultLog);
+    const authorize = (): Allowed => principal.demand('read', 'read', defaultLog);
     return {
       authorize,
       results: (signal) =>
@@ -187,9 +190,9 @@ function groupQueries(sources: Sources): QueryTable<'groups' | 'group'> {
     };
   };
   return {
-    groups: (_input, visitor) => onGroups(visitor, (browser) => browser.list()),
-    group: ({ name }, visitor) => ({
-      ...onGroups(visitor, (browser) => browser.details(name)),
+    groups: (_input, principal) => onGroups(principal, (browser) => browser.list()),
+    group: ({ name }, principal) => ({
+      ...onGroups(principal, (browser) => browser.details(name)),
       isMetered: true,
     }),
   };

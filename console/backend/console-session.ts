@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { WebSocket } from 'ws';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
-import type { Access, Visitor } from '../../server/index.js';
+import type { Access, Principal } from '../../server/index.js';
 import type { Failure, ToPage, ToServer, Welcome } from './console-messages.js';
 import { heartbeatMs } from './console-messages.js';
 import type { OpenQuery, Query } from './console-queries.js';
@@ -40,7 +40,7 @@ export class ConsoleSession {
   readonly #parts: SessionParts;
   readonly #running = new Map<number, Running>();
   readonly #timer = setInterval(() => this.#heartbeat(), heartbeatMs);
-  #visitor: Visitor | undefined;
+  #principal: Principal | undefined;
   #hasHello = false;
   #silenceMs = 0;
 
@@ -62,8 +62,8 @@ export class ConsoleSession {
   async #receive(data: Buffer): Promise<void> {
     const message = parseMessage(data);
     if (message.type === 'hello' && !this.#hasHello) return this.#authenticate(message.token);
-    const visitor = this.#visitor;
-    if (visitor === undefined || message.type === 'hello') throw invalidMessage();
+    const principal = this.#principal;
+    if (principal === undefined || message.type === 'hello') throw invalidMessage();
     const { id } = message;
     if (message.type === 'next') return this.#running.get(id)?.onNext?.();
     this.#cancel(id);
@@ -71,7 +71,7 @@ export class ConsoleSession {
     if (this.#running.size >= queriesMax) throw exhausted('queries on this connection', queriesMax);
     const cancellation = new AbortController();
     try {
-      const running = { query: this.#parts.queries(message, visitor), cancellation };
+      const running = { query: this.#parts.queries(message, principal), cancellation };
       this.#running.set(id, running);
       await this.#run(id, running);
     } catch (error) {
@@ -85,12 +85,12 @@ export class ConsoleSession {
     const { socket, headers } = this.#request;
     // A browser cannot add the header to a WebSocket, but an authenticating proxy can.
     const authorization = token === undefined ? headers.authorization : `Bearer ${token}`;
-    const visitor = await access.identify({ socket, authorization });
+    const principal = await access.identify({ socket, authorization });
     if (!this.#isOpen) return;
-    const { rules } = visitor.authenticate('use the console');
+    const { rules } = principal.authenticate('use the console');
     if (sessions.size >= sessionsMax) throw exhausted('console pages on this node', sessionsMax);
     sessions.add(this);
-    this.#visitor = visitor;
+    this.#principal = principal;
     this.#socket.on('pong', () => (this.#silenceMs = 0));
     const client = access.authenticates ? rules.name : undefined;
     this.#send({ type: 'welcome', welcome: { ...welcome, client, streamPrefixes: rules.streams } });
@@ -119,10 +119,10 @@ export class ConsoleSession {
 
   #heartbeat(): void {
     this.#silenceMs += heartbeatMs;
-    if (this.#silenceMs > (this.#visitor ? silenceMsMax : helloMsMax))
+    if (this.#silenceMs > (this.#principal ? silenceMsMax : helloMsMax))
       return this.#socket.terminate();
     try {
-      this.#visitor?.authenticate('use the console');
+      this.#principal?.authenticate('use the console');
     } catch (error) {
       return this.#refuse(error);
     }

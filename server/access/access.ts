@@ -16,8 +16,8 @@ import type { ClientRules } from './client-rules.js';
 import { everyLog, rights } from './client-rules.js';
 import { ClientUsage } from './client-usage.js';
 import type { LiveRules } from './live-rules.js';
-import type { Standing } from './visitor.js';
-import { Visitor } from './visitor.js';
+import type { RulesLookup } from './principal.js';
+import { Principal } from './principal.js';
 import type { Claims } from './web-tokens.js';
 
 export interface AccessOptions {
@@ -45,9 +45,9 @@ export class Access {
   /** Forgotten with the rules: limits count from the last change of the file. */
   readonly #usages = new WeakMap<ClientRules, ClientUsage>();
   /** Whoever called last on a connection mostly calls again. */
-  readonly #known = new WeakMap<Socket, Pick<Caller, 'authorization'> & { visitor: Visitor }>();
+  readonly #known = new WeakMap<Socket, Pick<Caller, 'authorization'> & { principal: Principal }>();
   /** With streams that are open. */
-  readonly #visitors = new Set<Visitor>();
+  readonly #principals = new Set<Principal>();
   #timer: Timer | undefined;
   #denials = 0;
 
@@ -83,18 +83,18 @@ export class Access {
 
   /** For metrics over HTTP. Throws UNAUTHENTICATED or PERMISSION_DENIED. */
   async checkObserver({ socket, headers }: IncomingMessage): Promise<void> {
-    const visitor = await this.identify({ socket, authorization: headers.authorization });
-    visitor.demand('read metrics', 'observe');
+    const principal = await this.identify({ socket, authorization: headers.authorization });
+    principal.demand('read metrics', 'observe');
   }
 
   /** Throws UNAUTHENTICATED. A promise only if somebody else has to be asked. */
-  identify(caller: Caller): Visitor | Promise<Visitor> {
+  identify(caller: Caller): Principal | Promise<Principal> {
     const known = this.#known.get(caller.socket);
-    if (known !== undefined && known.authorization === caller.authorization) return known.visitor;
+    if (known !== undefined && known.authorization === caller.authorization) return known.principal;
     try {
-      const standing = this.#standingOf(caller);
-      if (!(standing instanceof Promise)) return this.#admit(caller, standing);
-      return standing.then(
+      const currentRules = this.#rulesOf(caller);
+      if (!(currentRules instanceof Promise)) return this.#admit(caller, currentRules);
+      return currentRules.then(
         (found) => this.#admit(caller, found),
         (error: unknown) => this.#deny(caller, error),
       );
@@ -103,27 +103,27 @@ export class Access {
     }
   }
 
-  #admit({ socket, authorization }: Caller, standing: Standing): Visitor {
+  #admit({ socket, authorization }: Caller, currentRules: RulesLookup): Principal {
     const { logger, clock } = this.#options;
-    const visitor = new Visitor({
+    const principal = new Principal({
       address: socket.remoteAddress ?? '',
-      standing,
+      currentRules,
       usageOf: (rules) => {
         const usage = this.#usages.get(rules) ?? new ClientUsage(clock);
         this.#usages.set(rules, usage);
         usage.connect(socket, rules);
         return usage;
       },
-      onStreams: (visitor, count) => {
-        if (count > 0) this.#visitors.add(visitor);
-        else this.#visitors.delete(visitor);
+      onStreams: (principal, count) => {
+        if (count > 0) this.#principals.add(principal);
+        else this.#principals.delete(principal);
       },
       onDenied: () => (this.#denials += 1),
       clock,
       logger,
     });
-    this.#known.set(socket, { authorization, visitor });
-    return visitor;
+    this.#known.set(socket, { authorization, principal });
+    return principal;
   }
 
   #deny({ socket }: Caller, error: unknown): never {
@@ -133,14 +133,14 @@ export class Access {
     throw error;
   }
 
-  #standingOf({ socket, authorization }: Caller): Standing | Promise<Standing> {
+  #rulesOf({ socket, authorization }: Caller): RulesLookup | Promise<RulesLookup> {
     const names = namesOfPeer(socket);
     if (this.#rules === undefined && (names !== undefined || !this.#options.asksForCertificate)) {
       const rules = everything(names?.commonName ?? 'anybody');
       return () => rules;
     }
     const token = /^Bearer (.+)$/i.exec(authorization ?? '')?.[1];
-    if (token !== undefined) return this.#standingOfToken(token);
+    if (token !== undefined) return this.#rulesOfToken(token);
     if (names === undefined) {
       const message = 'authentication required: connect with a certificate or a token';
       throw new LogLogError('UNAUTHENTICATED', message);
@@ -153,7 +153,7 @@ export class Access {
     return () => this.#rules?.content.clients.get(commonName);
   }
 
-  #standingOfToken(token: string): Standing | Promise<Standing> {
+  #rulesOfToken(token: string): RulesLookup | Promise<RulesLookup> {
     const webTokens = this.#rules?.content.webTokens;
     if (webTokens === undefined || token.split('.').length !== 3) {
       const hash = createHash('sha256').update(token).digest('hex');
@@ -161,12 +161,12 @@ export class Access {
     }
     const claims = webTokens.verify(token);
     return claims instanceof Promise
-      ? claims.then((found) => this.#standingOfClaims(found))
-      : this.#standingOfClaims(claims);
+      ? claims.then((found) => this.#rulesOfClaims(found))
+      : this.#rulesOfClaims(claims);
   }
 
   /** The file can say more or less about somebody than the token does. */
-  #standingOfClaims({ rules, expiresMs }: Claims): Standing {
+  #rulesOfClaims({ rules, expiresMs }: Claims): RulesLookup {
     return () => {
       const { clients, webTokens } = this.#rules?.content ?? {};
       const hasEnded = this.#options.clock.wallMs() >= expiresMs || webTokens === undefined;
@@ -178,7 +178,7 @@ export class Access {
     this.#timer = this.#options.clock.after(refreshIntervalMs, () => {
       this.#rules?.refresh();
       this.#rules?.content.webTokens?.refresh();
-      for (const visitor of this.#visitors) visitor.checkStreams();
+      for (const principal of this.#principals) principal.checkStreams();
       this.#refreshLater();
     });
   }

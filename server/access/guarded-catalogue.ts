@@ -4,11 +4,11 @@ import type { CatalogueService, ChangeLogsRequest } from '../../proto/logs.js';
 import { checkLogName } from '../../proto/logs.js';
 import { loglogMethods } from '../../proto/methods.js';
 import { seesLog } from './client-rules.js';
-import type { Visitor } from './visitor.js';
+import type { Principal } from './principal.js';
 
-export function guardCatalogue(service: CatalogueService, visitor: Visitor): CatalogueService {
+export function guardCatalogue(service: CatalogueService, principal: Principal): CatalogueService {
   const listLogs: CatalogueService['listLogs'] = async (request, signal) => {
-    const { rules } = visitor.demand('listLogs', loglogMethods.listLogs.right);
+    const { rules } = principal.demand('listLogs', loglogMethods.listLogs.right);
     const { logs, nodes, unregistered } = await service.listLogs(request, signal);
     const isVisible = ({ name }: { readonly name: string }): boolean => seesLog(rules, name);
     const visible = logs.filter(isVisible);
@@ -34,9 +34,9 @@ export function guardCatalogue(service: CatalogueService, visitor: Visitor): Cat
   return {
     listLogs,
     async changeLogs(request, signal) {
-      const { rules } = visitor.demand('changeLogs');
+      const { rules } = principal.demand('changeLogs');
       const log = rules.logs === undefined ? undefined : await nameIn(request, signal);
-      visitor.demand('changeLogs', loglogMethods.changeLogs.right, log, request);
+      principal.demand('changeLogs', loglogMethods.changeLogs.right, log, request);
       return service.changeLogs(request, signal);
     },
   };

@@ -9,7 +9,7 @@ import type { RelayReply, RelayRequest } from '../../proto/relay.js';
 import type {
   AppendReply,
   AppendRequest,
-  MakeRoom,
+  WaitForCapacity,
   Page,
   ReadRequest,
   SaveCursorRequest,
@@ -22,7 +22,7 @@ import type {
 import type { Access } from './access.js';
 import { defaultLog } from './client-rules.js';
 import { guardCatalogue } from './guarded-catalogue.js';
-import type { Allowed, Visitor } from './visitor.js';
+import type { Allowed, Principal } from './principal.js';
 
 interface Addressed {
   readonly clusterId?: string;
@@ -33,33 +33,33 @@ export function guard(
   service: NodeApi & LogNames,
   access: Access,
 ): (caller: Caller) => NodeApi | Promise<NodeApi> {
-  const guarded = new WeakMap<Visitor, NodeApi>();
-  const apiOf = (visitor: Visitor): NodeApi => {
-    const api = guarded.get(visitor) ?? new GuardedService(service, visitor).api;
-    guarded.set(visitor, api);
+  const guarded = new WeakMap<Principal, NodeApi>();
+  const apiOf = (principal: Principal): NodeApi => {
+    const api = guarded.get(principal) ?? new GuardedService(service, principal).api;
+    guarded.set(principal, api);
     return api;
   };
   return (caller) => {
-    const visitor = access.identify(caller);
-    return visitor instanceof Promise ? visitor.then(apiOf) : apiOf(visitor);
+    const principal = access.identify(caller);
+    return principal instanceof Promise ? principal.then(apiOf) : apiOf(principal);
   };
 }
 
 class GuardedService {
   readonly api: NodeApi;
   readonly #service: NodeApi & LogNames;
-  readonly #visitor: Visitor;
+  readonly #principal: Principal;
 
-  constructor(service: NodeApi & LogNames, visitor: Visitor) {
+  constructor(service: NodeApi & LogNames, principal: Principal) {
     this.#service = service;
-    this.#visitor = visitor;
+    this.#principal = principal;
     this.api = {
       ...forwardUnary((name, request, signal) => this.#unary(name, request, signal)),
       // These calls need more than the permission in the method table.
-      ...guardCatalogue(service, visitor),
-      relay: (request, signal, makeRoom) => this.#relay(request, signal, makeRoom),
+      ...guardCatalogue(service, principal),
+      relay: (request, signal, waitForCapacity) => this.#relay(request, signal, waitForCapacity),
       append: (request, signal) => this.#append(request, signal),
-      read: (request, signal, makeRoom) => this.#read(request, signal, makeRoom),
+      read: (request, signal, waitForCapacity) => this.#read(request, signal, waitForCapacity),
       saveCursor: (request, signal) => this.#saveCursor(request, signal),
       tail: (request, handlers) => this.#tail(request, handlers),
       write: (hello, handlers) =>
@@ -77,12 +77,16 @@ class GuardedService {
     return this.#service.append(request, signal);
   }
 
-  async #read(request: ReadRequest, signal: AbortSignal, makeRoom?: MakeRoom): Promise<Page> {
+  async #read(
+    request: ReadRequest,
+    signal: AbortSignal,
+    waitForCapacity?: WaitForCapacity,
+  ): Promise<Page> {
     const { usage } = this.#demand('read', request);
     const { waitMs } = usage;
     if (waitMs > 0)
-      await new Promise<void>((resolve) => this.#visitor.clock.after(waitMs, resolve));
-    const page = await this.#service.read(request, signal, makeRoom);
+      await new Promise<void>((resolve) => this.#principal.clock.after(waitMs, resolve));
+    const page = await this.#service.read(request, signal, waitForCapacity);
     // The right may have gone while the call waited for entries.
     const { rules } = this.#demand('read', request);
     usage.transferred(page.batches.length, rules.limits);
@@ -109,13 +113,13 @@ class GuardedService {
     const offsetMax = Math.min(firstOffset, ...saved.map((cursor) => cursor.offset));
     if (offset > offsetMax || isTombstoneName(name)) {
       const call = 'move or remove the cursors of state machines and streams';
-      this.#visitor.demand(call, 'append', this.#logOf('saveCursor', request));
+      this.#principal.demand(call, 'append', this.#logOf('saveCursor', request));
     }
     return saved.length > 0 ? {} : this.#service.saveCursor(request, signal);
   }
 
   #tail(request: TailRequest, handlers: TailHandlers): TailStream {
-    const { rules, usage, onClose } = this.#visitor.demandStream(
+    const { rules, usage, onClose } = this.#principal.demandStream(
       'tail',
       loglogMethods.tail.right,
       this.#logOf('tail', request),
@@ -125,7 +129,7 @@ class GuardedService {
       },
     );
     const stream = this.#service.tail(request, {
-      makeRoom: () => handlers.makeRoom?.(),
+      waitForCapacity: () => handlers.waitForCapacity?.(),
       onPage(page) {
         usage.transferred(page.batches.length, rules.limits);
         handlers.onPage(page);
@@ -138,7 +142,7 @@ class GuardedService {
     return {
       credit: (pages) => {
         if (usage.waitMs === 0) stream.credit(pages);
-        else this.#visitor.clock.after(usage.waitMs, () => stream.credit(pages));
+        else this.#principal.clock.after(usage.waitMs, () => stream.credit(pages));
       },
       finish: () => stream.finish(),
       close: () => stream.close(),
@@ -158,22 +162,22 @@ class GuardedService {
   async #relay(
     request: RelayRequest,
     signal: AbortSignal,
-    makeRoom?: MakeRoom,
+    waitForCapacity?: WaitForCapacity,
   ): Promise<RelayReply> {
     const { appends, payload } = request;
     const log = this.#logOf('relay', request);
-    const { rules, usage } = this.#visitor.demand('relay', appends ? 'append' : 'read', log);
+    const { rules, usage } = this.#principal.demand('relay', appends ? 'append' : 'read', log);
     usage.checkRate(rules);
     if (appends) usage.appended(payload.length, rules.limits);
-    const reply = await this.#service.relay(request, signal, makeRoom);
+    const reply = await this.#service.relay(request, signal, waitForCapacity);
     // The permission may have been revoked during a long poll.
-    if (!appends) this.#visitor.demand('relay', 'read', log);
+    if (!appends) this.#principal.demand('relay', 'read', log);
     usage.transferred(reply.payload.length, rules.limits);
     return reply;
   }
 
   #demand(name: UnaryName, request: Addressed): Allowed {
-    return this.#visitor.demand(
+    return this.#principal.demand(
       name,
       loglogMethods[name].right,
       this.#logOf(name, request),
@@ -187,7 +191,7 @@ class GuardedService {
     const name = this.#service.nameOf(clusterId);
     if (name !== undefined) return name;
     // A denial would be final for the client, but this node may only lag behind the catalogue.
-    if (this.#visitor.demand(call).rules.logs === undefined) return defaultLog;
+    if (this.#principal.demand(call).rules.logs === undefined) return defaultLog;
     throw new LogLogError(
       'WRONG_CLUSTER',
       'this node knows no cluster or log with this id; check the addresses',
@@ -200,7 +204,7 @@ class GuardedService {
     handlers: UploadHandlers<Reply>,
     open: (handlers: UploadHandlers<Reply>) => UploadStream<Message>,
   ): UploadStream<Message> {
-    const { rules, usage, onClose } = this.#visitor.demandStream(
+    const { rules, usage, onClose } = this.#principal.demandStream(
       call,
       loglogMethods[call].right,
       this.#logOf(call, hello),
@@ -232,7 +236,7 @@ class GuardedService {
         usage.appended(message.body.length, rules.limits);
         if (usage.waitMs > 0 && !isPaused) {
           isPaused = true;
-          this.#visitor.clock.after(usage.waitMs, () => {
+          this.#principal.clock.after(usage.waitMs, () => {
             isPaused = false;
             goOn();
           });

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import { LogLogError } from '../../proto/errors.js';
 import type { Right } from './client-rules.js';
 import type { Access } from './access.js';
-import type { Allowed } from './visitor.js';
+import type { Allowed } from './principal.js';
 
 /** As `Streams.open` asks about a request. */
 export interface StreamRequest {
@@ -33,12 +33,12 @@ export function authorizeWith(
     // A cancelled HTTP/2 request has lost its connection.
     if (request instanceof Http2ServerRequest && request.stream.destroyed) return false;
     try {
-      const visitor = await access.identify({
+      const principal = await access.identify({
         socket: connectionOf(request),
         authorization: request.headers.authorization,
       });
-      const allowed = visitor.demandNamed(`${action} a stream`, needed[action], path);
-      if (source !== undefined) visitor.demandNamed('fork a stream', 'read', source);
+      const allowed = principal.demandNamed(`${action} a stream`, needed[action], path);
+      if (source !== undefined) principal.demandNamed('fork a stream', 'read', source);
       onAllowed?.(asked, allowed);
       return true;
     } catch (error) {

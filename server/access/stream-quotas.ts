@@ -1,7 +1,7 @@
 /** Applies the limits of the access file to stream requests over HTTP. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { StreamRequest } from './stream-access.js';
-import type { Allowed } from './visitor.js';
+import type { Allowed } from './principal.js';
 
 export class StreamQuotas {
   readonly #exchanges = new WeakMap<IncomingMessage, Exchange>();

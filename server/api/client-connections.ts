@@ -103,7 +103,7 @@ export class ClientConnections {
   }
 
   add(socket: Socket): void {
-    if (this.#all.size >= this.#countMax && !this.#makeRoom()) {
+    if (this.#all.size >= this.#countMax && !this.#evict()) {
       socket.destroy();
       return;
     }
@@ -142,7 +142,7 @@ export class ClientConnections {
   }
 
   /** Closes the connection that is missed least. False if all of them write. */
-  #makeRoom(): boolean {
+  #evict(): boolean {
     const [idle] = this.#idle;
     const [reading] = this.#reading;
     const leaving = idle ?? reading;

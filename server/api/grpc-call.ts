@@ -106,7 +106,7 @@ export class GrpcCall implements ServerCall {
     this.#reader?.resume();
   }
 
-  makeRoom(): Promise<void> | undefined {
+  waitForCapacity(): Promise<void> | undefined {
     if (this.#isEnded) throw new LogLogError('CANCELLED', 'the call has ended');
     let onRoom = () => {};
     const bytes = batchBytesMax + messageOverheadBytes;

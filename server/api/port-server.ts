@@ -70,7 +70,7 @@ class PortCall implements ServerCall {
     }
   }
 
-  makeRoom(): undefined {
+  waitForCapacity(): undefined {
     return undefined;
   }
 

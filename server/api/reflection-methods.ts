@@ -23,7 +23,7 @@ const schemas = new Map([
   ['grpc/reflection/v1alpha/reflection.proto', alphaSchema],
 ]);
 
-interface Question {
+interface ReflectionRequest {
   readonly host: string;
   readonly fileByFilename?: string;
   readonly fileContainingSymbol?: string;
@@ -37,8 +37,8 @@ interface Answer {
 }
 
 const schema = new Schema(reflectionSchema, 'grpc.reflection.v1');
-const question = schema.message<Question>('ServerReflectionRequest');
-const answer = schema.message<Answer & { validHost: string; originalRequest: Question }>(
+const requestCodec = schema.message<ReflectionRequest>('ServerReflectionRequest');
+const answer = schema.message<Answer & { validHost: string; originalRequest: ReflectionRequest }>(
   'ServerReflectionResponse',
 );
 
@@ -53,7 +53,7 @@ export function reflectionMethods(): MethodEntry[] {
 function serveReflection(call: ServerCall, described: Description): void {
   const fail = (error: unknown) => call.end(statusFromError(error));
   const reply = async (bytes: Buffer) => {
-    const asked = question.decode(bytes);
+    const asked = requestCodec.decode(bytes);
     const fields = { validHost: asked.host, originalRequest: asked };
     const message = answer.encode({ ...fields, ...(await described.answer(asked)) });
     call.send(message, () => call.resume());
@@ -79,7 +79,11 @@ interface DescribedFile {
 class Description {
   #files: Promise<readonly DescribedFile[]> | undefined;
 
-  async answer({ fileByFilename, fileContainingSymbol, listServices }: Question): Promise<Answer> {
+  async answer({
+    fileByFilename,
+    fileContainingSymbol,
+    listServices,
+  }: ReflectionRequest): Promise<Answer> {
     this.#files ??= describe();
     const files = await this.#files;
     if (listServices !== undefined) {

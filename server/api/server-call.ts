@@ -24,7 +24,7 @@ export interface ServerCall {
   pause(): void;
   resume(): void;
   /** Waits for the memory that the largest page takes. The next message that is sent is the page. */
-  makeRoom(): Promise<void> | undefined;
+  waitForCapacity(): Promise<void> | undefined;
   /** `onSent` is called when the message has left. */
   send(message: Buffer, onSent?: () => void): void;
   /** After the messages that were sent. */

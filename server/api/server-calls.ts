@@ -7,7 +7,7 @@ import type { GrpcStatusWithDetail } from '../../proto/grpc.js';
 import { loglogMethods } from '../../proto/methods.js';
 import type {
   LogLogService,
-  MakeRoom,
+  WaitForCapacity,
   Page,
   TailHandlers,
   TailStream,
@@ -30,7 +30,7 @@ export type StatusOf = (error: unknown) => GrpcStatusWithDetail;
 export type Serve<Request, Reply> = (
   request: Request,
   signal: AbortSignal,
-  makeRoom: MakeRoom,
+  waitForCapacity: WaitForCapacity,
 ) => Promise<Reply>;
 
 /** A unary append is framed before it is ordered. */
@@ -47,7 +47,7 @@ export function serveUnary<Request, Reply>(
   const answer = async (bytes: Buffer) => {
     try {
       const request = method.requestDeserialize(bytes);
-      const run = () => serve(request, controller.signal, () => call.makeRoom());
+      const run = () => serve(request, controller.signal, () => call.waitForCapacity());
       const reply = await inTraceOf(call, method.path, run);
       call.send(method.responseSerialize(reply));
       call.end();
@@ -224,8 +224,8 @@ export class TailCall extends StreamCall<TailMessage, Page, TailStream> implemen
     this.#service = service;
   }
 
-  makeRoom(): Promise<void> | undefined {
-    return this.call.makeRoom();
+  waitForCapacity(): Promise<void> | undefined {
+    return this.call.waitForCapacity();
   }
 
   onPage(page: Page): void {

@@ -53,7 +53,7 @@ export class Recent {
   /** Copies the batch to the end, and drops the oldest durable ones if there are too many bytes. */
   append({ header, headerBytes, body }: Batch, durableOffset: number): void {
     assert(header.offset === this.endOffset, 'a batch is appended at the end of the log');
-    this.#makeRoom(batchEnd(header) - header.offset, durableOffset);
+    this.#evict(batchEnd(header) - header.offset, durableOffset);
     this.#headers.push(header);
     this.#bytes.append(headerBytes);
     this.#bytes.append(body);
@@ -75,7 +75,7 @@ export class Recent {
 
   /** Drops the oldest durable batches if there are too many bytes. */
   trim(durableOffset: number): void {
-    this.#makeRoom(0, durableOffset);
+    this.#evict(0, durableOffset);
   }
 
   /** The bytes between two offsets, without a copy. They do not change until they are durable. */
@@ -117,7 +117,7 @@ export class Recent {
     return { offset: from, next, bytes: this.#bytes.copyOf(from, next) };
   }
 
-  #makeRoom(bytes: number, durableOffset: number): void {
+  #evict(bytes: number, durableOffset: number): void {
     for (;;) {
       const oldest = this.#headers[this.#dropped];
       if (oldest === undefined || this.endOffset + bytes - oldest.offset <= this.#bytesMax) break;

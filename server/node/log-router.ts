@@ -19,11 +19,11 @@ export interface LogRouter extends NodeApi, LogNames {
 export function createRouter(host: LogHost): LogRouter {
   const nameOf = (id: string | undefined): string | undefined =>
     isNamed(host, id) ? host.findRecord(id)?.name : undefined;
-  const unary = forwardUnary((name, request, signal, makeRoom) => {
+  const unary = forwardUnary((name, request, signal, waitForCapacity) => {
     const service = route(host, request.clusterId);
     if (service instanceof LogLogError) return Promise.reject(service);
     // The calls that a single log lacks are replaced below.
-    return (service as NodeApi as UnaryApi)[name](request, signal, makeRoom);
+    return (service as NodeApi as UnaryApi)[name](request, signal, waitForCapacity);
   });
   const relays = new Relays((names) => host.setServices(names));
   return {
@@ -32,8 +32,8 @@ export function createRouter(host: LogHost): LogRouter {
     nameOf,
     isDefault: (id) => !isNamed(host, id),
     relays,
-    relay: async (request, signal, makeRoom) =>
-      relays.call(relayedLog(host, request.clusterId), request, signal, makeRoom),
+    relay: async (request, signal, waitForCapacity) =>
+      relays.call(relayedLog(host, request.clusterId), request, signal, waitForCapacity),
     setServices: (names) => host.setServices(names),
     async status(request, signal) {
       const status = withZones(await unary.status(request, signal), host);

@@ -8,7 +8,7 @@ import type {
   RelayRequest,
 } from '../../proto/relay.js';
 import { checkRelayed, groupSamplesService, handlerFailure } from '../../proto/relay.js';
-import type { MakeRoom } from '../../proto/service.js';
+import type { WaitForCapacity } from '../../proto/service.js';
 
 /** Concurrent calls on a node. */
 export const relayCallsMax = 4096;
@@ -53,7 +53,7 @@ export class Relays implements RelayHost, LocalRelays {
     log: string | undefined,
     { service, appends, payload }: RelayRequest,
     signal: AbortSignal,
-    makeRoom?: MakeRoom,
+    waitForCapacity?: WaitForCapacity,
   ): Promise<RelayReply> {
     checkRelayed(payload, 'none');
     const handler = this.#handlers.get(service);
@@ -70,7 +70,8 @@ export class Relays implements RelayHost, LocalRelays {
       const reply = await handler({ log, right: appends ? 'append' : 'read', payload }, signal);
       checkRelayed(reply, 'unknown');
       // A large append would wait for the memory that its own request holds.
-      if (!appends && reply.length > smallReplyBytesMax) await this.#wait(reply.length, makeRoom);
+      if (!appends && reply.length > smallReplyBytesMax)
+        await this.#wait(reply.length, waitForCapacity);
       return { payload: reply };
     } catch (error) {
       if (!signal.aborted) throw handlerFailure(error);
@@ -80,8 +81,8 @@ export class Relays implements RelayHost, LocalRelays {
     }
   }
 
-  async #wait(bytes: number, makeRoom: MakeRoom | undefined): Promise<void> {
-    const granted = makeRoom?.();
+  async #wait(bytes: number, waitForCapacity: WaitForCapacity | undefined): Promise<void> {
+    const granted = waitForCapacity?.();
     if (granted === undefined) return;
     if (this.#waitingBytes + bytes > waitingReplyBytesMax) {
       granted.catch(() => undefined);

@@ -111,7 +111,7 @@ class HttpObserver implements Observer {
       false,
     );
     this.#http.setTimeout(silenceMsMax);
-    this.#http.on('connection', (socket: Socket) => this.#makeRoomFor(socket));
+    this.#http.on('connection', (socket: Socket) => this.#evictFor(socket));
   }
 
   async listen(at: ListenAddress): Promise<void> {
@@ -218,7 +218,7 @@ class HttpObserver implements Observer {
     }
   }
 
-  #makeRoomFor(socket: Socket): void {
+  #evictFor(socket: Socket): void {
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
     const [oldest] = this.#sockets;

@@ -1,7 +1,7 @@
 /** What clients may ask of this node, over gRPC or in the same process. */
 import type { ProducerId } from '../../proto/batch.js';
 import { noKey, noProducer, sumsOf } from '../../proto/batch.js';
-import { exactly, LogLogError } from '../../proto/errors.js';
+import { withSafeRetry, LogLogError } from '../../proto/errors.js';
 import { nameBytesMax } from '../../proto/limits.js';
 import type {
   AppendReply,
@@ -11,7 +11,7 @@ import type {
   ChangeMembersRequest,
   EndReply,
   LogLogService,
-  MakeRoom,
+  WaitForCapacity,
   NodeStatus,
   Page,
   ReadBaseRequest,
@@ -135,9 +135,13 @@ export class Service implements LogLogService {
     return session;
   }
 
-  async read(request: ReadRequest, signal: AbortSignal, makeRoom?: MakeRoom): Promise<Page> {
+  async read(
+    request: ReadRequest,
+    signal: AbortSignal,
+    waitForCapacity?: WaitForCapacity,
+  ): Promise<Page> {
     this.#check(request.clusterId);
-    const page = await this.#parts.readers.read(request, signal, makeRoom);
+    const page = await this.#parts.readers.read(request, signal, waitForCapacity);
     return { lineage: this.#identity.lineage, ...page };
   }
 
@@ -146,7 +150,7 @@ export class Service implements LogLogService {
       this.#check(request.clusterId);
       const { lineage } = this.#identity;
       return this.#parts.readers.tail(request, {
-        makeRoom: () => handlers.makeRoom?.(),
+        waitForCapacity: () => handlers.waitForCapacity?.(),
         onPage: (page) => handlers.onPage({ lineage, ...page }),
         onClose: (error) => handlers.onClose(error),
       });
@@ -350,7 +354,7 @@ export class Service implements LogLogService {
     const { expect, token, key } = request;
     return new Promise((resolve, reject) => {
       // With a key, whoever sends the append again gets the answer to this one.
-      const fail = (error: LogLogError) => reject(key === undefined ? error : exactly(error));
+      const fail = (error: LogLogError) => reject(key === undefined ? error : withSafeRetry(error));
       const cancel = () =>
         fail(new LogLogError('CANCELLED', 'the append was cancelled', { outcome: 'unknown' }));
       signal.addEventListener('abort', cancel);

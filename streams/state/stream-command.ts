@@ -2,7 +2,7 @@
 import { LogLogError } from '../../proto/errors.js';
 import type { GroupCommand } from './group-commands.js';
 import type { WorkCommand } from './leases.js';
-import type { ProducerRequest, StreamError, Wish } from './stream-record.js';
+import type { ProducerRequest, StreamError, CreateRequest } from './stream-record.js';
 
 export const machineName = 'streams';
 
@@ -13,7 +13,7 @@ export interface ResolvedPosition {
   readonly position: number;
 }
 
-export interface CreateCommand extends Wish {
+export interface CreateCommand extends CreateRequest {
   readonly op: 'create';
   readonly path: string;
   /** A fork has that of its source if there is none. */

@@ -38,7 +38,7 @@ export interface Limits {
 export type Mark = readonly [end: number, timeMs: number];
 
 /** What creating a stream asked for. Asking for the same again is no error. */
-export interface Wish extends Limits {
+export interface CreateRequest extends Limits {
   readonly ttlSeconds?: number | undefined;
   readonly expiresMs?: number | undefined;
   /** The path of the stream that this one continues, as another version of it. */
@@ -56,7 +56,7 @@ export interface StreamRecord extends Limits {
   /** One more than the log offset where it was created. So it is new when the path is used again. */
   readonly id: number;
   readonly contentType: string;
-  readonly wish: Wish;
+  readonly wish: CreateRequest;
   /** Those of the wish, or of the source. */
   readonly ttlSeconds?: number | undefined;
   readonly expiresMs?: number | undefined;

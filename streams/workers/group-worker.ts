@@ -101,18 +101,18 @@ export class GroupWorker implements StreamWorker {
     checkOptions('close', options, callOptionTypes);
     const { timeoutMs = closeTimeoutMsDefault, signal } = options;
     // A later call can have a shorter timeout.
-    const patience = new Scope(this.#service.clock, 'close', { timeoutMs, signal });
+    const deadline = new Scope(this.#service.clock, 'close', { timeoutMs, signal });
     this.#closing ??= this.#drained.promise.then(() => {
       this.#scope.abort(new LogLogError('CLOSED', 'the worker is closed'));
       this.#service.workers.delete(this);
     });
     this.#dispatch();
-    await untilAborted(this.#closing, patience.signal).catch(() => {
+    await untilAborted(this.#closing, deadline.signal).catch(() => {
       this.#abortLeases(new LogLogError('CLOSED', 'the worker is closing'));
       const timer = this.#service.clock.after(abortGraceMs, () => this.#drained.resolve());
       return this.#closing?.finally(() => timer.cancel());
     });
-    patience.end();
+    deadline.end();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

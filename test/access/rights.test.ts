@@ -192,10 +192,10 @@ t.test('a JSON web token counts until it ends, also on a connection that is open
   });
   t.teardown(() => access.close());
   const authorization = `Bearer ${await issuer.sign('app', { scope: 'read' })}`;
-  const visitor = await access.identify({ socket: new Socket(), authorization });
-  t.ok(visitor.demand('read', 'read'));
+  const principal = await access.identify({ socket: new Socket(), authorization });
+  t.ok(principal.demand('read', 'read'));
   laterMs = 3_600_001;
-  t.throws(() => visitor.demand('read', 'read'), { code: 'UNAUTHENTICATED' });
+  t.throws(() => principal.demand('read', 'read'), { code: 'UNAUTHENTICATED' });
 });
 
 t.test('a client of some streams cannot use others', async (t) => {
@@ -238,13 +238,13 @@ t.test('a mistake in the access file changes nothing, until it is corrected', as
     clock,
     logger: quiet,
   });
-  const visitor = await access.identify({ socket: new Socket(), authorization: 'Bearer app' });
-  t.ok(visitor.demand('append', 'append'));
+  const principal = await access.identify({ socket: new Socket(), authorization: 'Bearer app' });
+  t.ok(principal.demand('append', 'append'));
   await write('read', { jwt: jwtRules('/no/such/file') });
   clock.advance(1000);
-  t.ok(visitor.demand('append', 'append'));
+  t.ok(principal.demand('append', 'append'));
   await write('read');
   clock.advance(1000);
-  t.throws(() => visitor.demand('append', 'append'), { code: 'PERMISSION_DENIED' });
-  t.ok(visitor.demand('read', 'read'));
+  t.throws(() => principal.demand('append', 'append'), { code: 'PERMISSION_DENIED' });
+  t.ok(principal.demand('read', 'read'));
 });

@@ -33,7 +33,7 @@ for (const [name, end] of Object.entries(endings)) {
     let granted = 0;
     const settled = Promise.allSettled(
       service.tails.map(async ({ handlers }) => {
-        await handlers.makeRoom?.();
+        await handlers.waitForCapacity?.();
         granted += 1;
       }),
     );

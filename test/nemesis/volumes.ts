@@ -62,7 +62,7 @@ export class Volumes {
     }
   }
 
-  async makeRoom(node: string): Promise<void> {
+  async freeSpace(node: string): Promise<void> {
     await this.#resize(node, String(volumeBytes));
   }
 

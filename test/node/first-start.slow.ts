@@ -8,7 +8,7 @@ import { connect } from '../../index.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 
 /** An append that nobody may acknowledge gets so long. */
-const patienceMs = 3000;
+const waitMsMax = 3000;
 
 async function connected(test: Pick<typeof t, 'teardown'>, cluster: ProcessCluster) {
   const client = await connect(cluster.addresses);
@@ -45,7 +45,7 @@ t.test('an entry survives though a lagging node and an empty one start first', a
     what: 'the address of n3',
   });
   t.match(nodes[2], { id: 'n3', admitted: false });
-  await t.rejects(early.append('without n1', { timeoutMs: patienceMs }), {
+  await t.rejects(early.append('without n1', { timeoutMs: waitMsMax }), {
     code: /^(DEADLINE|UNAVAILABLE|NO_LEADER)$/,
   });
 

@@ -3,7 +3,7 @@ import type { ErrorCode, Outcome } from '../../proto/errors.js';
 import {
   assert,
   errorCodes,
-  exactly,
+  withSafeRetry,
   grpcStatus,
   LogLogError,
   withOutcome,
@@ -27,7 +27,7 @@ t.test('every code has a gRPC status and says whether a retry can help', async (
     t.equal(new LogLogError(code, 'x').retry, retry, `${code} tells it`);
     const unknown = new LogLogError(code, 'x', { outcome: 'unknown' });
     t.equal(unknown.retry, retry === 'no' ? 'no' : 'may-duplicate', `${code}, if it is unknown`);
-    t.equal(exactly(unknown).retry, retry, `${code}, if the log knows the request`);
+    t.equal(withSafeRetry(unknown).retry, retry, `${code}, if the log knows the request`);
   }
 });
 

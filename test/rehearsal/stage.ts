@@ -14,7 +14,7 @@ export const voters = ['n1', 'n2', 'n3'];
 export const learners = ['n4', 'n5'];
 export const everyNode = [...voters, ...learners];
 
-const patienceMs = 300_000;
+const waitMsMax = 300_000;
 
 /** Each attempt starts a process, so they are a second apart. */
 function poll(what: string, isDone: () => Promise<boolean>, timeoutMs: number): Promise<void> {
@@ -86,7 +86,7 @@ export class Stage {
   /** For commands that the manual says to repeat, and for waiting. */
   async retry(script: string): Promise<void> {
     const succeeds = async (): Promise<boolean> => (await this.site.attempt(script)).status === 0;
-    await poll(script, succeeds, patienceMs).catch(() => this.run(script));
+    await poll(script, succeeds, waitMsMax).catch(() => this.run(script));
   }
 
   /** Kills a command after this many seconds, unless it has ended. */

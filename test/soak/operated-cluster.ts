@@ -14,7 +14,7 @@ import type { Fleet } from './fleet.js';
 export const timeoutMs = 30_000;
 
 /** For a condition, or for an operation with all its retries. */
-const patienceMs = 240_000;
+const waitMsMax = 240_000;
 const retryMs = 250;
 
 export interface Connection {
@@ -56,7 +56,7 @@ export class OperatedCluster {
 
   /** Retries until `work` succeeds. A failed assertion is final. */
   async insist<Value>(work: (connection: Connection) => Promise<Value>): Promise<Value> {
-    const endMs = performance.now() + patienceMs;
+    const endMs = performance.now() + waitMsMax;
     for (;;) {
       this.#signal.throwIfAborted();
       try {
@@ -103,7 +103,7 @@ export class OperatedCluster {
 
   /** Throws with the last status if none is accepted in time. */
   async statusWith(isWanted: (report: StatusReport) => boolean): Promise<StatusReport> {
-    const endMs = performance.now() + patienceMs;
+    const endMs = performance.now() + waitMsMax;
     for (;;) {
       const report = await this.status();
       if (isWanted(report)) return report;

@@ -32,7 +32,7 @@ const finalizeTimeoutMs = 30_000;
 type QuestionOptions = ClusterOptions & JsonOption;
 
 export function statusCommand(): Command {
-  return logQuestion('status', 'show the leader and the state of every node')
+  return logClientCommand('status', 'show the leader and the state of every node')
     .description(
       'Show the leader and the state of every node, and check the replicas, zones, archive and space of every ' +
         'log, and whether consumer groups have missed data. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
@@ -59,7 +59,7 @@ export function statusCommand(): Command {
 }
 
 export function endCommand(): Command {
-  return logQuestion('end', 'print the end offset of the log')
+  return logClientCommand('end', 'print the end offset of the log')
     .description(
       "Print the end offset of the last entry. Pass it to 'loglog append --expect' for a " +
         'conditional append.',
@@ -79,7 +79,7 @@ export function endCommand(): Command {
 }
 
 export function transferCommand(): Command {
-  return logQuestion('transfer', 'transfer leadership to another node')
+  return logClientCommand('transfer', 'transfer leadership to another node')
     .description(
       'Transfer leadership to another node, for example before maintenance on the leader.',
     )
@@ -96,7 +96,7 @@ export function transferCommand(): Command {
 }
 
 export function trimCommand(): Command {
-  return logQuestion('trim', 'remove old entries')
+  return logClientCommand('trim', 'remove old entries')
     .description(
       'Permanently delete the entries before an offset on all nodes. Only whole segments are ' +
         'deleted, so up to one segment of older entries may remain.',
@@ -115,7 +115,7 @@ export function trimCommand(): Command {
 }
 
 export function cursorsCommand(): Command {
-  return logQuestion('cursors', 'list consumer cursors and their lag')
+  return logClientCommand('cursors', 'list consumer cursors and their lag')
     .description('List the named cursors with their offsets and their lag.')
     .addOption(timeoutOption('the request', '10s'))
     .addHelpText('after', examples('loglog cursors', 'loglog cursors --json | jq .cursors'))
@@ -139,7 +139,7 @@ export function cursorsCommand(): Command {
 }
 
 export function upgradeCommand(): Command {
-  const finalize = question('finalize', 'enable features that require the new release')
+  const finalize = clientCommand('finalize', 'enable features that require the new release')
     .description(
       'Enable features that require the new release on all nodes. Downgrading is not possible ' +
         'afterwards. Fails without changes if a node is unreachable or still runs the old ' +
@@ -169,12 +169,12 @@ export function upgradeCommand(): Command {
     .addHelpText('after', examples('loglog upgrade finalize'));
 }
 
-function question(name: string, summary: string): Command {
+function clientCommand(name: string, summary: string): Command {
   return new Command(name).summary(summary).addOption(jsonOption()).addOption(clusterOption());
 }
 
-function logQuestion(name: string, summary: string): Command {
-  return question(name, summary).addOption(logOption());
+function logClientCommand(name: string, summary: string): Command {
+  return clientCommand(name, summary).addOption(logOption());
 }
 
 function ask(

@@ -7,7 +7,7 @@ import { Semaphore } from '../../../common/semaphore.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { headerBytes } from '../../../proto/limits.js';
 import type {
-  MakeRoom,
+  WaitForCapacity,
   Page,
   ReadRequest,
   TailHandlers,
@@ -88,7 +88,11 @@ export class Readers {
     this.positions = new ReadPositions(clock);
   }
 
-  async read(request: ReadRequest, signal: AbortSignal, makeRoom?: MakeRoom): Promise<Page> {
+  async read(
+    request: ReadRequest,
+    signal: AbortSignal,
+    waitForCapacity?: WaitForCapacity,
+  ): Promise<Page> {
     checkOffset(request.offset);
     checkLimit(request.limit);
     if (!Number.isSafeInteger(request.waitMs) || request.waitMs < 0) {
@@ -108,7 +112,7 @@ export class Readers {
         { end },
       );
     }
-    if (request.offset < end) await makeRoom?.();
+    if (request.offset < end) await waitForCapacity?.();
     const page = await this.page(request.offset, request.limit);
     this.positions.release(request.offset);
     if (page.next < page.commitOffset) this.positions.hold(page.next, page.next);
@@ -314,7 +318,9 @@ class Tail implements TailStream {
 
   #nextPage(): Page | Promise<Page> {
     const read = () => this.#readers.page(this.#offset, this.#limit);
-    const room = this.#readers.hasMore(this.#offset) ? this.#handlers.makeRoom?.() : undefined;
+    const room = this.#readers.hasMore(this.#offset)
+      ? this.#handlers.waitForCapacity?.()
+      : undefined;
     return room === undefined ? read() : room.then(read);
   }
 

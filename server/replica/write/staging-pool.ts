@@ -230,7 +230,7 @@ export class StagingPool {
   }
 
   #add(client: Client, upload: StagedUpload, sums: BodySums, cost: number): void {
-    this.#makeRoom(cost);
+    this.#evict(cost);
     const candidate: Candidate = {
       client,
       upload: { ...upload, body: unpinned(upload.body) },
@@ -320,7 +320,7 @@ export class StagingPool {
     return shareOf?.(bytesMax) ?? bytesMax;
   }
 
-  #makeRoom(cost: number): void {
+  #evict(cost: number): void {
     const { batchesMax } = this.#options;
     const bytesMax = this.#bytesMax;
     for (const candidate of this.#held) {

@@ -9,7 +9,7 @@
 import type { ProducerId } from '../../../proto/batch.js';
 import { noKey, sumsOf } from '../../../proto/batch.js';
 import { checkEntries } from '../../../proto/entries.js';
-import { asLogLogError, exactly, LogLogError, withOutcome } from '../../../proto/errors.js';
+import { asLogLogError, withSafeRetry, LogLogError, withOutcome } from '../../../proto/errors.js';
 import {
   bodyBytesMax,
   entryLengthBytes,
@@ -103,7 +103,7 @@ export class WriteSession implements UploadStream<WriteBatch> {
     this.#parts.orderer.forget(this.#drain);
     this.#parts.onClose(this);
     const outcome = this.#unanswered.length > 0 ? 'unknown' : error?.outcome;
-    this.#handlers.onClose(error && exactly(withOutcome(error, outcome ?? 'none')));
+    this.#handlers.onClose(error && withSafeRetry(withOutcome(error, outcome ?? 'none')));
   }
 
   async #open(

@@ -27,7 +27,7 @@ export const fillDisk: Fault = async (context) => {
     await context.pause(between(random, fullMs.min, fullMs.max));
     break;
   }
-  await volumes.makeRoom(id);
+  await volumes.freeSpace(id);
   if ((await cluster.caughtUp(id, caughtUpMs)) === undefined) {
     story.problem(`${id} does not go on within ${caughtUpMs} ms although its disk has room`);
   }

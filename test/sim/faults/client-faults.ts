@@ -1,4 +1,4 @@
-/** Ways from clients to nodes that break. */
+/** Links from clients to nodes that break. */
 import type { SimulatedNode } from '../../../testing/simulated-cluster.js';
 import type { Action, ClientPlan } from '../plan.js';
 import type { World } from '../world.js';
@@ -10,7 +10,7 @@ export const clientFaults = {
     weight: 14,
     nodesMin: 1,
     inject: (world, action) =>
-      onWay(world, action, (client, node) => {
+      onLink(world, action, (client, node) => {
         world.say(`${client.name} and ${node.id} are cut`);
         world.cluster.clients.cut(client.name, node.address);
         return () => world.cluster.clients.join(client.name, node.address);
@@ -21,7 +21,7 @@ export const clientFaults = {
     weight: 8,
     nodesMin: 1,
     inject: (world, action) =>
-      onWay(world, action, (client, node) => {
+      onLink(world, action, (client, node) => {
         world.say(`${client.name} hears nothing of ${node.id}`);
         world.cluster.clients.cutOneWay(client.name, node.address, 'reply');
         return () => world.cluster.clients.join(client.name, node.address);
@@ -31,7 +31,7 @@ export const clientFaults = {
     weight: 8,
     nodesMin: 1,
     inject: (world, action) =>
-      onWay(world, action, (client, node) => {
+      onLink(world, action, (client, node) => {
         const { pick } = action;
         const afterMessages = Math.floor((pick * 64) % 4);
         const lastMessage = (pick * 256) % 1 < 0.5 ? 'lost' : 'delivered';
@@ -45,7 +45,7 @@ export const clientFaults = {
         return passes;
       }),
   },
-  /** Every client loses the way to the node, as when its address is gone. */
+  /** Every client loses the link to the node, as when its address is gone. */
   hide: {
     weight: 5,
     nodesMin: 1,
@@ -61,8 +61,8 @@ export const clientFaults = {
   },
 } satisfies Record<string, Fault>;
 
-/** The way of some client to the node, if there is one that it has. */
-function onWay(
+/** The link of some client to the node, if there is one that it has. */
+function onLink(
   world: World,
   { target, pick }: Action,
   harm: (client: ClientPlan, node: SimulatedNode) => () => void,

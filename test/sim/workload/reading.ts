@@ -4,7 +4,7 @@ import type { Actor } from './actor.js';
 import { batchesIn, entriesIn, fingerprintOf } from './made-entries.js';
 
 /** How much longer than a wait its answer may take. */
-const patienceMs = 1000;
+const graceMs = 1000;
 
 /** Before a tail whose node had a bad disk tries again. */
 const brokenTailMs = 1000;
@@ -107,7 +107,7 @@ export async function wait(actor: Actor): Promise<void> {
       .then(({ batches }) => (batches.length > 0 ? 'more' : 'nothing'))
       .catch(() => 'failed' as const);
     // A process that has ended never answers.
-    const late = world.cluster.sleep(waitMs + patienceMs).then(() => 'failed' as const);
+    const late = world.cluster.sleep(waitMs + graceMs).then(() => 'failed' as const);
     const outcome = await Promise.race([answer, late]);
     monitor.forget(watch);
     recorder.wait({ session, calledAt, offset, waitMs, outcome, readableAt });

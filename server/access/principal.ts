@@ -7,15 +7,15 @@ import { coversLog, coversStream, defaultLog, seesLog } from './client-rules.js'
 import type { ClientUsage } from './client-usage.js';
 
 /** What the client may do by now; undefined if it is none any more. */
-export type Standing = () => ClientRules | undefined;
+export type RulesLookup = () => ClientRules | undefined;
 
-export interface VisitorParts {
+export interface PrincipalParts {
   readonly address: string;
-  readonly standing: Standing;
+  readonly currentRules: RulesLookup;
   /** Throws RESOURCE_EXHAUSTED if the client has too many connections. */
   readonly usageOf: (rules: ClientRules) => ClientUsage;
-  /** The visitor has so many open streams by now. */
-  readonly onStreams: (visitor: Visitor, count: number) => void;
+  /** The principal has so many open streams by now. */
+  readonly onStreams: (principal: Principal, count: number) => void;
   readonly onDenied: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -27,13 +27,13 @@ export interface Allowed {
   readonly usage: ClientUsage;
 }
 
-export class Visitor {
+export class Principal {
   readonly clock: Clock;
-  readonly #parts: VisitorParts;
+  readonly #parts: PrincipalParts;
   /** Each ends its stream if the right to it has gone. */
   readonly #streams = new Set<() => void>();
 
-  constructor(parts: VisitorParts) {
+  constructor(parts: PrincipalParts) {
     this.#parts = parts;
     this.clock = parts.clock;
   }
@@ -71,7 +71,7 @@ export class Visitor {
     const { address, logger } = this.#parts;
     let client: string | undefined;
     try {
-      const rules = this.#parts.standing();
+      const rules = this.#parts.currentRules();
       client = rules?.name;
       if (rules === undefined) {
         const message =

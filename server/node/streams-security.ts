@@ -15,7 +15,7 @@ import { openSecurity } from './security.js';
 /** Proxies keep idle connections for a minute. Closing one before they do may fail a request. */
 const idleMsMax = 75_000;
 
-export interface StreamsDoor {
+export interface StreamsSecurity {
   /** For `Streams.open`. */
   readonly authorize: (asked: StreamRequest) => boolean | Promise<boolean>;
   /** For `Streams.handler`. */
@@ -24,12 +24,12 @@ export interface StreamsDoor {
 }
 
 /** Throws CONFIG_INVALID if strangers could reach `address` without a proof of who they are. */
-export async function openStreamsDoor(
+export async function openStreamsSecurity(
   address: string,
   options: SecurityOptions & { readonly clusterName: string },
   logger: Logger,
   origins: readonly string[] = ['*'],
-): Promise<StreamsDoor> {
+): Promise<StreamsSecurity> {
   checkSecurity(options, [parseHostPort('--streams', address)], false);
   const { access, certificates } = await openSecurity({ ...options, logger });
   const quotas = new StreamQuotas();

@@ -3,63 +3,63 @@ import type { Clock } from '../common/clock.js';
 import { LogLogError } from '../proto/errors.js';
 import type { ProcessClock } from './process-clock.js';
 
-/** How long after a way has broken its ends are told; until then what is sent just vanishes. */
+/** How long after a link has broken its ends are told; until then what is sent just vanishes. */
 const noticeMs = 20;
 
-/** How long a way lives that has lost something. */
-export const waySilenceMsMax = 5000;
+/** How long a link lives that has lost something. */
+export const linkSilenceMsMax = 5000;
 
 export type Direction = 'request' | 'reply';
 
-export interface WayEnds {
+export interface LinkEnds {
   readonly client: string;
   readonly address: string;
   readonly clientClock: ProcessClock;
 }
 
 /** What the network does to frames in flight. */
-export interface Weather {
+export interface LinkFaults {
   delayMs(): number;
   passes(direction: Direction): boolean;
 }
 
-export class ClientWay {
-  readonly ends: WayEnds;
+export class ClientLink {
+  readonly ends: LinkEnds;
   /** Of the process that has been reached. */
   serverClock: ProcessClock | null = null;
   /** Tells that process that the stream has ended. */
   onServerLost: () => void = () => undefined;
   readonly #clock: Clock;
   /** All that are open. */
-  readonly #open: Set<ClientWay>;
-  readonly #weather: Weather;
+  readonly #open: Set<ClientLink>;
+  readonly #faults: LinkFaults;
   readonly #onBroken: (error: LogLogError) => void;
   readonly #lastMs = { request: 0, reply: 0 };
   readonly #isDeaf = { request: false, reply: false };
 
   constructor(
     clock: Clock,
-    ends: WayEnds,
-    open: Set<ClientWay>,
-    weather: Weather,
+    ends: LinkEnds,
+    open: Set<ClientLink>,
+    faults: LinkFaults,
     /** Tells the client. */
     onBroken: (error: LogLogError) => void,
   ) {
     this.#clock = clock;
     this.ends = ends;
     this.#open = open;
-    this.#weather = weather;
+    this.#faults = faults;
     this.#onBroken = onBroken;
     open.add(this);
   }
 
   send(direction: Direction, arrive: () => void): void {
     const nowMs = this.#clock.monotonicMs();
-    const arrivalMs = Math.max(this.#lastMs[direction], nowMs + this.#weather.delayMs());
+    const arrivalMs = Math.max(this.#lastMs[direction], nowMs + this.#faults.delayMs());
     this.#lastMs[direction] = arrivalMs;
     this.#clock.after(arrivalMs - nowMs, () => {
       if (!this.#open.has(this)) return;
-      if (this.#isDeaf[direction] || !this.#weather.passes(direction)) this.#lose(direction);
+      if (this.#isDeaf[direction] || !this.#faults.passes(direction)) this.#lose(direction);
       else this.deliver(direction, arrive);
     });
   }
@@ -94,6 +94,6 @@ export class ClientWay {
   #lose(direction: Direction): void {
     if (this.#isDeaf[direction]) return;
     this.#isDeaf[direction] = true;
-    this.#clock.after(waySilenceMsMax, () => this.break());
+    this.#clock.after(linkSilenceMsMax, () => this.break());
   }
 }

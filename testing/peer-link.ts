@@ -2,7 +2,7 @@
 import type { NodeId } from '../server/raft/types.js';
 import type { Delay } from './delays.js';
 
-export class PeerWay {
+export class PeerLink {
   readonly from: NodeId;
   readonly to: NodeId;
   /** Packets in this direction vanish. */
