@@ -45,7 +45,7 @@ export interface KnownLeader {
   readonly term: number;
 }
 
-interface Place {
+interface KnownAddress {
   address: string;
   /** Whether the node itself has answered there, and not failed since. */
   proven: boolean;
@@ -75,7 +75,7 @@ export class ClusterView {
   /** Whether the first replies have shown who the members are. */
   #isInformed = false;
   readonly #failures = new Map<string, LogLogError>();
-  readonly #places = new Map<string, Place>();
+  readonly #places = new Map<string, KnownAddress>();
   /** By node: the last that it said about itself. */
   readonly #reports = new Map<
     string,
@@ -433,7 +433,7 @@ export class ClusterView {
     this.onPollFailure(address, error);
   }
 
-  #lose(node: string, place: Place, reason: string): void {
+  #lose(node: string, place: KnownAddress, reason: string): void {
     if (!place.proven) return;
     place.proven = false;
     this.#logger.warn({ node, address: place.address, reason }, 'lost the connection to a node');

@@ -1,7 +1,7 @@
 /** Bytes of a file, in pages that copies share until one of them is written. */
 const pageBytes = 4096;
 
-interface Page {
+interface SharedBlock {
   readonly bytes: Buffer;
   /** The only one that may change it. */
   readonly owner: object;
@@ -9,7 +9,7 @@ interface Page {
 
 export class PagedBytes {
   /** Missing pages are zeros. */
-  #pages: (Page | undefined)[] = [];
+  #pages: (SharedBlock | undefined)[] = [];
   #length = 0;
   #owner = {};
 

@@ -3,7 +3,7 @@ import type { Entry } from '../../proto/entries.js';
 import type { Client } from '../client.js';
 import type { ReadOptions } from './reader.js';
 
-type Place = Pick<ReadOptions, 'node' | 'signal'>;
+type ReadSource = Pick<ReadOptions, 'node' | 'signal'>;
 type Start = number | 'start';
 
 /** How much is searched first; each time that this is too little, four times as much. */
@@ -13,7 +13,7 @@ const searchedBytesFirst = 2 ** 16;
 export async function findLast(
   client: Client,
   count: number,
-  place: Place,
+  place: ReadSource,
   isCounted: (entry: Entry) => boolean = () => true,
 ): Promise<Start> {
   const first = await firstEntry(client, { from: 'start', ...place });
@@ -34,7 +34,7 @@ export async function findLast(
 const readBytesMax = 2 ** 20;
 
 /** The offset of the first entry from `time` on. Time never goes back in the log, so this is a binary search. */
-export async function findTime(client: Client, time: Date, place: Place): Promise<Start> {
+export async function findTime(client: Client, time: Date, place: ReadSource): Promise<Start> {
   const first = await firstEntry(client, { from: 'start', ...place });
   if (first === undefined || first.time >= time) return 'start';
   let from = first.end;

@@ -6,7 +6,7 @@ import type { BatchHeader } from '../../proto/batch.js';
 import { batchEnd } from '../../proto/batch.js';
 import { asLogLogError } from '../../proto/errors.js';
 import { ownedCopy } from '../../proto/owned-bytes.js';
-import type { Page } from '../log/recent.js';
+import type { LogPage } from '../log/recent.js';
 import { emptyPage } from '../log/recent.js';
 import { wholeBatches } from '../log/scan.js';
 import { offsetAt, positionOf } from '../log/segment.js';
@@ -43,7 +43,7 @@ export class ColdReader {
   }
 
   /** Like `Log.read`. Everything before `below` must be archived. Throws UNAVAILABLE and DATA_CORRUPT. */
-  read(offset: number, limit: number, below: number): Promise<Page> {
+  read(offset: number, limit: number, below: number): Promise<LogPage> {
     return retryIfCorrupt(async () => {
       const range = await this.#acquire(offset, limit, below);
       try {
@@ -74,7 +74,7 @@ export class ColdReader {
     offset: number,
     limit: number,
     below: number,
-  ): Promise<Page> {
+  ): Promise<LogPage> {
     const bytes = await range.bytes;
     try {
       return await pageOf(range, bytes, offset, limit, below);
@@ -148,7 +148,7 @@ async function pageOf(
   offset: number,
   limit: number,
   below: number,
-): Promise<Page> {
+): Promise<LogPage> {
   const baseOffset = segment.offset;
   const first = await headerIn(segment, from, bytes, offset);
   if (batchEnd(first) > below) return emptyPage(first.offset);

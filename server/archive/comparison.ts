@@ -3,7 +3,7 @@ import type { BatchHeader } from '../../proto/batch.js';
 import { batchEnd, decodeHeader } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import { headerBytes } from '../../proto/limits.js';
-import type { Page } from '../log/recent.js';
+import type { LogPage } from '../log/recent.js';
 import { batchesOf } from '../log/recent.js';
 import { positionOf } from '../log/segment.js';
 import type { Bucket } from './bucket.js';
@@ -21,7 +21,7 @@ export interface BatchObject extends Extent {
 }
 
 /** Like `Log.read`, on committed batches. */
-export type ReadLog = (offset: number, limit: number) => Promise<Page>;
+export type ReadLog = (offset: number, limit: number) => Promise<LogPage>;
 
 /** The archive holds intact batches that are not those of the log. They may be the only copy, so they are kept. */
 export class HistoryConflict extends LogLogError {
@@ -83,7 +83,7 @@ export async function isIntact(
 }
 
 /** Two histories part at a batch boundary, where both have a valid header. Damage leaves none that differs. */
-function hasOtherBatch(stored: Buffer, page: Page): boolean {
+function hasOtherBatch(stored: Buffer, page: LogPage): boolean {
   return batchesOf(page).some(({ header }) => {
     const decoded = decodeHeader(stored, header.offset - page.offset);
     return decoded.ok && decoded.header.chain !== header.chain;

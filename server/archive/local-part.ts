@@ -3,7 +3,7 @@ import type { Clock } from '../../common/clock.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { Log } from '../log/log.js';
 import type { SegmentRepair } from '../log/log-options.js';
-import type { Page } from '../log/recent.js';
+import type { LogPage } from '../log/recent.js';
 import { batchesOf } from '../log/recent.js';
 import type { Place } from '../log/scan.js';
 import { placeAfter } from '../log/scan.js';
@@ -45,7 +45,7 @@ export class LocalPart {
   }
 
   /** Like `Log.read`. */
-  read(offset: number, limit: number): Promise<Page> {
+  read(offset: number, limit: number): Promise<LogPage> {
     return this.log.read(offset, limit, this.readableOffset);
   }
 
@@ -77,7 +77,7 @@ export class LocalPart {
   }
 
   /** Small pages keep append latency low, but a saturated event loop ingests far more per turn. */
-  #readPage(offset: number, limit: number, below: number): Promise<Page> {
+  #readPage(offset: number, limit: number, below: number): Promise<LogPage> {
     const isBehind = this.readableOffset - offset > this.format.segmentBytesMax + backlogPageBytes;
     return this.log.read(offset, isBehind ? backlogPageBytes : limit, below);
   }

@@ -2,7 +2,7 @@
 import type { Clock } from '../../common/clock.js';
 import { hasDigest } from '../../proto/batch.js';
 import { assert } from '../../proto/errors.js';
-import type { Page } from '../log/recent.js';
+import type { LogPage } from '../log/recent.js';
 import { batchesOf } from '../log/recent.js';
 import type { OnBatch, Place } from '../log/scan.js';
 import { misfit, placeAfter } from '../log/scan.js';
@@ -20,7 +20,7 @@ const pageBytes = 256 * 1024;
 export interface RunSource {
   readonly clock: Clock;
   readonly format: SegmentFormat;
-  readonly read: (offset: number, limit: number, below: number) => Promise<Page>;
+  readonly read: (offset: number, limit: number, below: number) => Promise<LogPage>;
 }
 
 export interface Run {

@@ -15,7 +15,7 @@ import { assert, LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import type { LogHandlers, LogOptions, SegmentRepair } from './log-options.js';
 import { PageReader } from './page-reader.js';
-import type { Head, Page } from './recent.js';
+import type { Head, LogPage } from './recent.js';
 import { batchesOf, emptyPage, Recent } from './recent.js';
 import type { Recovered } from './recovery.js';
 import { recover } from './recovery.js';
@@ -268,7 +268,7 @@ export class Log {
    * from disk are verified. Throws DATA_CORRUPT, OFFSET_TRIMMED, OFFSET_BEYOND_END, DISK_FAILED, and
    * UNAVAILABLE while a node that may have what this disk has lost does not reply.
    */
-  async read(offset: number, limit: number, below: number): Promise<Page> {
+  async read(offset: number, limit: number, below: number): Promise<LogPage> {
     const recent = this.readRecent(offset, limit, below);
     if (recent !== undefined) return recent;
     const page = await this.#readRepaired(offset, limit, below);
@@ -276,7 +276,7 @@ export class Log {
   }
 
   /** Like `read`, from memory; undefined if the batch is not there. */
-  readRecent(offset: number, limit: number, below: number): Page | undefined {
+  readRecent(offset: number, limit: number, below: number): LogPage | undefined {
     const end = Math.min(below, this.endOffset);
     this.#checkOffset(offset, end);
     if (offset === end) return emptyPage(offset);
@@ -360,7 +360,7 @@ export class Log {
   }
 
   /** Reads from disk. If that finds corruption, the segment is repaired and read again. */
-  async #readRepaired(offset: number, limit: number, below: number): Promise<Page | undefined> {
+  async #readRepaired(offset: number, limit: number, below: number): Promise<LogPage | undefined> {
     try {
       return await this.#readDisk(offset, limit, below);
     } catch (error) {
@@ -387,7 +387,7 @@ export class Log {
   }
 
   /** Undefined if the log was truncated meanwhile: the page may mix old and new batches. */
-  async #readDisk(offset: number, limit: number, below: number): Promise<Page | undefined> {
+  async #readDisk(offset: number, limit: number, below: number): Promise<LogPage | undefined> {
     const generation = this.#generation;
     try {
       const { openIndex } = this.#writer;

@@ -2,7 +2,7 @@
 import { batchEnd } from '../../proto/batch.js';
 import type { Disk, DiskFile } from '../disk/disk.js';
 import { findBatch, readSealedIndex } from './segment-index.js';
-import type { Page } from './recent.js';
+import type { LogPage } from './recent.js';
 import { emptyPage } from './recent.js';
 import { positionOf } from './segment.js';
 import { openSegmentFile, readSegment, SegmentWindow } from './segment-files.js';
@@ -52,7 +52,7 @@ export class PageReader {
    * Reads complete batches from the one that holds `offset`, up to `below`, of at most `limit` bytes if
    * there are several. Verifies each; throws DATA_CORRUPT.
    */
-  read(source: PageSource, offset: number, limit: number, below: number): Promise<Page> {
+  read(source: PageSource, offset: number, limit: number, below: number): Promise<LogPage> {
     const { baseOffset, endOffset } = source;
     return this.#use(baseOffset, async (file, cached) => {
       const index = source.openIndex ?? (await this.#sealedIndex(baseOffset, cached));

@@ -8,7 +8,7 @@ import { headerBytes as headBytes } from '../../proto/limits.js';
 import { assert } from '../../proto/errors.js';
 
 /** Complete batches, in the format of the disk. */
-export interface Page {
+export interface LogPage {
   /** Where the first batch begins: at the requested offset or before it. */
   readonly offset: number;
   /** Where the page ends. */
@@ -21,7 +21,7 @@ export type Head = Pick<Batch, 'header' | 'headerBytes'>;
 
 const nothing = Buffer.alloc(0);
 
-export function emptyPage(offset: number): Page {
+export function emptyPage(offset: number): LogPage {
   return { offset, next: offset, bytes: nothing };
 }
 
@@ -102,7 +102,7 @@ export class Recent {
    * Batches from the one that holds `offset`, up to `below`, of at most `bytesMax` bytes (a single one may
    * have more). Undefined if `offset` is not in memory.
    */
-  pageFrom(offset: number, bytesMax: number, below: number): Page | undefined {
+  pageFrom(offset: number, bytesMax: number, below: number): LogPage | undefined {
     if (offset < this.firstOffset || offset >= this.endOffset) return undefined;
     const at = this.#indexOf(offset);
     const from = this.#headers[at]?.offset ?? offset;
@@ -253,7 +253,7 @@ function slabOf(offset: number): number {
 }
 
 /** The batches of a verified page, as views of it. */
-export function batchesOf({ bytes }: Page): Batch[] {
+export function batchesOf({ bytes }: LogPage): Batch[] {
   const batches: Batch[] = [];
   for (let at = 0; at < bytes.length;) {
     const decoded = decodeHeader(bytes, at);

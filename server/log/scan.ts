@@ -6,7 +6,7 @@ import { headerBytes } from '../../proto/limits.js';
 import { corrupt, fitsSegment, positionOf, segmentName } from './segment.js';
 import type { SegmentWindow } from './segment-files.js';
 import { unreadableReason } from './segment-files.js';
-import type { Page } from './recent.js';
+import type { LogPage } from './recent.js';
 
 /** A place between two batches, with what the next batch must follow. */
 export interface Place {
@@ -118,7 +118,7 @@ export function wholeBatches(
   baseOffset: number,
   offset: number,
   count: number,
-): Page {
+): LogPage {
   let at = 0;
   while (at < count) {
     const decoded = decodeBatch(bytes, at);

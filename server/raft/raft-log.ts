@@ -158,10 +158,10 @@ export function markSynced(log: Log, generation: number, offset: number, tick: n
 }
 
 /** How a batch that the leader sent compares with what the log has in its place. */
-export type Comparison = 'same' | 'absent' | 'conflict' | 'contradiction';
+export type MarkMatch = 'same' | 'absent' | 'conflict' | 'contradiction';
 
 /** Compares a batch that follows a matching prefix. */
-export function compareMark(log: Log, mark: Mark): Comparison {
+export function compareMark(log: Log, mark: Mark): MarkMatch {
   if (mark.offset === log.endOffset) return 'absent';
   if (mark.end <= log.endOffset && termBefore(log.terms, mark.end) === mark.term) {
     return sameChain(log, mark.end, mark.chain) ? 'same' : 'contradiction';

@@ -27,7 +27,7 @@ export interface Donor {
 }
 
 /** Whether this disk's log has the same chain value at a place; `unknown` if it has none there. */
-export type Comparison = 'same' | 'different' | 'unknown';
+export type ChainMatch = 'same' | 'different' | 'unknown';
 
 /** A part of the log that is missing or corrupt. */
 export interface Gap {
@@ -38,7 +38,7 @@ export interface Gap {
   readonly segmentBytesMax: number;
   /** No batch in the gap ends after this offset. */
   readonly endOffset: number;
-  compare(place: Place): Promise<Comparison>;
+  compare(place: Place): Promise<ChainMatch>;
 }
 
 /** A batch, the place before it, and the segment that it belongs to. */

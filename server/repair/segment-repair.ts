@@ -20,7 +20,7 @@ import {
   Preallocation,
   segmentName,
 } from '../log/segment.js';
-import type { Comparison, Donor, Doubt, ProvenBatch } from './proof.js';
+import type { ChainMatch, Donor, Doubt, ProvenBatch } from './proof.js';
 import { noDoubt, prove } from './proof.js';
 import { Corruption, judge } from '../log/corruption.js';
 import type { Damage, Place } from '../log/scan.js';
@@ -257,7 +257,7 @@ export class SegmentRepairer {
   }
 
   /** Compares a place that a donor's batches lead to with what this disk has there. */
-  async #compare(window: SegmentWindow, place: Place): Promise<Comparison> {
+  async #compare(window: SegmentWindow, place: Place): Promise<ChainMatch> {
     const known = this.#known.get(place.offset);
     if (known !== undefined) return known === place.chain ? 'same' : 'different';
     const follows =

@@ -6,7 +6,7 @@ import { asArray } from '../state/json-messages.js';
 import { hasCode, Rejected } from '../state/rejected.js';
 import type { Follower } from '../service/followers.js';
 import type { ListedWithUsage } from '../service/lookup-operations.js';
-import type { Place, StreamPage } from '../service/read-operations.js';
+import type { ResolvedOffset, StreamPage } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import { listedMax } from '../state/stream-limits.js';
 import { pageBytesMax } from '../state/stream-page.js';
@@ -29,7 +29,7 @@ export async function* read<Message>(
   const scope = new Scope(service.clock, 'read', { signal });
   const stop = (): void => follower?.stop();
   scope.onAbort(stop);
-  const locate = async (): Promise<Place> => {
+  const locate = async (): Promise<ResolvedOffset> => {
     path = await service.resolve(path);
     return service.perform('locate', { path, offset: from, isRead: true });
   };

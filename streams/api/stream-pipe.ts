@@ -6,7 +6,7 @@ import { withOutcome } from '../../proto/errors.js';
 import { asArray, jsonDepthMax, messagesIn, withoutByteOrderMark } from '../state/json-messages.js';
 import { accepted, isAccepted, Rejected, tailOffset } from '../state/rejected.js';
 import { characterBytesMax, incompleteBytes } from '../service/live-page.js';
-import type { Place } from '../service/read-operations.js';
+import type { ResolvedOffset } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { AppendCommand } from '../state/stream-command.js';
 import { isJson } from '../state/stream-record.js';
@@ -104,7 +104,7 @@ class Pipe {
   constructor(
     service: StreamService,
     path: string,
-    start: Place,
+    start: ResolvedOffset,
     { expect, leaseMs }: StreamPipeOptions,
   ) {
     this.#leaseMs = leaseMs;

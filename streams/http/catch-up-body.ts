@@ -5,7 +5,12 @@
 import { ownedCopy } from '../../proto/owned-bytes.js';
 import { asArray } from '../state/json-messages.js';
 import type { Follower } from '../service/followers.js';
-import type { CatchUp, PageRequest, Place, StreamPage } from '../service/read-operations.js';
+import type {
+  CatchUp,
+  PageRequest,
+  ResolvedOffset,
+  StreamPage,
+} from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import { pageBytesMax } from '../state/stream-page.js';
 import type { StreamRecord } from '../state/stream-record.js';
@@ -36,7 +41,7 @@ export async function nextPage(
   memory: HttpMemory,
   follower: Follower,
   mode: PageRequest['mode'],
-  { stream, position }: Place,
+  { stream, position }: ResolvedOffset,
 ): Promise<StreamPage | undefined> {
   const backlogBytes = Math.min(stream.tail - position, pageBytesMax);
   if (backlogBytes <= pieceBytes) return follower.next(mode, { firstBytesMax: pageBytesMax });

@@ -7,7 +7,7 @@ import type { Clock, RandomSource } from '../../common/clock.js';
 import { statusOf } from '../reply-status.js';
 import type { Reply } from '../state/rejected.js';
 import { tailOffset } from '../state/rejected.js';
-import type { Place } from '../service/read-operations.js';
+import type { ResolvedOffset } from '../service/read-operations.js';
 import type { HttpMemory, Transfer } from './http-memory.js';
 
 /** A shorter body fits into the send buffer of a socket, and costs less than its connection. */
@@ -151,7 +151,7 @@ export function answerOf(reply: Reply): Answer {
 }
 
 /** Of a response that ends at this position. */
-export function positionHeaders({ stream, position, offset }: Place): Headers {
+export function positionHeaders({ stream, position, offset }: ResolvedOffset): Headers {
   const headers: Headers = { 'stream-next-offset': offset };
   if (position !== stream.tail || !stream.isClosed) return headers;
   headers['stream-closed'] = 'true';

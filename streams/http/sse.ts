@@ -7,7 +7,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { Rejected } from '../state/rejected.js';
 import type { Follower } from '../service/followers.js';
 import { isText } from '../service/live-page.js';
-import type { CatchUp, Place, StreamPage } from '../service/read-operations.js';
+import type { CatchUp, ResolvedOffset, StreamPage } from '../service/read-operations.js';
 import { isJson } from '../state/stream-record.js';
 import { nextPage, piecesOf, rangeOf } from './catch-up-body.js';
 import { DataEncoder, dataFields } from './data-events.js';
@@ -54,7 +54,7 @@ export class SseReader {
   /** Undefined once the reader has stopped. */
   #follower: Follower | undefined;
   /** The end of the last page. */
-  #place: Place;
+  #place: ResolvedOffset;
   /** The memory of the last write, until the client has taken it. */
   #unsent: Transfer | undefined;
   /** The rest of an event that is sent in pieces. */
@@ -72,7 +72,7 @@ export class SseReader {
     response: Responder,
     access: StreamAccess,
     cursor: string | null,
-    place: Place,
+    place: ResolvedOffset,
   ) {
     this.#place = place;
     this.#context = context;
@@ -241,6 +241,6 @@ export class SseReader {
 }
 
 /** Ends a data event. It has its own id, because the connection can break before the control event that follows it. */
-function idField({ offset }: Place): string {
+function idField({ offset }: ResolvedOffset): string {
   return `id:${offset}\n\n`;
 }

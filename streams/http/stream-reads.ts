@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { hasCode, Rejected } from '../state/rejected.js';
 import { isText } from '../service/live-page.js';
-import type { Place, StreamPage } from '../service/read-operations.js';
+import type { ResolvedOffset, StreamPage } from '../service/read-operations.js';
 import { pageBytesMax } from '../state/stream-page.js';
 import { isJson, isOffsetOf } from '../state/stream-record.js';
 import { cacheHeaders, isNotModified, prefersGzip } from './caching.js';
@@ -121,7 +121,11 @@ async function catchUp(given: ReadRequest, offset: string): Promise<Answer> {
   });
 }
 
-function locate({ context, access }: ReadRequest, offset: string, isRead: boolean): Promise<Place> {
+function locate(
+  { context, access }: ReadRequest,
+  offset: string,
+  isRead: boolean,
+): Promise<ResolvedOffset> {
   return context.service.perform('locate', { path: access.path, offset, isRead });
 }
 
@@ -153,7 +157,7 @@ async function longPoll(given: ReadRequest, offset: string): Promise<Answer | un
 /** Resolves when there is data, the stream is closed or the time is up; with undefined if the client has disconnected. */
 async function waitForPage(
   { context, access, response }: ReadRequest,
-  start: Place,
+  start: ResolvedOffset,
   timeoutMs: number,
 ): Promise<StreamPage | undefined> {
   if (response.destroyed) return undefined;
@@ -185,7 +189,7 @@ interface Content {
 function dataAnswer(
   { request, permission }: ReadRequest,
   offset: string,
-  end: Place,
+  end: ResolvedOffset,
   { from, body, isUpToDate, isReusable, isGzip }: Content,
 ): Answer {
   const { stream, position: to } = end;
@@ -204,7 +208,7 @@ function dataAnswer(
   return { status: 200, headers: { ...headers, ...content }, body };
 }
 
-function rangeHeaders(end: Place, isUpToDate: boolean): Headers {
+function rangeHeaders(end: ResolvedOffset, isUpToDate: boolean): Headers {
   return {
     ...positionHeaders(end),
     ...(isUpToDate && { 'stream-up-to-date': 'true' }),

@@ -3,7 +3,7 @@ import type { Deferred } from '../../common/call-scope.js';
 import { deferred } from '../../common/call-scope.js';
 import type { Clock } from '../../common/clock.js';
 import type { Perform } from './operations.js';
-import type { PageRequest, Place, StreamPage } from './read-operations.js';
+import type { PageRequest, ResolvedOffset, StreamPage } from './read-operations.js';
 import { TtlRenewals } from './ttl-renewals.js';
 import { shuttingDown, tooManyReaders, watchersMax } from './watchers.js';
 
@@ -44,7 +44,7 @@ export class Followers {
   }
 
   /** When the streams are closed, `next` rejects and `onShutdown` is called. */
-  open(path: string, start: Place, bytesMax: number, onShutdown?: () => void): Follower {
+  open(path: string, start: ResolvedOffset, bytesMax: number, onShutdown?: () => void): Follower {
     if (this.#isClosed) throw shuttingDown();
     if (this.#shutdowns.size >= watchersMax) throw tooManyReaders();
     const release = this.renewals.hold(path, start.stream);

@@ -4,7 +4,7 @@
  */
 import type { StreamData } from '../state/chunks.js';
 import { assert } from '../../proto/errors.js';
-import type { Page } from '../state/stream-page.js';
+import type { DataPage } from '../state/stream-page.js';
 import { readPage } from '../state/stream-page.js';
 import type { StreamRecord } from '../state/stream-record.js';
 import { mediaType } from '../state/stream-record.js';
@@ -12,7 +12,7 @@ import { mediaType } from '../state/stream-record.js';
 /** The length of the longest UTF-8 sequence. */
 export const characterBytesMax = 4;
 
-export interface LivePage extends Page {
+export interface LivePage extends DataPage {
   /** True if at most an incomplete character follows the page. */
   readonly isUpToDate: boolean;
 }
@@ -28,7 +28,7 @@ export function readLivePage(
   from: number,
   bytesMax: number,
 ): LivePage {
-  let { bytes, next }: Page = readPage(store, stream, from, bytesMax);
+  let { bytes, next }: DataPage = readPage(store, stream, from, bytesMax);
   for (;;) {
     const isUpToDate = next === stream.tail;
     const held = isUpToDate && stream.isClosed ? 0 : incompleteBytes(stream, bytes);

@@ -39,7 +39,7 @@ const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 
 /** A position in a stream, and the offset that clients receive for it. */
-export interface Place {
+export interface ResolvedOffset {
   readonly stream: StreamRecord;
   readonly position: number;
   readonly offset: string;
@@ -63,7 +63,7 @@ export interface Continued extends AtPath {
 export async function locate(
   gateway: Gateway,
   { path, offset, isRead }: AtOffset & { readonly isRead: boolean },
-): Promise<Place> {
+): Promise<ResolvedOffset> {
   await gateway.current(path, isRead);
   return gateway.read(path, (data, stream) => {
     const position = startOf(data, stream, offset);
@@ -78,7 +78,7 @@ export interface CatchUpRequest extends AtOffset {
 }
 
 /** The range from `from` to `position`. */
-export interface CatchUp extends Place {
+export interface CatchUp extends ResolvedOffset {
   readonly from: number;
   /** The start of the range. If tiered data is unavailable, the request fails while it can still get an error status. */
   readonly bytes: Buffer;
@@ -111,7 +111,7 @@ export function slice(
   }));
 }
 
-export interface PageRequest extends Continued, Pick<Place, 'isAtStart'> {
+export interface PageRequest extends Continued, Pick<ResolvedOffset, 'isAtStart'> {
   /** The stream id of the reader's first offset; see `issuedOffset`. */
   readonly previous: string;
   readonly bytesMax: number;
@@ -124,7 +124,7 @@ export interface PageRequest extends Continued, Pick<Place, 'isAtStart'> {
 }
 
 /** Whole appends that end at `position`. */
-export interface StreamPage extends Place {
+export interface StreamPage extends ResolvedOffset {
   readonly bytes: Buffer;
   /** How much of the page follows `bytes`; see `firstBytesMax`. */
   readonly omittedBytes?: number;
@@ -228,7 +228,7 @@ function appendsIn(
 
 async function continueRead<Result>(
   gateway: Gateway,
-  { path, id, tail, from, isAtStart }: Continued & Pick<Place, 'isAtStart'>,
+  { path, id, tail, from, isAtStart }: Continued & Pick<ResolvedOffset, 'isAtStart'>,
   attempt: (data: StreamData, stream: StreamRecord) => Result,
 ): Promise<Result> {
   const known = streamAt(gateway.store, path);

@@ -8,7 +8,7 @@ import { hasLimits, isJson, isOffsetOf, offsetToken, streamAt } from './stream-r
 /** A page is longer only if a single append is. */
 export const pageBytesMax = 2 ** 20;
 
-export interface Page {
+export interface DataPage {
   readonly bytes: Buffer;
   /** Where the next page begins. */
   readonly next: number;
@@ -28,7 +28,7 @@ export function readPage(
   from: number,
   bytesMax = pageBytesMax,
   countMax = Infinity,
-): Page & { readonly lengths: readonly number[] } {
+): DataPage & { readonly lengths: readonly number[] } {
   const pieces: Buffer[] = [];
   const lengths: number[] = [];
   let next = from;

@@ -1,5 +1,5 @@
 import type { Rule } from './rules.js';
-import type { Place, Product } from './source-search.js';
+import type { SourceSpan, Product } from './source-search.js';
 import { findPlaces, replaceAt, unknownNames } from './source-search.js';
 
 /** A deliberate fault: a change of one place in the compiled product. */
@@ -35,7 +35,7 @@ export function changesNothing(name: string, fault: string, change: Change): Mut
 }
 
 /** Throws unless the mutant fits exactly one place. */
-export function findPlace(product: Product, { name, change }: Mutation): Place {
+export function findPlace(product: Product, { name, change }: Mutation): SourceSpan {
   const [find, replacement, within] = change;
   const [place, ...others] = findPlaces(product, find, within);
   const problem = (text: string) => new Error(`mutant ${name}: ${text}`);
@@ -63,6 +63,6 @@ export function findPlace(product: Product, { name, change }: Mutation): Place {
 }
 
 /** The source of the module at `place` with the fault in it. */
-export function mutate(place: Place, { change: [, replacement] }: Mutation): string {
+export function mutate(place: SourceSpan, { change: [, replacement] }: Mutation): string {
   return replaceAt(place, replacement);
 }

@@ -29,7 +29,7 @@ type Names = ReadonlyMap<string, string>;
 
 export type Product = readonly Module[];
 
-export interface Place {
+export interface SourceSpan {
   readonly module: Module;
   readonly from: number;
   readonly to: number;
@@ -75,7 +75,7 @@ export function findPlaces(
   product: Product,
   find: string,
   within: string | undefined,
-): readonly Place[] {
+): readonly SourceSpan[] {
   const pattern = tokensOf(find);
   return product.flatMap((module) =>
     startsIn(module, pattern).flatMap((from) => {
@@ -87,7 +87,7 @@ export function findPlaces(
 }
 
 /** The source of the module with `replacement` at the place, in the names of the product. */
-export function replaceAt({ module, from, to, names }: Place, replacement: string): string {
+export function replaceAt({ module, from, to, names }: SourceSpan, replacement: string): string {
   const { source, tokens } = module;
   const [first, last] = [tokens[from], tokens[to - 1]];
   if (first === undefined || last === undefined) throw new RangeError('the place is empty');
@@ -102,7 +102,11 @@ export function replaceAt({ module, from, to, names }: Place, replacement: strin
 }
 
 /** Names in the replacement that the product has no longer, for instance since they were changed. */
-export function unknownNames(product: Product, { names }: Place, replacement: string): string[] {
+export function unknownNames(
+  product: Product,
+  { names }: SourceSpan,
+  replacement: string,
+): string[] {
   const tokens = tokensOf(replacement);
   const declared = tokens.filter((_, i) => tokens[i - 1]?.text === 'const').map(keyOf);
   const isKnown = (one: Token) =>

@@ -4,7 +4,7 @@ import type { Client } from '../../../index.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { entryBytesMax } from '../../../proto/limits.js';
 import { appendFor, bulkFor, fill, readAllOf, tailFor } from './client-load.js';
-import type { Comparison, Ledger } from './ledger.js';
+import type { LedgerCheck, Ledger } from './ledger.js';
 import type { Report } from './measurement.js';
 import { checkLine, observed, reportJson, reportLines } from './measurement.js';
 import type { JsonOption } from '../../shared/command-options.js';
@@ -155,7 +155,7 @@ async function fillAndCheck(
   client: Client,
   entryBytes: number,
   totalBytes = totalBytesDefault,
-): Promise<Comparison> {
+): Promise<LedgerCheck> {
   const progress = startProgress('filling', totalBytes);
   const onProgress = (bytes: number) => progress.update(bytes);
   const filling = fill(client, { entryBytes, totalBytes, onProgress });
@@ -211,7 +211,7 @@ async function benchTail(
   };
 }
 
-async function readBack(client: Client, ledger: Ledger): Promise<Comparison> {
+async function readBack(client: Client, ledger: Ledger): Promise<LedgerCheck> {
   const { from, to } = ledger.range;
   const progress = startProgress('checking', to - from);
   const onRead = (offset: number) => progress.update(offset - from);

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Entry, Position } from '../../../index.js';
 
-export interface Comparison {
+export interface LedgerCheck {
   /** Acknowledged entries, including those of the warm-up. */
   readonly appended: number;
   readonly found: number;
@@ -90,7 +90,7 @@ export class Ledger {
   async compare(
     entries: AsyncIterable<Entry>,
     onRead: (offset: number) => void,
-  ): Promise<Comparison> {
+  ): Promise<LedgerCheck> {
     const { payload } = this;
     const actual = new Fingerprint();
     let found = 0;

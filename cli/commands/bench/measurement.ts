@@ -3,7 +3,7 @@ import { createHistogram } from 'node:perf_hooks';
 import type { Client, ClusterStatus, ReachableNode } from '../../../index.js';
 import type { Role } from '../../../proto/service.js';
 import { formatTable, startRates } from '../../shared/output.js';
-import type { Comparison } from './ledger.js';
+import type { LedgerCheck } from './ledger.js';
 
 export interface Span {
   /** Measured. */
@@ -180,7 +180,7 @@ export interface Report {
   readonly nodes: readonly NodeUsage[];
   readonly timed: readonly Timed[];
   /** Null if the benchmark appended nothing. */
-  readonly check: Comparison | null;
+  readonly check: LedgerCheck | null;
   /** Parameters of the benchmark, in the order in which they are shown. */
   readonly settings: Readonly<Record<string, string | number | null>>;
 }
@@ -244,7 +244,7 @@ function nodeTable(nodes: readonly NodeUsage[]): string[] {
   ]);
 }
 
-export function checkLine({ appended, found, breaks, offsetsAgree, ok }: Comparison): string {
+export function checkLine({ appended, found, breaks, offsetsAgree, ok }: LedgerCheck): string {
   const counts = `${grouped(appended)} entries appended, ${grouped(found)} read back`;
   if (ok) return `${counts}, all in order and at their offsets`;
   const offsets = offsetsAgree ? '' : ', some not at their acknowledged offsets';

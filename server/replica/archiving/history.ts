@@ -15,7 +15,7 @@ import type { RunSource } from '../../archive/verified-run.js';
 import type { ArchiveState } from '../../log/archive-state.js';
 import { encodeBase, readBase } from '../../log/base.js';
 import { isLoss } from '../../log/corruption.js';
-import type { Page } from '../../log/recent.js';
+import type { LogPage } from '../../log/recent.js';
 import { batchesOf } from '../../log/recent.js';
 import { isTooLate } from '../../log/trim.js';
 import type { Store } from '../store.js';
@@ -64,7 +64,7 @@ export class History {
   }
 
   /** Like `Log.read`. A failure of the archive is UNAVAILABLE or DATA_CORRUPT. */
-  async read(offset: number, limit: number, below: number): Promise<Page> {
+  async read(offset: number, limit: number, below: number): Promise<LogPage> {
     const { log } = this.#parts.store;
     if (offset >= log.firstOffset) {
       try {
