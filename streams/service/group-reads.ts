@@ -3,8 +3,8 @@ import type { GroupLag } from '../../common/group-lag.js';
 import type { StreamData } from '../state/chunks.js';
 import { letterData } from '../state/dead-letters.js';
 import { ColdData } from '../state/extents.js';
-import type { Cursor, Queue } from '../state/group-cursors.js';
-import { cursorAt, cursorPrefix, headOf, queuePrefix, tallyOf } from '../state/group-cursors.js';
+import type { WorkItem, Queue } from '../state/work-items.js';
+import { itemAt, itemPrefix, headOf, queuePrefix, tallyOf } from '../state/work-items.js';
 import type { Group, GroupIdentity } from '../state/groups.js';
 import { existingGroup, groupChange, groupNamed, groupsIn } from '../state/groups.js';
 import type { DueWork } from '../state/leases.js';
@@ -27,7 +27,7 @@ const suspectPollMs = 250;
 const turnMs = 20;
 
 const leaseAppendsMax = 256;
-const cursorsPerTurn = 500;
+const itemsPerTurn = 500;
 const failuresPerPage = 500;
 
 export async function groups(
@@ -152,7 +152,7 @@ export interface LeasedAppends {
 const noAppends: LeasedAppends = { path: '', id: 0, contentType: '', lengths: [] };
 
 /**
- * Returns an item for as many keys as fit into a page, and at least one. It is null if it has to be requested alone,
+ * Returns the appends for as many keys as fit into a page, and at least one. An element is null if it has to be requested alone,
  * because it is tiered; so a slow archive delays only the streams that need it. `bytes` has the appends of all items.
  */
 export async function leasedAppends(
@@ -164,24 +164,24 @@ export async function leasedAppends(
   if (machine.applied < request.applied) await gateway.barrier();
   const read = (data: StreamData, key: string): [LeasedAppends, Buffer] => {
     const group = existingGroup(gateway.store, request);
-    const cursor = cursorAt(gateway.store, group, key);
-    return cursor?.fence === fence
-      ? appendsAt(gateway, data, group, cursor)
+    const item = itemAt(gateway.store, group, key);
+    return item?.fence === fence
+      ? appendsAt(gateway, data, group, item)
       : [noAppends, Buffer.alloc(0)];
   };
   if (keys.length === 1) {
-    const [item, bytes] = await cold.read((data) => read(data, keys[0] ?? ''));
-    return { items: [item], bytes };
+    const [leased, bytes] = await cold.read((data) => read(data, keys[0] ?? ''));
+    return { items: [leased], bytes };
   }
   const pieces: Buffer[] = [];
   const items: (LeasedAppends | null)[] = [];
   let leftBytes = pageBytesMax;
   for (const key of keys) {
     try {
-      const [item, bytes] = read(cold.cached, key);
+      const [leased, bytes] = read(cold.cached, key);
       leftBytes -= bytes.length;
       if (leftBytes < 0 && items.length > 0) break;
-      items.push(item);
+      items.push(leased);
       pieces.push(bytes);
     } catch (error) {
       if (!(error instanceof ColdData)) throw error;
@@ -195,15 +195,15 @@ function appendsAt(
   { store }: Gateway,
   data: StreamData,
   group: Group,
-  cursor: Cursor,
+  item: WorkItem,
 ): [LeasedAppends, Buffer] {
-  const { path, id, position, singleUntil = 0, letter } = cursor;
+  const { path, id, position, singleUntil = 0, letter } = item;
   if (letter !== undefined) {
-    const bytes = letterData(store, group, cursor);
+    const bytes = letterData(store, group, item);
     return [{ path, id, contentType: letter.contentType, lengths: [bytes.length] }, bytes];
   }
-  if (cursor.removedTail !== undefined) return [noAppends, Buffer.alloc(0)];
-  const stream = streamOf(store, cursor);
+  if (item.removedTail !== undefined) return [noAppends, Buffer.alloc(0)];
+  const stream = streamOf(store, item);
   if (position < stream.start) return [noAppends, Buffer.alloc(0)];
   const countMax = position < singleUntil ? 1 : leaseAppendsMax;
   const { bytes, lengths } = readPage(data, stream, position, leaseBytesMax, countMax);
@@ -227,28 +227,27 @@ export async function groupLag(gateway: Gateway, request: GroupIdentity): Promis
   const tally = tallyOf(store, group);
   let { missedBytes } = tally;
   let count = 0;
-  for (const [, cursor] of store.entries<Cursor>({ prefix: cursorPrefix(group) })) {
-    if (cursor.letter === undefined) {
-      const { removedTail } = cursor;
+  for (const [, item] of store.entries<WorkItem>({ prefix: itemPrefix(group) })) {
+    if (item.letter === undefined) {
+      const { removedTail } = item;
       const { start, tail } =
         removedTail === undefined
-          ? streamOf(store, cursor)
+          ? streamOf(store, item)
           : { start: removedTail, tail: removedTail };
-      const isLeased = (leaseEndMs(store, cursor) ?? 0) > nowMs;
-      lag.pendingBytes += tail - Math.max(cursor.position, start);
+      const isLeased = (leaseEndMs(store, item) ?? 0) > nowMs;
+      lag.pendingBytes += tail - Math.max(item.position, start);
       // A worker may have the data that it has leased, and a parked append may still be discarded.
-      const next =
-        cursor.queue === 'parked' ? (cursor.failure?.end ?? cursor.position) : cursor.position;
+      const next = item.queue === 'parked' ? (item.failure?.end ?? item.position) : item.position;
       if (!isLeased) missedBytes += Math.max(0, start - next);
-      lag[cursor.queue === 'parked' ? 'parked' : isLeased ? 'leased' : 'pending'] += 1;
-      if (cursor.queue !== 'parked') {
-        if (cursor.attempts > (isLeased ? 1 : 0)) lag.retrying += 1;
-        lag.oldestWaitMs = Math.max(lag.oldestWaitMs, Math.round(nowMs - cursor.sinceMs));
+      lag[item.queue === 'parked' ? 'parked' : isLeased ? 'leased' : 'pending'] += 1;
+      if (item.queue !== 'parked') {
+        if (item.attempts > (isLeased ? 1 : 0)) lag.retrying += 1;
+        lag.oldestWaitMs = Math.max(lag.oldestWaitMs, Math.round(nowMs - item.sinceMs));
       }
     }
-    if ((count += 1) % cursorsPerTurn > 0) continue;
+    if ((count += 1) % itemsPerTurn > 0) continue;
     await new Promise<void>((resolve) => clock.soon(resolve));
-    // The cursors of a deleted group outlive their streams.
+    // The work items of a deleted group outlive their streams.
     existingGroup(store, request);
   }
   const { letters } = tallyOf(store, group);
@@ -265,11 +264,12 @@ export async function groupLag(gateway: Gateway, request: GroupIdentity): Promis
 
 export interface FailurePage {
   /** `bytes` has the data of the dead letters among them, in order. */
-  readonly cursors: readonly Cursor[];
+  /** The field name is in the reply that other releases read. */
+  readonly cursors: readonly WorkItem[];
   readonly bytes: Buffer;
 }
 
-/** The parked cursors after the one with the key `after`. The last page is empty. */
+/** The parked work items after the one with the key `after`. The last page is empty. */
 export async function groupFailures(
   gateway: Gateway,
   request: GroupIdentity & { readonly after: string },
@@ -278,7 +278,7 @@ export async function groupFailures(
   const { store } = gateway;
   const group = existingGroup(store, request);
   const prefix = `${queuePrefix(group, 'parked')}${padded(0)}/`;
-  const cursors: Cursor[] = [];
+  const cursors: WorkItem[] = [];
   const pieces: Buffer[] = [];
   let bytes = 0;
   for (const [key] of store.entries({
@@ -286,12 +286,12 @@ export async function groupFailures(
     from: `${prefix}${request.after}\0`,
     limit: failuresPerPage,
   })) {
-    const cursor = cursorAt(store, group, key.slice(prefix.length));
-    if (cursor === undefined || bytes >= pageBytesMax) break;
-    cursors.push(cursor);
-    if (cursor.letter === undefined) continue;
-    pieces.push(letterData(store, group, cursor));
-    bytes += cursor.letter.end - cursor.position;
+    const item = itemAt(store, group, key.slice(prefix.length));
+    if (item === undefined || bytes >= pageBytesMax) break;
+    cursors.push(item);
+    if (item.letter === undefined) continue;
+    pieces.push(letterData(store, group, item));
+    bytes += item.letter.end - item.position;
   }
   return { cursors, bytes: Buffer.concat(pieces) };
 }

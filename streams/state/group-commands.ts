@@ -2,7 +2,7 @@
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { boundPrefixes, checkNoReducer } from './bindings.js';
 import { removeLetter } from './dead-letters.js';
-import { cursorAt, makeExclusive, newCursor, replaceCursor } from './group-cursors.js';
+import { itemAt, makeExclusive, newItem, replaceItem } from './work-items.js';
 import type { Group, GroupIdentity, GroupSettings } from './groups.js';
 import {
   checkSettings,
@@ -48,7 +48,7 @@ interface DeleteGroup extends GroupIdentity {
 
 interface ResolveFailures extends GroupIdentity {
   readonly action: 'retry' | 'discard';
-  /** Each applies only while its cursor is parked at that position. */
+  /** Work items; each is resolved only while it is parked at that position. The field name is in the stored command. */
   readonly cursors: readonly (readonly [key: string, position: number])[];
 }
 
@@ -126,15 +126,15 @@ function resolveFailures(step: GroupStep, change: ResolveFailures): void {
   if (step.isLimitsVersion && change.action === 'retry' && isSchedule(group))
     makeExclusive(store, group);
   for (const [key, position] of change.cursors) {
-    const cursor = cursorAt(store, group, key);
-    if (cursor?.queue !== 'parked' || cursor.position !== position) continue;
-    const ready = { ...cursor, queue: 'ready', attempts: noAttempts, dueMs: timeMs } as const;
-    if (change.action === 'retry') replaceCursor(store, group, cursor, ready);
-    else if (cursor.letter !== undefined) removeLetter(store, group, cursor);
+    const item = itemAt(store, group, key);
+    if (item?.queue !== 'parked' || item.position !== position) continue;
+    const ready = { ...item, queue: 'ready', attempts: noAttempts, dueMs: timeMs } as const;
+    if (change.action === 'retry') replaceItem(store, group, item, ready);
+    else if (item.letter !== undefined) removeLetter(store, group, item);
     else
-      acknowledge(step, group, cursor, {
+      acknowledge(step, group, item, {
         ...ready,
-        position: cursor.failure?.end ?? position,
+        position: item.failure?.end ?? position,
         failure: undefined,
       });
   }
@@ -153,7 +153,7 @@ export function scan(step: GroupStep, group: Group): void {
       left -= 1;
       const position = firstOwed(step, group, stream);
       if (covers(group, path) && !stream.isGone && position < stream.tail)
-        replaceCursor(store, group, undefined, newCursor(path, stream.id, position, timeMs));
+        replaceItem(store, group, undefined, newItem(path, stream.id, position, timeMs));
     }
   }
   writeGroup(store, group.name, { ...group, scanFrom: undefined });

@@ -5,10 +5,10 @@
  * | ------------------------- | -------------------------------------------------------- |
  * | `groups`                  | every `Group`                                            |
  * | `groups-deleted`          | the tokens of recently deleted groups                    |
- * | `data/GROUP/c/KEY`        | a `Cursor` (group-cursors.ts)                            |
- * | `data/GROUP/QUEUE/MS/KEY` | null; the cursors by queue and due time                  |
+ * | `data/GROUP/c/KEY`        | a `WorkItem` (work-items.ts)                            |
+ * | `data/GROUP/QUEUE/MS/KEY` | null; the work items by queue and due time                  |
  * | `data/GROUP/d/KEY`        | a zero byte and a dead letter's data (dead-letters.ts)   |
- * | `data/GROUP/x`            | for an exclusive group, the KEY of its leased cursor     |
+ * | `data/GROUP/x`            | for an exclusive group, the KEY of its leased work item     |
  * | `data/GROUP/t`            | a `Tally`                                                |
  *
  * GROUP is an id like that of a stream, so the keys of a deleted group are removed like a stream's data.

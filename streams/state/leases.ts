@@ -1,22 +1,22 @@
 /**
- * The `work` command: a worker settles or renews its leases, and claims the cursors that are due. A leased cursor is due
+ * The `work` command: a worker settles or renews its leases, and claims the work items that are due. A leased work item is due
  * again when its lease ends, so expiry needs no command.
  */
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { addLetter, removeLetter } from './dead-letters.js';
 import type { GroupStep } from './group-commands.js';
 import { scan } from './group-commands.js';
-import type { Cursor, Queue } from './group-cursors.js';
-import { cursorAt, headOf, replaceCursor } from './group-cursors.js';
+import type { WorkItem, Queue } from './work-items.js';
+import { itemAt, headOf, replaceItem } from './work-items.js';
 import type { Group, GroupIdentity } from './groups.js';
 import { existingGroup } from './groups.js';
-import { addMissed, dropCursor } from './missed-data.js';
+import { addMissed, dropItem } from './missed-data.js';
 import { extendedEndMs, outagesMs } from './outages.js';
 import { acknowledge, streamOf } from './progress.js';
 import { afterSharedExpiry, isNearLimit, noAttempts, withAttempt } from './retry-policy.js';
 import { hasLimits } from './stream-record.js';
 
-/** Of one command. */
+/** Limit per command. */
 export const claimsMax = 1024;
 
 /** A lease covers the appends that fit into this size, and at least one. */
@@ -28,11 +28,11 @@ export interface Settlement {
   readonly outcome: 'renew' | 'release' | 'park';
   /** Everything before it is acknowledged. */
   readonly position: number;
-  /** At the append that starts there. */
+  /** Delivery attempts of the append that starts at `position`. */
   readonly attempts: number;
   /** With `release`, the backoff. */
   readonly delayMs?: number | undefined;
-  readonly failure?: Cursor['failure'];
+  readonly failure?: WorkItem['failure'];
   /** With `park`: the payload has the failed append, which becomes a dead letter if the limits allow. */
   readonly hasLetter?: true | undefined;
 }
@@ -59,14 +59,14 @@ export interface Claim {
   readonly wasReleased?: boolean;
 }
 
-/** Which queues have a cursor that could be claimed. */
+/** Which queues have a work item that could be claimed. */
 export interface DueWork {
   readonly ready: boolean;
   readonly suspect: boolean;
 }
 
 export interface WorkResult {
-  /** Of the new leases. */
+  /** The fencing token of the new leases. */
   readonly fence: string;
   readonly claims: readonly Claim[];
   /** Indexes of the settlements that had no effect, because their lease has ended or their position is invalid. */
@@ -90,15 +90,15 @@ export function applyWork(step: GroupStep, command: WorkCommand, payload: Buffer
     const { key, position, failure, hasLetter } = settlement;
     const length = hasLetter && failure !== undefined ? failure.end - position : 0;
     end += length;
-    const cursor = cursorAt(store, group, key);
-    if (cursor === undefined || cursor.fence !== settlement.fence) lost.push(index);
-    else if (step.isLimitsVersion && !isInRange(store, cursor, settlement)) lost.push(index);
+    const item = itemAt(store, group, key);
+    if (item === undefined || item.fence !== settlement.fence) lost.push(index);
+    else if (step.isLimitsVersion && !isInRange(store, item, settlement)) lost.push(index);
     else
       settle(
         step,
         group,
-        cursor,
-        settled(step, command, cursor, settlement),
+        item,
+        settled(step, command, item, settlement),
         payload.subarray(end - length, end),
       );
   }
@@ -120,21 +120,21 @@ export function dueWork(store: KeyValues, group: Group, timeMs: number): DueWork
 }
 
 /** A renewal whose outcome was unknown can be applied after a later one, and would move the position back. */
-function isInRange(store: KeyValues, cursor: Cursor, { position, failure }: Settlement): boolean {
-  const tail = cursor.letter?.end ?? cursor.removedTail ?? streamOf(store, cursor).tail;
+function isInRange(store: KeyValues, item: WorkItem, { position, failure }: Settlement): boolean {
+  const tail = item.letter?.end ?? item.removedTail ?? streamOf(store, item).tail;
   const end = failure?.end ?? position;
-  return cursor.position <= position && position <= end && end <= tail;
+  return item.position <= position && position <= end && end <= tail;
 }
 
 function leased(
   { store, timeMs }: GroupStep,
-  cursor: Cursor,
+  item: WorkItem,
   { leaseMs, attemptsMax }: WorkCommand,
-): Cursor {
+): WorkItem {
   const isSuspect =
-    cursor.position < (cursor.singleUntil ?? 0) || isNearLimit(cursor.attempts, attemptsMax);
+    item.position < (item.singleUntil ?? 0) || isNearLimit(item.attempts, attemptsMax);
   return {
-    ...cursor,
+    ...item,
     queue: isSuspect ? 'suspect' : 'ready',
     dueMs: timeMs + leaseMs,
     outagesMs: outagesMs(store),
@@ -144,15 +144,15 @@ function leased(
 function settled(
   step: GroupStep,
   command: WorkCommand,
-  cursor: Cursor,
+  item: WorkItem,
   settlement: Settlement,
-): Cursor {
+): WorkItem {
   const { outcome, position, attempts, delayMs = 0 } = settlement;
-  const failure = settlement.failure ?? (position === cursor.position ? cursor.failure : undefined);
-  if (outcome === 'renew') return leased(step, { ...cursor, position, failure, attempts }, command);
+  const failure = settlement.failure ?? (position === item.position ? item.failure : undefined);
+  if (outcome === 'renew') return leased(step, { ...item, position, failure, attempts }, command);
   const queue = outcome === 'park' ? 'parked' : 'ready';
   return {
-    ...cursor,
+    ...item,
     position,
     failure,
     attempts,
@@ -166,17 +166,17 @@ function settled(
 function settle(
   step: GroupStep,
   group: Group,
-  before: Cursor,
-  after: Cursor,
+  before: WorkItem,
+  after: WorkItem,
   letter: Buffer,
 ): void {
   const { store } = step;
   if (before.letter !== undefined) {
     if (after.position > before.position) removeLetter(store, group, before);
-    else replaceCursor(store, group, before, after);
+    else replaceItem(store, group, before, after);
   } else if (before.removedTail !== undefined) {
-    if (after.fence !== undefined) replaceCursor(store, group, before, after);
-    else dropCursor(step, group, before, before.removedTail - after.position);
+    if (after.fence !== undefined) replaceItem(store, group, before, after);
+    else dropItem(step, group, before, before.removedTail - after.position);
   } else if (
     letter.length > 0 &&
     addLetter(store, group, after, streamOf(store, before).contentType, letter)
@@ -203,39 +203,37 @@ function claim(
   const claims: Claim[] = [];
   for (let left = limit; left > 0; left -= 1) {
     const head = headOf(store, group, queue);
-    const cursor =
-      head !== undefined && head.dueMs <= timeMs ? cursorAt(store, group, head.key) : undefined;
-    if (head === undefined || cursor === undefined) break;
-    const dueMs = leaseEndMs(store, cursor) ?? cursor.dueMs;
-    if (dueMs > cursor.dueMs && dueMs > timeMs) {
-      replaceCursor(store, group, cursor, { ...cursor, dueMs, outagesMs: outagesMs(store) });
+    const item =
+      head !== undefined && head.dueMs <= timeMs ? itemAt(store, group, head.key) : undefined;
+    if (head === undefined || item === undefined) break;
+    const dueMs = leaseEndMs(store, item) ?? item.dueMs;
+    if (dueMs > item.dueMs && dueMs > timeMs) {
+      replaceItem(store, group, item, { ...item, dueMs, outagesMs: outagesMs(store) });
       continue;
     }
-    if (cursor.removedTail !== undefined) {
-      dropCursor(step, group, cursor, cursor.removedTail - cursor.position);
+    if (item.removedTail !== undefined) {
+      dropItem(step, group, item, item.removedTail - item.position);
       continue;
     }
-    const next = cursor.letter === undefined ? resumed(step, group, command, cursor) : cursor;
+    const next = item.letter === undefined ? resumed(step, group, command, item) : item;
     const lease =
       next && leased(step, { ...next, fence, attempts: withAttempt(next.attempts) }, command);
-    replaceCursor(store, group, cursor, lease);
+    replaceItem(store, group, item, lease);
     if (lease === undefined) continue;
     claims.push({
       key: head.key,
       position: lease.position,
       attempts: lease.attempts,
       isSuspect: queue === 'suspect',
-      ...(step.isLimitsVersion && { wasReleased: cursor.fence === undefined }),
+      ...(step.isLimitsVersion && { wasReleased: item.fence === undefined }),
     });
   }
   return claims;
 }
 
-/** Undefined if the cursor is not leased. */
-export function leaseEndMs(store: KeyValues, cursor: Cursor): number | undefined {
-  return cursor.fence === undefined
-    ? undefined
-    : extendedEndMs(store, cursor.dueMs, cursor.outagesMs);
+/** Undefined if the work item is not leased. */
+export function leaseEndMs(store: KeyValues, item: WorkItem): number | undefined {
+  return item.fence === undefined ? undefined : extendedEndMs(store, item.dueMs, item.outagesMs);
 }
 
 /** Where the next lease of a stream begins. Undefined if nothing is left. */
@@ -243,23 +241,23 @@ function resumed(
   step: ClaimStep,
   group: Group,
   { attemptsMax }: WorkCommand,
-  cursor: Cursor,
-): Cursor | undefined {
+  item: WorkItem,
+): WorkItem | undefined {
   const { store, timeMs } = step;
-  const stream = streamOf(store, cursor);
+  const stream = streamOf(store, item);
   const { start, tail } = stream;
-  const position = Math.max(cursor.position, start);
-  const missedBytes = position - cursor.position;
+  const position = Math.max(item.position, start);
+  const missedBytes = position - item.position;
   if (missedBytes > 0) addMissed(step, group, missedBytes);
   if (hasLimits(stream)) step.droppedBytes += missedBytes;
   if (position >= tail) return undefined;
-  const next: Cursor = {
-    ...cursor,
+  const next: WorkItem = {
+    ...item,
     position,
-    mark: cursor.mark ?? [tail, timeMs],
+    mark: item.mark ?? [tail, timeMs],
     ...(missedBytes > 0 && { attempts: noAttempts, failure: undefined }),
   };
-  if (cursor.fence === undefined || cursor.position < (cursor.singleUntil ?? 0)) return next;
+  if (item.fence === undefined || item.position < (item.singleUntil ?? 0)) return next;
   const singleUntil = Math.min(tail, position + leaseBytesMax);
   return { ...next, singleUntil, attempts: afterSharedExpiry(next.attempts, attemptsMax) };
 }

@@ -1,7 +1,7 @@
 /** Counts the data that is removed before a group has acknowledged it. */
 import type { KeyValues } from '../../machine/key-value-store.js';
-import type { Cursor } from './group-cursors.js';
-import { addToTally, cursorAt, replaceCursor } from './group-cursors.js';
+import type { WorkItem } from './work-items.js';
+import { addToTally, itemAt, replaceItem } from './work-items.js';
 import type { Group } from './groups.js';
 import { groupsCovering, hasScanned } from './groups.js';
 import type { StreamRecord } from './stream-record.js';
@@ -27,24 +27,24 @@ export function firstOwed(step: Step, group: Group, stream: StreamRecord): numbe
   return Math.max(isYounger ? 0 : stream.start, stream.source?.cut ?? 0);
 }
 
-/** The stream is deleted or has expired. From version 4 on, a leased cursor stays until its worker has reported. */
+/** The stream is deleted or has expired. From version 4 on, a leased work item stays until its worker has reported. */
 export function noteRemoval(step: Step, path: string, stream: StreamRecord): void {
   const { store, isLimitsVersion } = step;
   const { id, tail, isGone } = stream;
   if (isGone) return;
   for (const group of groupsCovering(store, path)) {
-    const cursor = cursorAt(store, group, padded(id));
-    if (cursor === undefined) {
+    const item = itemAt(store, group, padded(id));
+    if (item === undefined) {
       if (isLimitsVersion && !hasScanned(group, path))
         addMissed(step, group, tail - firstOwed(step, group, stream));
-    } else if (isLimitsVersion && cursor.fence !== undefined)
-      replaceCursor(store, group, cursor, { ...cursor, removedTail: tail });
-    else dropCursor(step, group, cursor, tail - cursor.position);
+    } else if (isLimitsVersion && item.fence !== undefined)
+      replaceItem(store, group, item, { ...item, removedTail: tail });
+    else dropItem(step, group, item, tail - item.position);
   }
 }
 
-/** Removes the cursor of a stream that no longer exists. */
-export function dropCursor(step: Step, group: Group, cursor: Cursor, missedBytes: number): void {
-  replaceCursor(step.store, group, cursor, undefined);
+/** Removes the work item of a stream that no longer exists. */
+export function dropItem(step: Step, group: Group, item: WorkItem, missedBytes: number): void {
+  replaceItem(step.store, group, item, undefined);
   addMissed(step, group, missedBytes);
 }

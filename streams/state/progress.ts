@@ -1,8 +1,8 @@
 /** Moves a group's position in a stream, and trims what every group has acknowledged. */
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { assert } from '../../proto/errors.js';
-import type { Cursor } from './group-cursors.js';
-import { cursorAt, replaceCursor } from './group-cursors.js';
+import type { WorkItem } from './work-items.js';
+import { itemAt, replaceItem } from './work-items.js';
 import type { Group } from './groups.js';
 import { groupsCovering, hasScanned } from './groups.js';
 import type { Removal } from './removal.js';
@@ -14,14 +14,14 @@ interface Step extends Removal {
   readonly changed: string[];
 }
 
-export function streamOf(store: KeyValues, { path, id }: Cursor): StreamRecord {
+export function streamOf(store: KeyValues, { path, id }: WorkItem): StreamRecord {
   const stream = activeStreamAt(store, path);
   assert(stream?.id === id, 'a cursor is removed with its stream');
   return stream;
 }
 
-/** Replaces the cursor of a stream, or removes it if it has reached the tail and is not leased. */
-export function acknowledge(step: Step, group: Group, before: Cursor, after: Cursor): void {
+/** Replaces the work item of a stream, or removes it if it has reached the tail and is not leased. */
+export function acknowledge(step: Step, group: Group, before: WorkItem, after: WorkItem): void {
   const { store } = step;
   const stream = streamOf(store, before);
   const { position, fence, mark } = after;
@@ -30,7 +30,7 @@ export function acknowledge(step: Step, group: Group, before: Cursor, after: Cur
     mark !== undefined && position >= mark[0]
       ? { ...after, sinceMs: mark[1], mark: undefined }
       : after;
-  replaceCursor(store, group, before, isDone ? undefined : next);
+  replaceItem(store, group, before, isDone ? undefined : next);
   if (position > before.position) trimAcknowledged(step, before.path, stream);
 }
 
@@ -39,7 +39,7 @@ export function trimAcknowledged(step: Step, path: string, stream: StreamRecord)
   const groups = groupsCovering(store, path);
   if (!groups.some(({ trim }) => trim) || !groups.every((group) => hasScanned(group, path))) return;
   const positions = groups.map(
-    (group) => cursorAt(store, group, padded(stream.id))?.position ?? stream.tail,
+    (group) => itemAt(store, group, padded(stream.id))?.position ?? stream.tail,
   );
   const start = Math.min(...positions);
   if (start <= stream.start) return;

@@ -8,7 +8,7 @@ import { inheritCheckpoint } from './checkpoints.js';
 import { appendBytes } from './chunks.js';
 import { positionFor } from './command-positions.js';
 import { ColdData } from './extents.js';
-import { noteAppend } from './group-cursors.js';
+import { noteAppend } from './work-items.js';
 import { messagesIn } from './json-messages.js';
 import { extendedEndMs, outagesMs } from './outages.js';
 import type { Reply } from './rejected.js';

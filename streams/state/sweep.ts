@@ -7,8 +7,8 @@ import type { KeyValues } from '../../machine/key-value-store.js';
 import { rawOf } from '../../machine/key-value-store.js';
 import { chunkEnd, chunkKey, chunkPrefix, chunkStartBefore } from './chunks.js';
 import { removeData } from './extents.js';
-import type { Cursor } from './group-cursors.js';
-import { cursorPrefix } from './group-cursors.js';
+import type { WorkItem } from './work-items.js';
+import { itemPrefix } from './work-items.js';
 import { trimAcknowledged } from './progress.js';
 import type { Removal } from './removal.js';
 import {
@@ -99,17 +99,17 @@ function removeKey(store: KeyValues, key: string, budget: Budget): void {
 /** Of a stream or a group. False if keys remain. */
 function removeEverything(step: SweepStep, id: number, budget: Budget): boolean {
   const { store } = step;
-  const [prefix, cursors] = [dataPrefix(id), cursorPrefix({ id })];
+  const [prefix, items] = [dataPrefix(id), itemPrefix({ id })];
   for (;;) {
     const key = rawOf(store).firstKey(prefix);
     if (key === undefined) return true;
     if (isSpent(budget)) return false;
-    const cursor = key.startsWith(cursors) ? store.get<Cursor>(key) : undefined;
+    const item = key.startsWith(items) ? store.get<WorkItem>(key) : undefined;
     removeKey(store, key, budget);
-    if (cursor === undefined || cursor.letter !== undefined) continue;
+    if (item === undefined || item.letter !== undefined) continue;
     // The deleted group may have been the last that held back the trim of another.
-    const stream = streamAt(store, cursor.path);
-    if (stream?.id === cursor.id && !stream.isGone) trimAcknowledged(step, cursor.path, stream);
+    const stream = streamAt(store, item.path);
+    if (stream?.id === item.id && !stream.isGone) trimAcknowledged(step, item.path, stream);
   }
 }
 

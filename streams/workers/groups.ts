@@ -13,8 +13,8 @@ import { checkUpgraded } from '../api/upgrade.js';
 import type { GroupLag } from '../../common/group-lag.js';
 import type { FailurePage } from '../service/group-reads.js';
 import type { StreamService } from '../service/stream-service.js';
-import type { Cursor } from '../state/group-cursors.js';
-import { keyOf } from '../state/group-cursors.js';
+import type { WorkItem } from '../state/work-items.js';
+import { keyOf } from '../state/work-items.js';
 import type { GroupIdentity, GroupSettings } from '../state/groups.js';
 import { accepted } from '../state/rejected.js';
 import { offsetToken } from '../state/stream-record.js';
@@ -175,15 +175,15 @@ export class Groups {
   async *#failures(registered: Registered): AsyncGenerator<GroupFailure, void> {
     for await (const { cursors, bytes } of this.#pages(registered)) {
       let end = 0;
-      for (const cursor of cursors) {
-        const { path, position, attempts, failure, dueMs, letter } = cursor;
+      for (const item of cursors) {
+        const { path, position, attempts, failure, dueMs, letter } = item;
         const data =
           letter &&
           chunkOf(letter.contentType, bytes.subarray(end, (end += letter.end - position)), '').data;
         yield {
           kind: letter === undefined ? 'parked' : 'dead-letter',
           path,
-          offset: offsetToken(cursor, position),
+          offset: offsetToken(item, position),
           attempts,
           error: failure?.error ?? '',
           ...(failure?.stack !== undefined && { stack: failure.stack }),
@@ -220,14 +220,12 @@ export class Groups {
     { path, offset }: FailureFilter,
   ): Promise<number> {
     const wanted = path === undefined ? undefined : canonicalName(checkedPath(path));
-    const isSelected = (cursor: Cursor): boolean =>
-      (wanted === undefined || canonicalName(cursor.path) === wanted) &&
-      (offset === undefined || offsetToken(cursor, cursor.position) === offset);
+    const isSelected = (item: WorkItem): boolean =>
+      (wanted === undefined || canonicalName(item.path) === wanted) &&
+      (offset === undefined || offsetToken(item, item.position) === offset);
     let count = 0;
     for await (const { log, group, cursors: all } of this.#pages(await this.#find(name))) {
-      const cursors = all
-        .filter(isSelected)
-        .map((cursor) => [keyOf(cursor), cursor.position] as const);
+      const cursors = all.filter(isSelected).map((item) => [keyOf(item), item.position] as const);
       count += cursors.length;
       if (cursors.length === 0 || action === 'count') continue;
       await this.#service.router

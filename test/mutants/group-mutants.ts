@@ -9,7 +9,7 @@ const silence = 'a lease measures silence';
 
 export const groupMutations: readonly Mutation[] = [
   breaks(fencing, 'stale-settlement', 'lets a worker settle a lease that has passed to another', [
-    '|| cursor.fence !== settlement.fence',
+    '|| item.fence !== settlement.fence',
     '',
     'applyWork',
   ]),
@@ -26,7 +26,7 @@ export const groupMutations: readonly Mutation[] = [
   breaks(
     delivery,
     'append-during-lease',
-    'removes a cursor although appends arrived during its lease',
+    'removes a work item although appends arrived during its lease',
     ['position >= stream.tail && fence === undefined', 'fence === undefined', 'acknowledge'],
   ),
   breaks(
@@ -46,12 +46,12 @@ export const groupMutations: readonly Mutation[] = [
     'trimAcknowledged',
   ]),
   breaks(delivery, 'suspects-together', 'lets one crash use the last attempt of several streams', [
-    'cursor.position < (cursor.singleUntil ?? 0)',
+    'item.position < (item.singleUntil ?? 0)',
     'false',
     'leased',
   ]),
   breaks(fencing, 'settlement-moves-back', 'lets a late renewal move a position back', [
-    'cursor.position <= position &&',
+    'item.position <= position &&',
     '',
     'isInRange',
   ]),
@@ -76,7 +76,7 @@ export const groupMutations: readonly Mutation[] = [
     accounting,
     'handler-delete-is-missed',
     'counts a stream that its handler deletes as missed',
-    ['isLimitsVersion && cursor.fence !== undefined', 'false', 'noteRemoval'],
+    ['isLimitsVersion && item.fence !== undefined', 'false', 'noteRemoval'],
   ),
   breaks(silence, 'outage-counts', 'lets leases expire while there is no leader', [
     '(last?.totalMs ?? 0) + outageMs',

@@ -4,7 +4,7 @@ import t from 'tap';
 import { Streams } from '../../index.js';
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { applyCommand } from '../../streams/state/apply.js';
-import { keyOf, queuePrefix, tallyOf } from '../../streams/state/group-cursors.js';
+import { keyOf, queuePrefix, tallyOf } from '../../streams/state/work-items.js';
 import type { Group } from '../../streams/state/groups.js';
 import { groupsIn } from '../../streams/state/groups.js';
 import { encodeCommand, limitsVersion } from '../../streams/state/stream-command.js';
@@ -18,25 +18,25 @@ import type { Handled } from './deliveries.js';
 import { checkDeliveries } from './deliveries.js';
 import { LocalStreams } from './local-streams.js';
 import { checkStep, queuesIn } from './queue-invariants.js';
-import { cursorsOf, groupCommand, randomCommands } from './random-commands.js';
+import { itemsOf, groupCommand, randomCommands } from './random-commands.js';
 import { ShardedCluster } from './sharded-cluster.js';
 import { all, codeOf, json } from './simulated-streams.js';
 
 function checkGroup(store: KeyValues, group: Group): void {
-  const cursors = cursorsOf(store, group);
+  const items = itemsOf(store, group);
   for (const queue of ['ready', 'suspect', 'parked'] as const) {
     const keys = [...store.entries({ prefix: queuePrefix(group, queue) })].map(
       ([key]) => key.split('/').at(-1) ?? '',
     );
     assert.deepEqual(
       keys.sort(),
-      cursors
-        .filter((cursor) => cursor.queue === queue)
+      items
+        .filter((item) => item.queue === queue)
         .map(keyOf)
         .sort(),
     );
   }
-  for (const { path, id, position, letter, removedTail } of cursors) {
+  for (const { path, id, position, letter, removedTail } of items) {
     if ((letter ?? removedTail) !== undefined) continue;
     const stream = streamAt(store, path);
     assert.ok(
@@ -46,7 +46,7 @@ function checkGroup(store: KeyValues, group: Group): void {
   }
   const letters = [...store.entries({ prefix: `${dataPrefix(group.id)}d/` })].length;
   assert.deepEqual(
-    [cursors.filter(({ letter }) => letter !== undefined).length, tallyOf(store, group).letters],
+    [items.filter(({ letter }) => letter !== undefined).length, tallyOf(store, group).letters],
     [letters, letters],
   );
 }
@@ -79,7 +79,7 @@ t.test(
         latest = store;
         for (const group of groupsIn(store)) {
           checkGroup(store, group);
-          for (const { queue, letter } of cursorsOf(store, group))
+          for (const { queue, letter } of itemsOf(store, group))
             seen.add(letter === undefined ? queue : 'letter');
         }
       },
@@ -103,9 +103,9 @@ t.test('the same holds for many more commands on one store', async (t) => {
         dice.below(2) === 0 ? groupCommand(dice, store, true) : encodeCommand(...next(store));
       const before = queuesIn(store);
       checkStep(before, store, entry, local.applyEntry(entry));
-      for (const { cursors, tally } of before) {
+      for (const { items, tally } of before) {
         if (tally.missedBytes > 0) seen.add('missed');
-        if ([...cursors.values()].some(({ removedTail }) => removedTail !== undefined))
+        if ([...items.values()].some(({ removedTail }) => removedTail !== undefined))
           seen.add('removed');
       }
     }

@@ -13,7 +13,7 @@ import { ProcessClock } from '../../testing/process-clock.js';
 import type { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
 import { LocalStreams } from './local-streams.js';
-import { cursorsOf } from './random-commands.js';
+import { itemsOf } from './random-commands.js';
 import { all, codeOf, json, simulated, text, textOf } from './simulated-streams.js';
 
 const options = { prefix: 'a/', leaseMs: 6000, onError() {} };
@@ -211,7 +211,7 @@ t.test('from version 4 on, a settlement moves neither back nor past the tail', a
         ...change,
       };
       local.apply({ op: 'work', ...worker, claims: 0, settlements: [settlement] });
-      return cursorsOf(local.store, group)[0]?.position;
+      return itemsOf(local.store, group)[0]?.position;
     });
     t.same(positions, expected, `version ${version}`);
   }

@@ -4,7 +4,7 @@ import { checkGroups } from '../../cli/commands/status/status-groups.js';
 import { internal } from '../../client/internal.js';
 import { Streams } from '../../index.js';
 import { groupsIn } from '../../streams/state/groups.js';
-import { tallyOf } from '../../streams/state/group-cursors.js';
+import { tallyOf } from '../../streams/state/work-items.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { LocalStreams } from './local-streams.js';
 import { ShardedCluster } from './sharded-cluster.js';

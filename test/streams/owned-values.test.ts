@@ -4,7 +4,7 @@ import { KeyValueStore, rawOf } from '../../machine/key-value-store.js';
 import { decodeRecords, encodeRecord } from '../../machine/state-records.js';
 import { appendBytes, chunkKey } from '../../streams/state/chunks.js';
 import { addLetter } from '../../streams/state/dead-letters.js';
-import type { Cursor } from '../../streams/state/group-cursors.js';
+import type { WorkItem } from '../../streams/state/work-items.js';
 import type { Group } from '../../streams/state/groups.js';
 import { OpenChunk } from '../../streams/state/open-chunk.js';
 
@@ -49,7 +49,7 @@ t.test('new, open and full chunks of a stream own their memory', async (t) => {
 t.test('a dead letter owns its memory', async (t) => {
   const store = await KeyValueStore.open(null);
   const group = { id: 7, name: 'mail', prefix: 'mail/' } as Group;
-  const parked: Cursor = {
+  const parked: WorkItem = {
     path: 'a',
     id: 1,
     position: 0,

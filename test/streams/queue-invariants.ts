@@ -2,20 +2,20 @@
 import assert from 'node:assert/strict';
 import type { KeyValues } from '../../machine/key-value-store.js';
 import type { Applied } from '../../streams/state/apply.js';
-import type { Cursor, Tally } from '../../streams/state/group-cursors.js';
-import { keyOf, tallyOf } from '../../streams/state/group-cursors.js';
+import type { WorkItem, Tally } from '../../streams/state/work-items.js';
+import { keyOf, tallyOf } from '../../streams/state/work-items.js';
 import type { Group } from '../../streams/state/groups.js';
 import { covers, groupsIn } from '../../streams/state/groups.js';
 import { decodeCommand } from '../../streams/state/stream-command.js';
 import type { StreamRecord } from '../../streams/state/stream-record.js';
 import { padded, streamKey } from '../../streams/state/stream-record.js';
-import { cursorsOf } from './random-commands.js';
+import { itemsOf } from './random-commands.js';
 
 interface Queue {
   readonly group: Group;
   readonly tally: Tally;
-  readonly cursors: ReadonlyMap<string, Cursor>;
-  /** By cursor key. */
+  readonly items: ReadonlyMap<string, WorkItem>;
+  /** By work item key. */
   readonly streams: ReadonlyMap<string, StreamRecord>;
 }
 
@@ -28,7 +28,7 @@ export function queuesIn(store: KeyValues): Queue[] {
     .map((group) => ({
       group,
       tally: tallyOf(store, group),
-      cursors: new Map(cursorsOf(store, group).map((cursor) => [keyOf(cursor), cursor])),
+      items: new Map(itemsOf(store, group).map((item) => [keyOf(item), item])),
       streams: new Map(
         streams
           .filter(([key]) => covers(group, key.slice(prefix.length)))
@@ -46,11 +46,11 @@ export function checkStep(
   for (const after of queuesIn(store)) {
     const before = earlier.find(({ group }) => group.id === after.group.id);
     if (before === undefined) continue;
-    for (const [key, cursor] of after.cursors)
-      checkCursor(before.cursors.get(key), cursor, after.streams.get(key));
+    for (const [key, item] of after.items)
+      checkItem(before.items.get(key), item, after.streams.get(key));
     const missedBytes = after.tally.missedBytes - before.tally.missedBytes;
-    const letterBytes = [...after.cursors]
-      .filter(([key]) => !before.cursors.has(key))
+    const letterBytes = [...after.items]
+      .filter(([key]) => !before.items.has(key))
       .reduce((sum, [, { letter, position }]) => sum + (letter?.end ?? position) - position, 0);
     assert.ok(missedBytes >= 0, 'missed data is never forgotten');
     assert.equal(
@@ -61,9 +61,9 @@ export function checkStep(
   }
 }
 
-function checkCursor(
-  before: Cursor | undefined,
-  after: Cursor,
+function checkItem(
+  before: WorkItem | undefined,
+  after: WorkItem,
   stream: StreamRecord | undefined,
 ): void {
   const { position, fence, queue, letter, removedTail } = after;
@@ -78,27 +78,23 @@ function checkCursor(
 
 /** The data that the group was owed, and no longer is. */
 function passedBytes(before: Queue, after: Queue): number {
-  const keys = [before, after].flatMap(({ streams, cursors }) => [
+  const keys = [before, after].flatMap(({ streams, items }) => [
     ...streams.keys(),
-    ...cursors.keys(),
+    ...items.keys(),
   ]);
   return [...new Set(keys.filter((key) => !key.includes('_')))].reduce((sum, key) => {
     const [earlier, later] = [before.streams.get(key), after.streams.get(key)];
-    const cursor = before.cursors.get(key);
-    const from = cursor?.position ?? earlier?.tail ?? later?.source?.cut ?? 0;
+    const item = before.items.get(key);
+    const from = item?.position ?? earlier?.tail ?? later?.source?.cut ?? 0;
     const to =
-      after.cursors.get(key)?.position ??
-      later?.tail ??
-      earlier?.tail ??
-      cursor?.removedTail ??
-      from;
+      after.items.get(key)?.position ?? later?.tail ?? earlier?.tail ?? item?.removedTail ?? from;
     return sum + to - from;
   }, 0);
 }
 
 /** What the command has acknowledged or discarded. */
 function reportedBytes(
-  { group, cursors }: Queue,
+  { group, items }: Queue,
   after: Queue,
   entry: Buffer,
   { work }: Applied,
@@ -109,16 +105,16 @@ function reportedBytes(
   if (command.op === 'work')
     for (const [index, { key, position, fence }] of command.settlements.entries()) {
       if (work?.lost.includes(index) !== false) continue;
-      const cursor = cursors.get(key);
-      assert.equal(cursor?.fence, fence, 'only the current lease settles');
-      if (cursor.letter === undefined) bytes += position - cursor.position;
+      const item = items.get(key);
+      assert.equal(item?.fence, fence, 'only the current lease settles');
+      if (item.letter === undefined) bytes += position - item.position;
     }
   else if (command.action === 'discard')
     for (const [key, position] of command.cursors) {
-      const cursor = cursors.get(key);
+      const item = items.get(key);
       // The same command can expire the stream first.
-      if (cursor?.queue === 'parked' && cursor.position === position && after.streams.has(key))
-        bytes += (cursor.failure?.end ?? position) - position;
+      if (item?.queue === 'parked' && item.position === position && after.streams.has(key))
+        bytes += (item.failure?.end ?? position) - position;
     }
   return bytes;
 }

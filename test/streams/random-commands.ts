@@ -1,7 +1,7 @@
 /** Random commands that often succeed: forks, trims, producers and expiry, on text and JSON, and the work of groups. */
 import type { KeyValues } from '../../machine/key-value-store.js';
-import type { Cursor } from '../../streams/state/group-cursors.js';
-import { cursorPrefix, keyOf } from '../../streams/state/group-cursors.js';
+import type { WorkItem } from '../../streams/state/work-items.js';
+import { itemPrefix, keyOf } from '../../streams/state/work-items.js';
 import type { Group } from '../../streams/state/groups.js';
 import { groupsIn } from '../../streams/state/groups.js';
 import type { Settlement } from '../../streams/state/leases.js';
@@ -42,8 +42,8 @@ export function randomCommands({ below, pick }: Dice) {
   };
 }
 
-export const cursorsOf = (store: KeyValues, group: Group) =>
-  [...store.entries<Cursor>({ prefix: cursorPrefix(group) })].map(([, cursor]) => cursor);
+export const itemsOf = (store: KeyValues, group: Group) =>
+  [...store.entries<WorkItem>({ prefix: itemPrefix(group) })].map(([, item]) => item);
 
 /** `store` may be behind, so tokens and fences are often stale. With `strays`, some positions are out of range. */
 export function groupCommand({ below, pick }: Dice, store: KeyValues, strays = false): Buffer {
@@ -60,35 +60,35 @@ export function groupCommand({ below, pick }: Dice, store: KeyValues, strays = f
     return encodeCommand({ op: 'group', action: 'create', name, ...settings }, noBytes);
   }
   const { token } = group;
-  const cursors = cursorsOf(store, group);
+  const cursors = itemsOf(store, group);
   if (below(60) === 0)
     return encodeCommand({ op: 'group', action: 'delete', name, token }, noBytes);
   if (below(6) === 0) {
-    const selected = cursors.map((cursor) => [keyOf(cursor), cursor.position] as const);
+    const selected = cursors.map((item) => [keyOf(item), item.position] as const);
     return encodeCommand(
       { op: 'group', action: pick(['retry', 'discard'] as const), name, token, cursors: selected },
       noBytes,
     );
   }
   let letterBytes = 0;
-  const settlements = cursors.map((cursor): Settlement => {
-    const end = cursor.letter?.end ?? cursor.removedTail ?? streamAt(store, cursor.path)?.tail ?? 0;
+  const settlements = cursors.map((item): Settlement => {
+    const end = item.letter?.end ?? item.removedTail ?? streamAt(store, item.path)?.tail ?? 0;
     const lease = {
-      key: keyOf(cursor),
-      fence: cursor.fence ?? 'stale',
-      position: cursor.position,
+      key: keyOf(item),
+      fence: item.fence ?? 'stale',
+      position: item.position,
       attempts: below(3),
     };
     if (strays && below(8) === 0)
-      return { ...lease, outcome: 'renew', position: pick([cursor.position - 1, end + 1]) };
-    if (below(2) === 0 || end === cursor.position)
+      return { ...lease, outcome: 'renew', position: pick([item.position - 1, end + 1]) };
+    if (below(2) === 0 || end === item.position)
       return {
         ...lease,
         outcome: pick(['renew', 'release'] as const),
-        position: pick([end, cursor.position]),
+        position: pick([end, item.position]),
       };
     const hasLetter = below(2) === 0 || undefined;
-    if (hasLetter) letterBytes += end - cursor.position;
+    if (hasLetter) letterBytes += end - item.position;
     return { ...lease, outcome: 'park', failure: { error: 'no', end }, hasLetter };
   });
   const limits = {

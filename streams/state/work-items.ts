@@ -1,6 +1,23 @@
 /**
- * A cursor is a group's position in a stream that has unacknowledged data, or one dead letter. Streams that a group has
- * caught up with have none, so idle streams cost nothing.
+ * A work item is a group's position in a stream that has unacknowledged data, or one dead letter. Streams that a group
+ * has caught up with have none, so idle streams cost nothing. Items are stored as JSON, and the state of one follows
+ * from its fields:
+ *
+ * | State       | `queue`        | `fence` | `dueMs`           | Next                                              |
+ * | ----------- | -------------- | ------- | ----------------- | ------------------------------------------------- |
+ * | ready       | ready          | unset   | has passed        | leased, by a claim                                |
+ * | backing off | ready          | unset   | time of the retry | ready                                             |
+ * | leased      | ready, suspect | set     | end of the lease  | renewed, released, parked or expired              |
+ * | expired     | ready, suspect | set     | has passed        | leased with a new fence, or settled late          |
+ * | parked      | parked         | unset   | when it parked    | ready, when its failure is retried or discarded   |
+ *
+ * A released item is ready or backing off. An item is removed when it is at the tail of its stream and has no fence.
+ * Two fields mark items that are detached from their stream:
+ *
+ * - `letter`: a dead letter. It starts parked, passes through the same states if it is retried, and is removed when it
+ *   is acknowledged or discarded.
+ * - `removedTail`: the stream was removed while the item had a fence. The item is never leased again, and is removed
+ *   when its worker ends the lease or a claim finds it expired.
  */
 import { DecodedJson } from '../../machine/decoded-values.js';
 import type { KeyValues } from '../../machine/key-value-store.js';
@@ -16,12 +33,12 @@ import { dataPrefix, padded } from './stream-record.js';
  */
 export type Queue = 'ready' | 'suspect' | 'parked';
 
-export interface Cursor {
+export interface WorkItem {
   readonly path: string;
   readonly id: number;
   /** The start of the first append that is not acknowledged. */
   readonly position: number;
-  /** At that append, including one in progress. */
+  /** Delivery attempts of that append, including one in progress. */
   readonly attempts: number;
   readonly queue: Queue;
   /** When it became ready, when its lease ends, when it is retried, or when it was parked. */
@@ -34,11 +51,11 @@ export interface Cursor {
   readonly fence?: string | undefined;
   /** After a lease has expired, appends before this position are leased singly to find the one at fault. */
   readonly singleUntil?: number | undefined;
-  /** Of the last attempt at this position. `end` is the end of the append. Only a parked cursor has a `stack`. */
+  /** The last failure at this position. `end` is the end of the append. Only a parked work item has a `stack`. */
   readonly failure?:
     | { readonly error: string; readonly stack?: string | undefined; readonly end: number }
     | undefined;
-  /** Machine version 4: what its lease has recorded; see outages.ts. */
+  /** Machine version 4: the total outage time when the lease was last extended; see outages.ts. */
   readonly outagesMs?: number | undefined;
   /** Machine version 4: the stream was removed with this tail during the lease, whose end decides what was missed. */
   readonly removedTail?: number | undefined;
@@ -55,31 +72,31 @@ export interface Tally {
   readonly letterBytes: number;
 }
 
-export const cursorPrefix = (group: Pick<Group, 'id'>): string => `${dataPrefix(group.id)}c/`;
+export const itemPrefix = (group: Pick<Group, 'id'>): string => `${dataPrefix(group.id)}c/`;
 export const queuePrefix = (group: Group, queue: Queue): string =>
   `${dataPrefix(group.id)}${queue}/`;
 const holderKey = (group: Group): string => `${dataPrefix(group.id)}x`;
 const tallyKey = (group: Group): string => `${dataPrefix(group.id)}t`;
 
-export function keyOf({ id, position, letter }: Cursor): string {
+export function keyOf({ id, position, letter }: WorkItem): string {
   return letter === undefined ? padded(id) : `${padded(id)}_${padded(position)}`;
 }
 
-/** Parked cursors are ordered by key, so that a listing does not meet one again that was retried and failed. */
-function queueKey(group: Group, cursor: Cursor): string {
-  const { queue, dueMs } = cursor;
-  return `${queuePrefix(group, queue)}${padded(queue === 'parked' ? 0 : dueMs)}/${keyOf(cursor)}`;
+/** Parked work items are ordered by key, so that a listing does not meet one again that was retried and failed. */
+function queueKey(group: Group, item: WorkItem): string {
+  const { queue, dueMs } = item;
+  return `${queuePrefix(group, queue)}${padded(queue === 'parked' ? 0 : dueMs)}/${keyOf(item)}`;
 }
 
-export function cursorAt(store: KeyValues, group: Group, key: string): Cursor | undefined {
-  return rawOf(store).shared<Cursor>(cursorPrefix(group) + key)?.value;
+export function itemAt(store: KeyValues, group: Group, key: string): WorkItem | undefined {
+  return rawOf(store).shared<WorkItem>(itemPrefix(group) + key)?.value;
 }
 
-/** The usual size of a decoded cursor, without its strings. */
-const cursorBytes = 256;
+/** The usual size of a decoded work item, without its strings. */
+const itemBytes = 256;
 
-/** The fields have one order, whether or not a replica has parsed the cursor again in between. */
-function decoded(cursor: Cursor): DecodedJson<Cursor> {
+/** The fields have one order, whether or not a replica has parsed the work item again in between. */
+function decoded(item: WorkItem): DecodedJson<WorkItem> {
   const {
     path,
     id,
@@ -95,7 +112,7 @@ function decoded(cursor: Cursor): DecodedJson<Cursor> {
     letter,
     outagesMs,
     removedTail,
-  } = cursor;
+  } = item;
   return new DecodedJson(
     {
       path,
@@ -113,54 +130,54 @@ function decoded(cursor: Cursor): DecodedJson<Cursor> {
       outagesMs,
       removedTail,
     },
-    cursorBytes + path.length + (failure?.error.length ?? 0) + (failure?.stack?.length ?? 0),
+    itemBytes + path.length + (failure?.error.length ?? 0) + (failure?.stack?.length ?? 0),
   );
 }
 
-/** `before` is undefined for a new cursor, and `after` for one that is removed. */
-export function replaceCursor(
+/** `before` is undefined for a new work item, and `after` for one that is removed. */
+export function replaceItem(
   store: KeyValues,
   group: Group,
-  before: Cursor | undefined,
-  after: Cursor | undefined,
+  before: WorkItem | undefined,
+  after: WorkItem | undefined,
 ): void {
   if (before !== undefined) store.delete(queueKey(group, before));
   if (holderOf(store, group) !== undefined) noteHolder(store, group, before, after);
   if (after !== undefined) {
-    rawOf(store).adopt(cursorPrefix(group) + keyOf(after), decoded(after));
+    rawOf(store).adopt(itemPrefix(group) + keyOf(after), decoded(after));
     rawOf(store).adopt(queueKey(group, after), 'null');
-  } else if (before !== undefined) store.delete(cursorPrefix(group) + keyOf(before));
+  } else if (before !== undefined) store.delete(itemPrefix(group) + keyOf(before));
 }
 
 /**
  * Version 4: from now on, the group has one lease at a time. A schedule needs that once its dead letters are retried,
- * because each has a cursor of its own.
+ * because each has a work item of its own.
  */
 export function makeExclusive(store: KeyValues, group: Group): void {
   if (holderOf(store, group) !== undefined) return;
-  const cursors = [...store.entries<Cursor>({ prefix: cursorPrefix(group) })];
-  const [, leased] = cursors.find(([, { fence }]) => fence !== undefined) ?? [];
+  const items = [...store.entries<WorkItem>({ prefix: itemPrefix(group) })];
+  const [, leased] = items.find(([, { fence }]) => fence !== undefined) ?? [];
   store.set(holderKey(group), leased === undefined ? '' : keyOf(leased));
 }
 
-/** The key of the leased cursor of an exclusive group, or ''. Undefined for other groups. */
+/** The key of the leased work item of an exclusive group, or ''. Undefined for other groups. */
 function holderOf(store: KeyValues, group: Group): string | undefined {
   return group.prefix.startsWith(schedulesPrefix) ? store.get<string>(holderKey(group)) : undefined;
 }
 
-function noteHolder(store: KeyValues, group: Group, before?: Cursor, after?: Cursor): void {
+function noteHolder(store: KeyValues, group: Group, before?: WorkItem, after?: WorkItem): void {
   if (after?.fence !== undefined) store.set(holderKey(group), keyOf(after));
   else if (before?.fence !== undefined) store.set(holderKey(group), '');
 }
 
-/** The cursor of a queue that is due first. In an exclusive group, all others wait for the one that is leased. */
+/** The work item of a queue that is due first. In an exclusive group, all others wait for the one that is leased. */
 export function headOf(
   store: KeyValues,
   group: Group,
   queue: Queue,
 ): { readonly key: string; readonly dueMs: number } | undefined {
   const holder = holderOf(store, group);
-  const leased = holder ? cursorAt(store, group, holder) : undefined;
+  const leased = holder ? itemAt(store, group, holder) : undefined;
   if (leased !== undefined)
     return leased.queue === queue ? { key: keyOf(leased), dueMs: leased.dueMs } : undefined;
   const prefix = queuePrefix(group, queue);
@@ -168,7 +185,7 @@ export function headOf(
   return key === undefined ? undefined : { key, dueMs: Number(dueMs) };
 }
 
-export function newCursor(path: string, id: number, position: number, timeMs: number): Cursor {
+export function newItem(path: string, id: number, position: number, timeMs: number): WorkItem {
   return { path, id, position, attempts: 0, queue: 'ready', dueMs: timeMs, sinceMs: timeMs };
 }
 
@@ -184,8 +201,8 @@ export function noteAppend(
   position: number,
 ): void {
   for (const group of groupsCovering(store, path)) {
-    if (!hasScanned(group, path) || store.has(cursorPrefix(group) + padded(id))) continue;
-    replaceCursor(store, group, undefined, newCursor(path, id, position, timeMs));
+    if (!hasScanned(group, path) || store.has(itemPrefix(group) + padded(id))) continue;
+    replaceItem(store, group, undefined, newItem(path, id, position, timeMs));
     changed.push(groupChange(group.name));
   }
 }
