@@ -81,7 +81,7 @@ t.test('the commands reach sharded streams through the nodes that serve them', a
   await using client = node.client();
   await client[internal].createLog({ name: 'streams-interrupted', owner: 'streams' });
   const listed = await shell.lines('logs', 'list');
-  t.match(listed, [/ streams$/, /256 MiB +chats\/\*$/, /chats\/\*$/, /^streams-interrupted .* -$/]);
+  t.match(listed, [/ streams$/, /forever +chats\/\*$/, /chats\/\*$/, /^streams-interrupted .* -$/]);
   t.equal((await shell.json('logs', 'list')).logs[0].prefix, 'chats/');
   await shell.lines('logs', 'delete', 'streams-interrupted', '--yes');
   t.equal((await client.logs.list()).logs.length, 2);
