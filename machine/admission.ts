@@ -4,7 +4,8 @@
  *
  * A command passes at once while the leader's last answer leaves ample space. Otherwise it waits for a new answer, and
  * then passes, waits for space that is being reclaimed, or is refused. During a snapshot, commands also wait so that
- * they take at most a third of the log's throughput. All commands keep their order.
+ * they take at most a third of the log's throughput. While a node with little space is late with a trim, they pass at
+ * a low fixed rate. All commands keep their order.
  */
 import type { Clock } from '../common/clock.js';
 import { formatSize } from '../common/wording.js';
@@ -30,6 +31,12 @@ const reclaimWaitMsMax = 10_000;
 const reclaimPollMs = 50;
 const pacingWaitMsMax = 2000;
 const pacingPollMs = 2;
+
+/** The rate of a replica while a trim is late: 1 MiB/s. */
+const slowBytesPerMs = 2 ** 20 / 1000;
+
+/** So much of that rate may be used at once. */
+const slowBurstMs = 100;
 
 /** Beyond this many waiting commands, further ones are refused. */
 const waitingMax = 65_536;
@@ -69,6 +76,8 @@ export class Admission {
   /** The bytes that may pass before the next answer, and how many those were at first. */
   #credit = { bytes: 0, granted: 0, atMs: -Infinity };
   #isRefreshing = false;
+  /** When the commands that have passed during a late trim will have been paid for. */
+  #slowUntilMs = -Infinity;
 
   constructor(parts: AdmissionParts) {
     this.#parts = parts;
@@ -96,7 +105,11 @@ export class Admission {
     this.#inFlightBytes += bytes;
     const release = (): void => void (this.#inFlightBytes -= bytes);
     result.then(release, release);
-    const isOld = this.#parts.clock.monotonicMs() - credit.atMs > answerAgeMsMax;
+    const nowMs = this.#parts.clock.monotonicMs();
+    this.#slowUntilMs = this.#isSlow
+      ? Math.max(nowMs, this.#slowUntilMs) + bytes / slowBytesPerMs
+      : -Infinity;
+    const isOld = nowMs - credit.atMs > answerAgeMsMax;
     if ((isOld || credit.bytes < credit.granted / 2) && !this.#isRefreshing) void this.#refresh();
     return result;
   }
@@ -160,9 +173,15 @@ export class Admission {
     return this.#inFlightBytes > 0 || report?.isTrimming === true || isSnapshotting;
   }
 
+  get #isSlow(): boolean {
+    return this.#parts.snapshots.reports.latest?.isTrimLate === true;
+  }
+
   /** Commands that outrun a snapshot are garbage that the disk must hold beside it. */
   #isPaced(bytes: number): boolean {
-    const { snapshots, store } = this.#parts;
+    const { snapshots, store, clock } = this.#parts;
+    if (bytes > 0 && this.#isSlow && this.#slowUntilMs - clock.monotonicMs() > slowBurstMs)
+      return true;
     const report = snapshots.reports.latest;
     const progress = bytes > 0 && report?.snapshotFrees === true ? snapshots.progress : undefined;
     if (progress === undefined) return false;

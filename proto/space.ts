@@ -58,6 +58,8 @@ export interface ReportStateReply {
   readonly snapshotFrees: boolean;
   /** Whether a part of the log is about to be removed. */
   readonly isTrimming: boolean;
+  /** Whether a node with little free space still keeps a removed part of the log, so that writes should slow down. */
+  readonly isTrimLate: boolean;
   /** The age at which retention trims entries. Absent if there is none. */
   readonly retainAgeMs?: number;
   /** The cluster cannot be rolled back to a release before 0.4.0, so stores may use its formats. */

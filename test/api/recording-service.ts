@@ -153,6 +153,7 @@ export const stateReply = {
   reclaims: true,
   snapshotFrees: false,
   isTrimming: false,
+  isTrimLate: false,
   allowsValueFiles: true,
   heldBy: 'a cursor',
 };

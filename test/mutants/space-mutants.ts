@@ -65,6 +65,11 @@ export const spaceMutations: readonly Mutation[] = [
     'return reserveBytes;',
     '#neededBytes',
   ]),
+  breaks(bounded, 'late-trim-unpaced', 'lets writers outrun a reader on a small disk', [
+    'return end - this.#late.end >= toleratedBytes',
+    'return false',
+    'TrimLag',
+  ]),
 ];
 
 export const storeMutations: readonly Mutation[] = [

@@ -1,7 +1,7 @@
 /** A full disk refuses appends early, and can be emptied from inside the application. */
 import t from 'tap';
 import type { LogLogError, Streams } from '../../index.js';
-import { isIntact, KiB, MiB, put, SmallCluster } from './small-cluster.js';
+import { churn, isIntact, KiB, MiB, put, SmallCluster } from './small-cluster.js';
 
 const streamBytes = 50 * KiB;
 
@@ -65,14 +65,14 @@ for (const [size, prefix] of [
 t.test('a disk that is nearly full of live data sustains any churn', async (t) => {
   const small = await SmallCluster.start({ size: 3, volumeBytes: 12 * MiB });
   const live = 60;
-  const churn = async () => {
+  const replace = async () => {
     for (let i = 0; i < 300; i += 1) {
       const streams = small.on(small.ids[i % 3]);
       await put(streams, `s${i}`, streamBytes);
       if (i >= live) await streams.delete(`s${i - live}`);
     }
   };
-  await t.resolves(small.run(churn()));
+  await t.resolves(small.run(replace()));
   t.ok(small.peakBytes < 12 * MiB);
 });
 
@@ -101,3 +101,38 @@ t.test('the refusal names what keeps the log from shrinking', async (t) => {
   await small.cluster.clock.pass(10_000);
   t.ok((await small.run(fill([small.on()], 'more/'))).paths.length > 15);
 });
+
+for (const [volumeBytes, isSlowed] of [
+  [28 * MiB, true],
+  [Infinity, false],
+] as const) {
+  t.test(`a reader of a busy log is not overtaken, with volumes of ${volumeBytes}`, async (t) => {
+    const small = await SmallCluster.start({ size: 3, volumeBytes });
+    const { admin, cluster } = small;
+    const streams = small.on();
+    const test = async () => {
+      await put(streams, 'kept', 1.5 * MiB);
+      await put(streams, 'also', 1.5 * MiB);
+      const timed = async () => {
+        const startMs = cluster.clock.monotonicMs();
+        await churn(streams, 16 * MiB);
+        return cluster.clock.monotonicMs() - startMs;
+      };
+      const aloneMs = await timed();
+      await cluster.sleep(2000);
+      let offset = (await cluster.node('n2').status()).firstOffset;
+      let isWriting = true;
+      const writing = timed().finally(() => (isWriting = false));
+      // 3 MiB/s. The writer and its snapshots can add 5 MiB/s to the log.
+      while (isWriting) {
+        const { next } = await admin.readPage({ offset, limit: 256 * KiB, node: 'n2' });
+        await cluster.sleep((next - offset + KiB) / 3100);
+        offset = next;
+      }
+      t.equal((await writing) > 1.2 * aloneMs, isSlowed, 'the writer waits only on a small disk');
+      await cluster.sleep(10_000);
+      t.ok((await timed()) < 1.2 * aloneMs, 'and not afterwards');
+    };
+    await small.run(test());
+  });
+}

@@ -14,6 +14,8 @@ import { ClusterHistoryPolicy } from './history-policy.js';
 import type { Reclaimer } from './reclaimer.js';
 import type { RetentionLimits } from './retention-limits.js';
 import type { SpaceUsage } from './space-usage.js';
+import type { TrimLagParts } from './trim-lag.js';
+import { TrimLag } from './trim-lag.js';
 
 /** The replicas of a machine ask for a new segment at about the same time. Within this time, a short one is kept. */
 const rollIntervalMs = 1000;
@@ -25,6 +27,7 @@ export interface SpaceRequestParts {
   readonly store: Store;
   readonly orderer: Pick<Orderer, 'problem' | 'space' | 'roll' | 'saveCursor'>;
   readonly capacity: Capacity;
+  readonly trimmer: TrimLagParts['trimmer'];
   readonly limits: RetentionLimits;
   readonly archiver: Pick<Archiver, 'isEnabled'>;
   readonly reclaimer: Reclaimer;
@@ -34,10 +37,12 @@ export interface SpaceRequestParts {
 
 export class SpaceRequests {
   readonly #parts: SpaceRequestParts;
+  readonly #lag: TrimLag;
   #lastRoll = { offset: 0, atMs: -Infinity };
 
   constructor(parts: SpaceRequestParts) {
     this.#parts = parts;
+    this.#lag = new TrimLag(parts);
   }
 
   async reportState(request: ReportStateRequest): Promise<ReportStateReply> {
@@ -69,6 +74,7 @@ export class SpaceRequests {
       reclaims,
       snapshotFrees,
       isTrimming: this.#isTrimming,
+      isTrimLate: this.#lag.check(),
       allowsValueFiles: policy.allowsBatches,
       ...(Number.isSafeInteger(freeBytes) && { freeBytes }),
       ...(Number.isSafeInteger(retainAgeMs) && { retainAgeMs }),
