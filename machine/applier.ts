@@ -25,8 +25,8 @@ import type { Snapshots } from './snapshots.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
 import type { Watches } from './watches.js';
-import type { GapOption, ReadOptions, TermOption } from '../client/read/reader.js';
-import { onTerm, withoutGaps } from '../client/read/reader.js';
+import type { BorrowOption, GapOption, ReadOptions, TermOption } from '../client/read/reader.js';
+import { borrowsEntries, onTerm, withoutGaps } from '../client/read/reader.js';
 import { ownedCopy } from '../proto/owned-bytes.js';
 
 /** Commands are applied for so long before other work of the process gets its turn. */
@@ -268,7 +268,7 @@ export class Applier<Result, State> {
     const { client, node } = this.#parts;
     const { signal } = this.#following ?? this.#parts;
     const { lineage } = this.#metadata;
-    const options: ReadOptions & GapOption & TermOption = {
+    const options: ReadOptions & GapOption & TermOption & BorrowOption = {
       from,
       lineage,
       follow: true,
@@ -276,6 +276,7 @@ export class Applier<Result, State> {
       signal,
       onCaughtUp,
       [withoutGaps]: true,
+      [borrowsEntries]: true,
       [onTerm]: (term) => (this.term = term),
     };
     return client.read(options);

@@ -16,7 +16,7 @@ import { initialMetadata } from './state-store.js';
 import type { Value } from './store-values.js';
 import { canonicalKey, checkedKey, storedOf, valueOf } from './store-values.js';
 import { costOf, ValueCache } from './value-cache.js';
-import { release } from '../proto/owned-bytes.js';
+import { release, releaseExclusive } from '../proto/owned-bytes.js';
 
 export type { Value };
 
@@ -297,14 +297,17 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
         if (key === undefined) return;
         const { before } = copying;
         // A scan does not fill the cache: it would evict the working set.
-        const value = before.has(key)
-          ? before.get(key)
-          : (this.#values.peek(key) ?? this.#read(key));
+        const kept = before.has(key) ? before.get(key) : this.#values.peek(key);
+        const isOnDisk = kept === inSnapshot || (kept === undefined && !before.has(key));
+        const snapshot = kept === inSnapshot ? copying.snapshot : undefined;
+        const value = isOnDisk ? this.#read(key, snapshot) : kept;
         copying.from = `${key}\0`;
         before.delete(key);
-        const stored = value === inSnapshot ? this.#read(key, copying.snapshot) : value;
         copying.snapshot?.passed(key);
-        if (stored !== undefined) yield encodeRecord(key, encoded(stored));
+        if (value === undefined) continue;
+        const record = encodeRecord(key, encoded(value));
+        if (isOnDisk && value instanceof Uint8Array) releaseExclusive(value);
+        yield record;
       }
     } finally {
       if (this.#copies.delete(copying)) copying.snapshot?.close();

@@ -1,4 +1,5 @@
 /** What the entries of a snapshot contain: `begin`, the pieces of the state as of that offset, and `end`. */
+import { releaseExclusive } from '../proto/owned-bytes.js';
 
 const pieceBytes = 2 ** 20;
 
@@ -37,7 +38,10 @@ export function* inPieces(records: Iterable<Buffer>): Generator<Buffer, void> {
       waiting.push(part);
       waitingBytes += part.length;
       if (waitingBytes < pieceBytes) continue;
-      yield Buffer.concat(waiting);
+      const piece = Buffer.concat(waiting);
+      // The last part may belong to a record that continues.
+      for (const each of waiting) if (each.buffer !== record.buffer) releaseExclusive(each);
+      yield piece;
       waiting = [];
       waitingBytes = 0;
     }

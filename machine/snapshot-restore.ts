@@ -7,8 +7,8 @@ import type { CallOptions } from '../common/call-scope.js';
 import { reasonOf } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
 import type { Cursor } from '../client/read/cursor.js';
-import type { GapOption, ReadOptions } from '../client/read/reader.js';
-import { withoutGaps } from '../client/read/reader.js';
+import type { BorrowOption, GapOption, ReadOptions } from '../client/read/reader.js';
+import { borrowsEntries, withoutGaps } from '../client/read/reader.js';
 import type { Entry } from '../proto/entries.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { tombstoneOf } from '../proto/protective-cursors.js';
@@ -161,7 +161,8 @@ export class SnapshotRestore {
     let hasEntries = false;
     // Without `follow`, reading may end earlier while there is no leader.
     const { end: to } = await client.end({ signal });
-    for await (const { data, offset, end } of this.#read({ from, to, ...reading })) {
+    const range = { from, to, ...reading, [borrowsEntries]: true };
+    for await (const { data, offset, end } of this.#read(range)) {
       const sent = codec.decode(data);
       hasEntries ||= sent !== undefined;
       if (sent?.kind === 'skip') skipped.add(Number(sent.data));
@@ -195,7 +196,7 @@ export class SnapshotRestore {
     throw new LogLogError('CLOSED', 'reading the snapshot was cancelled');
   }
 
-  #read(range: ReadOptions): AsyncIterable<Entry> {
+  #read(range: ReadOptions & BorrowOption): AsyncIterable<Entry> {
     const options: ReadOptions & GapOption = { ...range, follow: true, [withoutGaps]: true };
     return this.#parts.client.read(options);
   }

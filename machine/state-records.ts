@@ -3,7 +3,7 @@
  * value is JSON (u8), the key and the value.
  */
 import { LogLogError } from '../proto/errors.js';
-import { ownedCopy } from '../proto/owned-bytes.js';
+import { markExclusive, ownedCopy, release } from '../proto/owned-bytes.js';
 import type { StoredValue } from './state-disk.js';
 
 const headBytes = 9;
@@ -16,16 +16,19 @@ export function encodeRecord(key: string, value: StoredValue): Buffer {
   head.writeUInt32LE(keyBytes.length, 0);
   head.writeUInt32LE(valueBytes.length, 4);
   head.writeUInt8(isText ? 1 : 0, 8);
-  return Buffer.concat([head, keyBytes, valueBytes]);
+  return markExclusive(Buffer.concat([head, keyBytes, valueBytes]));
 }
 
 /** Records may begin in one piece and end in another. */
 export async function* decodeRecords(
   pieces: AsyncIterable<Buffer>,
 ): AsyncGenerator<readonly [key: string, value: StoredValue], void> {
-  let rest = Buffer.alloc(0);
+  let joined = Buffer.alloc(0);
+  let rest = joined;
   for await (const piece of pieces) {
     rest = Buffer.concat([rest, piece]);
+    release(joined);
+    joined = rest;
     for (;;) {
       if (rest.length < headBytes) break;
       const valueAt = headBytes + rest.readUInt32LE(0);

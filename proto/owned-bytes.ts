@@ -21,3 +21,17 @@ export function release({ buffer, length }: Uint8Array): void {
   if (length >= releasedBytesMin && length === buffer.byteLength)
     (buffer as Partial<Pick<ArrayBuffer, 'transfer'>>).transfer?.(0);
 }
+
+const exclusive = new WeakSet<ArrayBufferLike>();
+
+/** Hands a new buffer to one consumer, which may call `releaseExclusive` without knowing where the buffer came from. */
+export function markExclusive<Bytes extends Uint8Array>(bytes: Bytes): Bytes {
+  const { buffer, length } = bytes;
+  if (length >= releasedBytesMin && length === buffer.byteLength) exclusive.add(buffer);
+  return bytes;
+}
+
+/** Releases the whole buffer that `part` is a view of, if that was marked as exclusive. */
+export function releaseExclusive({ buffer }: Uint8Array): void {
+  if (exclusive.delete(buffer)) release(new Uint8Array(buffer));
+}

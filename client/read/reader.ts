@@ -11,6 +11,7 @@ import { routeTo } from '../calls.js';
 import type { ClusterView } from '../cluster-view.js';
 import { BatchFeed, beyondEnd, beyondReach } from './pages.js';
 import type { Scope } from '../../common/call-scope.js';
+import { releaseExclusive } from '../../proto/owned-bytes.js';
 
 const pageBytesDefault = 2 ** 20;
 
@@ -65,6 +66,13 @@ export const onTerm: unique symbol = Symbol.for('@loglog/loglog on term');
 
 export interface TermOption {
   readonly [onTerm]?: (term: number) => void;
+}
+
+/** The key of an option for state machines: the loop does not keep `data`, so each page is freed after it. */
+export const borrowsEntries: unique symbol = Symbol.for('@loglog/loglog borrows entries');
+
+export interface BorrowOption {
+  readonly [borrowsEntries]?: boolean;
 }
 
 const readOptionTypes: OptionTypes<ReadOptions> = {
@@ -155,7 +163,7 @@ export class Reader implements AsyncIterableIterator<Entry> {
 async function* pagesOf(
   cluster: ClusterView,
   bounds: LogBounds,
-  options: ReadOptions & UnconfirmedEndOption & GapOption & TermOption,
+  options: ReadOptions & UnconfirmedEndOption & GapOption & TermOption & BorrowOption,
   scope: Scope,
 ): AsyncGenerator<Iterator<Entry>, void, undefined> {
   const { signal } = scope;
@@ -203,6 +211,8 @@ async function* pagesOf(
       ({ next } = page);
       yield new WantedEntries(page.batches, wanted, options[onTerm]);
       if (scope.reason !== undefined) throw scope.reason;
+      const [first] = page.batches;
+      if (first !== undefined && options[borrowsEntries] === true) releaseExclusive(first.body);
       if (next < page.commitOffset || wanted.count === 0) continue;
       if (next < wanted.to) await end;
       if (next === page.commitOffset && next <= wanted.to) options.onCaughtUp?.(next);

@@ -8,6 +8,7 @@ import type { FromNode, Port, PortStatus, ToNode } from '../../proto/port.js';
 import { asBuffer, transferable } from '../../proto/port.js';
 import { reasonOf } from '../../common/call-scope.js';
 import type { Channel, MessageStream, StreamHandlers } from './remote-service.js';
+import { markExclusive } from '../../proto/owned-bytes.js';
 
 type PortToNode = Port<ToNode, FromNode>;
 
@@ -130,7 +131,7 @@ class PortStream<Request, Reply> implements MessageStream<Request, Reply>, Call 
   received(message: FromNode): void {
     switch (message.type) {
       case 'message':
-        this.#onMessage(this.#method.responseDeserialize(asBuffer(message.message)));
+        this.#onMessage(this.#method.responseDeserialize(asBuffer(markExclusive(message.message))));
         break;
       case 'taken':
         this.#untaken.shift()?.();
