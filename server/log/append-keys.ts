@@ -14,8 +14,9 @@ import { asList, asText, malformed } from '../disk/json-file.js';
 import type { Verdict } from './producers.js';
 
 /**
- * Of a record: the key's hash, the begin of the body's digest, and the batch's offset, end and time. So much
- * of the digest tells a retry from another append: only the client itself would be deceived.
+ * Layout of a record: the key's hash, a prefix of the body's digest, and the batch's offset, end and time.
+ * The prefix is enough to tell a retry from another append, because a forged collision would harm only the
+ * client itself.
  */
 const keyBytes = 16;
 const digestBytes = 8;
@@ -24,10 +25,10 @@ const endAt = offsetAt + 8;
 const timeAt = endAt + 8;
 const recordBytes = timeAt + 8;
 
-/** Of records in a checkpoint. */
+/** The size of one piece of records in a checkpoint. */
 const pieceBytes = 256 * recordBytes;
 
-/** Chains of records whose keys begin with the same two bytes. */
+/** The number of hash chains. Keys that begin with the same two bytes share one. */
 const chainsMax = 2 ** 16;
 
 interface Ring {
@@ -39,7 +40,7 @@ interface Ring {
   readonly distances: Uint32Array;
 }
 
-/** How a key stands in the log. */
+/** The hash that represents a key in the log. */
 export function keyHashOf(key: string): KeyHash {
   return hash('sha256', key).slice(0, noKey.length);
 }
@@ -47,10 +48,10 @@ export function keyHashOf(key: string): KeyHash {
 export class AppendKeys {
   /** Null until the log has a key: most logs have none. */
   #ring: Ring | null = null;
-  /** Records that were ever added. */
+  /** The number of records ever added. */
   #count = 0;
 
-  /** The next batch of the log. */
+  /** Applies the next batch of the log. */
   apply(header: BatchHeader): void {
     if (header.key === noKey) return;
     const record = Buffer.alloc(recordBytes);
@@ -80,7 +81,7 @@ export class AppendKeys {
     return new LogLogError('RESOURCE_EXHAUSTED', reason, { limit: keysMax });
   }
 
-  /** What an append is to the log that has been applied so far. */
+  /** Decides whether an append is new, a retry or a reuse of its key, given the batches applied so far. */
   decide(key: KeyHash, digest: Digest): Verdict {
     if (key === noKey) return { type: 'order' };
     const record = this.#find(Buffer.from(key, 'hex'));
@@ -107,7 +108,7 @@ export class AppendKeys {
     return copy;
   }
 
-  /** The records, oldest first, in pieces. They are encoded only when JSON is made of them, as producers are. */
+  /** The records, oldest first, in pieces. They are encoded only when they are serialized, as producers are. */
   toJson(): readonly unknown[] {
     if (this.#ring === null) return [];
     const { records } = this.#ring;

@@ -1,4 +1,4 @@
-/** The file `backup`, which says of which cluster a backup is. A node has an identity in its place. */
+/** The file `backup`, which identifies the cluster that a backup belongs to. A node has an identity file instead. */
 import { join } from 'node:path';
 import type { Disk } from '../disk/disk.js';
 import {

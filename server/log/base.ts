@@ -1,7 +1,7 @@
 /**
- * The base of a log that has been trimmed: all that the log said up to its first offset, in the file
+ * The base of a log that has been trimmed: the state of the log at its first offset, in the file
  * `base-<offset>`. The state after the base follows from it and the batches that are left. Unlike a
- * checkpoint it is no cache: nothing else knows what was trimmed. So there are two copies.
+ * checkpoint it is not a cache: nothing else knows what was trimmed. So there are two copies.
  *
  * A node computes its own base from the one before and the segments that are to be deleted. Every node
  * gets the same bytes, so that a digest of them shows whether two nodes agree.
@@ -44,7 +44,7 @@ export interface EncodedBase extends BaseFile {
   readonly digest: Digest;
 }
 
-/** `pause` lets other work go on meanwhile. */
+/** `pause` yields to the event loop during encoding. */
 export async function encodeBase(
   state: LogState,
   pause: () => Promise<void> = () => Promise.resolve(),
@@ -64,7 +64,7 @@ export function decodeBase(bytes: Buffer, source: string): LogState {
   return LogState.fromJson(decodeEnvelope(format, bytes, source));
 }
 
-/** What the log says up to `offset`, where a segment begins. `from` is its base. */
+/** Computes the state of the log at `offset`, where a segment begins, starting from the base `from`. */
 export async function stateAt(
   disk: Disk,
   dataDirectory: string,
@@ -97,7 +97,7 @@ export async function saveBase(disk: Disk, directory: string, base: BaseFile): P
   }
 }
 
-/** The base that counts: undefined while the log begins at 0. Throws DATA_CORRUPT and FORMAT_UNKNOWN. */
+/** Loads the current base; undefined while the log begins at 0. Throws DATA_CORRUPT and FORMAT_UNKNOWN. */
 export async function loadBase(disk: Disk, directory: string): Promise<LogState | undefined> {
   const offset = Math.max(...(await basesIn(disk, directory)));
   if (offset === -Infinity) return undefined;
@@ -154,13 +154,13 @@ export function beginInstall(disk: Disk, directory: string, base: BaseFile): Pro
   return replaceFile(disk, directory, installName, base.parts);
 }
 
-/** Puts a recorded base in place of the log, which nobody uses meanwhile. */
+/** Replaces the log with the base that `beginInstall` recorded. The log must not be in use. */
 export async function finishInstall(disk: Disk, directory: string): Promise<void> {
   const path = join(directory, installName);
   if ((await disk.lengthOf(path)) === undefined) return;
   const bytes = await readWhole(disk, path);
   const base = { offset: decodeBase(bytes, path).endOffset, parts: [bytes] };
-  // Checkpoints and a pending truncation speak of the old log.
+  // Checkpoints and a pending truncation refer to the old log.
   await dropCheckpointsAfter(disk, directory, -1);
   await clearTruncation(disk, directory);
   const segments = segmentsIn(directory);

@@ -22,8 +22,8 @@ const unfinishedName = 'checkpoint.unfinished';
 const checkpointsKept = 2;
 
 /**
- * `value` is JSON, and `pause` lets other work go on while it is encoded. Older checkpoints than the newest
- * two are removed.
+ * `value` is JSON, and `pause` yields to the event loop while it is encoded. Only the newest two checkpoints
+ * are kept.
  */
 export async function saveCheckpoint(
   disk: Disk,

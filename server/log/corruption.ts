@@ -1,10 +1,10 @@
 /**
- * Tells corruption, bytes that a disk has lost, from what a power cut leaves of the last write.
+ * Distinguishes corruption (bytes that the disk has lost) from a write torn by a power cut.
  *
- * A torn write leaves whole sectors as they were before. Before it they held the preallocated
- * pattern, since batches are written only where that is durable. So damage is a torn write only if
- * a sector of the batch still shows the pattern, and if no batch begins further on than one group of
- * writes can reach: a later group is written only after the earlier one is durable.
+ * A torn write leaves whole sectors as they were before. Before it they held the preallocated pattern, since
+ * batches are written only where that is durable. So damage is a torn write only if a sector of the batch
+ * still shows the pattern, and if no batch begins further on than one group of writes can reach: a later
+ * group is written only after the earlier one is durable.
  *
  * In appending mode there is no pattern, and the saved durable end decides (docs/internals/large-writes.md).
  */
@@ -29,9 +29,9 @@ const lossCodes: ReadonlySet<ErrorCode> = new Set(['DATA_CORRUPT', 'UNAVAILABLE'
 export type CorruptionKind = 'within' | 'tail';
 
 export interface CorruptionPlace {
-  /** Of the segment, which may be missing. */
+  /** The base offset of the corrupt segment, which may be missing. */
   readonly baseOffset: number;
-  /** Of the next existing segment. */
+  /** The base offset of the next existing segment. */
   readonly nextBase: number | undefined;
   /** Where the first bad batch begins; the base offset if the file's header is bad. */
   readonly offset: number;
@@ -182,7 +182,7 @@ export async function isUnfinished(
   return first.length === sectorBytes && preallocation.matches(first, fileHeaderBytes);
 }
 
-/** Whether other values of the batch's last `count` bytes would make its checksum right. */
+/** Whether other values of the batch's last `count` bytes would match its checksum. */
 async function lastBytesExplain(
   window: SegmentWindow,
   position: number,

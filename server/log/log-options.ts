@@ -1,4 +1,4 @@
-/** What a log is opened with, and what it needs of and tells others. */
+/** The options, callbacks and repair interface of a log. */
 import type { LogLogError } from '../../proto/errors.js';
 import type { Place } from './scan.js';
 
@@ -7,7 +7,7 @@ export interface LogOptions {
   readonly origin: Place;
   /** 64 hexadecimal digits. */
   readonly clusterId: string;
-  /** Of batches in a segment; a larger batch has a segment of its own. Fixed for a cluster. */
+  /** The most bytes of batches in a segment; a larger batch has a segment of its own. Fixed for a cluster. */
   readonly segmentBytesMax: number;
   /** How far preallocation runs ahead of the batches. */
   readonly preallocateBytes: number;
@@ -20,7 +20,7 @@ export interface LogOptions {
 export interface LogHandlers {
   /** Everything before `offset`, in the log as of `generation`, survives a power cut. */
   onDurable(offset: number, generation: number): void;
-  /** Batches were written and synced, together, in this time. */
+  /** Reports how long one group of batches took to write and sync. */
   onWritten?(durationMs: number): void;
   /**
    * Called once: a write or sync has failed, and nothing more is written. It is not retried: after a
@@ -40,7 +40,7 @@ export interface LogHandlers {
 export interface SegmentRepair {
   /** Segments are repaired up to here: what is committed and durable is never cut back. */
   readonly endOffset: number;
-  /** Repairs a segment as far as it can be. `unproven` is set where something is still missing. */
+  /** Repairs as much of a segment as possible. `unproven` is set where data is still missing. */
   repair(
     baseOffset: number,
   ): Promise<{ readonly unproven: { readonly unanswered: number } | undefined }>;

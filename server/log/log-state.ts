@@ -36,7 +36,7 @@ interface Fields {
   token: Buffer | null;
   terms: readonly TermStart[];
   memberships: readonly MembershipAt[];
-  /** The one with the greatest offset. */
+  /** The trim with the greatest offset. */
   trim: Trim | null;
   archive: ArchiveState | null;
   space: SpaceState | null;
@@ -58,7 +58,7 @@ export class LogState {
     this.#fields = fields;
   }
 
-  /** Before the first batch. */
+  /** The state before the first batch. */
   static empty(genesis: Chain): LogState {
     return new LogState({
       endOffset: 0,
@@ -93,12 +93,12 @@ export class LogState {
     return { offset, chain, term, timeMs };
   }
 
-  /** Of the last batch; 0 if there is none. */
+  /** The term of the last batch; 0 if there is none. */
   get lastTerm(): number {
     return this.#fields.lastTerm;
   }
 
-  /** Of the last batch; 0 if there is none. */
+  /** The time of the last batch; 0 if there is none. */
   get lastTimeMs(): number {
     return this.#fields.lastTimeMs;
   }
@@ -113,12 +113,12 @@ export class LogState {
     return this.#fields.token;
   }
 
-  /** Ascending. A list that was returned does not change. */
+  /** Ascending. A returned list is never modified. */
   get terms(): readonly TermStart[] {
     return this.#fields.terms;
   }
 
-  /** In the order of the log. A list that was returned does not change. */
+  /** In log order. A returned list is never modified. */
   get memberships(): readonly MembershipAt[] {
     return this.#fields.memberships;
   }
@@ -158,7 +158,7 @@ export class LogState {
     return evict === null ? trim : laterTrim(trim, evict);
   }
 
-  /** A map that was returned does not change. */
+  /** A returned map is never modified. */
   get cursors(): Cursors {
     return this.#fields.cursors;
   }
@@ -171,7 +171,7 @@ export class LogState {
     return this.#fields.keys;
   }
 
-  /** What an append is to the log so far: new, a retry, or one that can never be in it. */
+  /** Decides whether an append is new, a retry, or must be rejected, given the batches applied so far. */
   decide(append: ProducerBatch & { readonly key: KeyHash }): Verdict {
     const { producers, keys } = this.#fields;
     if (append.producer !== noProducer) return producers.decide(append);
@@ -211,7 +211,7 @@ export class LogState {
     return new LogState({ ...this.#fields, producers: producers.clone(), keys: keys.clone() });
   }
 
-  /** As a base: without the terms of batches that are trimmed, which nobody compares any more. */
+  /** Serializes the state as a base, without the terms of trimmed batches, which are never compared again. */
   toBase(): unknown {
     return this.#encoded(this.terms.slice(-1));
   }
@@ -282,7 +282,7 @@ function termStartFromJson(value: unknown): TermStart {
   };
 }
 
-/** Two may be ordered at a time. The log never begins earlier again. */
+/** Two trims may be ordered concurrently. The start of the log never moves back. */
 function laterTrim(before: Trim | null, next: Trim): Trim {
   return before !== null && before.offset >= next.offset ? before : next;
 }

@@ -36,7 +36,7 @@ export interface WriterOptions
   readonly recent: Recent;
   /** `durableOffset` has advanced. */
   readonly onDurable: () => void;
-  /** Batches were written and synced, together, in this time. */
+  /** Reports how long one group of batches took to write and sync. */
   readonly onWritten: (durationMs: number) => void;
   /** The segments from `baseOffset` on were truncated or removed. The writer waits until it resolves. */
   readonly onCut: (baseOffset: number) => Promise<void>;
@@ -51,7 +51,7 @@ export class Writer {
   readonly #bases: number[];
   readonly #mode: WriteMode;
   #open: OpenSegment | undefined;
-  /** Of the last segment, until that is opened. */
+  /** The index of the last segment, kept until that segment is opened. */
   #recovered: SegmentIndex | undefined;
   /** The end of what was given to the disk, durable or in flight. */
   #issued: SegmentStart;
@@ -99,7 +99,7 @@ export class Writer {
     return this.#bases.splice(0, kept < 0 ? this.#bases.length : kept);
   }
 
-  /** A repair has created segments that were missing when the log was opened. */
+  /** Adds segments that were missing when the log was opened, and that a repair has created. */
   found(bases: readonly number[]): void {
     for (const base of bases) {
       this.#bases.splice(this.#bases.findLastIndex((other) => other < base) + 1, 0, base);

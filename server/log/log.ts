@@ -28,7 +28,7 @@ import { removeSegmentsBefore } from './segment-files.js';
 import { TruncationRecord } from './truncation.js';
 import { Writer } from './log-writer.js';
 
-/** What uses the files, until another node's base replaces them. */
+/** The components that use the files. They are recreated when another node's base replaces the log. */
 interface Parts {
   readonly record: TruncationRecord;
   readonly recent: Recent;
@@ -36,7 +36,7 @@ interface Parts {
   readonly writer: Writer;
 }
 
-/** Before `start` there is nothing to report. */
+/** No-op handlers, used until `start`. */
 const unheard: LogHandlers = {
   onDurable: () => undefined,
   onFailed: () => undefined,
@@ -152,8 +152,8 @@ export class Log {
   }
 
   /**
-   * Begins to write, and to report to `handlers`. It preallocates at once, which may fail, or find the
-   * disk full. Nothing may be appended before. Throws DATA_CORRUPT and DISK_FAILED, and is closed then.
+   * Starts writing, and reporting to `handlers`. It preallocates at once, which may fail, or find the disk
+   * full. Nothing may be appended before. Throws DATA_CORRUPT and DISK_FAILED, and is closed then.
    */
   async start(handlers: LogHandlers): Promise<void> {
     this.#handlers = handlers;
@@ -165,7 +165,7 @@ export class Log {
     }
   }
 
-  /** From now on a read that finds corruption has it repaired. */
+  /** After this call, a read that finds corruption triggers a repair. */
   repairWith(repair: SegmentRepair): void {
     this.#repair = repair;
   }
@@ -203,7 +203,7 @@ export class Log {
     return this.#writer.durableOffset;
   }
 
-  /** Of the last truncation; 0 before the first. */
+  /** The generation of the last truncation; 0 before the first. */
   get generation(): number {
     return this.#generation;
   }
@@ -230,7 +230,7 @@ export class Log {
   }
 
   /**
-   * Gives up the segments before `origin`, where one begins. The caller has saved the base. A page that is
+   * Removes the segments before `origin`, where one begins. The caller has saved the base. A page that is
    * being read is finished, since its file stays until it is closed.
    */
   async trim(origin: Place): Promise<void> {
@@ -242,7 +242,7 @@ export class Log {
   }
 
   /**
-   * Gives up everything, and begins again at `origin`, the place of another node's base. `replaceFiles`
+   * Discards the whole log, and restarts it at `origin`, the place of another node's base. `replaceFiles`
    * removes all segments, and saves the base. No repair may run, and nothing may be appended meanwhile.
    */
   async replace(
@@ -310,8 +310,8 @@ export class Log {
   }
 
   /**
-   * Whether a durable batch begins at `offset`; also true if corruption hides the answer. Nothing is
-   * repaired for this question.
+   * Whether a durable batch begins at `offset`; also true if corruption hides the answer. It never triggers a
+   * repair.
    */
   async mayHold(offset: number): Promise<boolean> {
     // What is trimmed is not lost: it is committed, and part of the base.
@@ -329,7 +329,7 @@ export class Log {
     await this.#closeFiles(() => this.#repair?.close());
   }
 
-  /** `between`: what still reads, or writes beside the writer. */
+  /** `between` stops the other users of the files: readers, and writers other than the log writer. */
   async #closeFiles(between: () => Promise<void> | undefined): Promise<void> {
     await this.#writer.close();
     await between();

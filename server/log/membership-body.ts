@@ -52,8 +52,8 @@ function membershipFromJson(value: unknown): Membership {
 }
 
 /**
- * Whatever a node learns of its cluster passes here: its own files, batches and bases of a leader. So a
- * node that is too old stops before it writes, cuts or answers anything.
+ * Every membership passes this check, whether it comes from the node's own files or from a leader's batches
+ * and bases. So a node that is too old stops before it writes, cuts or answers anything.
  */
 function checkedVersion(value: unknown): number {
   const version = asCount(value, "the cluster's version");

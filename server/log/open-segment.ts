@@ -47,7 +47,7 @@ const nothing = Buffer.alloc(0);
 
 export interface OpenSegmentOptions extends SegmentFormat {
   readonly disk: Disk;
-  /** The segments'. */
+  /** The directory that holds the segments. */
   readonly directory: string;
   /** How far the pattern runs ahead of the batches. */
   readonly preallocateBytes: number;
@@ -73,7 +73,7 @@ export class OpenSegment {
   #blockStart: Buffer;
   /** File position up to which the pattern, or a batch, is durable. */
   #preallocated: number;
-  /** Where preallocation ends for good: at the largest size of the segment. */
+  /** The position at which preallocation stops: the maximum size of the segment. */
   #preallocatedMax: number;
   /** A write waits until the pattern reaches this position. */
   #wanted = 0;
@@ -108,9 +108,9 @@ export class OpenSegment {
   /**
    * Creates the file, durably, or leaves none.
    *
-   * The first piece of the pattern is durable before the header is written. A crash in between leaves
-   * a file without a header, in which no batch can be: the next start removes it. The other way round,
-   * a header without the pattern would look like a segment that has lost its batches.
+   * The first piece of the pattern is durable before the header is written. A crash in between leaves a file
+   * without a header, in which no batch can be: the next start removes it. In the opposite order, a header
+   * without the pattern would look like a segment that has lost its batches.
    */
   static async create(
     options: OpenSegmentOptions,

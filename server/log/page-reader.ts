@@ -14,7 +14,7 @@ const findChunkBytes = 64 * 1024;
 
 export interface PageReaderOptions {
   readonly disk: Disk;
-  /** The segments'. */
+  /** The directory that holds the segments. */
   readonly directory: string;
   readonly segmentBytesMax: number;
   /** How many files stay open, each with its index. */
@@ -24,7 +24,7 @@ export interface PageReaderOptions {
 /** A segment, up to where it can be read now. */
 export interface PageSource {
   readonly baseOffset: number;
-  /** Of the open segment; the reader finds the index of a sealed one itself. */
+  /** The index of the open segment. The reader loads the index of a sealed one itself. */
   readonly openIndex: SegmentIndex | undefined;
   /** What follows is not durable yet, or in the next segment. */
   readonly endOffset: number;
@@ -41,7 +41,7 @@ interface Cached {
 
 export class PageReader {
   readonly #options: PageReaderOptions;
-  /** The one used last comes last. */
+  /** In LRU order: the most recently used segment is last. */
   readonly #cache = new Map<number, Cached>();
 
   constructor(options: PageReaderOptions) {

@@ -18,7 +18,7 @@ import {
 import type { Acknowledgement, ProducerIdentity } from '../../proto/service.js';
 import { asCount, asList, asText, malformed } from '../disk/json-file.js';
 
-/** What a client asks to have ordered. */
+/** The fields that identify a producer's batch for deduplication. */
 export interface ProducerBatch {
   readonly producer: ProducerId;
   readonly epoch: number;
@@ -29,7 +29,7 @@ export interface ProducerBatch {
 
 export type Verdict =
   | { readonly type: 'order' }
-  /** A retry, with the place of the original. */
+  /** A retry, with the offsets of the original. */
   | { readonly type: 'duplicate'; readonly offset: number; readonly end: number }
   /** The log has later batches of the producer, but not this one: it was rejected before. */
   | { readonly type: 'skipped' }
@@ -37,14 +37,14 @@ export type Verdict =
 
 /** Immutable: copies of the table share it. */
 export interface Producer {
-  /** Chosen by the process that writes. The next one shuts it out. */
+  /** Chosen by the writing process. A later session fences it. */
   readonly session: number;
   /** The offset of the `open` batch that began the session. */
   readonly epoch: number;
   readonly isNamed: boolean;
   /** When it wrote last, or was opened. */
   readonly timeMs: number;
-  /** Its newest batch, also of earlier sessions. */
+  /** Its newest batch, which may belong to an earlier session. */
   readonly last: Acknowledgement | null;
   /**
    * The newest batches of this epoch, at most producerBatchesMax, ascending: sequence, offset, end and
@@ -62,7 +62,7 @@ const numberBytes = Float64Array.BYTES_PER_ELEMENT;
 const scratch = new Float64Array(numbersPerBatch * producerBatchesMax);
 const scratchBytes = Buffer.from(scratch.buffer);
 
-/** Encoded only when JSON is made of it: all at once would hold up the event loop. */
+/** Encoded lazily during serialization, because encoding all producers at once would block the event loop. */
 class SavedProducer {
   readonly #id: ProducerId;
   readonly #producer: Producer;
@@ -75,14 +75,14 @@ class SavedProducer {
   toJSON(): unknown {
     const { session, epoch, isNamed, timeMs, last, recent } = this.#producer;
     const place = last === null ? [] : [last.sequence, last.offset, last.end];
-    // 20 times faster than digits.
+    // Binary encoding is 20 times faster than decimal digits.
     scratch.set(recent);
     const batches = scratchBytes.toString('base64', 0, recent.length * numberBytes);
     return [this.#id, session, epoch, isNamed, timeMs, place, batches];
   }
 }
 
-/** The id that a producer has in the log: of its name, or of its session if it has none. */
+/** The id that a producer has in the log, derived from its name, or from its session if it has none. */
 export function producerIdOf({ producer, session }: ProducerIdentity): ProducerId {
   const identity = producer === undefined ? `session ${session}` : `producer ${producer}`;
   return hash('sha256', identity).slice(0, noProducer.length);
@@ -90,8 +90,8 @@ export function producerIdOf({ producer, session }: ProducerIdentity): ProducerI
 
 export class Producers {
   /**
-   * In the order of each one's newest batch: the first is the next to be forgotten. Apart, so that
-   * clients that come and go never push out a producer that has a name.
+   * Ordered by each producer's newest batch, so the first is evicted next. Named and anonymous producers have
+   * separate tables, so that short-lived clients never evict a named one.
    */
   readonly #named: Map<ProducerId, Producer>;
   readonly #unnamed: Map<ProducerId, Producer>;
@@ -112,7 +112,7 @@ export class Producers {
     return this.#unnamed.get(id) ?? this.#named.get(id);
   }
 
-  /** The next batch of the log. */
+  /** Applies the next batch of the log. */
   apply(header: BatchHeader): void {
     const { producer: id } = header;
     if (id === noProducer) return;
@@ -130,7 +130,7 @@ export class Producers {
 
   /**
    * Why the log can remember no further name; undefined if it can. A leader asks before it opens a producer,
-   * because `apply` makes room: a process whose name was forgotten would believe that it has written
+   * because `apply` evicts the oldest: a process whose name was forgotten would believe that it has written
    * nothing yet, and append everything again.
    */
   nameProblem(nowMs: number): LogLogError | undefined {
@@ -145,7 +145,7 @@ export class Producers {
     return new LogLogError('RESOURCE_EXHAUSTED', reason, { retry: 'no', limit: producerNamesMax });
   }
 
-  /** What a batch is to the log that has been applied so far. */
+  /** Decides whether a batch is new, a retry, or must be rejected, given the batches applied so far. */
   decide(batch: ProducerBatch): Verdict {
     const producer = this.current(batch.producer, batch.epoch);
     if (producer instanceof LogLogError) return { type: 'reject', error: producer };
@@ -228,7 +228,7 @@ function decideSequence(recent: readonly number[], { sequence, digest }: Produce
   return { type: 'skipped' };
 }
 
-/** Enough to tell a retry from another batch: only the client itself would be deceived. */
+/** Enough of the digest to tell a retry from another batch. A forged collision would harm only the client itself. */
 function shortened(digest: Digest): number {
   return Number.parseInt(digest.slice(0, 12), 16);
 }

@@ -25,13 +25,13 @@ export function emptyPage(offset: number): LogPage {
   return { offset, next: offset, bytes: nothing };
 }
 
-/** Dropped headers leave the array many at a time, so that each is moved once at most. */
+/** Dropped headers are removed from the array in bulk, to amortize the cost of moving the rest. */
 const droppedMax = 1024;
 
 export class Recent {
   #bytesMax: number;
   readonly #bytes: RecentBytes;
-  /** Of contiguous batches; the first `#dropped` of them are no longer kept. */
+  /** The headers of contiguous batches. The first `#dropped` of them are no longer kept. */
   #headers: (BatchHeader | undefined)[] = [];
   #dropped = 0;
 
@@ -158,12 +158,12 @@ export class Recent {
 const slabBytes = 256 * 1024;
 
 /**
- * The last bytes of the log, in slabs that are used again. A batch that stayed in its own buffer
- * would soon count as old to V8, which collects old objects only by marking the whole heap: twice a
- * second while the log grows quickly (docs/internals/design.md).
+ * The last bytes of the log, in reusable slabs. A batch that stayed in its own buffer would soon count as old
+ * to V8, which collects old objects only by marking the whole heap: twice a second while the log grows
+ * quickly (docs/internals/design.md).
  */
 export class RecentBytes {
-  /** Slabs in use and spare ones together, unless more are in use. */
+  /** The limit of used and spare slabs together. Only slabs in use may exceed it. */
   #slabsMax = 0;
   /** Consecutive; the first one begins at offset `#firstSlab * slabBytes`. */
   readonly #slabs: Buffer[] = [];
@@ -229,7 +229,7 @@ export class RecentBytes {
     if (partial !== undefined) this.#slabs.push(Buffer.from(partial));
   }
 
-  /** Gives back the memory before `offset`. */
+  /** Releases the memory before `offset`. */
   dropBelow(offset: number): void {
     while (this.#firstSlab < slabOf(offset)) this.#dropFirst();
   }

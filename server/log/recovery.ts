@@ -49,7 +49,7 @@ export interface RecoveryOptions extends SegmentFormat {
   /** Where the log begins. */
   readonly origin: Place;
   readonly disk: Disk;
-  /** The segments'. */
+  /** The directory that holds the segments. */
   readonly directory: string;
   readonly record: TruncationRecord;
   /** Set if the log was left in appending mode: it had reached this offset, and acknowledged nothing after it. */
@@ -62,7 +62,7 @@ export interface Recovered {
   readonly bases: readonly number[];
   /** The end of the log; every batch before it is durable. */
   readonly end: Place;
-  /** Of the last segment; undefined while the log is empty and has no file. */
+  /** The index of the last segment; undefined while the log is empty and has no file. */
   readonly index: SegmentIndex | undefined;
 }
 

@@ -8,7 +8,7 @@ import type { SegmentWindow } from './segment-files.js';
 import { unreadableReason } from './segment-files.js';
 import type { LogPage } from './recent.js';
 
-/** A place between two batches, with what the next batch must follow. */
+/** A boundary between two batches, with the chain value, term and time that the next batch must follow. */
 export interface Place {
   readonly offset: number;
   readonly chain: Chain;
@@ -24,7 +24,7 @@ export type Damage =
   | { readonly type: 'misfit'; readonly reason: string };
 
 export interface Scanned {
-  /** After the last good batch. */
+  /** The boundary after the last valid batch. */
   readonly place: Place;
   /** Undefined if the file ends with a batch. */
   readonly damage: Damage | undefined;

@@ -36,7 +36,7 @@ export async function removeSegmentsBefore(
   await disk.syncDirectory(directory);
 }
 
-/** For reading; the caller closes it. Throws DATA_CORRUPT if it is missing. */
+/** Opens a segment for reading; the caller closes it. Throws DATA_CORRUPT if it is missing. */
 export async function openSegmentFile(
   disk: Disk,
   directory: string,
@@ -72,7 +72,7 @@ export async function readSegmentHeader(window: SegmentWindow): Promise<DecodedS
   return decodeSegmentHeader(bytes, segmentName(window.baseOffset));
 }
 
-/** For reading a whole segment. */
+/** The buffer size for scanning a whole segment. */
 export const scanChunkBytes = 2 ** 20;
 
 /** Replaces bytes that the disk cannot read. It is neither a batch, nor zeros, nor the pattern. */
@@ -85,7 +85,7 @@ const nothing = Buffer.alloc(0);
 /** A segment file, read from front to back through a buffer of bounded size. */
 export class SegmentWindow {
   readonly baseOffset: number;
-  /** Of the file, in bytes, when the window was opened. */
+  /** The length of the file, in bytes, when the window was opened. */
   readonly length: number;
   readonly #file: DiskFile;
   readonly #chunkBytes: number;

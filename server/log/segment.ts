@@ -25,13 +25,13 @@ export interface SegmentHeader {
   /** 64 hexadecimal digits. */
   readonly clusterId: string;
   readonly baseOffset: number;
-  /** Of the batch before the base; the genesis values in the first segment. */
+  /** The chain value of the batch before the base offset; the genesis value in the first segment. */
   readonly chain: Chain;
   readonly term: number;
   readonly segmentBytesMax: number;
 }
 
-/** The same in all segments of a log. */
+/** The header fields that are equal in all segments of a log. */
 export type SegmentFormat = Pick<SegmentHeader, 'clusterId' | 'segmentBytesMax'>;
 
 const magic = 'LLsg';
@@ -41,7 +41,7 @@ const chainAt = 64;
 const contentEnd = chainAt + chainBytes;
 const checksumAt = fileHeaderBytes - 4;
 
-/** Where the segments lie in a data directory. */
+/** The directory of the segments within a data directory. */
 export function segmentsIn(dataDirectory: string): string {
   return join(dataDirectory, 'log');
 }
@@ -54,7 +54,7 @@ export function indexName(baseOffset: number): string {
   return `${String(baseOffset).padStart(16, '0')}.index`;
 }
 
-/** What a file name says, or undefined if it is neither a segment's nor an index's. */
+/** Parses a file name; undefined if it is neither a segment's nor an index's. */
 export function parseName(
   name: string,
 ): { readonly type: 'segment' | 'index'; readonly baseOffset: number } | undefined {
@@ -156,7 +156,7 @@ export function decodeSegmentHeader(bytes: Buffer, name: string): DecodedSegment
   return { ok: true, header };
 }
 
-/** Why the header is of another log, if it is. */
+/** Why the header belongs to another log; undefined if it does not. */
 export function foreignness(header: SegmentHeader, format: SegmentFormat): string | undefined {
   if (header.clusterId !== format.clusterId) {
     return `the file belongs to the cluster ${header.clusterId}`;
@@ -167,7 +167,7 @@ export function foreignness(header: SegmentHeader, format: SegmentFormat): strin
   return undefined;
 }
 
-/** Why the header is of another segment, if it is: a disk may write to a wrong place. */
+/** Why the header belongs to another segment, as after a misdirected write; undefined if it does not. */
 export function misplacement(header: SegmentHeader, baseOffset: number): string | undefined {
   return header.baseOffset === baseOffset
     ? undefined

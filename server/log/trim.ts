@@ -1,4 +1,4 @@
-/** The batch that trims the log: everything before an offset is given up. */
+/** The batch that trims the log, which discards everything before an offset. */
 import type { Digest } from '../../proto/batch.js';
 import { checkEntries, encodeEntries } from '../../proto/entries.js';
 import { assert, LogLogError } from '../../proto/errors.js';
@@ -6,9 +6,9 @@ import { entryLengthBytes } from '../../proto/limits.js';
 import { asCount, asList, asText } from '../disk/json-file.js';
 
 export interface Trim {
-  /** Where the log begins from then on, and one of its segments too. */
+  /** The new first offset of the log. It is the base offset of a segment. */
   readonly offset: number;
-  /** Of the base there: a node that has another one deletes nothing. */
+  /** The digest of the base at that offset. A node whose base differs deletes nothing. */
   readonly digest: Digest;
 }
 

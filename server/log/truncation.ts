@@ -20,9 +20,9 @@ import { createSlots, readSlots, SlotFile } from '../disk/slot-file.js';
 const overwriteChunkBytes = 2 ** 20;
 
 /**
- * Removes the segments from `offset` on, and overwrites what follows `offset` in the segment that is
- * then the last with the preallocated pattern. Every step may have been done before a crash already.
- * `directory` holds the segments, and nobody else writes to them.
+ * Removes the segments from `offset` on, and overwrites what follows `offset` in the segment that is then the
+ * last with the preallocated pattern. Every step may have been done before a crash already. `directory` holds
+ * the segments, and nothing else may write to them.
  */
 export async function applyTruncation(
   disk: Disk,
@@ -165,7 +165,7 @@ export async function durableEndOf(
   return isAppending ? readDurableEnd(disk, directory, clusterId) : undefined;
 }
 
-/** Forgets a pending truncation of a log that is no more. Nobody has the record open. */
+/** Clears the pending truncation of a log that has been discarded. The record must not be open. */
 export async function clearTruncation(disk: Disk, directory: string): Promise<void> {
   const path = join(directory, format.fileName);
   if ((await disk.lengthOf(path)) !== undefined) await disk.remove(path);

@@ -1,7 +1,7 @@
 /**
- * Which peers count. A node that loses its disk loses the votes and acknowledgements that others
- * relied on. It comes back as a new incarnation, which counts only after the cluster has committed
- * a membership with it, and without its help. A node that was removed can return only in this way.
+ * Decides which peers count toward a quorum. A node that loses its disk loses the votes and acknowledgements
+ * that others relied on. It comes back as a new incarnation, which counts only after the cluster has
+ * committed a membership with it, and without its help. A node that was removed can return only in this way.
  */
 import type { Core, Leader, Link, RaftState } from './core.js';
 import { changeMembership, send } from './core.js';
@@ -45,8 +45,7 @@ export function connectPeer(core: Core, peer: NodeId, incarnation: number): Link
  */
 export function detectLostState(link: Link, peerState: PeerState): void {
   const { process, startTerm } = peerState;
-  // All that was heard before is from earlier processes: this one sends nothing before its
-  // handshake.
+  // Every earlier message came from earlier processes: this one sends nothing before its handshake.
   const isNew = process !== link.process;
   link.superseded ||= (isNew && startTerm < link.term) || lacksMatched(link, peerState);
   link.process = process;
@@ -92,7 +91,7 @@ export function isAdmittedPeer(core: Core, { peer, incarnation, superseded }: Li
   return settled !== undefined && isCurrent(settled, peer, incarnation);
 }
 
-/** Whether the peer is known, and its votes and acknowledgements do not count. */
+/** Whether the peer is known, but its votes and acknowledgements do not count. */
 export function isExcluded(core: Core, peer: NodeId): boolean {
   const link = findLink(core, peer);
   return link !== undefined && !isAdmittedPeer(core, link);
@@ -104,7 +103,7 @@ export function isActive(core: Core, peer: NodeId): boolean {
   return link !== undefined && link.up && isAdmittedPeer(core, link);
 }
 
-/** The least that a peer has on disk, of those that answer this leader; Infinity if there are none. */
+/** The lowest match offset among the peers that answer this leader; Infinity if there are none. */
 export function leastMatched({ role, links }: RaftState): number {
   if (role.type !== 'leader') return Infinity;
   const isUp = (id: NodeId) => links.some(({ peer, up }) => peer === id && up);
@@ -120,7 +119,7 @@ function lacksMatched({ term, matchOffset }: Link, peerState: PeerState): boolea
   return durableOffset !== null && durableOffset < matchOffset;
 }
 
-/** Repeats it with every heartbeat, since any message may be lost. */
+/** Repeats `notifyPeer` with every heartbeat, since any message may be lost. */
 export function notifyPeers(core: Core): void {
   const { links, tick } = core.state;
   if (tick % core.options.heartbeatTicks !== 0) return;
@@ -144,7 +143,7 @@ export function notifyPeer(core: Core, link: Link): void {
 export function sendAdmitted(core: Core, peer: Progress): void {
   const { term, log } = core.state;
   const { incarnation } = memberOf(membershipOf(log), peer.id);
-  // A founder knows.
+  // A founding member needs no notice, nor does a peer that has replied.
   if (peer.hasReplied || incarnation === firstIncarnation) return;
   const committed = log.memberships.findLast(({ end }) => end <= log.commitOffset);
   if (committed === undefined || !isCurrent(committed, peer.id, incarnation)) return;
@@ -152,17 +151,17 @@ export function sendAdmitted(core: Core, peer: Progress): void {
 }
 
 /**
- * Whether an incarnation may replace the one that the log names. An admission cannot be taken
- * back, and a node that is told of its successor gives up its vote. Two rules keep a mistake, say a
- * replacement that is started while the old process still runs, from ending the cluster.
+ * Whether an incarnation may replace the one that the log names. An admission cannot be taken back, and a
+ * node that is told of its successor gives up its vote. Two rules keep a mistake, say a replacement that is
+ * started while the old process still runs, from ending the cluster.
  *
- * The newcomer must have answered at the peer's address for an election timeout, and the present
- * incarnation not once: that would begin a new link.
+ * The newcomer must have answered at the peer's address for an election timeout, and the present incarnation
+ * not once: that would begin a new link.
  *
- * A majority must be there without the peer. A leader that hears none steps down (check-quorum),
- * and an incarnation that was admitted and has never answered is not heard. But a new leader counts
- * everybody for its first election timeout, so it waits until its no-op is committed. If three nodes
- * admitted two newcomers that then did not stay, nobody would be left who could admit the real ones.
+ * A majority must be there without the peer. A leader that hears none steps down (check-quorum), and an
+ * incarnation that was admitted and has never answered is not heard. But a new leader counts every peer as
+ * active for its first election timeout, so it waits until its no-op is committed. If three nodes admitted
+ * two newcomers that then did not stay, no quorum would be left to admit the real ones.
  */
 function mayReplace(core: Core, leader: Leader, { metTick }: Link): boolean {
   const { tick, log } = core.state;

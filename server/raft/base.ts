@@ -1,7 +1,7 @@
 /**
- * Logs that do not begin at 0. A node trims what is committed, and keeps a base in its place: all that
- * the log said up to there. A follower that needs what its leader has trimmed gets the leader's base,
- * and its log begins there.
+ * Logs that do not begin at 0. A node trims what is committed, and keeps a base in its place: the state of
+ * the log at that offset, like a Raft snapshot. A follower that needs what its leader has trimmed gets the
+ * leader's base, and its log begins there.
  */
 import type { Core } from './core.js';
 import { isAdmitted, reportCorrupt } from './core.js';
@@ -27,7 +27,7 @@ export function onBase(core: Core, from: NodeId, base: Base): void {
   } else acknowledgeBase(core, base.offset);
 }
 
-/** The base may come late: from a former leader, or after this log has got further by itself. */
+/** The base may come late: from a former leader, or after this log has advanced past it. */
 export function onBaseFetched(core: Core, base: LogSummary): void {
   const { state } = core;
   const { endOffset: offset, endChain: chain } = base;

@@ -1,6 +1,6 @@
 /**
- * Everything that a core remembers, as plain data that can be cloned, compared and hashed, and what
- * every part of the core does with it. Moments are counted in ticks since the core began.
+ * The state of the core, as plain data that can be cloned, compared and hashed, and the helpers that all its
+ * parts share. Time is counted in ticks since the core started.
  */
 import { createLog, lastTerm, membershipOf, trimMarks } from './raft-log.js';
 import type { Log } from './raft-log.js';
@@ -16,7 +16,7 @@ import type {
   RaftStart,
 } from './types.js';
 
-/** What is on disk before anything else that depends on it. */
+/** State that must be durable before any effect that depends on it. */
 export interface HardState {
   readonly term: number;
   readonly vote: NodeId | null;
@@ -34,8 +34,8 @@ export interface RaftState {
   role: Role;
   readonly log: Log;
   /**
-   * End of the prefix known to be the same as in the log of this term's leader. It outlives a
-   * campaign that comes to nothing, since a term has one leader at most.
+   * End of the prefix known to be the same as in the log of this term's leader. It outlives a failed
+   * campaign, since a term has one leader at most.
    */
   matchedOffset: number;
   tick: number;
@@ -43,21 +43,21 @@ export interface RaftState {
   waitingSinceTick: number;
   electionTimeoutTicks: number;
   randomSeed: number;
-  /** Every peer that has come once, as it came last. */
+  /** One link per peer that has ever connected, describing its latest incarnation. */
   links: Link[];
   transfer: Transfer | null;
 }
 
 export interface Link {
   readonly peer: NodeId;
-  /** Messages get through. */
+  /** Whether the peer is connected. */
   up: boolean;
   readonly incarnation: number;
-  /** Of its last handshake; null before the first one of this incarnation. */
+  /** The process number in its last handshake; null before the first one of this incarnation. */
   process: number | null;
   /** The newest version of peer.proto that it speaks; 0 before that handshake. */
   version: number;
-  /** Since when it has answered at the address of the peer; null before its first handshake. */
+  /** The tick since which it has answered at the peer's address; null before its first handshake. */
   metTick: number | null;
   /** The latest term that this incarnation has sent. */
   term: number;
@@ -72,7 +72,7 @@ export type Role = Follower | Candidate | Leader;
 export interface Follower {
   readonly type: 'follower';
   readonly leader: NodeId | null;
-  /** Questions put to the leader and not answered yet, oldest first. */
+  /** ReadIndex requests that were forwarded to the leader and are unanswered, oldest first. */
   readonly forwarded: ForwardedRead[];
 }
 
@@ -105,7 +105,7 @@ export interface ForwardedRead {
   readonly expiresTick: number;
 }
 
-/** A ReadIndex question at the leader; `from` is null if it was asked on this very node. */
+/** A ReadIndex request at the leader; `from` is null if it is local. */
 export interface Read {
   readonly id: number;
   readonly from: NodeId | null;
@@ -116,13 +116,13 @@ export interface Reads {
   round: number;
   /** Answered when a quorum has confirmed that round. */
   running: Read[];
-  /** For the round after it. */
+  /** Reads that wait for the next round. */
   waiting: Read[];
 }
 
 export interface Transfer {
   readonly to: NodeId;
-  /** In which it was asked for; a leader of a later one ends it. */
+  /** The term in which the transfer was requested; a leader of a later term ends it. */
   readonly term: number;
   readonly deadlineTick: number;
   /** Whether the target has been told to campaign. */
@@ -132,7 +132,7 @@ export interface Transfer {
 export function createState(start: RaftStart, { founding, seed }: RaftOptions): RaftState {
   const { incarnation } = start;
   const log = createLog(start, founding);
-  // Term and vote were those of another incarnation, or got lost: see incarnation.ts.
+  // Term and vote belonged to another incarnation, or were lost: see admission.ts.
   const hardState: HardState = start.admitted
     ? { term: start.term, vote: start.vote, admitted: incarnation }
     : { term: lastTerm(log), vote: null, admitted: null };
@@ -162,7 +162,7 @@ export function send(core: Core, to: NodeId, message: Message): void {
   core.effects.push({ type: 'send', to, message });
 }
 
-/** Has this membership proposed in place of the present one. */
+/** Asks the driver to propose this membership in place of the current one. */
 export function changeMembership(core: Core, membership: Membership): void {
   const previousEnd = membershipOf(core.state.log).end;
   core.effects.push({ type: 'changeMembership', membership, previousEnd });

@@ -1,6 +1,6 @@
 /**
- * Elections, with pre-vote and check-quorum (Ongaro's dissertation, sections 9.6 and 6.2): nobody
- * raises its term before a quorum would vote for it, and nobody who hears a leader votes.
+ * Elections, with pre-vote and check-quorum (Ongaro's dissertation, sections 9.6 and 6.2): a node raises its
+ * term only if a quorum would vote for it, and does not vote while it hears from a leader.
  */
 import { isAdmitted, isDiskStalled, isNamedByLog, send } from './core.js';
 import type { Candidate, Core } from './core.js';
@@ -21,9 +21,7 @@ import type { Message, NodeId } from './types.js';
 type VoteRequest = Extract<Message, { type: 'voteRequest' }>;
 type VoteReply = Extract<Message, { type: 'voteReply' }>;
 
-/**
- * Campaigns after an election timeout without a leader; a node that may not only drops the leader.
- */
+/** Campaigns after an election timeout without a leader. A node that may not campaign only forgets the leader. */
 export function campaignIfDue(core: Core): void {
   const { state, options } = core;
   const waitedTicks = state.tick - state.waitingSinceTick;
@@ -54,9 +52,9 @@ export function onTimeoutNow(core: Core, from: NodeId): void {
 }
 
 /**
- * Whoever is asked answers, also if its own log does not say that it votes, or who asks. Say a joins
- * b and c as a voter, and the leader dies before a has the batch that says so. Then b needs the vote
- * of a: together they are the only majority.
+ * A node answers even if its own log does not list it, or the candidate, as a voter. Say a joins b and c as a
+ * voter, and the leader dies before a has the batch that says so. Then b needs the vote of a: together they
+ * are the only majority.
  */
 export function onVoteRequest(core: Core, from: NodeId, request: VoteRequest): void {
   const { state, options } = core;
@@ -69,8 +67,8 @@ export function onVoteRequest(core: Core, from: NodeId, request: VoteRequest): v
     return reply(core, from, preVote, state.term, false);
   }
   const granted = (isNewer || canVoteFor(core, from)) && isUpToDate(core, request);
-  // A pre-vote only asks what the answer would be. It changes neither term, vote nor timeout, so a
-  // node that cannot win disturbs nobody, however often it asks.
+  // A pre-vote only asks what the answer would be. It changes neither term, vote nor timeout, so a node that
+  // cannot win disrupts no other node, however often it asks.
   if (preVote) return reply(core, from, true, granted ? request.term : state.term, granted);
   // Term and vote go to disk in one write, before the reply leaves. If a crash could keep the reply
   // and lose the vote, this node would vote for a second candidate, and the term have two leaders.
@@ -141,8 +139,8 @@ function hasLiveLeader(core: Core): boolean {
 }
 
 /**
- * Whether this term's vote can go to `candidate`. The first reply may have been lost, so the same
- * candidate gets the same answer again. Where a leader is known the vote could elect nobody.
+ * Whether this term's vote can go to `candidate`. The first reply may have been lost, so the same candidate
+ * gets the same answer again. Once the term has a known leader, a vote cannot elect another.
  */
 function canVoteFor(core: Core, candidate: NodeId): boolean {
   const { vote, role } = core.state;
@@ -150,10 +148,10 @@ function canVoteFor(core: Core, candidate: NodeId): boolean {
 }
 
 /**
- * Only a candidate whose log is at least as up to date as this node's gets its vote, so every
- * leader has all that is committed (Raft paper, section 5.4.1). The last term decides before the
- * length: a deposed leader may hold many batches that nobody else has, and would lack what was
- * committed since. Both sides count only what is synced, because a crash can take the rest away.
+ * Only a candidate whose log is at least as up to date as this node's gets its vote, so every leader has all
+ * that is committed (Raft paper, section 5.4.1). The last term decides before the length: a deposed leader
+ * may hold many batches that no other node has, and would lack what was committed since. Both sides count
+ * only what is synced, because a crash can take the rest away.
  */
 function isUpToDate(core: Core, request: VoteRequest): boolean {
   const own = durableEnd(core.state.log);

@@ -41,15 +41,15 @@ export function onAppend(core: Core, from: NodeId, append: Append): void {
     return reportCorrupt(core, append.prevOffset, reason);
   }
   const { prevOffset, prevTerm, prevChain, marks } = withoutTrimmed(log, append);
-  // One leader writes a term, so an equal term at prevOffset means that both logs are equal up to
-  // there (log matching, Raft paper, section 5.3). Anything else is rejected with the end of the
-  // own term table, from which the leader finds the common prefix.
+  // One leader writes a term, so an equal term at prevOffset means that both logs are equal up to there (log
+  // matching, Raft paper, section 5.3). Anything else is rejected with the end of this node's term table,
+  // from which the leader finds the common prefix.
   const isAbsent = prevOffset > log.endOffset;
   if (isAbsent || (prevOffset > 0 && termBefore(log.terms, prevOffset) !== prevTerm)) {
     return reject(core, from, prevOffset);
   }
-  // Equal terms with different chains contradict log matching: a disk or a program is at fault. To
-  // go on would hide it until some node is restarted and cannot verify its log.
+  // Equal terms with different chains contradict log matching: a disk or a program is at fault. Continuing
+  // would hide it until some node is restarted and cannot verify its log.
   if (prevChain !== undefined && !sameChain(log, prevOffset, prevChain)) {
     return reportCorrupt(core, prevOffset, 'the logs differ within a term');
   }
@@ -84,7 +84,7 @@ export function onAdmitted(core: Core, from: NodeId, { term }: Admitted): void {
   onHeartbeat(core, from, { type: 'heartbeat', term, commitOffset: 0, round: 0 });
 }
 
-/** Tells the leader that more is on disk, if it is part of what matches the leader's log. */
+/** Acknowledges newly synced batches, as far as they match the leader's log. */
 export function acknowledgeSynced(core: Core, durableBefore: number): void {
   const { role, matchedOffset } = core.state;
   if (role.type !== 'follower' || role.leader === null) return;
@@ -92,17 +92,17 @@ export function acknowledgeSynced(core: Core, durableBefore: number): void {
 }
 
 /**
- * Tells a leader of an older term that there is a later one. After a partition the old leader may
- * still send heartbeats, and with check-quorum nobody else would answer it.
+ * Tells a leader of an older term that there is a later one. After a partition the old leader may still send
+ * heartbeats, and with check-quorum nothing else would answer it.
  */
 export function notifyOldLeader(core: Core, from: NodeId): void {
   send(core, from, { type: 'heartbeatReply', term: core.state.term, round: 0 });
 }
 
 /**
- * The append from this log's first offset on. A new leader may look for the common prefix where this
- * node has trimmed its log. All of that is committed, so the leader has the same; but this node has no
- * term to compare any more, and would call the leader's log corrupt.
+ * Returns the part of the append from this log's first offset on. A new leader may look for the common prefix
+ * where this node has trimmed its log. All of that is committed, so the leader has the same; but this node
+ * has no term to compare any more, and would call the leader's log corrupt.
  */
 function withoutTrimmed(log: Log, append: Append): Omit<Append, 'type' | 'term'> {
   const { firstOffset, terms } = log;
@@ -131,9 +131,9 @@ export function acceptLeader(core: Core, from: NodeId): boolean {
 }
 
 /**
- * Compares the leader's batches with the own log and cuts the log only at a real conflict. Appends
- * can arrive late or twice. If an old, short append cut off all that follows it, batches that this
- * node has acknowledged, and that may be committed because of that, would be gone.
+ * Compares the leader's batches with this node's log and cuts the log only at a real conflict. Appends can
+ * arrive late or twice. If an old, short append cut off all that follows it, batches that this node has
+ * acknowledged, and that may be committed because of that, would be gone.
  *
  * Returns the batches to write, or null if the logs contradict each other.
  */

@@ -7,8 +7,8 @@ import { membershipOf } from './raft-log.js';
 import type { NodeId } from './types.js';
 
 /**
- * Begins to hand over to `to`, or to the voter that is furthest. While voters change, only one that
- * stays can take over: see finishChange in member-change.ts.
+ * Starts a transfer to `to`, or to the most up-to-date voter. While voters change, only one that stays can
+ * take over: see finishChange in member-change.ts.
  */
 export function onTransfer(core: Core, to: NodeId | undefined): void {
   const { role, term, tick, transfer, log } = core.state;
@@ -30,9 +30,8 @@ export function onTransfer(core: Core, to: NodeId | undefined): void {
 }
 
 /**
- * Tells the target to campaign as soon as it has the whole log. One that lacks the last batches
- * would lose the election and still depose this leader, and the cluster would stand still for a
- * timeout.
+ * Tells the target to campaign as soon as it has the whole log. One that lacks the last batches would lose
+ * the election and still depose this leader, and the cluster would be unavailable for a timeout.
  */
 export function promptTransferee(core: Core, leader: Leader): void {
   const { transfer, log, term } = core.state;

@@ -1,5 +1,6 @@
 /**
- * What a leader does: orders, replicates, counts acknowledgements, and stops when in doubt.
+ * The leader: orders and replicates batches, counts acknowledgements, and steps down when it loses its quorum
+ * or its disk stalls.
  */
 import { isActive, isExcluded, sendAdmitted } from './admission.js';
 import type { Core, Leader } from './core.js';
@@ -47,7 +48,7 @@ export function becomeLeader(core: Core): void {
   });
 }
 
-/** What is known of the peers that are members now, of `peers` and of new ones. */
+/** Returns the progress of each current peer: its entry in `peers`, or a new one. */
 function followMembership(core: Core, peers: readonly Progress[]): Progress[] {
   const { tick, log } = core.state;
   const others = membershipOf(log).members.filter(({ id }) => id !== core.options.id);
@@ -107,7 +108,7 @@ export function onAppendReply(core: Core, peer: Progress, reply: AppendReply): v
 export function onHeartbeatReply(core: Core, peer: Progress, round: number): void {
   const { role, tick } = core.state;
   assert(role.type === 'leader', 'only a leader knows peers');
-  // It would confirm reads that nobody has asked for yet.
+  // Such a reply would confirm reads that have not been requested yet.
   if (round > role.reads.round) return ignore(core, peer.id, 'round');
   noteReply(peer, tick);
   peer.confirmedRound = Math.max(peer.confirmedRound, round);
@@ -115,9 +116,8 @@ export function onHeartbeatReply(core: Core, peer: Progress, round: number): voi
 
 export function tickLeader(core: Core, leader: Leader): void {
   const { tick, term } = core.state;
-  // A leader with a hanging disk still sends heartbeats, so nobody would replace it. Its memory
-  // fills with batches that it cannot write until it takes no more, while others have disks that
-  // work.
+  // A leader with a hanging disk still sends heartbeats, so no election would replace it. Its memory fills
+  // with batches that it cannot write until it takes no more, while others have disks that work.
   if (isDiskStalled(core) || !hasActiveQuorum(core, leader))
     return becomeFollower(core, term, null);
   noteCommitted(core, leader);
@@ -199,15 +199,16 @@ export function replicate(core: Core, leader: Leader, peer: Progress): void {
     if (marks.length === 0) return;
     sendAppend(core, peer, marks);
   }
-  // Readers on followers wait for what is committed: with nothing left to send, a heartbeat tells.
+  // Readers on followers wait for the commit offset. If there is nothing left to send, a heartbeat carries
+  // it.
   const isSent = peer.nextOffset >= end;
   if (isSent && peer.sentCommitOffset < log.commitOffset) sendHeartbeat(core, leader, peer);
 }
 
 /**
- * Learners receive only what is committed. Say a leader dies, and one learner has its last batches
- * while none of the voters left has. If that learner is about to become a voter, its vote may be
- * needed, and it would reject everybody whose log is shorter. It cannot campaign itself.
+ * Learners receive only what is committed. Say a leader dies, and one learner has its last batches while none
+ * of the voters left has. If that learner is about to become a voter, its vote may be needed, and it would
+ * reject every candidate whose log is shorter. It cannot campaign itself.
  */
 function sendableEnd({ state: { log } }: Core, peer: Progress): number {
   return isVoter(membershipOf(log), peer.id) ? log.endOffset : log.commitOffset;
@@ -251,7 +252,7 @@ function isOwnLog(core: Core, offset: number, marks: readonly Mark[]): boolean {
   return marks.every((mark) => mark.end <= endOffset && termBefore(terms, mark.end) === mark.term);
 }
 
-/** The marks for the peer's next append; none if there is no room or they have to be loaded. */
+/** The marks for the peer's next append; none if the in-flight limit is reached or they must be loaded first. */
 function nextMarks(core: Core, peer: Progress): readonly Mark[] {
   const { marks } = core.state.log;
   if (peer.nextOffset < marks.startOffset) return [];
@@ -301,7 +302,7 @@ function transmit(core: Core, peer: Progress, marks: readonly Mark[], chain: str
   const { term, log } = core.state;
   const { commitOffset } = log;
   const prevOffset = peer.nextOffset;
-  // Only the base can tell what was trimmed. Like any probe it is sent again until the peer replies.
+  // Only the base can replace what was trimmed. Like any probe it is sent again until the peer replies.
   if (prevOffset < log.firstOffset) return sendBase(core, peer);
   send(core, peer.id, {
     type: 'append',

@@ -1,10 +1,10 @@
 /**
- * Changes of the members that an operator asks for.
+ * Membership changes requested by an operator.
  *
  * Learners, addresses and the version change with one batch. Voters change with two (joint consensus,
- * dissertation, section 4.3): first the old and the new voters decide together, then the new ones
- * alone. The leader appends the second batch by itself, and so does every later one that finds the
- * first. Voters that leave are no members any more.
+ * dissertation, section 4.3): first the old and the new voters decide together, then the new ones alone. The
+ * leader appends the second batch automatically, and so does every later one that finds the first. Voters
+ * that leave are no longer members.
  */
 import { findLink, isActive } from './admission.js';
 import { changeMembership } from './core.js';
@@ -19,7 +19,7 @@ import type { ChangeState, Member, MemberChange, Membership, NodeId } from './ty
 
 type Problem = Extract<ChangeState, { readonly reason: string }>;
 
-/** Begins the change if it can be made now, and answers how far it is. */
+/** Starts the change if it can be made now, and replies with its progress. */
 export function onChangeMembers(core: Core, change: MemberChange): void {
   core.effects.push({ type: 'membersAnswer', state: begin(core, change) });
 }
@@ -49,8 +49,8 @@ function begin(core: Core, change: MemberChange): ChangeState {
 /**
  * Completes a change of voters once its first batch is committed; called with every heartbeat.
  *
- * Only a leader that stays does it. One that wrote itself out, and then died, would leave the newest
- * log to nobody: its own node may not campaign, and would reject everybody else.
+ * Only a leader that stays does it. If a leader removed itself and then crashed, it would hold the newest log
+ * but could not campaign, and would reject every other candidate.
  */
 export function finishChange(core: Core): void {
   const { log, transfer } = core.state;
@@ -61,7 +61,10 @@ export function finishChange(core: Core): void {
   else onTransfer(core, undefined);
 }
 
-/** What was committed an election timeout ago: whoever has it on disk keeps up. */
+/**
+ * Samples the commit offset. A peer that has synced what was committed an election timeout ago counts as
+ * caught up.
+ */
 export function noteCommitted(core: Core, leader: Leader): void {
   const { tick, log } = core.state;
   const { sinceTick, offset } = leader.committed;
@@ -126,7 +129,8 @@ function withMember(
   if (link === undefined || !link.up || link.metTick === null) {
     return unready(`${id} does not respond at ${address}`);
   }
-  // Nobody remembers what it promised before it left. It is told so, and comes back as another one.
+  // The promises that this incarnation made before it left are forgotten, so it is told to rejoin as a new
+  // one.
   if (wasMember(core.state.log.memberships, id, link.incarnation)) {
     return unready(`${id} was a member before, and is not ready to join again yet`);
   }
@@ -138,7 +142,7 @@ function withLearner(target: Membership, learner: Member): Membership {
   return { ...target, members: added.toSorted((a, b) => (a.id < b.id ? -1 : 1)) };
 }
 
-/** The first of the two batches. */
+/** The joint membership: the first of the two batches of a voter change. */
 function withVoters(
   core: Core,
   target: Membership,

@@ -1,4 +1,4 @@
-/** What memberships say of a node, and what follows them in the log. */
+/** Queries on memberships, and functions that derive changed ones. */
 import { assert, firstIncarnation, foundingVersion } from './types.js';
 import type { Member, Membership, NodeId } from './types.js';
 
@@ -19,7 +19,7 @@ export function findMember({ members }: Membership, id: NodeId): Member | undefi
   return members.find((member) => member.id === id);
 }
 
-/** The same for one that is a member. */
+/** Looks up a node that is known to be a member. */
 export function memberOf(membership: Membership, id: NodeId): Member {
   const member = findMember(membership, id);
   assert(member !== undefined, `${id} is a member`);
@@ -32,8 +32,8 @@ export function isCurrent(membership: Membership, id: NodeId, incarnation: numbe
 }
 
 /**
- * Whether a node has been a member as this incarnation. It cannot be one again: nobody remembers
- * what it promised. A founder's first incarnation is over too once it is replaced.
+ * Whether a node has been a member as this incarnation. It cannot be one again: its promises are no longer
+ * tracked. A founder's first incarnation is over too once it is replaced.
  */
 export function wasMember(
   memberships: readonly Membership[],
@@ -44,7 +44,7 @@ export function wasMember(
   return memberships.some((membership) => isCurrent(membership, id, incarnation));
 }
 
-/** The same with another incarnation of one node. */
+/** Returns the membership with one node's incarnation replaced. */
 export function withIncarnation(
   { members, voters, previousVoters, version }: Membership,
   id: NodeId,

@@ -6,13 +6,13 @@ export interface Progress {
   readonly id: NodeId;
   /** Probe: the common prefix is unknown, one append at a time. Replicate: a pipeline. */
   mode: 'probe' | 'replicate';
-  /** Up to here the peer has the leader's log on disk. Never moves back in a term. */
+  /** The peer has synced the leader's log up to this offset. Never decreases within a term. */
   matchOffset: number;
-  /** From here on nothing has been sent to it. */
+  /** The first offset that has not been sent to the peer. */
   nextOffset: number;
   /** Append messages that are not acknowledged, oldest first. */
   inflight: Sent[];
-  /** From where marks are being read from the disk for it. */
+  /** The offset from which marks are being loaded from disk for the peer, if any. */
   loadingOffset: number | null;
   /** The last commit offset that it was told. */
   sentCommitOffset: number;
@@ -46,7 +46,7 @@ export function createProgress(id: NodeId, nextOffset: number, tick: number): Pr
   };
 }
 
-/** Starts again from nothing. A load that is under way goes on, so that there is never a second. */
+/** Resets the progress. A load in flight continues, so that there is never a second one. */
 export function resetProgress(peer: Progress, nextOffset: number, sinceTick: number): void {
   const { id, loadingOffset } = peer;
   Object.assign(peer, createProgress(id, nextOffset, sinceTick), { loadingOffset });
@@ -61,7 +61,7 @@ export function findProgress(peers: readonly Progress[], id: NodeId): Progress |
   return peers.find((peer) => peer.id === id);
 }
 
-/** The same for a member: a leader knows them all. */
+/** Looks up the progress of a member, which a leader always has. */
 export function progressOf(peers: readonly Progress[], member: NodeId): Progress {
   const peer = findProgress(peers, member);
   assert(peer !== undefined, `${member} is a member`);
@@ -75,7 +75,7 @@ export function acknowledge(peer: Progress, offset: number, tick: number): void 
     peer.nextOffset = Math.max(peer.nextOffset, offset);
     peer.progressTick = tick;
   }
-  // Also without progress: the reply to an empty append acknowledges nothing new.
+  // Runs even without progress: the reply to an empty append acknowledges nothing new.
   const kept = peer.inflight.findIndex((sent) => sent.end > peer.matchOffset);
   peer.inflight.splice(0, kept < 0 ? peer.inflight.length : kept);
 }

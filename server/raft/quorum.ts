@@ -1,18 +1,18 @@
-/** What a majority is. While voters change it takes one of the new and one of the old ones. */
+/** Quorum arithmetic. During joint consensus, a quorum is a majority of both the old and the new voters. */
 import { assert } from './types.js';
 import type { Membership, NodeId } from './types.js';
 
-/** Whether the node decides, also if only until the change of voters is complete. */
+/** Whether the node votes, including one that leaves when the voter change completes. */
 export function isVoter({ voters, previousVoters }: Membership, id: NodeId): boolean {
   return voters.includes(id) || previousVoters.includes(id);
 }
 
-/** Whether the nodes that satisfy `agrees` decide. Learners never count. */
+/** Whether the nodes that satisfy `agrees` form a quorum. Learners never count. */
 export function isQuorum(membership: Membership, agrees: (id: NodeId) => boolean): boolean {
   return listsOf(membership).every((voters) => 2 * voters.filter(agrees).length > voters.length);
 }
 
-/** Whether the node decides everything by itself. */
+/** Whether the node is a quorum on its own. */
 export function isAlone(membership: Membership, id: NodeId): boolean {
   return isQuorum(membership, (voter) => voter === id);
 }

@@ -20,8 +20,8 @@ export interface Log {
    */
   readonly terms: TermStart[];
   /**
-   * The founding list and every membership since; the last one counts. Like the term table it grows
-   * and is cut with the log.
+   * The founding list and every membership since; the last one is in force. Like the term table it grows and
+   * is cut with the log.
    */
   readonly memberships: MembershipAt[];
   /** At least everything after the commit or the durable offset, whichever is smaller. */
@@ -37,12 +37,11 @@ export interface Log {
   durableOffset: number;
   commitOffset: number;
   /**
-   * Counts the truncations. A sync can be under way when the log is cut and written anew. It
-   * reports an offset of the old bytes: without the generation, new batches would be acknowledged
-   * that are not on disk.
+   * Counts the truncations. A sync can be under way when the log is cut and rewritten. It reports an offset
+   * of the old bytes: without the generation, new batches would be acknowledged that are not on disk.
    */
   generation: number;
-  /** When the durable offset last moved, or the disk got something to sync. */
+  /** The tick at which the durable offset last advanced, or the disk got new data to sync. */
   syncTick: number;
 }
 
@@ -67,7 +66,7 @@ export function replaceLog(log: Log, base: LogSummary): void {
   forgetTerms(log.terms, endOffset);
 }
 
-/** Everything of the log that a summary tells. */
+/** The fields of a log that follow from a summary. */
 function summarized(summary: LogSummary, founding: MembershipAt) {
   const { endOffset, endChain, terms } = summary;
   const memberships = [founding, ...summary.memberships];
@@ -97,14 +96,14 @@ export function coverageOf(
 ): Coverage {
   const { offset, lastTerm: term, chain } = base;
   if (offset <= log.firstOffset) return 'covered';
-  // An equal term at one place means equal logs up to there.
+  // An equal term at one offset means equal logs up to that offset.
   if (offset <= log.endOffset && termBefore(log.terms, offset) === term) {
     return sameChain(log, offset, chain) ? 'covered' : 'contradiction';
   }
   return offset <= log.commitOffset ? 'contradiction' : 'lacking';
 }
 
-/** The membership that counts now. */
+/** The membership in force: the last one in the log, committed or not. */
 export function membershipOf({ memberships }: Log): MembershipAt {
   const last = memberships.at(-1);
   assert(last !== undefined, 'a cluster has a founding list');
@@ -145,7 +144,7 @@ export function truncateLog(log: Log, offset: number): void {
   log.generation += 1;
 }
 
-/** Records how far the disk is; returns whether that is further than before. */
+/** Records the durable offset; returns whether it advanced. */
 export function markSynced(log: Log, generation: number, offset: number, tick: number): boolean {
   if (generation !== log.generation || offset <= log.durableOffset) return false;
   assert(
@@ -170,7 +169,7 @@ export function compareMark(log: Log, mark: Mark): MarkMatch {
   return termBefore(log.terms, mark.offset + 1) === mark.term ? 'contradiction' : 'conflict';
 }
 
-/** False only if the chain value at `offset` is known and another. */
+/** False only if the chain value at `offset` is known and differs. */
 export function sameChain(log: Log, offset: number, chain: string): boolean {
   const known = chainAt(log.marks, offset);
   return known === null || known === chain;
@@ -289,7 +288,7 @@ export function markIndex(marks: RecentMarks, offset: number): number {
   return low;
 }
 
-/** The chain value at `offset`, or null where it is not at hand. */
+/** The chain value at `offset`, or null if it is not in memory. */
 export function chainAt(marks: RecentMarks, offset: number): string | null {
   if (offset === marks.startOffset) return marks.startChain;
   const mark = marks.items[markIndex(marks, offset) - 1];
@@ -309,7 +308,7 @@ export function truncateMarks(marks: RecentMarks, offset: number): void {
 export function trimMarks(marks: RecentMarks, offset: number, countMax: number): void {
   const excess = markIndex(marks, offset) - countMax;
   if (excess <= 0) return;
-  // Some more than is due, so that moving the rest is not paid for with every batch.
+  // Drops more than necessary, to amortize the cost of moving the rest.
   const dropped = marks.items.splice(0, excess + (countMax >>> 3));
   for (const mark of dropped) {
     marks.startOffset = mark.end;

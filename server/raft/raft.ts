@@ -68,20 +68,20 @@ export class Raft {
   readonly #options: RaftOptions;
   readonly #state: RaftState;
 
-  /** Takes over `state`: of a node that starts, or a copy of another core's. */
+  /** Takes ownership of `state`, which is an initial state or a copy of another core's. */
   constructor(options: RaftOptions, state: RaftState) {
     this.#options = options;
     this.#state = state;
   }
 
-  /** To be read only: `step` alone changes it. */
+  /** Read-only: only `step` changes it. */
   get state(): RaftState {
     return this.#state;
   }
 
   /**
-   * Takes one event. The effects are to be carried out in order, all of them. There is no `write`
-   * for what is proposed: the leader's driver writes that by itself.
+   * Processes one event. The caller must execute all effects, in order. Proposed batches have no `write`
+   * effect, because the leader's driver writes them itself.
    */
   step(event: Event): Effect[] {
     const core: Core = { options: this.#options, state: this.#state, effects: [] };
@@ -194,8 +194,8 @@ function reviewPeer(core: Core, id: NodeId): void {
 }
 
 /**
- * Before the term is looked at: whether sender and receiver are incarnations that count. Whether the
- * sender is a member is not asked: this log may lack the batch that says so.
+ * Checks the incarnations of sender and receiver before the term. The sender's membership is not checked,
+ * because this log may lack the batch that adds it.
  */
 function onMessage(core: Core, { from, incarnation, message }: Received): void {
   const { state } = core;
@@ -221,8 +221,8 @@ function onMessageUnadmitted(core: Core, from: NodeId, message: Message): void {
 }
 
 /**
- * A later term replaces the own one, and messages of older terms are ignored (Raft paper, section
- * 5.1). Vote requests are excepted: whether their term is adopted depends on the vote.
+ * A later term replaces this node's term, and messages of older terms are ignored (Raft paper, section 5.1).
+ * Vote requests are excepted: whether their term is adopted depends on the vote.
  */
 function onAdmittedMessage(
   core: Core,

@@ -1,6 +1,6 @@
 /**
- * Linearizable questions (Ongaro's dissertation, section 6.4): what was committed when a round of
- * a quorum, begun after the question, found that this leader still leads.
+ * ReadIndex (Ongaro's dissertation, section 6.4). A linearizable read gets the commit offset once a heartbeat
+ * round, started after the request arrived, has confirmed that this node still leads.
  */
 import { send } from './core.js';
 import type { Core, Follower, Leader, Read, Role } from './core.js';
@@ -11,10 +11,10 @@ import { isQuorum } from './quorum.js';
 import { membershipOf } from './raft-log.js';
 import type { NodeId } from './types.js';
 
-/** Questions that wait for an answer at one node; one more is answered without an offset. */
+/** The limit of pending ReadIndex requests at one node. Further ones are answered without an offset. */
 export const readsMax = 4096;
 
-/** A question asked on this node. */
+/** Handles a local ReadIndex request. */
 export function onReadIndex(core: Core, id: number): void {
   const { role } = core.state;
   if (role.type === 'leader') return addRead(core, role, { id, from: null });
@@ -26,7 +26,7 @@ export function onReadIndex(core: Core, id: number): void {
   send(core, role.leader, { type: 'readIndexRequest', term: core.state.term, id });
 }
 
-/** A question that another node forwarded. */
+/** Handles a ReadIndex request that another node forwarded. */
 export function onReadIndexRequest(core: Core, from: NodeId, id: number): void {
   const { role } = core.state;
   if (role.type === 'leader') addRead(core, role, { id, from });
@@ -43,9 +43,9 @@ export function onReadIndexReply(core: Core, id: number, offset: number | undefi
 }
 
 /**
- * Answers the reads of the current round once a quorum has confirmed it, and begins the next round.
- * A deposed leader does not know that it is one. Without the round it would answer with its own
- * commit offset, although a new leader may have committed and acknowledged more.
+ * Answers the reads of the current round once a quorum has confirmed it, and begins the next round. A deposed
+ * leader does not know that it is one. Without the round it would answer with its own commit offset, although
+ * a new leader may have committed and acknowledged more.
  */
 export function serveReads(core: Core, leader: Leader): void {
   const { reads } = leader;
@@ -61,7 +61,7 @@ export function serveReads(core: Core, leader: Leader): void {
   if (isConfirmed(core, leader)) answerRound(core, leader);
 }
 
-/** The reply to a forwarded question may be lost: gives up after an election timeout. */
+/** Fails a forwarded request after an election timeout, since its reply may be lost. */
 export function expireForwarded(core: Core, follower: Follower): void {
   const { forwarded } = follower;
   for (let read = forwarded[0]; read !== undefined; read = forwarded[0]) {
@@ -78,7 +78,7 @@ export function sendHeartbeat(core: Core, leader: Leader, peer: Progress): void 
   peer.sentCommitOffset = commitOffset;
 }
 
-/** Answers everything that waits in a role that ends, without an offset. */
+/** Fails all pending reads of a role that ends, by answering them without an offset. */
 export function abandonReads(core: Core, role: Role): void {
   if (role.type === 'follower') {
     for (const { id } of role.forwarded.splice(0)) answer(core, { id, from: null });

@@ -1,10 +1,10 @@
-/** The one place where role and hard state change, and what goes with that. */
+/** All changes of role and hard state, and their effects. */
 import type { Core, Follower, HardState, RaftState, Role } from './core.js';
 import { endTransfer } from './leader-transfer.js';
 import { abandonReads } from './read-index.js';
 import type { NodeId, RaftOptions } from './types.js';
 
-/** Enters a role, perhaps in a new term, and reports what changed: to the disk first. */
+/** Enters a role, possibly in a new term. The hard state is saved before the change is reported. */
 export function enterRole(core: Core, role: Role, hardState: HardState = core.state): void {
   const { state, options, effects } = core;
   const { term } = hardState;
@@ -24,7 +24,7 @@ export function enterRole(core: Core, role: Role, hardState: HardState = core.st
   }
 }
 
-/** Follows `leader`, or nobody yet, in this term or a later one. */
+/** Follows `leader`, or no leader yet, in this term or a later one. */
 export function becomeFollower(
   core: Core,
   term: number,
@@ -38,7 +38,7 @@ export function followerOf(leader: NodeId | null): Follower {
   return { type: 'follower', leader, forwarded: [] };
 }
 
-/** The effects that follow wait until it is durable: no vote and no term is told before. */
+/** Later effects wait until the hard state is durable, so no vote or term is sent before that. */
 export function saveHardState(core: Core, { term, vote, admitted }: HardState): void {
   const { state } = core;
   if (term === state.term && vote === state.vote && admitted === state.admitted) return;

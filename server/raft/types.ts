@@ -11,9 +11,9 @@ export type NodeId = string;
 export const peerVersions = { min: 7, max: 10 } as const;
 
 /**
- * The version of a cluster that was never upgraded. Logs do not mention it, so it stays the same in
- * later releases. The first one that does not speak it any more has to refuse such logs, and note
- * another version where new clusters are founded.
+ * The version of a cluster that was never upgraded. Logs do not mention it, so it stays the same in later
+ * releases. The first release that drops it must refuse such logs, and record another version when it
+ * bootstraps a cluster.
  */
 export const foundingVersion = 7;
 
@@ -24,14 +24,14 @@ export interface Mark {
   readonly term: number;
   /** The chain value after the batch; opaque to the core, compared for equality. */
   readonly chain: string;
-  /** Of a membership batch; absent from all others. */
+  /** Present only for a membership batch. */
   readonly membership?: Membership;
 }
 
 /**
- * Who is in the cluster. The last membership batch in a log counts, committed or not, and before the
- * first one the founding list. If it counted only once committed, a node that restarted, and does not
- * know how far its log is committed, would act on an outdated one: nodes that have left could elect it.
+ * The members of the cluster. The last membership batch in a log counts, committed or not, and before the
+ * first one the founding list. If it counted only once committed, a node that restarted, and does not know
+ * how far its log is committed, would act on an outdated one: nodes that have left could elect it.
  */
 export interface Membership {
   /** Every node, by id. Those that do not vote are learners. */
@@ -56,21 +56,22 @@ export interface Member {
    * back as a new incarnation. Only votes and acknowledgements of this one count.
    */
   readonly incarnation: number;
-  /** Where the other nodes reach it; the core only keeps it. */
+  /** The peer address. The core stores it but does not use it. */
   readonly address: string;
 }
 
 /** An odd number of nodes votes: one more would survive no more failures. */
 export const votersMax = 7;
 
-/** With learners. */
+/** The limit of members, including learners. */
 export const membersMax = 16;
 
-/** What an operator can ask for. To ask again for what is there already changes nothing. */
+/** A membership change that an operator can request. Repeating one that is already in effect changes nothing. */
 export type MemberChange =
   /**
-   * A learner, or another address of a member. With `isAbsent`, a node that is down and is not a founder is listed like
-   * a founder that has lost its disk: it counts only after it has returned and been admitted.
+   * Adds a learner, or changes the address of a member. With `isAbsent`, a node that is down and is not a
+   * founder is listed like a founder that has lost its disk: it counts only after it has returned and been
+   * admitted.
    */
   | {
       readonly type: 'add';
@@ -78,11 +79,11 @@ export type MemberChange =
       readonly address: string;
       readonly isAbsent?: boolean;
     }
-  /** A learner. */
+  /** Removes a learner. */
   | { readonly type: 'remove'; readonly id: NodeId }
-  /** A learner votes in place of another node, which leaves. */
+  /** Promotes a learner in place of another node, which leaves. */
   | { readonly type: 'replace'; readonly id: NodeId; readonly by: NodeId }
-  /** These vote, and other voters leave. New voters must have caught up, except the `absent` ones. */
+  /** Sets the voters; other voters leave. New voters must have caught up, except the `absent` ones. */
   | {
       readonly type: 'voters';
       readonly voters: readonly NodeId[];
@@ -94,11 +95,11 @@ export type MemberChange =
    */
   | { readonly type: 'finalize'; readonly version?: number };
 
-/** How far a change is; one that is pending goes on by itself, also under another leader. */
+/** The progress of a change. A pending one continues automatically, even under another leader. */
 export type ChangeState =
   | { readonly type: 'done' }
   | { readonly type: 'pending' }
-  /** Something is missing that may come by itself: ask again. */
+  /** A precondition does not hold yet; the caller should retry. */
   | { readonly type: 'unready'; readonly reason: string }
   | { readonly type: 'rejected'; readonly reason: string };
 
@@ -110,17 +111,17 @@ export interface MembershipAt extends Membership {
 }
 
 /**
- * How far a message may be ahead of a node's term. A node that was off has missed one term for each
- * election, and nobody raises a term who would not be elected. With 50 elections a second this many
- * take 2.7 years. Without the limit, one message with the largest possible term would leave none to
+ * How far a message may be ahead of a node's term. A node that was down has missed one term for each
+ * election, and pre-vote keeps a node that cannot win from raising its term. With 50 elections a second this
+ * many take 2.7 years. Without the limit, one message with the largest possible term would leave none to
  * elect a leader in.
  */
 export const termsAheadMax = 2 ** 32;
 
-/** The last term that can be written down. No election follows it. */
+/** The largest term that can be stored. No election follows it. */
 export const termMax = Number.MAX_SAFE_INTEGER;
 
-/** The incarnation of the nodes that found a cluster, and of no other. */
+/** The incarnation of the nodes that bootstrap a cluster, and of no other node. */
 export const firstIncarnation = 1;
 
 /**
@@ -129,7 +130,7 @@ export const firstIncarnation = 1;
  */
 export interface PeerState {
   readonly incarnation: number;
-  /** Another number each time that its process starts. */
+  /** Identifies the process; it changes with each start. */
   readonly process: number;
   /**
    * The term on its disk when the process started. By now the process may have learned a later one,
@@ -137,7 +138,7 @@ export interface PeerState {
    */
   readonly startTerm: number;
   readonly term: number;
-  /** Null while its log is being repaired: it does not know yet. */
+  /** Null while its log is being repaired, because the offset is not known yet. */
   readonly durableOffset: number | null;
 }
 
@@ -166,11 +167,11 @@ export interface RaftOptions {
   readonly seed: number;
 }
 
-/** What the log says up to an offset, as far as the core has to know. */
+/** The state of the log up to an offset, as far as the core needs it. */
 export interface LogSummary {
   readonly endOffset: number;
   readonly endChain: string;
-  /** Ascending, from the one that the first kept batch follows. */
+  /** Ascending, starting with the term of the batch before the first retained one. */
   readonly terms: readonly TermStart[];
   /** Ascending, without the founding list. */
   readonly memberships: readonly MembershipAt[];
@@ -188,8 +189,8 @@ export interface RaftStart extends LogSummary {
   readonly commitOffset: number;
   readonly incarnation: number;
   /**
-   * False until this incarnation knows that its admission is committed. Until then it neither votes
-   * nor acknowledges, and answers nobody.
+   * False until this incarnation knows that its admission is committed. Until then it neither votes nor
+   * acknowledges, and answers no messages.
    */
   readonly admitted: boolean;
 }
@@ -276,7 +277,7 @@ export type Event =
   | {
       readonly type: 'message';
       readonly from: NodeId;
-      /** The sender's. A message reaches no other incarnation than the one it was sent to. */
+      /** The sender's incarnation. A message reaches no other incarnation than the one it was sent to. */
       readonly incarnation: number;
       readonly message: Message;
     }
@@ -327,8 +328,8 @@ export type Event =
 export type Implausible = 'term' | 'offset' | 'round';
 
 /**
- * To be carried out in order. What follows a `saveHardState` or an `installBase` waits until that is
- * durable.
+ * The driver executes effects in order. What follows a `saveHardState` or an `installBase` waits until that
+ * is durable.
  */
 export type Effect =
   | {
@@ -339,7 +340,7 @@ export type Effect =
       readonly admitted: number | null;
     }
   | { readonly type: 'send'; readonly to: NodeId; readonly message: Message }
-  /** Cut the log back to `offset`; `synced` events speak of `generation` from now on. */
+  /** Cut the log back to `offset`; `synced` events refer to `generation` from now on. */
   | { readonly type: 'truncate'; readonly offset: number; readonly generation: number }
   /** Append these batches, which came with the current message, to the log. */
   | { readonly type: 'write'; readonly marks: readonly Mark[]; readonly generation: number }
@@ -355,8 +356,8 @@ export type Effect =
    */
   | { readonly type: 'fetchBase'; readonly from: NodeId; readonly offset: number }
   /**
-   * Replace the log by this base, which came with `baseFetched`. What follows waits until that is
-   * durable; `synced` events speak of `generation` from now on.
+   * Replace the log by this base, which came with `baseFetched`. What follows waits until that is durable;
+   * `synced` events refer to `generation` from now on.
    */
   | { readonly type: 'installBase'; readonly base: LogSummary; readonly generation: number }
   | { readonly type: 'commit'; readonly offset: number }
@@ -375,7 +376,7 @@ export type Effect =
    * step `rejoined`. Until then the core does nothing.
    */
   | { readonly type: 'rejoin' }
-  /** Role, term or known leader changed. A new leader must propose its no-op before all else. */
+  /** Role, term or known leader changed. A new leader must propose its no-op first. */
   | {
       readonly type: 'role';
       readonly role: 'follower' | 'candidate' | 'leader';
@@ -383,19 +384,16 @@ export type Effect =
       readonly leader: NodeId | null;
     }
   | { readonly type: 'membersAnswer'; readonly state: ChangeState }
-  /** Without `offset` there was no leader to confirm it: ask again. */
+  /** `offset` is absent if no leader confirmed the read; the caller should retry. */
   | { readonly type: 'readReady'; readonly id: number; readonly offset?: number }
   /** The transfer ended; without success the leader takes appends again. */
   | { readonly type: 'transferEnded'; readonly to: NodeId; readonly ok: boolean }
-  /**
-   * A message of `from` was ignored, because no healthy node can send it. Such a message may come
-   * again and again.
-   */
+  /** A message of `from` was ignored, because no healthy node can send it. Such a message may arrive repeatedly. */
   | { readonly type: 'implausible'; readonly from: NodeId; readonly reason: Implausible }
-  /** What the logs say contradicts what Raft proves: stop the node, keep everything. */
+  /** The logs violate a Raft invariant. The driver must stop the node and keep all data. */
   | { readonly type: 'corrupt'; readonly offset: number; readonly reason: string };
 
-/** A failure of our own reasoning, or a driver that breaks the contract of types.ts. */
+/** Throws for a defect in the core, or a driver that breaks the contract of this file. */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new Error(`assertion failed: ${message}`);
 }
