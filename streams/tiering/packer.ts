@@ -1,6 +1,13 @@
 /**
- * The background work of tiering: packs hot data, merges small extents, and moves live extents out of the part of the
- * log that retention wants to trim. Every gateway runs it. They take turns only to avoid duplicate work.
+ * The background work of tiering, which every gateway runs once tiering is enabled. One loop moves hot data from the
+ * store into packs in the log when it exceeds `hotBytes`. A second loop saves the cursor that protects live packs,
+ * merges small extents, and moves live extents out of the part of the log that retention wants to trim. After an
+ * error, a loop pauses for `retryMs`.
+ *
+ * Gateways take turns at packing and repacking. The turn is free, ours or a rival's. A gateway bids for a free turn with
+ * an empty pack, and the first bid in the log wins. Each pack of the holder renews the turn, and `turnMs` without one
+ * frees it. The turn is measured on local clocks and only avoids duplicate work: two gateways that pack at once waste
+ * log space, but the state machine checks each item when it applies a pack.
  */
 import { Scope, sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';

@@ -1,8 +1,15 @@
 /**
- * A worker's connection to one log. It waits on a replica until work is due, and then sends a `work` command, which
- * settles its finished leases, renews the others and claims new ones. At most one command is in flight. After a failure
- * the lane recovers: it waits until the log answers and has the group, and sends the settlements again, which is
- * harmless because each carries its fence and an absolute position.
+ * A lane is a worker's connection to one log. It waits on a replica until work is due, and then sends a `work` command,
+ * which settles its finished leases, renews the others and claims new ones.
+ *
+ * - `recovering`, at the start and after a failure: backs off until the log answers and has the group, then becomes
+ *   `idle`. If the group was deleted, it tells the worker and stays in this state.
+ * - `idle`: watches for due work. The worker calls `send` when it has something to settle, renew or claim.
+ * - `sending`: the command is in flight. Success leads to `idle`, and failure to `recovering`.
+ *
+ * With one command in flight, leases that finish meanwhile share the next one. That saves log writes, but a settlement
+ * may wait for a round trip. After a failure the settlements are sent again, which is harmless because each carries its
+ * fence and an absolute position. The claims of a command whose reply was lost are left to expire.
  */
 import { Backoff, sleep } from '../../common/call-scope.js';
 import type { Timer } from '../../common/clock.js';
@@ -21,7 +28,7 @@ import { findGroup, install, installOthers } from './registry.js';
 
 const renewalsPerLease = 3;
 
-/** Of the dead letters in one command. */
+/** The limit on the dead letters in one command. */
 const payloadBytesMax = 4 * 2 ** 20;
 
 /** The delay after the data of a lease could not be read. */

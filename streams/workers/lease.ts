@@ -1,4 +1,17 @@
-/** One leased stream in a worker: calls the handler for each of its appends, and records how far that got. */
+/**
+ * A worker's side of one leased work item (state/work-items.ts): calls the handler for each append, and records how far
+ * it got. The lane reads `settlement` and sends it to the log.
+ *
+ * - Active: the settlement is a renewal with the current position, and each confirmed one moves the local deadline.
+ * - Aborted: the deadline has passed, the log has fenced the lease, or the worker has stopped. The handler's signal
+ *   fires and no further append starts. A lease that has expired only locally is still renewed until its handler returns.
+ * - Finished, from either state: the settlement releases the item, with a backoff after a failure, or parks it after
+ *   the last attempt.
+ *
+ * The local deadline counts from when the command was sent, so the worker gives up before the log can lease the item
+ * to another. One lease covers several appends, which saves commands; after a crash, those since the last renewal are
+ * delivered again.
+ */
 import { Scope } from '../../common/call-scope.js';
 import type { Clock, RandomSource, Timer } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -52,7 +65,7 @@ export class Lease {
   readonly #scope: Scope;
   readonly #wasReleased: boolean;
   #position: number;
-  /** Of the append at the position, including the one that this lease makes. */
+  /** Attempts of the append at the position, including the one that this lease makes. */
   #attempts: number;
   #ending: Ending | undefined;
   #endMs = 0;

@@ -54,7 +54,10 @@ export class Ticker {
     this.#runsAll = runsAll;
   }
 
-  /** Records the calendar. A new or changed one has missed only ticks from the first that its predecessor has missed too. */
+  /**
+   * Creates the stream and records this calendar's progress in it. A new or changed calendar catches up only
+   * from the first missed tick that it shares with its predecessor. If there is none, it starts now.
+   */
   async prepare(): Promise<void> {
     await this.#create();
     for (;;) {

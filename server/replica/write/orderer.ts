@@ -1,6 +1,16 @@
 /**
- * The leader's side of an append: decides in log order what becomes of each, gives it the next offset,
- * and acknowledges it once a quorum has it.
+ * The leader's side of an append. It decides each append synchronously against the tip of the log, which includes
+ * uncommitted batches. The append then ends in one of three ways:
+ *
+ * - `committed`: it gets the next offset, or is a retry and keeps its original one. It is acknowledged once a quorum has
+ *   synced it.
+ * - `rejected`: the log forbids it, as with a failed condition. The reply waits until ReadIndex has confirmed the leader
+ *   and the tip that it was decided against is committed.
+ * - `failed`: this node cannot decide, because it does not lead or a limit is reached. If it is deposed while an
+ *   ordered append waits, the outcome is unknown.
+ *
+ * Deciding against the tip lets appends, conditional ones included, be pipelined without waiting for earlier commits.
+ * The cost is the extra round trip of a rejection. `hasRoom` applies backpressure while too much is uncommitted.
  */
 import type { Batch, KeyHash } from '../../../proto/batch.js';
 import { batchEnd, noKey, sumsOf } from '../../../proto/batch.js';
