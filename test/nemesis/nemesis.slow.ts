@@ -7,11 +7,10 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { until } from '../harness/embedded-cluster.js';
 import { seededRandom } from '../../testing/seeded-random.js';
-import { firstSeed } from '../harness/seeds.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { NemesisCluster } from './nemesis-cluster.js';
 import { damageFile } from './faults/damage.js';
-import { runNemesis } from './run-nemesis.js';
+import { runInTest } from './run-in-test.js';
 import { Story } from './run-log.js';
 import { Volumes } from './volumes.js';
 
@@ -34,17 +33,10 @@ function nodesIn(directory: string): string[] {
 t.test(
   'named logs keep their entries while they are created, moved and deleted under faults',
   async (t) => {
-    const result = await runNemesis({
-      nodes: 3,
+    const result = await runInTest(t, {
       seconds: 10,
-      seed: firstSeed,
       faults: ['kill', 'cut', 'logs'],
       writtenPerSecond: 0,
-      directory: await temporaryDirectory(t),
-      keeps: false,
-      mounts: false,
-      signal: new AbortController().signal,
-      onProgress: (line) => t.comment(line),
     });
     t.same(result.problems, []);
     t.ok(Number(result.faults.logs) >= 4, 'two moves, a deletion and a creation');

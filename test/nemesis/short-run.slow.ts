@@ -1,21 +1,12 @@
 /** The nemesis run that every run of CI includes. */
 import t from 'tap';
-import { firstSeed } from '../harness/seeds.js';
-import { temporaryDirectory } from '../harness/temporary.js';
-import { runNemesis } from './run-nemesis.js';
+import { runInTest } from './run-in-test.js';
 
 t.test('a short run under faults keeps every promise', async (t) => {
-  const result = await runNemesis({
-    nodes: 3,
+  const result = await runInTest(t, {
     seconds: 18,
-    seed: firstSeed,
     faults: ['kill', 'cut', 'wipe', 'corrupt'],
     writtenPerSecond: 150,
-    directory: await temporaryDirectory(t),
-    keeps: false,
-    mounts: false,
-    signal: new AbortController().signal,
-    onProgress: (line) => t.comment(line),
   });
   t.same(result.problems, []);
   t.match(result, { ok: true, lost: 0, duplicated: 0, reordered: 0 });
