@@ -33,13 +33,11 @@ t.test("the guide's example keeps its rows across a restart", async (t) => {
   const program = `
     import { Node } from '@loglog/loglog';
     const node = await Node.start({ id: 'n1', clusterName: 'example', directory: './data' });
-    const client = node.client();
     ${example}
     await people.submit(process.argv[2]);
     const names = people.store.prepare('SELECT name FROM people ORDER BY name').pluck().all();
     console.log(names.join());
     await people.close();
-    await client.close();
     await node.stop();`;
   await writeFile(join(cwd, 'people.mjs'), program);
   for (const [name, expected] of [
