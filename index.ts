@@ -1,4 +1,4 @@
-/** The package's entry: the client, the node to embed, and what they have in common. */
+/** The package's entry point: the client, the embedded node, state machines and streams. */
 import type { VerifyReport } from './server/index.js';
 import { systemDisk, verifyDirectory as verify } from './server/index.js';
 

@@ -1,4 +1,4 @@
-/** Checks of what callers pass in, before anything is sent. */
+/** Validates arguments before anything is sent. */
 import { types } from 'node:util';
 import { shown } from '../common/option-types.js';
 import { invalidAddress, splitAddress, splitList } from '../common/parse/address.js';
@@ -48,7 +48,7 @@ export function checkToken(token: Bytes): Buffer {
   );
 }
 
-/** What has to be the same after a restart of the caller: the name of a producer, or a key. */
+/** Validates a name that must stay the same across restarts of the caller: a producer name or an idempotency key. */
 export function checkName(what: string, name: string): string {
   const bytes = Buffer.byteLength(name);
   if (bytes >= 1 && bytes <= nameBytesMax) return name;

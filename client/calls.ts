@@ -1,6 +1,6 @@
 /**
- * Questions to the cluster: each is asked again, at other nodes, until it is answered or out of
- * time. At the end of the file are the questions themselves.
+ * Unary calls to the cluster. Each is retried at other nodes until it succeeds or times out. The retry loop
+ * comes first, and the individual calls follow.
  */
 import type { ErrorCode, Outcome } from '../proto/errors.js';
 import { asLogLogError, assert, LogLogError } from '../proto/errors.js';
@@ -16,19 +16,19 @@ import { withProtocolVersion } from '../proto/service.js';
 import type { ClusterView, KnownLeader, Member } from './cluster-view.js';
 import { Backoff, explained, reasonOf, Scope, sleep, untilAborted } from '../common/call-scope.js';
 
-/** Who is to answer: the leader if it can be found, any node, or one node and no other. */
+/** Which node must answer: the leader if it can be found, any node, or one specific node. */
 export type Route =
   | { readonly type: 'leader' }
   | { readonly type: 'any' }
   | { readonly type: 'node'; readonly id: string };
 
 interface CallSpec<Answer> {
-  /** Begins the error messages. */
+  /** The subject of error messages. */
   readonly what: string;
   readonly route: Route;
   /** After this long without a reply another node is asked. */
   readonly attemptTimeoutMs: number;
-  /** Codes that are an answer, though a retry might help. */
+  /** Error codes that are final for this call, although they are normally retried. */
   readonly finalCodes?: readonly ErrorCode[];
   ask(service: NodeApi, signal: AbortSignal): Promise<Answer>;
 }
@@ -91,7 +91,7 @@ const nodeFaults: ReadonlySet<ErrorCode> = new Set(['DATA_CORRUPT', 'DISK_FAILED
 export class Turns {
   readonly #cluster: ClusterView;
   readonly #route: Route;
-  /** Nodes that failed in a way that does not pass by itself. */
+  /** Nodes that failed with an error that is not transient. */
   readonly #faulty = new Set<string>();
   #turn: number | undefined;
   #hinted: string | undefined;
@@ -123,7 +123,7 @@ export class Turns {
     return this.#cluster.isHealthy(id) ? id : undefined;
   }
 
-  /** The next turn is a first one again. */
+  /** Restarts the rotation from its first node. */
   restart(): void {
     this.#turn = undefined;
   }
@@ -157,16 +157,16 @@ export class Turns {
   }
 }
 
-/** To the node named, or to any. */
+/** The route to the named node, or to any node. */
 export function routeTo(nodeId: string | undefined): Route {
   return nodeId === undefined ? { type: 'any' } : { type: 'node', id: nodeId };
 }
 
-/** How long a leader may take for one attempt: this, and time for bodies on slow connections. */
+/** The timeout of one attempt at the leader, before the allowance for uploading the body. */
 const appendTimeoutMs = 2000;
 const bodyBytesPerMsMin = 1000;
 
-/** Appends once, however often the request is sent: the log knows it by its key. */
+/** Appends exactly once, however often the request is retried, because the log deduplicates it by its key. */
 export async function appendKeyed(
   cluster: ClusterView,
   request: AppendRequest & { readonly key: string },
@@ -205,7 +205,7 @@ const recentMs = 5000;
 /** How far the log can be read. */
 export interface ReadableEnd extends InLineage, Pick<EndReply, 'reclaimed'> {
   readonly end: number;
-  /** A leader says so. Otherwise the log may go on, on nodes that cannot be reached. */
+  /** Whether a leader confirmed the end. Otherwise unreachable nodes may have more of the log. */
   readonly isConfirmed: boolean;
 }
 
@@ -258,7 +258,7 @@ export class LogBounds {
     }
   }
 
-  /** The same, at most 5 s old, and shared by all readers. */
+  /** Like `readable`, but cached for up to 5 s and shared by all readers. */
   recentlyReadable(): Promise<ReadableEnd> {
     const nowMs = this.#cluster.environment.clock.monotonicMs();
     if (this.#recent === undefined || nowMs - this.#recent.atMs >= recentMs) {
@@ -270,9 +270,9 @@ export class LogBounds {
 
 export interface ReachableNode extends NodeStatus {
   readonly id: string;
-  /** Whether it decides with the others, or only receives the log. */
+  /** True for a voter, false for a learner. */
   readonly votes: boolean;
-  /** Where it answered. */
+  /** The address at which the node answered. */
   readonly address: string;
   readonly reachable: true;
 }
@@ -282,7 +282,7 @@ export interface UnreachableNode {
   readonly votes: boolean;
   /** Absent while no node knows it. */
   readonly address?: string;
-  /** As it last reported to the other nodes. */
+  /** The zone that the node last reported to the others. */
   readonly zone?: string;
   readonly reachable: false;
   readonly error: LogLogError;
@@ -292,7 +292,7 @@ export interface ClusterStatus {
   readonly clusterId: string;
   /** Null when none of the nodes that answered knows a leader, or the leader has stepped down. */
   readonly leader: string | null;
-  /** The highest that a node that answered knows. */
+  /** The highest term among the nodes that answered. */
   readonly term: number;
   /** Sorted by id. */
   readonly nodes: readonly (ReachableNode | UnreachableNode)[];

@@ -22,11 +22,11 @@ export interface Environment {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly random: RandomSource;
-  /** Bodies from here on go to followers too, smaller ones to the leader; 16 KiB by default. */
+  /** Bodies of at least this size are also uploaded to followers; 16 KiB by default. */
   readonly stagedBodyBytesMin?: number;
   /** Replaces the policy that chooses the followers for a large body, in tests. */
   readonly createFanOut?: (clock: Clock) => FanOut;
-  /** Told of nodes that answer or do not, and of new leaders. */
+  /** Logger for changes of reachability and leadership. */
   readonly logger?: Logger;
   /** The id of the node that runs in this process. */
   readonly localNode?: string;
@@ -64,7 +64,7 @@ export class ClusterView {
   #seeds: readonly string[];
   readonly #closing: Scope;
   readonly #connections = new Map<string, Connection>();
-  /** Addresses that owe a status reply. */
+  /** Addresses with a status request in flight. */
   readonly #polls = new Set<string>();
   /** Addresses whose first status request has not ended. */
   readonly #firstPolls = new Set<string>();
@@ -76,7 +76,7 @@ export class ClusterView {
   #isInformed = false;
   readonly #failures = new Map<string, LogLogError>();
   readonly #places = new Map<string, KnownAddress>();
-  /** By node: the last that it said about itself. */
+  /** The latest status that each node reported about itself. */
   readonly #reports = new Map<
     string,
     Pick<NodeStatus, 'role' | 'stalled' | 'admitted' | 'leader'>
@@ -85,7 +85,7 @@ export class ClusterView {
   #clusterId: string | undefined;
   #lineage: number | undefined;
   #nodes: readonly NodeAddress[] = [];
-  /** How far the log was committed at the node that listed them. */
+  /** The commit offset of the node that supplied the member list. */
   #nodesOffset = 0;
   #leader: KnownLeader = { term: 0 };
   #broken: LogLogError | undefined;
@@ -183,21 +183,21 @@ export class ClusterView {
     if (this.#broken !== undefined) throw this.#broken;
   }
 
-  /** Asks every node for its status, in the background, except those that still owe a reply. */
+  /** Asks every node for its status, in the background, except those with a request in flight. */
   refresh(): void {
     if (this.#closing.signal.aborted) return;
     const places = [...this.#places.values()].map((place) => place.address);
     for (const address of new Set([...this.#seeds, ...places])) void this.#poll(address);
   }
 
-  /** Undefined while nobody has said where the node is. */
+  /** Undefined while the node's address is unknown. */
   findService(id: string): NodeApi | undefined {
     const place = this.#places.get(id);
     if (place === undefined || this.#closing.signal.aborted) return undefined;
     return this.#open(place.address);
   }
 
-  /** Throws UNAVAILABLE instead. */
+  /** Like `findService`, but throws UNAVAILABLE if the address is unknown. */
   service(id: string): NodeApi {
     const service = this.findService(id);
     if (service !== undefined) return service;
@@ -232,7 +232,7 @@ export class ClusterView {
   }
 
   noteMembers({ nodes, commitOffset }: ChangeMembersReply): void {
-    // A node that was removed, or has been off, knows an outdated list.
+    // A node that was removed, or has been down, knows an outdated list.
     if (commitOffset >= this.#nodesOffset) {
       this.#nodes = nodes;
       this.#nodesOffset = commitOffset;
@@ -249,13 +249,13 @@ export class ClusterView {
   /** A node has rejected a call with this error. */
   noteError(_error: LogLogError): void {}
 
-  /** Calls back after every change of leader, addresses or `broken`, until the result is called. */
+  /** Calls back after every change of leader, addresses or `broken`, until the returned function is called. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Why each seed has not answered, for people. */
+  /** Describes why each seed has not answered, for error messages. */
   describeFailures(): string {
     const reasons = this.#seeds.map(
       (address) => `${address}: ${this.#failures.get(address)?.message ?? 'no reply'}`,
@@ -439,7 +439,7 @@ export class ClusterView {
     this.#logger.warn({ node, address: place.address, reason }, 'lost the connection to a node');
   }
 
-  /** An address where the node itself has answered is worth more than what others say. */
+  /** An address at which the node itself has answered takes precedence over those that others report. */
   #learnPlace(id: string, advertised: string | undefined): void {
     const address = this.addressOf(id, advertised);
     if (address === undefined) return;

@@ -12,12 +12,9 @@ import type { CallOptions } from '../common/call-scope.js';
 import { callOptionTypes } from '../common/call-scope.js';
 
 export interface ConnectOptions extends CallOptions, ClientIdentity {
-  /** Connect to no other cluster than this. */
+  /** The expected cluster id. The client refuses any other cluster. */
   readonly clusterId?: string;
-  /**
-   * Told which nodes the client is connected to, and who leads. A pino logger fits. Without one, nothing
-   * is logged.
-   */
+  /** Logger for connections and leader changes, such as a pino logger. By default, nothing is logged. */
   readonly logger?: Logger;
 }
 

@@ -9,10 +9,10 @@ import { closedError, Scope, sleep, untilAborted } from '../common/call-scope.js
 import { deletedLog, listLogs, unknownLog } from './catalogue.js';
 import { ClusterView } from './cluster-view.js';
 
-/** Of one request for the catalogue. Without a quorum of the default log, a lookup takes this long. */
+/** The timeout of one catalogue request. Without a quorum of the default log, a lookup takes this long. */
 const lookupTimeoutMs = 2000;
 
-/** Between two searches for the replicas. */
+/** The minimum interval between two lookups of the replicas. */
 const relocateIntervalMs = 250;
 
 export class NamedLogView extends ClusterView {

@@ -1,10 +1,10 @@
-/** What operators ask of the leader. */
+/** Administrative calls to the leader. */
 import type { MemberChange, TransferReply, TrimReply } from '../proto/service.js';
 import { ask } from './calls.js';
 import type { ClusterView } from './cluster-view.js';
 import type { ReportStateReply, ReportStateRequest } from '../proto/space.js';
 
-/** Of one attempt: the leader reads the segments that are to go. */
+/** The timeout of one attempt. It is long because the leader reads the segments that it trims. */
 const trimTimeoutMs = 60_000;
 
 /** Longer than the leader waits for an unreachable member before it rejects the upgrade. */

@@ -1,4 +1,4 @@
-/** A client whose calls are spans, for applications that use OpenTelemetry. */
+/** A client that records its calls as OpenTelemetry spans. */
 import type { Tracing } from '../common/tracing.js';
 import { tracing } from '../common/tracing.js';
 import type { Page } from '../proto/service.js';
@@ -10,7 +10,7 @@ import type { Appended } from './write/outgoing-batch.js';
 import type { PageOptions } from './read/pages.js';
 import type { AppendOptions } from './write/writer.js';
 
-/** With spans if the application has a tracer. */
+/** Creates a client, which is traced if the application has a tracer. */
 export function createTracedClient(options: ClientOptions): Client {
   const known = tracing();
   if (known === undefined) return createClient(options);

@@ -1,6 +1,6 @@
 /**
- * When a call has to end, and how to wait until then. A call ends at its deadline, at its caller's
- * signal, or with the client.
+ * Deadlines, cancellation and backoff. A call ends at its deadline, when its caller's signal is aborted, or
+ * when its parent scope is.
  */
 import { setMaxListeners } from 'node:events';
 import type { Clock, RandomSource, Timer } from './clock.js';
@@ -20,7 +20,7 @@ export const callOptionTypes: OptionTypes<CallOptions> = {
   signal: optionTypes.signal,
 };
 
-/** When a scope ends by itself, if ever. */
+/** The timeout and signal that end a scope, if any. */
 export interface Limits {
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -37,8 +37,8 @@ export type Within = <T>(
 export const timeoutMsMax = 2 ** 31 - 1;
 
 /**
- * The lifetime of one call. Its signal is aborted with a LogLogError, which waiting code can throw
- * as it is. Creating an AbortSignal costs more than all else in an append, so it is made on demand.
+ * The lifetime of one call. Its signal is aborted with a LogLogError, which waiting code can throw as it is.
+ * Creating an AbortSignal costs more than the rest of an append, so it is made on demand.
  */
 export class Scope {
   #reason: LogLogError | undefined;
@@ -88,7 +88,7 @@ export class Scope {
     this.end();
   }
 
-  /** The call is over: nothing aborts its signal any more. */
+  /** Ends the call. Its signal is never aborted afterwards. */
   end(): void {
     this.#onAbort = undefined;
     this.#timer?.cancel();
@@ -117,7 +117,7 @@ function allowManyListeners(signal: AbortSignal): void {
   }
 }
 
-/** DEADLINE for `AbortSignal.timeout()`, which nobody aborted on purpose. */
+/** Maps an abort to an error. `AbortSignal.timeout()` gives DEADLINE, since the caller did not cancel. */
 function abortedBy({ reason }: AbortSignal, what: string): LogLogError {
   const isTimeout = (reason as { name?: unknown } | null)?.name === 'TimeoutError';
   return isTimeout
@@ -132,7 +132,7 @@ export function reasonOf(signal: AbortSignal): LogLogError {
   return reason;
 }
 
-/** Adds to a DEADLINE what stood in the way, as far as that is known. */
+/** Adds the last failure, if known, to a DEADLINE error. */
 export function explained(reason: LogLogError, cause: LogLogError | undefined): LogLogError {
   if (reason.code !== 'DEADLINE' || cause === undefined) return reason;
   const message = `${reason.message}; last error: ${cause.code}: ${cause.message}`;
@@ -177,7 +177,7 @@ export class Backoff {
     this.#msMax = msMax;
   }
 
-  /** Milliseconds. */
+  /** The next delay in milliseconds. */
   next(): number {
     const delayMs = this.#random.fraction() * this.#ceilingMs;
     this.#ceilingMs = Math.min(2 * this.#ceilingMs, this.#msMax);
@@ -196,7 +196,7 @@ export interface Deferred<T> {
   reject(error: Error): void;
 }
 
-/** A rejection counts as handled, even if nobody awaits the promise. */
+/** A rejection counts as handled, even if the promise is never awaited. */
 export function deferred<T>(): Deferred<T> {
   let resolve: Deferred<T>['resolve'] = () => {};
   let reject: Deferred<T>['reject'] = () => {};

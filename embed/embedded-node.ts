@@ -29,7 +29,7 @@ import {
 } from '../server/index.js';
 import { processWarnings } from './process-warnings.js';
 
-/** What runs in this thread or another. */
+/** A node that runs in this thread or in a worker thread. */
 type RunningNode = Pick<
   ServerNode,
   'id' | 'clusterId' | 'address' | 'peerAddress' | 'httpAddress' | 'failed' | 'stop'
@@ -37,7 +37,7 @@ type RunningNode = Pick<
 
 /** What a node emits, with the arguments of the listeners. */
 export interface NodeEvents {
-  /** Another node leads, or none: then `leader` is absent. */
+  /** The leader has changed. `leader` is absent if there is none. */
   leader: [change: LeaderChange];
   /** The node cannot write at the moment: its disk is full. */
   degraded: [reason: string];
@@ -65,7 +65,7 @@ export class Node extends EventEmitter<NodeEvents> {
   readonly #peers: Readonly<Record<string, string>>;
   readonly #server: RunningNode;
   readonly #service: NodeApi;
-  /** To them, a client of this node shows its certificate. */
+  /** The transport to the other nodes, which presents this node's certificate. */
   readonly #others: Transport;
   /** Holds the connections of the clients that `log` returns. */
   #sharedClient: Client | undefined;
@@ -116,7 +116,7 @@ export class Node extends EventEmitter<NodeEvents> {
   static async #start(options: NodeOptions): Promise<Node> {
     await loadTracing();
     let node: Node | undefined;
-    // Nobody listens before the node has been returned.
+    // No listener can be attached before the node has been returned.
     const onEvent = (event: NodeEvent) => {
       if (node !== undefined) node.#tell(event);
     };
@@ -163,9 +163,7 @@ export class Node extends EventEmitter<NodeEvents> {
     return this.#server.httpAddress;
   }
 
-  /**
-   * Resolves with the reason if the node stops by itself: a failing disk, for example.
-   */
+  /** Resolves with the reason if the node stops because of a failure, such as a disk error. */
   get failed(): Promise<LogLogError> {
     return this.#server.failed;
   }

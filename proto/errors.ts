@@ -1,6 +1,6 @@
 /**
- * The one error class and its codes. Whether a retry can help and whether the outcome is known are
- * properties of the error, so nobody has to guess from a message.
+ * The one error class and its codes. Whether a retry can help and whether the outcome is known are properties
+ * of the error, so callers need not parse messages.
  */
 
 /** Standard gRPC status codes (grpc/grpc, doc/statuscodes.md). */
@@ -221,12 +221,12 @@ export interface LeaderHint {
 /** What an error can carry beyond its code and message, where it applies. */
 export interface ErrorExtras {
   readonly outcome?: Outcome;
-  /** Only if it does not follow from code and outcome: repeating this request is exact. */
+  /** Set only where it does not follow from code and outcome, because the request is deduplicated. */
   readonly retry?: Retry;
   readonly leader?: LeaderHint;
   /** The first offset that is still kept. */
   readonly firstOffset?: number;
-  /** The actual end that a condition or offset was compared with, or that of a batch that nobody can read. */
+  /** The actual end that a condition or offset was compared with, or that of a batch that cannot be read. */
   readonly end?: number;
   /** The limit that was exceeded. */
   readonly limit?: number;
@@ -290,14 +290,14 @@ export function asLogLogError(error: unknown): LogLogError {
   return new LogLogError('INTERNAL', `unexpected error: ${String(error)}`, { cause: error });
 }
 
-/** The same error with another outcome. */
+/** Returns the error with another outcome. */
 export function withOutcome(error: LogLogError, outcome: Outcome): LogLogError {
   if (error.outcome === outcome) return error;
   const { retry: _, ...extras }: ErrorExtras = error;
   return new LogLogError(error.code, error.message, { ...extras, outcome, cause: error.cause });
 }
 
-/** The same error of a request that the log recognizes when it is sent again. */
+/** Marks the error as safe to retry, for a request that the log deduplicates. */
 export function withSafeRetry(error: LogLogError): LogLogError {
   if (error.retry !== 'may-duplicate') return error;
   const extras: ErrorExtras = error;
@@ -308,7 +308,7 @@ export function withSafeRetry(error: LogLogError): LogLogError {
   });
 }
 
-/** Throws INTERNAL: after a defect, failing is safer than going on in an unknown state. */
+/** Throws INTERNAL: after a defect, failing is safer than continuing in an unknown state. */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new LogLogError('INTERNAL', `assertion failed: ${message}`);
 }

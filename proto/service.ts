@@ -10,7 +10,7 @@ import type { ReclaimedRange, ReportStateReply, ReportStateRequest, SpaceStatus 
 /** A version is added when an older client or node would misunderstand a newer one. */
 export const protocolVersions: VersionRange = { min: 1, max: 1 };
 
-/** The versions of the protocol that somebody speaks. */
+/** The protocol versions that a client or node supports. */
 export interface VersionRange {
   readonly min: number;
   readonly max: number;
@@ -27,7 +27,7 @@ export interface AppendRequest {
   readonly expect?: number;
   readonly token?: Buffer;
   readonly clusterId?: string;
-  /** The log has the entries once, however often they are sent under this key. */
+  /** The idempotency key. The entries are appended once, however often the request is retried with it. */
   readonly key?: string;
 }
 
@@ -35,15 +35,15 @@ export interface AppendReply {
   readonly offset: number;
   readonly end: number;
   readonly entryOffsets: readonly number[];
-  /** The log had the key already: this is where the entries have been since. */
+  /** True if the key was already in the log. The offsets are then those of the original append. */
   readonly existing: boolean;
 }
 
-/** Who writes: the same on all streams of a producer. */
+/** Identifies a producer, and is the same on all its streams. */
 export interface ProducerIdentity {
   /** A name that outlives the process; absent for a producer that ends with it. */
   readonly producer?: string;
-  /** A random number from 1 to 2^53 - 1. A new one shuts out the session before it. */
+  /** A random number from 1 to 2^53 - 1. A new session fences the previous one. */
   readonly session: number;
 }
 
@@ -86,7 +86,7 @@ export type WriteReply =
       readonly last?: Acknowledgement;
     }
   | { readonly type: 'acknowledged'; readonly acknowledgements: readonly Acknowledgement[] }
-  /** The batch is not in the log and never will be; the stream goes on. */
+  /** The batch is not in the log and never will be; the stream stays open. */
   | { readonly type: 'rejected'; readonly sequence: number; readonly error: LogLogError };
 
 export interface StageHello extends ProducerIdentity {
@@ -124,7 +124,7 @@ export type StageReply =
  */
 export interface UploadHandlers<Reply> {
   onReply(reply: Reply): void;
-  /** There is room again after `send` returned false. */
+  /** The stream accepts messages again after `send` returned false. */
   onDrain(): void;
   /**
    * The stream has ended. Without an error, every message was answered after `finish`, or `close` was
@@ -164,7 +164,7 @@ export function lineagesDiffer(one: number | undefined, other: number | undefine
 }
 
 export interface Page extends InLineage {
-  /** Of the first batch: at or before the offset asked for. */
+  /** The offset of the first batch, at or before the requested offset. */
   readonly offset: number;
   /** Where the next page begins. */
   readonly next: number;
@@ -178,7 +178,7 @@ export interface TailRequest {
   readonly clusterId?: string;
 }
 
-/** Waits until the receiver has room for a page. Called before one is read that is not empty. */
+/** Backpressure: waits until the receiver can take a page. Called before a non-empty page is read. */
 export type WaitForCapacity = () => Promise<void> | undefined;
 
 export interface TailHandlers {
@@ -225,7 +225,7 @@ export interface RepairCounters {
 
 export interface NodeAddress {
   readonly id: string;
-  /** Whether it decides with the others, or only receives the log. */
+  /** True for a voter, false for a learner. */
   readonly votes: boolean;
   /** Absent until this node has been in contact with that one. */
   readonly address?: string;
@@ -237,9 +237,9 @@ export interface NodeStatus extends InLineage {
   readonly versions: VersionRange;
   /** @deprecated Use `versions.max`. */
   readonly protocolVersion?: number;
-  /** Of LogLog. */
+  /** The LogLog release that the node runs. */
   readonly version: string;
-  /** The protocol between nodes that all members are known to speak: an upgrade raises it at its end. */
+  /** The peer protocol version that all members are known to support. Finalizing an upgrade raises it. */
   readonly clusterVersion: number;
   readonly clusterId: string;
   readonly nodeId: string;
@@ -251,14 +251,14 @@ export interface NodeStatus extends InLineage {
   readonly durableOffset: number;
   readonly commitOffset: number;
   readonly endOffset: number;
-  /** At commitOffset. */
+  /** The chain value at `commitOffset`. */
   readonly chain: Chain;
   /** End of the last committed data batch. */
   readonly dataEnd: number;
   readonly residentBytes: number;
-  /** Processor time of the process, user and system, since it began: microseconds. */
+  /** User and system CPU time of the process since it started, in microseconds. */
   readonly cpuMicros: number;
-  /** To other nodes, in messages, since the node was started. */
+  /** Bytes of messages sent to other nodes since the node started. */
   readonly peerBytesSent: number;
   /** Every node, sorted by id. */
   readonly nodes: readonly NodeAddress[];
@@ -288,7 +288,10 @@ export interface NodeStatus extends InLineage {
   readonly zone?: string;
 }
 
-/** Of the whole node. Counters cover all its logs since the start; the other fields are sampled every 5 seconds. */
+/**
+ * Resource usage of the whole node. Counters cover all its logs since the start; the other fields are sampled
+ * every 5 seconds.
+ */
 export interface NodeResources {
   /** Group commits as a leader, and the sum of their latencies. */
   readonly commits: number;
@@ -342,27 +345,27 @@ export interface CursorPosition {
 
 export interface SaveCursorRequest {
   readonly name: string;
-  /** Without it, the cursor is removed. */
+  /** The offset to save. If it is absent, the cursor is removed. */
   readonly offset?: number;
   readonly clusterId?: string;
 }
 
 export interface ReadCursorsReply {
-  /** By name. */
+  /** Sorted by name. */
   readonly cursors: readonly CursorPosition[];
 }
 
-/** What an operator can ask for. To ask again for what is there already changes nothing. */
+/** A membership change that an operator can request. Repeating one that is already in effect changes nothing. */
 export type MemberChange =
-  /** A node that receives the log and does not vote; or where the others reach a member from now on. */
+  /** Adds a learner, which receives the log but does not vote, or changes the peer address of a member. */
   | { readonly type: 'add'; readonly id: string; readonly address: string }
-  /** One that does not vote. */
+  /** Removes a learner. */
   | { readonly type: 'remove'; readonly id: string }
-  /** One that was added votes in place of another, which leaves. */
+  /** Promotes a learner in place of another node, which leaves. */
   | { readonly type: 'replace'; readonly id: string; readonly by: string }
-  /** Exactly these vote: 1, 3, 5 or 7. Others that did leave. */
+  /** Sets the voters: 1, 3, 5 or 7 nodes. Other voters leave. */
   | { readonly type: 'voters'; readonly voters: readonly string[] }
-  /** Ends an upgrade, when every member runs the new release. Older ones cannot take part any more. */
+  /** Finalizes an upgrade once every member runs the new release. Older releases can no longer take part. */
   | { readonly type: 'finalize' };
 
 export interface ChangeMembersRequest {
@@ -370,7 +373,7 @@ export interface ChangeMembersRequest {
   readonly clusterId?: string;
 }
 
-/** Who is in the cluster from now on. */
+/** The members after the change. */
 export type ChangeMembersReply = Pick<NodeStatus, 'nodes' | 'commitOffset'>;
 
 export interface ReadBaseRequest {
@@ -378,13 +381,13 @@ export interface ReadBaseRequest {
   readonly clusterId?: string;
 }
 
-/** How the log is cut into files, and a piece of the file that says what it was before its first offset. */
+/** The segment size of the log, and a piece of its base file, which holds the state at its first offset. */
 export interface BasePiece {
   readonly clusterId: string;
   readonly clusterName: string;
   readonly segmentBytesMax: number;
   readonly firstOffset: number;
-  /** Of the whole file; 0 for a log that begins at 0. */
+  /** The length of the whole file; 0 for a log that begins at 0. */
   readonly length: number;
   readonly piece: Buffer;
 }
@@ -402,13 +405,13 @@ export interface LogLogService {
     signal: AbortSignal,
   ): Promise<EndReply>;
   status(request: { clusterId?: string }, signal: AbortSignal): Promise<NodeStatus>;
-  /** Answers when the change is complete; it goes on if the caller stops waiting. */
+  /** Replies when the change is complete. The change continues if the caller stops waiting. */
   changeMembers(request: ChangeMembersRequest, signal: AbortSignal): Promise<ChangeMembersReply>;
   transfer(
     request: { to?: string; clusterId?: string },
     signal: AbortSignal,
   ): Promise<TransferReply>;
-  /** Gives up everything before an offset, in whole segments. Only the leader accepts it. */
+  /** Discards everything before an offset, in whole segments. Only the leader accepts it. */
   trim(request: TrimRequest, signal: AbortSignal): Promise<TrimReply>;
   /** Turns reclaiming on for the cluster. Only the leader of the default log accepts it. */
   reclaim(request: { clusterId?: string }, signal: AbortSignal): Promise<object>;

@@ -3,10 +3,10 @@ import type { Clock } from '../common/clock.js';
 import { LogLogError } from '../proto/errors.js';
 import type { ProcessClock } from './process-clock.js';
 
-/** How long after a link has broken its ends are told; until then what is sent just vanishes. */
+/** The delay until the ends of a broken link are notified. Until then, messages are silently dropped. */
 const noticeMs = 20;
 
-/** How long a link lives that has lost something. */
+/** How long a link stays open after it has lost a message. */
 export const linkSilenceMsMax = 5000;
 
 export type Direction = 'request' | 'reply';
@@ -25,12 +25,12 @@ export interface LinkFaults {
 
 export class ClientLink {
   readonly ends: LinkEnds;
-  /** Of the process that has been reached. */
+  /** The clock of the server process, once the link has reached one. */
   serverClock: ProcessClock | null = null;
   /** Tells that process that the stream has ended. */
   onServerLost: () => void = () => undefined;
   readonly #clock: Clock;
-  /** All that are open. */
+  /** The set of all open links. */
   readonly #open: Set<ClientLink>;
   readonly #faults: LinkFaults;
   readonly #onBroken: (error: LogLogError) => void;
@@ -64,10 +64,10 @@ export class ClientLink {
     });
   }
 
-  /** To a process that may be paused. */
+  /** Delivers to the receiving process, which may be paused. */
   deliver(direction: Direction, arrive: () => void): void {
     const receiver = direction === 'request' ? this.serverClock : this.ends.clientClock;
-    // Nobody has been reached yet: this is the network's own.
+    // No server has been reached yet, so no process clock applies.
     if (receiver === null) return arrive();
     const isTaken = receiver.deliver(() => {
       if (this.#open.has(this)) arrive();

@@ -7,12 +7,12 @@ export class PeerLink {
   readonly to: NodeId;
   /** Packets in this direction vanish. */
   isCut = false;
-  /** In place of the network's. */
+  /** Overrides the network's delay. */
   delay: Delay | null = null;
   state: 'down' | 'connecting' | 'up' = 'down';
-  /** Since when nothing comes of it, while it is up. */
+  /** The time since which the link has been up but delivering nothing. */
   silentSinceMs: number | null = null;
-  /** The sender's, as of this connection. */
+  /** The sender's incarnation when this connection was made. */
   incarnation = 0;
   /** Counts the connections: messages in flight are lost with theirs. */
   connection = 0;

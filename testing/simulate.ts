@@ -1,7 +1,8 @@
 /**
- * Runs somebody's machine on three simulated nodes while everything goes wrong: nodes lose power, processes are killed,
- * links break, and one disk fails again and again. At the end the cluster is lost, and restored from a backup or
- * recovered from a lagging node. Time is virtual, so an hour takes a minute, and a run follows from its seed.
+ * Runs an application's state machine on three simulated nodes under faults: nodes lose power, processes are
+ * killed, links break, and one disk fails repeatedly. At the end the cluster is lost, and restored from a
+ * backup or recovered from a lagging node. Time is virtual, so an hour takes a minute, and a run follows from
+ * its seed.
  */
 import type { KeyValues } from '../machine/key-value-store.js';
 import type { MachineOptions } from '../machine/machine-options.js';
@@ -20,18 +21,18 @@ export interface SimulateOptions<Result> {
   readonly machine: () => MachineOptions<Result>;
   /** Draws the next command that some client submits. */
   readonly command: (dice: Dice) => string | Uint8Array;
-  /** Throws if the state is not as it must always be. Called after each command, on each replica. */
+  /** Throws if the state violates an invariant. Called after each command, on each replica. */
   readonly check?: (store: KeyValues) => void;
   /** How many clusters, each with its own seed; 100 by default. */
   readonly runs?: number;
-  /** Of the first run; drawn by default, and told when a run fails. */
+  /** The seed of the first run. It is random by default, and reported when a run fails. */
   readonly seed?: number;
   /** Simulated time of a run; 60 by default. */
   readonly seconds?: number;
 }
 
 export interface Simulated {
-  /** Over all runs. */
+  /** The total over all runs. */
   readonly commands: number;
   readonly crashes: number;
   /** Failed operations, corrupt bytes and replaced disks. */
@@ -45,7 +46,7 @@ const outageMsMax = 8000;
 const superviseMs = 1000;
 const burstCommandsMax = 10;
 
-/** Small, so that the state is copied into the log, and the log is trimmed, within a run. */
+/** Small, so that a run takes snapshots and trims the log. */
 const segmentBytes = 64 * 1024;
 
 export async function simulate<Result>(options: SimulateOptions<Result>): Promise<Simulated> {
@@ -123,7 +124,7 @@ class Simulation<Result> {
     this.#witness.check();
   }
 
-  /** Everything works again. All replicas must come to the same state. */
+  /** Heals all faults. All replicas must then converge to the same state. */
   async #end(): Promise<void> {
     this.#isOver = true;
     const { peers, clients, nodes } = this.#cluster;
@@ -204,7 +205,7 @@ class Simulation<Result> {
     });
   }
 
-  /** Each fault ends by itself. */
+  /** Injects a fault, which heals automatically. */
   #disturb(): void {
     const { nodes, peers, clock } = this.#cluster;
     const node = this.#dice.pick(nodes);
@@ -268,7 +269,7 @@ class Simulation<Result> {
     done.catch((error: unknown) => this.#witness.fail(error));
   }
 
-  /** Unless the run is over by then. */
+  /** Schedules `run`, unless the simulation has ended by then. */
   #after(meanMs: number, run: () => void): void {
     const delayMs = -Math.log(1 - this.#random.fraction()) * meanMs;
     this.#cluster.clock.after(delayMs, () => {

@@ -1,4 +1,4 @@
-/** Where a consumer continues. The log keeps the position, and old entries that a cursor has not read. */
+/** A consumer's saved position. The log stores it, and retains the entries that the consumer has not read. */
 import { checkOptions } from '../../common/option-types.js';
 import type { CursorPosition } from '../../proto/service.js';
 import { checkOffset } from '../arguments.js';
@@ -7,7 +7,7 @@ import { callOptionTypes } from '../../common/call-scope.js';
 import { ask } from '../calls.js';
 import type { ClusterView } from '../cluster-view.js';
 
-/** Of one attempt. */
+/** The timeout of one attempt. */
 const attemptTimeoutMs = 5000;
 
 export class Cursor {
@@ -21,7 +21,7 @@ export class Cursor {
     this.#within = within;
   }
 
-  /** What was saved last; undefined if nothing was. `client.read` takes both as `from`. */
+  /** The last saved offset, or undefined if there is none. `client.read` accepts either as `from`. */
   async position(options: CallOptions = {}): Promise<number | undefined> {
     checkOptions('position', options, callOptionTypes);
     const cursors = await this.#within('reading the cursor', options, (signal) =>
@@ -31,15 +31,15 @@ export class Cursor {
   }
 
   /**
-   * Records that everything before `offset` has been read. Every call writes to the log, so save now and
-   * then, not after each entry.
+   * Records that everything before `offset` has been read. Every call writes to the log, so save
+   * periodically, not after each entry.
    */
   async save(offset: number, options: CallOptions = {}): Promise<void> {
     checkOptions('save', options, callOptionTypes);
     await this.#save(options, checkOffset('offset', offset));
   }
 
-  /** Forgets the position. Do this when the consumer is gone for good. */
+  /** Deletes the position. Call it when the consumer is permanently retired. */
   async remove(options: CallOptions = {}): Promise<void> {
     checkOptions('remove', options, callOptionTypes);
     await this.#save(options);

@@ -1,6 +1,6 @@
 /**
- * Pages of whole batches, as they lie on disk: one page of any node, or a stream of them that goes
- * on at another node when one fails. Nothing leaves this file unverified.
+ * Reads pages of whole batches in their on-disk format: one page from any node, or a stream of pages that
+ * resumes at another node when one fails. Every page is verified here.
  */
 import type { Clock } from '../../common/clock.js';
 import type { OptionTypes } from '../../common/option-types.js';
@@ -34,11 +34,11 @@ import { coversGap } from '../../proto/space.js';
 
 export interface PageOptions extends CallOptions {
   readonly offset: number;
-  /** Bytes; one batch is returned even if it is longer. */
+  /** The maximum size in bytes. One batch is returned even if it is longer. */
   readonly limit: number;
-  /** How long to wait when there is nothing yet; by default not at all. */
+  /** How long to wait if there is no data yet; 0 by default. */
   readonly waitMs?: number;
-  /** The id of the one node to ask. */
+  /** The id of the only node to read from. */
   readonly node?: string;
 }
 
@@ -100,7 +100,7 @@ function verifyChain(batches: readonly Batch[], previous: Chain | undefined): Ch
   return chain;
 }
 
-/** Where the batches end that were found in a page: before its end if a later version wrote the next one. */
+/** The end of the batches found in a page. It precedes the page's end if a later version wrote the next batch. */
 function nextAfter(batches: readonly Batch[], page: Page): number {
   const last = batches.at(-1);
   return last === undefined ? page.next : batchEnd(last.header);
@@ -247,7 +247,7 @@ class TailPages {
     this.#wake();
   }
 
-  /** Until there is a page, an end, silence or an abort. */
+  /** Waits for a page, the end of the stream, the silence timeout or an abort. */
   async #wait(silenceMs: number, signal: AbortSignal): Promise<void> {
     if (this.#ended !== undefined || signal.aborted) return;
     const woken = deferred<void>();
@@ -278,11 +278,11 @@ export interface FeedPage {
 interface FeedOptions {
   /** Where to begin, which may lie inside a batch; or where the log begins by then. */
   readonly from: number | 'start';
-  /** Of one page. */
+  /** The maximum size of one page. */
   readonly bytesMax: number;
   /** One node, or any. */
   readonly route: Route;
-  /** Also digests and the hash chain. */
+  /** Whether to verify digests and the hash chain as well as checksums. */
   readonly verify: boolean;
   /** The lineage that `from` belongs to, if the caller knows it. */
   readonly lineage: number | undefined;
@@ -302,7 +302,7 @@ export class BatchFeed {
   #offset: number;
   /** A page has been returned. */
   #hasBegun = false;
-  /** Of the last batch returned, if it is to be verified. */
+  /** The chain value of the last returned batch, if `verify` is set. */
   #chain: Chain | undefined;
   #nodeId = '';
   #checkedLocalMs = 0;
@@ -355,7 +355,7 @@ export class BatchFeed {
     this.#pages = undefined;
   }
 
-  /** Undefined if there is nothing new, and the node is not to blame. */
+  /** Undefined if there is no new data, and the node is not at fault. */
   async #receive(): Promise<FeedPage | undefined> {
     this.#returnToLocal();
     this.#pages ??= this.#open();
@@ -419,7 +419,7 @@ export class BatchFeed {
     return true;
   }
 
-  /** Leaves the node, for another one if the route allows; throws if no retry can help. */
+  /** Switches to another node if the route allows; throws if no retry can help. */
   async #recover(error: LogLogError): Promise<void> {
     if (this.#signal.aborted) throw reasonOf(this.#signal);
     if (error.code === 'OFFSET_BEYOND_END') throw error;

@@ -31,11 +31,11 @@ export interface ReadOptions {
   readonly follow?: boolean | undefined;
   /** The id of the one node to read from. By default any node, and another when that one fails. */
   readonly node?: string | undefined;
-  /** Bytes to request from a node at a time; 1 MiB by default. */
+  /** Bytes to request from a node per page; 1 MiB by default. */
   readonly pageBytes?: number | undefined;
   /**
-   * Verify the digest of every batch and the hash chain between them, and not only checksums. So nobody
-   * can have changed an entry on the disk of a node. Reading takes more processor time.
+   * Verify the digest of every batch and the hash chain between them, as well as checksums. This detects
+   * entries that were altered on a node's disk, and takes more CPU time.
    */
   readonly verify?: boolean | undefined;
   /**
@@ -92,14 +92,13 @@ interface Wanted {
   readonly from: number;
   /** Entries from here on are not wanted; Infinity where there is no end, or while it is unknown. */
   to: number;
-  /** Only so many more. */
+  /** The number of entries still wanted. */
   count: number;
 }
 
 /**
- * Iterates over entries. Leaving the iteration ends the stream. This is not an async generator,
- * because an entry that has already arrived costs only one promise like this: reading entries of
- * 1 KiB is a quarter faster.
+ * Iterates over entries. Leaving the iteration ends the stream. This is not an async generator, so that an
+ * entry that has already arrived costs only one promise: reading entries of 1 KiB is a quarter faster.
  */
 export class Reader implements AsyncIterableIterator<Entry> {
   readonly #scope: Scope;
@@ -149,7 +148,7 @@ export class Reader implements AsyncIterableIterator<Entry> {
         this.#page = page.value;
       }
     } catch (error) {
-      // Whoever aborts the signal or closes the client wants the loop to end, not an error to handle.
+      // A caller that aborts the signal or closes the client wants the loop to end, not an error to handle.
       const isEnded = error === this.#scope.reason && this.#scope.reason?.code !== 'DEADLINE';
       if (isEnded) return { done: true, value: undefined };
       throw error;
@@ -183,7 +182,7 @@ async function* pagesOf(
     if (from === 'end' && !follow) return;
     const begin = from === 'end' ? (await bounds.readable(signal)).end : from;
     const wanted: Wanted = { from: begin === 'start' ? 0 : begin, to, count: limit };
-    // Only a leader knows the end for certain. What a node has is read while that question is open.
+    // Only a leader knows the end for certain. Reading starts while that request is in flight.
     const end = follow ? undefined : bounds.readable(signal);
     let known: ReadableEnd = { end: Infinity, isConfirmed: false };
     end

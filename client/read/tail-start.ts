@@ -6,7 +6,7 @@ import type { ReadOptions } from './reader.js';
 type ReadSource = Pick<ReadOptions, 'node' | 'signal'>;
 type Start = number | 'start';
 
-/** How much is searched first; each time that this is too little, four times as much. */
+/** The size of the first range that is searched. It is quadrupled until it has enough entries. */
 const searchedBytesFirst = 2 ** 16;
 
 /** The offset of the first of the last `count` entries that are counted. */
@@ -30,7 +30,7 @@ export async function findLast(
   }
 }
 
-/** So much is read rather than searched. */
+/** A range of this size is read instead of bisected. */
 const readBytesMax = 2 ** 20;
 
 /** The offset of the first entry from `time` on. Time never goes back in the log, so this is a binary search. */

@@ -1,4 +1,4 @@
-/** A client on one connection: what it may do, and what it does. */
+/** An authenticated client on one connection: its permissions and its open streams. */
 import type { Clock } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
@@ -6,7 +6,7 @@ import type { ClientRules, Right } from './client-rules.js';
 import { coversLog, coversStream, defaultLog, seesLog } from './client-rules.js';
 import type { ClientUsage } from './client-usage.js';
 
-/** What the client may do by now; undefined if it is none any more. */
+/** Returns the client's current rules; undefined if its credentials are no longer accepted. */
 export type RulesLookup = () => ClientRules | undefined;
 
 export interface PrincipalParts {
@@ -14,14 +14,14 @@ export interface PrincipalParts {
   readonly currentRules: RulesLookup;
   /** Throws RESOURCE_EXHAUSTED if the client has too many connections. */
   readonly usageOf: (rules: ClientRules) => ClientUsage;
-  /** The principal has so many open streams by now. */
+  /** Reports the principal's current number of open streams. */
   readonly onStreams: (principal: Principal, count: number) => void;
   readonly onDenied: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** What was allowed. */
+/** The rules and usage of a client whose call was authorized. */
 export interface Allowed {
   readonly rules: ClientRules;
   readonly usage: ClientUsage;
@@ -30,7 +30,7 @@ export interface Allowed {
 export class Principal {
   readonly clock: Clock;
   readonly #parts: PrincipalParts;
-  /** Each ends its stream if the right to it has gone. */
+  /** Each callback ends its stream if the permission for it has been revoked. */
   readonly #streams = new Set<() => void>();
 
   constructor(parts: PrincipalParts) {
@@ -39,8 +39,9 @@ export class Principal {
   }
 
   /**
-   * Throws UNAUTHENTICATED, PERMISSION_DENIED or RESOURCE_EXHAUSTED, and logs it. No right: every client may. The log
-   * has the whole request if it needs the right to administrate. `log` is absent for a call that concerns no log.
+   * Authorizes a call. Throws and logs UNAUTHENTICATED, PERMISSION_DENIED or RESOURCE_EXHAUSTED. Without
+   * `right`, every client is allowed. Requests that need the admin permission are logged in full. `log` is
+   * absent for a call that concerns no log.
    */
   demand(call: string, right?: Right, log?: string, request?: object): Allowed {
     const allowed = this.#demand(call, (rules) => {
@@ -87,7 +88,7 @@ export class Principal {
     }
   }
 
-  /** For a named stream over HTTP; `path` is its name, or the begin of the names that are listed. */
+  /** Authorizes an HTTP request for a named stream. `path` is its name, or the prefix of a listing. */
   demandNamed(call: string, right: Right, path: string): Allowed {
     return this.#demand(call, (rules) => {
       const { name } = rules;
@@ -100,7 +101,10 @@ export class Principal {
     });
   }
 
-  /** The same for a stream, which ends when the right does. Call the result when it has closed. */
+  /**
+   * Like `demand`, for a stream, which is closed if the permission is revoked. Call the returned function
+   * when the stream has closed.
+   */
   demandStream(
     call: string,
     right: Right | undefined,
@@ -132,7 +136,10 @@ export class Principal {
   }
 }
 
-/** The client opens the stream again, mostly with a token that it has renewed. If not, it is told the truth then. */
+/**
+ * Makes the client reopen the stream, usually with a renewed token. If the token is the same, it gets the
+ * real error then.
+ */
 function newTokenWanted(): LogLogError {
   return new LogLogError(
     'UNAVAILABLE',

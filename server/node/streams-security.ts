@@ -1,4 +1,7 @@
-/** Who may use the named streams that `loglog serve` offers over HTTP: the same clients as the node itself. */
+/**
+ * TLS and access control for the streams that `loglog serve` offers over HTTP. They accept the same clients
+ * as the node.
+ */
 import type { IncomingMessage, RequestListener } from 'node:http';
 import { createServer } from 'node:http';
 import type { Server } from 'node:net';
@@ -23,7 +26,7 @@ export interface StreamsSecurity {
   createServer(onRequest: RequestListener): Server;
 }
 
-/** Throws CONFIG_INVALID if strangers could reach `address` without a proof of who they are. */
+/** Throws CONFIG_INVALID if unauthenticated clients could reach `address`. */
 export async function openStreamsSecurity(
   address: string,
   options: SecurityOptions & { readonly clusterName: string },

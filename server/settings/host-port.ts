@@ -18,7 +18,7 @@ export function isEveryInterface({ host }: HostPort): boolean {
   return host === '0.0.0.0' || /^[0:]+$/.test(host);
 }
 
-/** An option that cannot be used. */
+/** The error for an invalid option. */
 export function invalid(message: string): LogLogError {
   return new LogLogError('CONFIG_INVALID', message);
 }

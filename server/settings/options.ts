@@ -47,16 +47,16 @@ export interface NodeOptions extends SecurityOptions {
   readonly http?: string;
   readonly logger?: Logger;
   /**
-   * False: the node runs in the thread of the application, and stops whenever that computes. By default
-   * it has a thread of its own.
+   * False runs the node in the application's thread, where it pauses whenever the application blocks the
+   * event loop. By default it has its own thread.
    */
   readonly thread?: boolean;
   /** 64 KiB to 1 GiB. Fixed when the cluster is created, and the same on every node. */
   readonly segmentBytesMax?: number;
   readonly electionTimeoutMs?: number;
-  /** Memory for uploaded bodies that no reference has named yet, of all clients together. */
+  /** Memory for uploaded bodies that the leader has not referenced yet, across all clients. */
   readonly stagingBytesMax?: number;
-  /** The same for a single client. */
+  /** The part of `stagingBytesMax` that one client may use. */
   readonly stagingClientBytesMax?: number;
   readonly stagedAgeMsMax?: number;
   /** Memory for the newest batches, which readers and peers get without a disk read. */
@@ -65,17 +65,17 @@ export interface NodeOptions extends SecurityOptions {
   readonly peerInflightBytesMax?: number;
   /** How long a reference waits for its body before the node fetches the body from the leader. */
   readonly referenceWaitMs?: number;
-  /** Log between two checkpoints: at most this much is read again after a restart. */
+  /** Log bytes between two checkpoints: at most this much is read again after a restart. */
   readonly checkpointBytesMax?: number;
   /** How fast the scrubber reads the log in search of corruption. */
   readonly scrubBytesPerSecondMax?: number;
   /** Pause between two scrubs of the whole log. */
   readonly scrubIntervalMs?: number;
-  /** The leader removes the oldest segments of a longer log. Without it, no length is too much. */
+  /** The leader removes the oldest segments of a log that exceeds this size. There is no limit by default. */
   readonly retainBytes?: number;
-  /** The leader removes segments whose newest entry is older. Without it, none is too old. */
+  /** The leader removes segments whose newest entry exceeds this age. There is no limit by default. */
   readonly retainAgeMs?: number;
-  /** The leader removes the oldest segments while its file system has less room than this. */
+  /** The leader removes the oldest segments while its file system has less free space than this. */
   readonly retainFreeBytes?: number;
   /**
    * Keeps the entries of streams and state machines that snapshots have superseded, in all logs. On any node, it
@@ -138,7 +138,7 @@ function hasItems(value: unknown): boolean {
 
 /** Options with every default filled in. */
 export interface NodeSettings extends LogSettings, Pick<SecurityOptions, 'tls' | 'access'> {
-  /** Strangers can use the node, as the user wants it. */
+  /** Whether the user has allowed unauthenticated clients on the network. */
   readonly isExposed: boolean;
   readonly listen: HostPort | undefined;
   readonly peerListen: HostPort | undefined;
@@ -146,7 +146,7 @@ export interface NodeSettings extends LogSettings, Pick<SecurityOptions, 'tls' |
   readonly join: readonly string[];
   /** Where the other nodes reach this one; empty if there are none. */
   readonly peerAddress: string;
-  /** With port 0: the port that this node listens on. */
+  /** The advertised client address. Port 0 stands for the port that this node listens on. */
   readonly advertise: string | undefined;
 }
 
@@ -215,7 +215,7 @@ export function resolveOptions(options: NodeOptions): NodeSettings {
     members,
     join,
     peerAddress: peerAddress ?? '',
-    // Where the other nodes reach this one, its clients do as well.
+    // Clients can reach this node at the same host as its peers do.
     advertise:
       options.listen === undefined && options.advertise === undefined
         ? peerAddress?.replace(/\d+$/, '0')

@@ -1,4 +1,4 @@
-/** Who can reach a node, and what it asks of them. */
+/** The TLS and access control options of a node. */
 import type { TlsPaths } from '../../common/certificates.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
@@ -31,8 +31,8 @@ const tlsTypes: OptionTypes<TlsPaths> = {
 };
 
 /**
- * Whether strangers can use the node, as the user wants it. Throws CONFIG_INVALID. `addresses`: where it is going to
- * listen.
+ * Returns whether the user has allowed unauthenticated clients on the network. `addresses` are those that the
+ * node will listen on. Throws CONFIG_INVALID.
  */
 export function checkSecurity(
   { tls, access, insecure = false }: SecurityOptions,

@@ -124,7 +124,7 @@ export interface StreamState<State = unknown> extends StreamPosition {
 export interface StreamInfo extends ListedStream, StreamLifetime, StreamLimits {
   /** The first offset that has not been trimmed. */
   readonly firstOffset: string;
-  /** The size from there to the tail. */
+  /** The size from `firstOffset` to the tail. */
   readonly bytes: number;
   /** Set if the stream was closed because its leased writer failed. */
   readonly error?: StreamError | undefined;

@@ -10,7 +10,7 @@ export interface Delivery<Message = unknown> extends StreamChunk<Message> {
   readonly path: string;
   /** Where the append starts. With the path it identifies the append, and it is the same in every attempt. */
   readonly offset: string;
-  /** 1 at first. */
+  /** The number of this attempt, starting at 1. */
   readonly attempt: number;
   /** Sorts after the fence of every earlier lease of this stream. */
   readonly fence: string;

@@ -16,10 +16,10 @@ export interface ZoneRisk {
 type Members = ClusterStatus['nodes'];
 type PlacedLog = Pick<LogInfo, 'name' | 'nodes' | 'replicas' | 'replicaCount' | 'owner'>;
 
-/** The fewest voters that can outlast a zone. */
+/** The fewest voters that can survive the loss of a zone. */
 const votersMin = 3;
 
-/** The nodes' own word replaces that of the list, which may come from a release that knows no zones. */
+/** The zones that members report override those in the list, which may come from a release without zones. */
 export function withZones(hosts: readonly LogHost[], members: Members): LogHost[] {
   return hosts.map((host) => {
     const zone = members.find(({ id }) => id === host.id)?.zone;
@@ -132,7 +132,7 @@ function hasCapacity(
   return load < replicasPerNodeMax && missingBytes(log.replicas, id) < availableBytes;
 }
 
-/** The best spread of at least three voters, if it outlasts every zone. */
+/** The best spread of at least three voters, if it survives the loss of any zone. */
 function safeNodes(
   zones: Zones,
   candidates: readonly string[],
