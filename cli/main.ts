@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The command line. Commands have files of their own; those of one call are in commands/status/status.ts. */
+/** The entry point of the command line. It registers the commands, which are in commands/ and serve/. */
 import { Command, CommanderError } from 'commander';
 import { LogLogError } from '../proto/errors.js';
 import { packageVersion } from '../proto/generated.js';

@@ -1,4 +1,4 @@
-/** `loglog completion`: scripts for shells, made of what the commands say about themselves. */
+/** `loglog completion`: shell completion scripts, generated from the command definitions. */
 import type { Option } from 'commander';
 import { Argument, Command } from 'commander';
 import { examples } from '../shared/command-options.js';
@@ -41,7 +41,7 @@ export function completionCommand(createProgram: () => Promise<Command>): Comman
     });
 }
 
-/** The command after those below it: the first that fits is taken. */
+/** Lists subcommands before their parent, because the first match is used. */
 function completed(command: Command, above = ''): Completed[] {
   const path = `${above}${command.name()}`;
   const { commands, options } = command;

@@ -1,4 +1,4 @@
-/** `loglog restore`: begins a new cluster with the log of a backup or an archive. */
+/** `loglog restore`: bootstraps a new cluster from a backup or an archive. */
 import { Command } from 'commander';
 import { access } from 'node:fs/promises';
 import { isUrl } from '../../common/parse/archive-url.js';

@@ -67,8 +67,8 @@ async function verifyLog(
 }
 
 /**
- * Of the intact logs, as an election compares them: one that ends in a later term has everything that was
- * committed before, however short it is. Throws WRONG_CLUSTER if they cannot be compared.
+ * Returns the most up-to-date intact log, compared as in an election: one that ends in a later term has
+ * everything that was committed before, however short it is. Throws WRONG_CLUSTER if they cannot be compared.
  */
 export function furthestOf<Log extends VerifyReport>(logs: readonly Log[]): Log[] {
   const [first, ...others] = logs.filter(({ clusterId }) => clusterId !== null);

@@ -92,7 +92,7 @@ async function tail(
   const signal = AbortSignal.any([deadline, output.ended]);
   const { last, lineage, follow, node, records } = options;
   const from = await startOf(client, options, { node, signal });
-  // What is appended while this runs must not make the last entries more.
+  // Entries appended while this runs must not increase the number printed.
   const { limit = follow ? undefined : last } = options;
   // Hidden entries do not count.
   const range = { from, lineage, follow, node, signal, ...(records !== 'hide' && { limit }) };

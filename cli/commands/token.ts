@@ -1,10 +1,10 @@
-/** `loglog token`: a secret for a client, and what the access file says of it. */
+/** `loglog token`: generates a bearer token, and its hash for the access file. */
 import { Command } from 'commander';
 import { createHash, randomBytes } from 'node:crypto';
 import { examples } from '../shared/command-options.js';
 import { printLines } from '../shared/output.js';
 
-/** Nobody can guess it, so a plain hash of it tells nothing. */
+/** Too long to guess, so an unsalted hash of it reveals nothing. */
 const tokenBytes = 32;
 
 export function tokenCommand(): Command {

@@ -12,7 +12,7 @@ export interface ArchiveFlags {
   readonly archiveRetainAge?: number;
 }
 
-/** By the names that `Node.start` has for them. */
+/** The archive flags, keyed by the option names of `Node.start`. */
 export function archiveOptions(): Record<
   'archive' | 'archiveIntervalMs' | 'archiveRetainAgeMs',
   Option

@@ -1,4 +1,4 @@
-/** The file of `--config`: YAML, of which JSON is a part. Its keys are flags without their dashes. */
+/** Reads the file of `--config`, which is YAML or JSON. Its keys are flags without their dashes. */
 import type { Option } from 'commander';
 import { readFileSync } from 'node:fs';
 import { isMap, isScalar, isSeq } from 'yaml';
@@ -7,7 +7,7 @@ import { parseYamlFile } from '../../common/parse/yaml-file.js';
 import { LogLogError } from '../../proto/errors.js';
 import { similarNames } from '../shared/variables.js';
 
-/** A value as a flag takes it, and where somebody has written it. */
+/** A value in the syntax of its flag, and where it was set. */
 export interface Setting {
   readonly text: string;
   readonly from: string;
@@ -88,7 +88,7 @@ function flagText(node: unknown, option: Option): string | undefined {
 function scalarText(node: unknown): string | undefined {
   if (!isScalar(node)) return undefined;
   if (typeof node.value === 'string') return node.value;
-  // As it is written: 1_000 or 0x10 is not what a flag takes.
+  // Uses the source text, so that YAML numbers such as 1_000 or 0x10 are parsed as the flag would parse them.
   return typeof node.value === 'number' ? node.source : undefined;
 }
 

@@ -19,7 +19,7 @@ export interface NamedOptions {
   readonly [name: string]: Option | NamedOptions;
 }
 
-/** These say where settings are and what to do with them, so they are none themselves. */
+/** These options control how settings are loaded, and are not settings themselves. */
 const configOption = new Option('--config <file>', 'configuration file in YAML or JSON');
 const checkOption = new Option('--check', 'validate and print the effective settings, then exit');
 
@@ -45,11 +45,11 @@ export class Configuration {
   }
 
   /**
-   * Adds the variables and the file to what the command line says. Each value is checked, also one that
-   * another wins over. Throws CONFIG_INVALID, also if one of `required` is missing.
+   * Adds the variables and the file to what the command line says. Every value is validated, even an
+   * overridden one. Throws CONFIG_INVALID, also if one of `required` is missing.
    */
   complete(required: readonly string[], variables: NodeJS.ProcessEnv = process.env): void {
-    // An empty variable says nothing: that is how container files leave a setting out.
+    // An empty variable is treated as unset, because that is how container files omit a setting.
     const textIn = (option: Option) => {
       const text = variables[variableOf(option)];
       return text?.trim() === '' ? undefined : text;
@@ -97,7 +97,7 @@ export class Configuration {
     this.#settings.set(option, setting);
   }
 
-  /** Values that somebody has set, by the names of `options`: the call has its own defaults. */
+  /** The values that were set explicitly, keyed as in `options`. The callee applies its own defaults. */
   valuesOf(options: NamedOptions): Record<string, unknown> {
     const values: Record<string, unknown> = {};
     for (const [name, option] of Object.entries(options)) {

@@ -42,7 +42,7 @@ import { createLogger } from './serve.js';
 
 export const defaultPort = 7600;
 export const defaultDirectory = 'loglog-data';
-/** After a node has ended. */
+/** How long to wait for a new leader after a node has exited. */
 const electionTimeoutMs = 10_000;
 
 interface DevCommandOptions
@@ -186,7 +186,7 @@ function streamsFlags({ streams, streamsHotBytes }: DevCommandOptions): string[]
   return ['--streams', `${localHost}:0`, ...limit];
 }
 
-/** As `serve` takes them. */
+/** The retention settings as flags of `serve`. */
 function retentionFlags(given: DevCommandOptions): string[] {
   const { retainBytes, retainAge, retainFree, keepHistory } = given;
   return [

@@ -118,7 +118,7 @@ export class LocalCluster {
     for (const node of this.processes.values()) node.signal('SIGKILL');
   }
 
-  /** Of `loglog`, to start a node. */
+  /** The arguments of `loglog` that start a node. */
   argumentsOf(node: NodePlan): string[] {
     const { name, founders, flags = [], firstFlags = [] } = this.#options;
     const own = node.id === this.nodes[0]?.id ? firstFlags : [];
@@ -134,7 +134,7 @@ export class LocalCluster {
   }
 }
 
-/** The same for the first start of a node and for every later one. */
+/** The arguments of `serve`, which are identical for a node's first start and every later one. */
 export function serveArguments(
   clusterName: string,
   node: NodePlan,
@@ -174,7 +174,7 @@ export class NodeProcess extends Subprocess {
     log: LogTarget = 'inherit',
     program = mainFile,
   ) {
-    // If this process is killed, the IPC channel closes and the node stops by itself.
+    // If this process is killed, the IPC channel closes and the node stops.
     super(process.execPath, [program, ...args], {
       env: withoutSettings(process.env),
       log,
@@ -193,7 +193,7 @@ export class NodeProcess extends Subprocess {
   }
 }
 
-/** The command line says all that these nodes are told. Variables are for `loglog serve` alone. */
+/** Removes the LOGLOG_* settings, so that these nodes are configured by their arguments alone. */
 function withoutSettings(variables: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const kept = Object.entries(variables).filter(
     ([name]) => !name.startsWith('LOGLOG_') || parseProviderVariable(name) !== undefined,

@@ -1,4 +1,4 @@
-/** What `loglog serve` can be told: each flag is also a variable, and a key of the configuration file. */
+/** The options of `loglog serve`. Each flag is also an environment variable and a key of the configuration file. */
 import { Option } from 'commander';
 import { formatDuration } from '../../common/parse/duration.js';
 import type { NodeOptions } from '../../index.js';
@@ -65,7 +65,7 @@ const tuning: readonly (readonly [name: Tuning, flags: string, what: string])[] 
   ['scrubIntervalMs', '--scrub-interval <duration>', 'pause between corruption scans'],
 ];
 
-/** For `Node.start`, by the names that it has for them. */
+/** The flags that configure the node, keyed by the option names of `Node.start`. */
 export const nodeOptions: NamedOptions = {
   id: new Option('--id <id>', 'node id, such as n1'),
   clusterName: new Option('--cluster-name <name>', 'cluster name; must match on all nodes'),

@@ -11,7 +11,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { StreamsSecurity } from '../../server/index.js';
 import { parseBytes, parseDuration } from '../shared/command-options.js';
 
-/** The protocol's own. */
+/** The default port of the Durable Streams protocol. */
 export const streamsPort = 4437;
 
 const retryMs = 1000;
@@ -57,7 +57,7 @@ function parseOrigins(list: string): string[] {
 /** The server ends with the process. Closing the streams before saves reading the log again. */
 export interface ServedStreams {
   readonly streams: Streams;
-  /** Above all streams. */
+  /** The base URL of the streams. */
   readonly url: string;
 }
 

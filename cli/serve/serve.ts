@@ -128,9 +128,9 @@ async function runServe(
 }
 
 /**
- * Nothing is acknowledged before the node serves: a signal, or the end of the parent process, may end this one at
- * once. The kernel would keep the signal from the first process of a container if that did not listen. Returns what
- * ends this.
+ * Nothing is acknowledged before the node serves: a signal, or the end of the parent process, may end this
+ * one at once. The kernel would keep the signal from the first process of a container if that did not listen.
+ * Returns a function that removes the handlers.
  */
 function endBeforeServing(): () => void {
   const onSignal = () => process.exit(exitCodes.done);
@@ -142,8 +142,8 @@ function endBeforeServing(): () => void {
 }
 
 /**
- * Says READY=1 if systemd has started this process (`Type=notify`). Its program says it, because Node.js cannot send
- * datagrams to a Unix socket.
+ * Sends READY=1 if systemd has started this process (`Type=notify`). It runs `systemd-notify`, because
+ * Node.js cannot send datagrams to a Unix socket.
  */
 function tellSystemd(logger: Logger): void {
   if (process.env['NOTIFY_SOCKET'] === undefined) return;
@@ -153,7 +153,7 @@ function tellSystemd(logger: Logger): void {
   });
 }
 
-/** `failed` resolves if there should be streams and cannot be. */
+/** `failed` resolves if streams are configured but cannot be served. */
 function startStreams(
   node: Node,
   options: NodeOptions,

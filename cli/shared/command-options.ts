@@ -104,7 +104,7 @@ export function keepHistoryOption(): Option {
   return new Option('--keep-history', what).helpGroup(retentionGroup);
 }
 
-/** For nodes: which old entries are removed. By the names that `Node.start` has for them. */
+/** The retention flags of a node, keyed by the option names of `Node.start`. */
 export function retentionOptions() {
   const option = (flags: string, what: string, parse: (text: string) => number) =>
     new Option(flags, what).argParser(parse).helpGroup(retentionGroup);
@@ -146,7 +146,7 @@ export async function withClient<T>(
 }
 
 async function connectTo({ cluster, timeout, ...identity }: ClusterOptions): Promise<Client> {
-  // Only who sets a time limit waits for a cluster that is not running yet.
+  // Without `--timeout`, a command fails at once if no cluster is running.
   const refusal = timeout === undefined ? new RefusalWatch(cluster) : undefined;
   const signal = refusal?.signal;
   try {

@@ -22,7 +22,10 @@ export async function confirmDeletion(
   throw new LogLogError('CANCELLED', `the name did not match; ${kind} ${name} was not deleted`);
 }
 
-/** The same for another permanent change. `action` is followed by the name, as in `discarding 2 appends of stream`. */
+/**
+ * Like `confirmDeletion`, for another permanent change. `action` is followed by the name, as in `discarding 2
+ * appends of stream`.
+ */
 export async function confirmLoss(action: string, name: string, { yes }: YesOption): Promise<void> {
   if (yes) return;
   const subject = `${action} ${name}`;

@@ -22,7 +22,7 @@ const described = {
     'bearer token; prefer the environment variable, as flags are visible in the process list',
 };
 
-/** For every command that connects to a cluster, also those inside another. */
+/** Adds the options to every command that connects to a cluster, including subcommands. */
 export function addIdentityOptions(command: Command): void {
   for (const part of command.commands) addIdentityOptions(part);
   if (!command.options.some(({ long }) => long === '--cluster')) return;
@@ -35,7 +35,7 @@ export function addIdentityOptions(command: Command): void {
 
 export function identityOf({ token, ...options }: IdentityOptions): ClientIdentity {
   const { tlsCa: ca, tlsCert: cert, tlsKey: key, tlsServerName: serverName } = options;
-  // An empty variable says nothing.
+  // An empty variable is treated as unset.
   const named = Object.entries({ ca, cert, key, serverName }).filter(([, value]) => value);
   return {
     ...(named.length > 0 && { tls: Object.fromEntries(named) }),

@@ -2,7 +2,7 @@
 import { connect } from 'node:net';
 import { splitAddress } from '../../common/parse/address.js';
 
-/** A node that is there has mostly answered by then, and is not bothered with another connection. */
+/** A running node has usually answered by then, which saves the extra connection. */
 const graceMs = 200;
 /** An address that neither accepts nor refuses may be far away, or its host may be starting. */
 const answerMsMax = 300;

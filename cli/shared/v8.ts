@@ -2,12 +2,12 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /**
- * V8 flags for a process that moves many buffers and should be fast soon after its start. V8 marks
- * the whole heap whenever that has grown by a share of its size, and buffers count as growth: with
- * megabytes passing through the 15 MB heap of a node, that took a third of the processor time. So
- * the heap may grow tenfold first. And V8 optimises a function after it has run often, which takes
- * seconds at a few hundred appends per second, so fewer runs have to do. Versions of V8 differ in
- * their flags, and complain about those that they do not know.
+ * V8 flags for a process that moves many buffers and should be fast soon after its start. V8 marks the whole
+ * heap whenever that has grown by a share of its size, and buffers count as growth: with megabytes passing
+ * through the 15 MB heap of a node, that took a third of the CPU time. So the heap may grow tenfold first.
+ * And V8 optimises a function after it has run often, which takes seconds at a few hundred appends per
+ * second, so the thresholds are lowered. Versions of V8 differ in their flags, and complain about those that
+ * they do not know.
  */
 export function v8Flags(version: string): readonly string[] {
   const major = Number.parseInt(version, 10);
@@ -44,9 +44,9 @@ const residentBytesMax = 320 * 2 ** 20;
 const garbageIntervalMs = 25;
 
 /**
- * Has V8 collect buffers that nobody uses when a node has many. By itself V8 allows as much garbage as suits
- * the size of the heap, which the flags above make much: under greedy clients a node took 845 MiB with
- * Node.js 24, and 478 MiB with this.
+ * Forces a garbage collection when a node has many buffers. By default V8 allows garbage in proportion to the
+ * heap, which the flags above let grow: under greedy clients a node took 845 MiB with Node.js 24, and 478 MiB
+ * with this.
  */
 export function limitGarbage(): void {
   setFlagsFromString('--expose-gc');

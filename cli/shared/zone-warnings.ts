@@ -6,7 +6,7 @@ import type { Client, ListLogsReply, LogInfo } from '../../index.js';
 import type { Move } from '../commands/logs/plan.js';
 import { warn } from './output.js';
 
-/** A node that takes longer to answer has the zone that the others remember. */
+/** If a node takes longer to answer, the zone that the others remember is used. */
 const answerTimeoutMs = 1000;
 
 /** The list, with zones even if the leader of the default log runs a release that knows none. */

@@ -1,6 +1,6 @@
 /**
- * Gets the base of another node, and gives others this node's: a file, piece by piece. A base that was
- * trimmed away in the middle is asked for again at its new offset, as soon as the leader names that.
+ * Transfers base files between nodes, piece by piece. If a base is trimmed during the transfer, the request
+ * restarts at the new offset as soon as the leader names it.
  */
 import type { Clock } from '../../common/clock.js';
 import { assert, LogLogError } from '../../proto/errors.js';
@@ -14,10 +14,10 @@ import type { FetchedBase, Store } from './store.js';
 
 const pieceBytesMax = 2 ** 20;
 
-/** A larger one is refused. The tables of a log have limits, so that no base comes near this. */
+/** A larger base is refused. The tables of a log have limits, so no valid base comes near this size. */
 export const baseBytesMax = 512 * 2 ** 20;
 
-/** After this long without a piece it is asked for again. */
+/** A piece is requested again after this long without a reply. */
 const silenceMsMax = 1000;
 
 /** How long a file that peers ask for stays in memory. */
@@ -38,7 +38,7 @@ export interface BaseTransferParts {
   readonly clock: Clock;
   readonly links: Pick<PeerLinks, 'send'>;
   readonly peers: () => readonly NodeId[];
-  /** Gets what the core has to know of a base. */
+  /** Receives the summary of a fetched base, for the core. */
   readonly onFetched: (base: LogSummary) => void;
 }
 
@@ -48,7 +48,7 @@ export class BaseTransfer {
   #newest: FetchedBase | null = null;
   /** How often a base was wanted for a trim; the peers take turns. */
   #turn = 0;
-  /** Those that the core may still ask to install. */
+  /** The fetched bases that the core may still ask to install. */
   readonly #fetched = new WeakMap<LogSummary, FetchedBase>();
   #served: { readonly offset: number; readonly bytes: Buffer; untilMs: number } | null = null;
 
@@ -56,7 +56,7 @@ export class BaseTransfer {
     this.#parts = parts;
   }
 
-  /** Called again and again until the base is there, so it also repeats what was lost. */
+  /** Called repeatedly until the base has arrived, which also retries lost requests. */
   fetch(from: NodeId, offset: number): void {
     const { clock } = this.#parts;
     const current = this.#fetching;
@@ -67,7 +67,7 @@ export class BaseTransfer {
     this.#ask(fetching);
   }
 
-  /** Throws INVALID_ARGUMENT for what is no base; the next `fetch` begins again. Throws FORMAT_UNKNOWN. */
+  /** Throws INVALID_ARGUMENT if the data is not a base; the next `fetch` starts over. Throws FORMAT_UNKNOWN. */
   received(from: NodeId, { offset, position, length, piece }: BaseReply): void {
     const fetching = this.#fetching;
     const isExpected =
@@ -92,8 +92,8 @@ export class BaseTransfer {
 
   /**
    * The base of a trim that this node cannot compute: what is to be deleted is corrupt here, and the others
-   * have deleted it. The digest proves that a peer's base is the right one. Undefined until one has come;
-   * called again and again.
+   * have deleted it. The digest proves that a peer's base is the right one. Undefined until one has come; the
+   * caller retries.
    */
   forTrim({ offset, digest }: Trim): FetchedBase | undefined {
     const newest = this.#newest;
@@ -103,7 +103,7 @@ export class BaseTransfer {
     const peer = peers[this.#turn % peers.length];
     this.#turn += 1;
     const askedAtMs = this.#fetching?.askedAtMs ?? -Infinity;
-    // What is on its way, perhaps for the core, comes first.
+    // A transfer in progress, which may be for the core, takes precedence.
     const isFree = this.#parts.clock.monotonicMs() - askedAtMs >= silenceMsMax;
     if (peer !== undefined && isFree) this.fetch(peer, offset);
     return undefined;
@@ -164,7 +164,7 @@ function stateOf(bytes: Buffer, from: NodeId, offset: number): LogState {
     if (state.endOffset === offset) return state;
     throw new LogLogError('DATA_CORRUPT', `it ends at ${state.endOffset}, not at ${offset}`);
   } catch (error) {
-    // This node is too old for its cluster. To ask again does not help.
+    // This node is too old for its cluster, so a retry cannot help.
     if (error instanceof LogLogError && error.code === 'FORMAT_UNKNOWN') throw error;
     const reason = error instanceof Error ? error.message : String(error);
     throw new LogLogError('INVALID_ARGUMENT', `invalid base from ${from}: ${reason}`);

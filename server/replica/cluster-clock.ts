@@ -1,11 +1,11 @@
 /**
- * The time of new batches. The date of an entry is final, and time in the log never goes back, so one
- * leader whose clock is a year ahead would date everything that follows to that moment. A leader
- * therefore compares its clock with those of the others, which tell theirs every second, and stays
- * within `apartMsMax` of the time that a majority has reached. Nothing depends on how long ago the last
- * batch was, so a cluster that was off for a year goes on with the right time.
+ * The time of new batches. The date of an entry is final, and time in the log never goes back, so one leader
+ * whose clock is a year ahead would date everything that follows to that moment. A leader therefore compares
+ * its clock with those of the others, which report theirs every second, and stays within `apartMsMax` of the
+ * time that a majority has reached. Nothing depends on how long ago the last batch was, so a cluster that was
+ * down for a year resumes with the right time.
  *
- * A node that is alone has nobody to ask, and takes its own clock. Comparing that with the monotonic clock
+ * A single node has no peers to compare with, and uses its own clock. Comparing that with the monotonic clock
  * would not do: after a machine has slept, a right clock looks as if it had jumped.
  */
 import type { Clock } from '../../common/clock.js';
@@ -38,18 +38,18 @@ export class ClusterClock {
     return { type: 'time', term: 0, wallMs: this.#clock.wallMs() };
   }
 
-  /** A peer has told the time. */
+  /** Records a peer's wall-clock time. */
   heard(peer: NodeId, wallMs: number): void {
     this.#leadsMs.set(peer, wallMs - this.#clock.monotonicMs());
   }
 
-  /** The time, whatever the log says. */
+  /** The cluster's time, regardless of the timestamps in the log. */
   nowMs(): number {
     const ownMs = this.#clock.wallMs();
     return near(this.#reachedMs(ownMs), ownMs);
   }
 
-  /** For a batch that follows one of `lastMs`. */
+  /** The timestamp for a batch that follows one with the timestamp `lastMs`. */
   next(lastMs: number): number {
     const ownMs = this.#clock.wallMs();
     const reachedMs = this.#reachedMs(ownMs);
@@ -80,7 +80,7 @@ export class ClusterClock {
   }
 }
 
-/** The own time, as far as that is within `apartMsMax` of the one that was reached. */
+/** This node's time, clamped to within `apartMsMax` of the majority's. */
 function near(reachedMs: number, ownMs: number): number {
   return Math.round(Math.min(Math.max(ownMs, reachedMs - apartMsMax), reachedMs + apartMsMax));
 }

@@ -1,4 +1,4 @@
-/** The consensus core of a node, as its disk has it. */
+/** Creates the consensus core of a replica from its state on disk. */
 import type { RandomSource } from '../../common/clock.js';
 import type { Directory } from '../identity/directory.js';
 import type { LogSettings } from '../settings/log-settings.js';

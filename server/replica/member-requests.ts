@@ -1,4 +1,4 @@
-/** Carries out what operators ask for the members of the cluster; only on the leader. */
+/** Executes membership changes that operators request, on the leader. */
 import type { Clock } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
 import { heldBy } from '../log/catalogue.js';
@@ -10,7 +10,7 @@ import type { Members } from './members.js';
 import type { RaftDriver } from './raft-driver.js';
 import type { Store } from './store.js';
 
-/** Between two looks at a change that is under way. */
+/** How often a change in progress is polled. */
 const pollMs = 50;
 
 /** How long a node may take to answer the leader, and to receive the rest of the log. */
@@ -45,8 +45,8 @@ export class MemberRequests {
   }
 
   /**
-   * Resolves when the change is complete. It goes on if the caller stops waiting, also under another
-   * leader: asked again, that one tells when it is complete. Rejects with CHANGE_REJECTED.
+   * Resolves when the change is complete. The change continues if the caller stops waiting, even under
+   * another leader, where a repeated request waits for it. Rejects with CHANGE_REJECTED.
    */
   async change(change: MemberChange, signal: AbortSignal): Promise<void> {
     const readyEndMs = this.#clock.monotonicMs() + readyMsMax;

@@ -1,4 +1,4 @@
-/** Who is in the cluster, where clients reach each node, and who leads as far as this node knows. */
+/** The members of the cluster, their client addresses, and the leader as far as this node knows. */
 import type { LeaderHint, Outcome } from '../../proto/errors.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LeaderChange, NodeAddress } from '../../proto/service.js';
@@ -9,16 +9,16 @@ export class Members {
   /** What the log says of the members now. */
   #current: () => Membership;
   #ids: readonly NodeId[] = [];
-  /** Of which `#ids` and `#listed` are made. */
+  /** The membership from which `#ids` and `#listed` were computed. */
   #seen: Membership | null = null;
-  /** An operator wants to add it. */
+  /** The node that an operator is about to add. */
   #expected: Pick<Member, 'id' | 'address'> | null = null;
   readonly #addresses = new Map<NodeId, string>();
   /** Cached, because clients and the command line ask for it all the time. */
   #listed: readonly NodeAddress[] | null = null;
   #leader: NodeId | null = null;
   #term = 0;
-  /** How often a leader was found that was not known before. */
+  /** The number of leader changes that this node has seen. */
   leaderChanges = 0;
   /** A leader has reported that this node is no longer a member. Its own log never learns that. */
   isRemoved = false;
@@ -28,13 +28,13 @@ export class Members {
     this.#ownId = ownId;
   }
 
-  /** Sorted. A list that was returned does not change. */
+  /** Sorted. A returned list is never modified. */
   get ids(): readonly NodeId[] {
     this.#review();
     return this.#ids;
   }
 
-  /** Without this node. */
+  /** The members other than this node. */
   get others(): readonly NodeId[] {
     return this.ids.filter((id) => id !== this.#ownId);
   }
@@ -43,7 +43,7 @@ export class Members {
     return this.#current().voters.length;
   }
 
-  /** The log says more than the founding list. */
+  /** Takes the membership from the log from now on, instead of the founding list. */
   follow(current: () => Membership): void {
     this.#current = current;
   }
@@ -52,7 +52,7 @@ export class Members {
     this.#expected = node;
   }
 
-  /** Where this node dials the others. What `given` says, which an operator wrote last, comes first. */
+  /** The addresses at which this node dials its peers. The configured ones in `given` take precedence over the log. */
   peerAddresses(given: ReadonlyMap<NodeId, string>): ReadonlyMap<NodeId, string> {
     const listed = [
       ...(this.#expected === null ? [] : [this.#expected]),
@@ -71,7 +71,7 @@ export class Members {
     return own?.incarnation === incarnation ? [] : this.others.filter((id) => !given.has(id));
   }
 
-  /** Returns whether there is another leader or term. */
+  /** Returns whether the leader or term has changed. */
   setLeader(leader: NodeId | null, term: number): boolean {
     const changed = leader !== this.#leader || term !== this.#term;
     if (leader !== null && leader !== this.#leader) this.leaderChanges += 1;

@@ -1,4 +1,4 @@
-/** What clients may ask of this node, over gRPC or in the same process. */
+/** Implements the client API for one replica, over gRPC or in the same process. */
 import type { ProducerId } from '../../proto/batch.js';
 import { noKey, noProducer, sumsOf } from '../../proto/batch.js';
 import { withSafeRetry, LogLogError } from '../../proto/errors.js';
@@ -57,7 +57,7 @@ import type { ReportStateReply, ReportStateRequest } from '../../proto/space.js'
 import type { SpaceRequests } from './space/space-requests.js';
 import type { SpaceUsage } from './space/space-usage.js';
 
-/** Streams of writers that are open at a time, and as many of staged bodies. */
+/** The limit of concurrent write streams, and separately of staging streams. */
 export const sessionsMax = 4096;
 
 /** What a status says about the process. */
@@ -313,7 +313,7 @@ export class Service implements LogLogService {
     return { clusterId, clusterName, segmentBytesMax, firstOffset, ...base };
   }
 
-  /** There is another leader, or another address of it. */
+  /** The leader or its address has changed. */
   leaderChanged(): void {
     const change = this.#parts.members.leaderChange;
     for (const session of this.#stagers) session.leaderChanged(change);
@@ -353,7 +353,7 @@ export class Service implements LogLogService {
   ): Promise<Extract<AppendResult, { type: 'committed' }>> {
     const { expect, token, key } = request;
     return new Promise((resolve, reject) => {
-      // With a key, whoever sends the append again gets the answer to this one.
+      // With a key, a retry gets the result of this append.
       const fail = (error: LogLogError) => reject(key === undefined ? error : withSafeRetry(error));
       const cancel = () =>
         fail(new LogLogError('CANCELLED', 'the append was cancelled', { outcome: 'unknown' }));
@@ -391,7 +391,7 @@ export class Service implements LogLogService {
     if (signal.aborted) throw new LogLogError('CANCELLED', 'the append was cancelled');
   }
 
-  /** How to answer a hello: with the version that both speak, or with the reason why not. */
+  /** Negotiates the protocol version for a hello, or returns the reason for refusing it. */
   #welcome(
     { versions, clusterId: expected, session, producer }: StageHello,
     sessions: number,

@@ -1,8 +1,8 @@
 /**
- * Opens a node's log after whatever its disk did to it. Other nodes restore what is corrupt within
- * the log before this one joins the cluster. Where no node can prove which bytes the log had, this
- * node waits for a leader, which has everything committed; then it gives up its promises, cuts off
- * the log, and rejoins as a new incarnation.
+ * Opens a node's log, and repairs it if the disk has damaged it. Other nodes restore what is corrupt within
+ * the log before this one joins the cluster. Where no node can prove which bytes the log had, this node waits
+ * for a leader, which has everything committed; then it gives up its promises, cuts off the log, and rejoins
+ * as a new incarnation.
  */
 import type { Clock } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -21,7 +21,7 @@ import type { Doubt } from '../repair/proof.js';
 import type { Members } from './members.js';
 import { Store } from './store.js';
 
-/** Between two attempts to repair the log. */
+/** The pause between two attempts to repair the log. */
 const retryMs = 500;
 
 /** Only leaders send these, whatever they think of this node's incarnation. */
@@ -34,14 +34,14 @@ export interface OpeningParts {
   readonly directory: Directory;
   readonly links: PeerLinks;
   readonly donors: PeerDonors;
-  /** Told what the log says of the members, as far as it can be read. */
+  /** Receives the memberships in the log, as far as it can be read. */
   readonly members: Members;
   readonly signal: AbortSignal | undefined;
 }
 
 export interface OpenedStore {
   readonly store: Store;
-  /** What other nodes restored for that. */
+  /** The repairs that opening the log required. */
   readonly repaired: RepairCounters;
 }
 
@@ -65,7 +65,10 @@ export async function rejoin({
   return incarnation;
 }
 
-/** Somebody who gives a cluster of one node a longer list, for example, expects more copies. */
+/**
+ * Warns if `peers` lists nodes that are not members, because the operator probably expects more replicas than
+ * exist.
+ */
 export function warnOfStrangers({ peers, logger }: LogSettings, { ids }: Members): void {
   const strangers = [...peers.keys()].filter((id) => !ids.includes(id));
   if (strangers.length === 0) return;
@@ -77,7 +80,7 @@ export function warnOfStrangers({ peers, logger }: LogSettings, { ids }: Members
 class Opening {
   readonly #parts: OpeningParts;
   #isListening = false;
-  /** Since the last attempt. */
+  /** Whether a leader has sent a message since the last attempt. */
   #leaderIsHeard = false;
   /** The incarnation of this node that another node has called superseded. */
   #superseded: number | null = null;
@@ -146,13 +149,13 @@ class Opening {
   }
 
   /**
-   * Whether the missing batches may be committed, which takes a majority that had them: this node,
-   * nodes that may have lost them too, and nodes that do not answer. Suppose two of three disks have
-   * lost the same acknowledged entry. If both nodes cut it off, that entry and the intact ones after
-   * it would be gone, and nobody would notice. So this node keeps its log and waits, for a node
-   * that still has them or for an operator with a backup.
+   * Whether the missing batches may be committed, which takes a majority that had them: this node, nodes that
+   * may have lost them too, and nodes that do not answer. Suppose two of three disks have lost the same
+   * acknowledged entry. If both nodes cut it off, that entry and the intact ones after it would be gone, and
+   * the loss would go unnoticed. So this node keeps its log and waits, for a node that still has them or for
+   * an operator with a backup.
    *
-   * Who voted then says the log before the missing batches.
+   * The voters are those of the last membership before the missing batches.
    */
   #mayBeCommitted({ unanswered, lostElsewhere }: Doubt): boolean {
     return 2 * (1 + unanswered + lostElsewhere) > this.#parts.members.votersCount;

@@ -1,4 +1,4 @@
-/** What a batch is before it has its place in the log, and what the core knows of it afterwards. */
+/** A batch before it has an offset (a proposal), and the core's view of it afterwards (a mark). */
 import type { Batch, BatchHeader, BatchKind } from '../../proto/batch.js';
 import { batchEnd, noKey, noProducer, sumsOf } from '../../proto/batch.js';
 import { checkEntries } from '../../proto/entries.js';

@@ -1,6 +1,6 @@
 /**
- * Drives the consensus core: gives it one event at a time and carries out the effects that it returns,
- * in order, on the disk and the links. What concerns the rest of the replica it reports.
+ * Drives the consensus core: gives it one event at a time and carries out the effects that it returns, in
+ * order, on the disk and the links. It reports everything else to the replica through its handlers.
  */
 import type { Batch, BatchKind } from '../../proto/batch.js';
 import { buildBatch } from '../../proto/batch.js';
@@ -47,7 +47,7 @@ export interface RaftDriverHandlers {
   fetchBase(from: NodeId, offset: number): void;
   /** Resolves when the base has durably replaced the log. */
   installBase(base: LogSummary, generation: number): Promise<void>;
-  /** Nothing can be promised any more. */
+  /** A fatal error: the node can no longer keep its promises. */
   readonly onFailed: (error: unknown) => void;
   /** This node has to become a new incarnation; resolves with it once it is on disk. */
   rejoin(): Promise<number>;
@@ -104,7 +104,7 @@ export class RaftDriver {
     this.#handlers = parts.handlers;
   }
 
-  /** As of the last change that was reported. */
+  /** The role as of the last reported change. */
   get role(): RoleChange {
     return this.#role;
   }
@@ -117,7 +117,7 @@ export class RaftDriver {
     return isLeading ? term : null;
   }
 
-  /** What the log says last, committed or not. */
+  /** The last membership in the log, committed or not. */
   get membership(): Membership {
     return membershipOf(this.#raft.state.log);
   }
@@ -177,7 +177,7 @@ export class RaftDriver {
     return batch;
   }
 
-  /** The same for a batch that no client wrote. */
+  /** Like `propose`, for a batch that the leader creates itself. */
   proposeOwn(kind: BatchKind, body: Buffer): Batch {
     return this.propose(ownProposal(kind, body), body);
   }
@@ -195,7 +195,7 @@ export class RaftDriver {
     return ended;
   }
 
-  /** Begins a change of the members, or tells how far it is; for a node that leads. */
+  /** Starts a membership change, or reports its progress. Only for a leader. */
   async changeMembers(change: MemberChange): Promise<ChangeState> {
     const answer = new Promise<ChangeState>((resolve) => this.#changes.push(resolve));
     this.step({ type: 'changeMembers', change });
@@ -240,7 +240,7 @@ export class RaftDriver {
     return this.#state === 'stopped';
   }
 
-  /** Waits for the disk, carries out the effects after that, and goes on with the queue. */
+  /** Waits for the disk, carries out the effects after that, and continues with the queue. */
   async #resume(effects: readonly Effect[], batches: readonly Batch[]): Promise<void> {
     try {
       let rest: readonly Effect[] | null = effects;
@@ -393,7 +393,7 @@ export class RaftDriver {
     this.step({ type: 'rejoined', incarnation });
   }
 
-  /** Once: who sends one such message sends more. */
+  /** Logged once per peer and reason, because such messages tend to repeat. */
   #reportImplausible(peer: NodeId, reason: Implausible): void {
     const key = `${peer} ${reason}`;
     if (this.#reported.has(key)) return;
@@ -405,7 +405,7 @@ export class RaftDriver {
   }
 }
 
-/** Effects that those after them wait for. */
+/** Effects that must be durable before later ones are executed. */
 type DiskEffect = Extract<Effect, { type: 'saveHardState' | 'installBase' }>;
 
 function isAwaited(effect: Effect): effect is DiskEffect {

@@ -1,6 +1,6 @@
 /**
- * What a log and its cluster look like from this node, for those who run it. Where etcd has a metric with
- * the same meaning, the name is the same after the prefix.
+ * The Prometheus metrics of one replica. Where etcd has a metric with the same meaning, the name is the same
+ * after the prefix.
  */
 import type { Clock } from '../../common/clock.js';
 import type { Metrics } from '../../common/metrics.js';

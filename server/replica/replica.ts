@@ -65,7 +65,7 @@ export interface ReplicaHost {
 
 export class Replica {
   readonly service: Service;
-  /** Resolves with the reason if the replica had to stop by itself. */
+  /** Resolves with the reason if the replica stops because of a failure. */
   readonly failed: Promise<LogLogError>;
   readonly #settings: LogSettings;
   readonly #clock: Clock;
@@ -409,7 +409,7 @@ export class Replica {
   }
 
   #roleChanged({ role, term, leader }: RoleChange): void {
-    // A node that cannot reach the others becomes a candidate again and again.
+    // A node that cannot reach the others becomes a candidate repeatedly.
     const level = role === 'candidate' ? 'debug' : 'info';
     this.#settings.logger[level]({ role, term, leader }, 'role changed');
     // Before appends are rejected: their clients are told which node leads, and must not be sent back here.
@@ -485,7 +485,7 @@ const lastTermMessage =
   'this node is in the last possible term and cannot campaign; if other nodes are in an earlier one, ' +
   'stop it, delete the file hard-state in its data directory, and start it again';
 
-/** The one that is there stays: it may lead, and has what it promised. */
+/** The existing process is kept, because it may be the leader and has the state that it promised. */
 function rivalMessage(reason: string): string {
   return `${reason}; stop the other process first, or check --id and --peers`;
 }

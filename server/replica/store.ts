@@ -1,8 +1,8 @@
 /**
- * What this node has: its log, and what the log says. That is known twice, up to the end (`tip`) and up
- * to the commit offset (`committed`). A leader decides by the tip: a retry may come while its original
- * is still in flight. But a later leader may truncate what is not committed. Then the tip is made again,
- * from the committed state and the batches that are left.
+ * A replica's log, and the state derived from it at two offsets: the end (`tip`) and the commit offset
+ * (`committed`). A leader decides by the tip: a retry may come while its original is still in flight. But a
+ * later leader may truncate what is not committed. Then the tip is rebuilt, from the committed state and the
+ * batches that are left.
  */
 import type { Batch, BatchHeader } from '../../proto/batch.js';
 import { batchEnd, genesisChain, nextChain } from '../../proto/batch.js';
@@ -27,7 +27,7 @@ import { LogState, needsBody } from '../log/log-state.js';
 import { membershipIn } from '../log/membership-body.js';
 import type { Membership } from '../raft/types.js';
 
-/** A checkpoint is written after this many batches of log, if not after its bytes. */
+/** A checkpoint is written after this many batches, even if `checkpointBytesMax` has not been reached. */
 const checkpointBatchesMax = 50_000;
 
 /** Sealed segments whose index is kept in memory. */
@@ -55,18 +55,18 @@ export interface StoreOptions {
   readonly checkpointBytesMax: number;
 }
 
-/** Of another node, checked. */
+/** A verified base from another node. */
 export interface FetchedBase extends BaseFile {
   readonly state: LogState;
 }
 
 interface Uncommitted {
   readonly header: BatchHeader;
-  /** Only of batches whose content the state depends on. */
+  /** Kept only for batches whose content the state depends on. */
   readonly body: Buffer;
 }
 
-/** What those need who read or write the files of a log beside the log. */
+/** What other components need to read or write the files of a log directly. */
 export interface LogFiles {
   readonly disk: Disk;
   /** The node's data directory. */
@@ -81,7 +81,7 @@ export class Store {
   readonly #clock: Clock;
   readonly #checkpointBytesMax: number;
   #committed: LogState;
-  /** After `committed`, in order. */
+  /** The batches after `committed`, in order. */
   #uncommitted: Uncommitted[];
   #tip: LogState;
   #checkpoint: { offset: number; batches: number; saving: Promise<void> | null };
@@ -116,7 +116,7 @@ export class Store {
     try {
       return new Store(parts, directory, options, log, committed, uncommitted);
     } catch (error) {
-      // What the log says is for a newer release.
+      // The log requires a newer release.
       await log.close();
       throw error;
     }
@@ -167,17 +167,17 @@ export class Store {
     await this.log.start(handlers);
   }
 
-  /** Before the first batch of the cluster. */
+  /** The state before the first batch of the cluster. */
   get genesis(): LogState {
     return LogState.empty(genesisChain(this.files.format.clusterId));
   }
 
-  /** As of the end of the log. */
+  /** The state at the end of the log. */
   get tip(): LogState {
     return this.#tip;
   }
 
-  /** As of the commit offset. */
+  /** The state at the commit offset. */
   get committed(): LogState {
     return this.#committed;
   }
@@ -345,7 +345,7 @@ export class Store {
   }
 }
 
-/** What the log says up to its first offset, and up to the newest checkpoint. */
+/** Loads the state of the log at its first offset and at the newest checkpoint. */
 async function statesIn(
   disk: Disk,
   directory: string,

@@ -6,15 +6,15 @@ import { formatTable, startRates } from '../../shared/output.js';
 import type { LedgerCheck } from './ledger.js';
 
 export interface Span {
-  /** Measured. */
+  /** The duration of the measurement. */
   readonly seconds: number;
-  /** Before that, not measured. */
+  /** The duration of the warm-up before it. */
   readonly warmUpSeconds: number;
 }
 
 export interface Measured {
   readonly entries: number;
-  /** Of entries, without any framing. */
+  /** Bytes of entries, without any framing. */
   readonly bytes: number;
   readonly seconds: number;
 }
@@ -91,9 +91,9 @@ export class Latencies {
 export interface NodeUsage {
   readonly id: string;
   readonly role: Role;
-  /** Processor time per second: 1 is one busy core. */
+  /** CPU time per second: 1 is one busy core. */
   readonly cores: number;
-  /** At the end. */
+  /** Resident memory at the end of the measurement. */
   readonly residentBytes: number;
   /** Batches that clients uploaded to this node. A leader counts none. */
   readonly stagedBatches: number;

@@ -1,4 +1,4 @@
-/** Makes the certificates of a cluster: an authority, and what it signs. Needs no other program. */
+/** Creates a cluster's certificate authority (CA) and the certificates that it signs, without external programs. */
 import type { X509Certificate } from '@peculiar/x509';
 import * as x509 from '@peculiar/x509';
 import { webcrypto } from 'node:crypto';
@@ -52,7 +52,7 @@ export class CertificateAuthority {
     return toPem(certificate, keys.privateKey);
   }
 
-  /** Throws CONFIG_INVALID if that is no authority that was made here. */
+  /** Throws CONFIG_INVALID unless the CA was created by `create`. */
   static async open({ certificate, key }: CertifiedKey): Promise<CertificateAuthority> {
     const parsed = new x509.X509Certificate(certificate);
     const names = parsed.getExtension(x509.SubjectAlternativeNameExtension)?.names.items ?? [];

@@ -1,4 +1,4 @@
-/** `loglog certs`: an authority, and certificates for the nodes and clients of a cluster. */
+/** `loglog certs`: a CA, and certificates for the nodes and clients of a cluster. */
 import { Command, Option } from 'commander';
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
@@ -115,13 +115,13 @@ async function save({ directory }: CertsOptions, name: string, pem: CertifiedKey
   await printLines(certificate, key);
 }
 
-/** At once: a node that serves may read the file at any time. */
+/** Atomic, because a running node may read the file at any time. */
 async function replaceFile(path: string, content: string, mode: number): Promise<void> {
   await writeFile(`${path}.new`, content, { mode });
   await rename(`${path}.new`, path);
 }
 
-/** A second authority would shut out everybody whom the first has signed. */
+/** A second CA would invalidate every certificate that the first has signed. */
 function checkNoAuthority({ directory }: CertsOptions): void {
   const { certificate, key } = pathsOf(directory, authorityName);
   const existing = [certificate, key].find((path) => existsSync(path));

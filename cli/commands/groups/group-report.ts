@@ -8,7 +8,7 @@ import { formatTable } from '../../shared/output.js';
 
 type Backlog = Awaited<ReturnType<Streams['groups'][typeof internal]['backlog']>>;
 
-/** Of a dead letter in text output. */
+/** How much of a dead letter the text output shows. */
 const previewBytesMax = 256;
 
 const titles = [

@@ -57,7 +57,7 @@ function logJson({ log: { name, state, leader }, archive, space }: CheckedLog): 
   return { name, state, leader: leader ?? null, archive: archive ?? null, space: spaceJson(space) };
 }
 
-/** As the node says that has heard most; null if none answers. */
+/** The cluster version according to the most up-to-date node; null if none answers. */
 export function clusterVersionIn({ nodes }: ClusterStatus): number | null {
   const versions = nodes.flatMap((node) => (node.reachable ? [node.clusterVersion] : []));
   return versions.length === 0 ? null : Math.max(...versions);

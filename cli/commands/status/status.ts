@@ -1,4 +1,4 @@
-/** Commands of one call: `loglog status`, `end`, `transfer`, `trim`, `cursors` and `upgrade`. */
+/** The commands that make a single call: `loglog status`, `end`, `transfer`, `trim`, `cursors` and `upgrade`. */
 import { Command } from 'commander';
 import { printable } from '../../../common/printable.js';
 import { formatSize } from '../../../common/wording.js';

@@ -7,7 +7,7 @@ export class Expiry {
   readonly #ageMs: () => number;
   /** The end of the last expired segment, and the timestamp of its last batch. */
   #expired = { end: 0, timeMs: 0 };
-  /** The same for the segment that was checked last, which is usually the next to expire. */
+  /** The end and last timestamp of the segment that was checked last, which is usually the next to expire. */
   #checked = { end: 0, timeMs: 0 };
 
   constructor(context: ArchiveContext, ageMs: () => number) {

@@ -1,4 +1,4 @@
-/** What waits on the leader until the log is committed up to some offset: acknowledgements, mostly. */
+/** Callbacks that wait on the leader until an offset is committed. Most are acknowledgements. */
 import type { Clock } from '../../../common/clock.js';
 import type { Histogram, Metrics } from '../../../common/metrics.js';
 import type { LogLogError } from '../../../proto/errors.js';
@@ -6,7 +6,7 @@ import type { LogLogError } from '../../../proto/errors.js';
 interface Waiting {
   readonly end: number;
   readonly sinceMs: number;
-  /** With an error if this node will not learn of it. */
+  /** Called with an error if this node will not learn of the commit. */
   readonly done: (problem?: LogLogError) => void;
 }
 
@@ -40,7 +40,7 @@ export class CommitWaits {
     return this.#waiting.length;
   }
 
-  /** `end` is not before that of any other. */
+  /** `end` must not be less than that of any earlier call. */
   add(end: number, done: Waiting['done']): void {
     this.#waiting.push({ end, sinceMs: this.#clock.monotonicMs(), done });
   }

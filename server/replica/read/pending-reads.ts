@@ -1,4 +1,4 @@
-/** ReadIndex questions of this node that the core has not answered yet. */
+/** This node's ReadIndex requests that the core has not answered yet. */
 import { LogLogError } from '../../../proto/errors.js';
 
 const readsMax = 65_536;
@@ -12,7 +12,7 @@ export class PendingReads {
   readonly #reads = new Map<number, PendingRead>();
   #lastId = 0;
 
-  /** Resolves with the answer to a question that `ask` puts to the core. Throws RESOURCE_EXHAUSTED. */
+  /** Resolves with the reply to the request that `ask` sends to the core. Throws RESOURCE_EXHAUSTED. */
   add(ask: (id: number) => void): Promise<number> {
     if (this.#reads.size >= readsMax) {
       throw new LogLogError('RESOURCE_EXHAUSTED', 'too many reads are waiting for a quorum', {

@@ -23,25 +23,25 @@ import { ReadPositions } from './read-positions.js';
 /** A page is at most this long, unless a single batch is longer. */
 export const pageBytesMax = 4 * 2 ** 20;
 
-/** If the reader names no limit. */
+/** The page size if the reader gives no limit. */
 const pageBytesDefault = 2 ** 20;
 
 /** The longest wait of one read. */
 export const waitMsMax = 300_000;
 
-/** Reads that wait for more at a time. */
+/** The limit of concurrent reads that wait for new data. */
 export const waitersMax = 65_536;
 
-/** Reads of the disk at a time: each holds a page in memory. */
+/** The limit of concurrent disk reads, each of which holds a page in memory. */
 const diskReadsMax = 16;
 
 /** Concurrent reads of the archive. */
 const archiveReadsMax = 32;
 
-/** Reads that wait for one of these. */
+/** The limit of reads that queue for the disk or the archive. */
 const diskReadsWaitingMax = 4096;
 
-/** Tail readers at a time. */
+/** The limit of concurrent tail readers. */
 export const tailsMax = 16_384;
 
 /** Credits of one tail reader: pages that it is ready to receive. */
@@ -70,7 +70,7 @@ export class Readers {
   readonly #gate = readLimit(diskReadsMax, 'the disk');
   /** Separate, so that a slow archive does not delay local reads. */
   readonly #archiveGate = readLimit(archiveReadsMax, 'the archive');
-  /** Up to here waiters and tails have been told. */
+  /** The offset up to which waiters and tails have been notified. */
   #toldOffset = 0;
   #stopped: LogLogError | null = null;
 
@@ -129,7 +129,7 @@ export class Readers {
     return tail;
   }
 
-  /** Those that follow the log, and single reads that wait for more. */
+  /** The number of tails, and of single reads that wait for new data. */
   get count(): number {
     return this.#tails.size + this.#waiters.size;
   }

@@ -15,7 +15,7 @@ import type { StagingPool } from './staging-pool.js';
 /** Batches that wait for bodies. More are dropped, and the leader sends them again. */
 const waitingMax = 65_536;
 
-/** Bodies requested at a time. */
+/** The limit of bodies in one request. */
 const requestBatchesMax = 256;
 const requestBytesMax = 8 * 2 ** 20;
 
@@ -37,9 +37,9 @@ interface Waiting {
 /** Batches of one leader, in log order. Those after a missing body wait with it. */
 interface Run {
   readonly from: NodeId;
-  /** The leader's. */
+  /** The leader's incarnation. */
   readonly incarnation: number;
-  /** Of an append that would begin with the first batch that waits. */
+  /** The head of an append that would begin with the first waiting batch. */
   head: AppendHead;
   readonly waiting: Waiting[];
 }
@@ -83,7 +83,7 @@ export class Assembler {
     const waiting = this.#waitingOf(items, head.prevOffset);
     const run = this.#run;
     if (run !== null && head.term < run.head.term) {
-      // From a deposed leader: the core tells it so. The batches of the current one go on waiting.
+      // From a deposed leader: the core tells it so. The batches of the current one keep waiting.
       this.#handlers.onAppend(from, incarnation, head, []);
     } else if (
       run?.from === from &&
@@ -100,7 +100,7 @@ export class Assembler {
     }
   }
 
-  /** Bodies that were requested. Throws like `append`. */
+  /** Receives requested bodies. Throws like `append`. */
   bodies(items: readonly Item[]): void {
     const run = this.#run;
     if (run === null) return;
@@ -186,7 +186,7 @@ export class Assembler {
     if (held?.header.chain === header.chain) return held.body;
     const match = this.#pool.match(header);
     if (match.type === 'matched') return match.body;
-    // The client has sent this node another body than the leader: nothing else will come.
+    // The client sent this node a different body than it sent the leader, so there is no point in waiting.
     if (match.type === 'mismatched') waiting.requestAtMs = this.#clock.monotonicMs();
     return null;
   }

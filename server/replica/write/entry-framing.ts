@@ -31,7 +31,7 @@ export function frame(entries: readonly Buffer[]): Buffer {
   return encodeEntries(entries);
 }
 
-/** Of entries that were framed so, in the batch at `batchOffset`. */
+/** The offsets of entries that `frame` has encoded, in the batch at `batchOffset`. */
 export function offsetsOf(entries: readonly Buffer[], batchOffset: number): number[] {
   let at = batchOffset + headerBytes;
   return entries.map((entry) => {

@@ -52,7 +52,7 @@ const waitingMax = 131_072;
 
 export interface Append extends ProducerBatch {
   readonly kind: 'data' | 'fence';
-  /** Of a unary append; `noKey` if it has none. */
+  /** The hash of a unary append's idempotency key; `noKey` if it has none. */
   readonly key: KeyHash;
   readonly entryCount: number;
   readonly bodyChecksum: number;
@@ -74,7 +74,7 @@ export type AppendResult =
     }
   /** The log forbids it: the append is not in the log, and never will be. */
   | { readonly type: 'rejected'; readonly error: LogLogError }
-  /** This node cannot say, or not now. */
+  /** This node cannot decide the append, or not at the moment. */
   | { readonly type: 'failed'; readonly error: LogLogError };
 
 export class Orderer {
@@ -116,7 +116,7 @@ export class Orderer {
     return pendingBytes < this.#capacity.shareOf(pendingBytesMax) && this.#waits.count < waitingMax;
   }
 
-  /** Calls back once, when there is room again. */
+  /** Calls back once, when backpressure ends. */
   onRoom(call: () => void): void {
     this.#onRoom.add(call);
   }
@@ -130,7 +130,7 @@ export class Orderer {
     return this.#stalled ?? this.#capacity.quota.shortage;
   }
 
-  /** The disk is full (a reason), or has room again (null). */
+  /** Reports that the disk is full (a reason), or has free space again (null). */
   stall(reason: string | null): void {
     this.#stalled = reason;
   }
@@ -311,8 +311,8 @@ export class Orderer {
   get problem(): LogLogError | undefined {
     if (this.#driver.leadingTerm === null) return this.#members.notLeader();
     const { endOffset, durableOffset } = this.#store;
-    // One append is let through to wait for room. If the others have room, it is replicated to them, and
-    // this leader steps down because its own sync hangs: then a node with room leads.
+    // One append is let through to wait for disk space. If the followers have space, it is replicated to
+    // them, and this leader steps down because its own sync hangs. A node with free space then leads.
     if (this.#stalled !== null && durableOffset < endOffset) {
       return new LogLogError('RESOURCE_EXHAUSTED', `the leader's disk: ${this.#stalled}`);
     }
@@ -336,7 +336,7 @@ export class Orderer {
     });
   }
 
-  /** A later epoch shuts out every older session of the producer. */
+  /** A later epoch fences every older session of the producer. */
   #openEpoch(hello: WriteHello): void {
     const name = hello.producer === undefined ? [] : [Buffer.from(hello.producer)];
     const body = encodeEntries(name);
@@ -449,8 +449,8 @@ function wrongToken(): LogLogError {
 }
 
 /**
- * Why a batch was rejected when it came first, although nothing speaks against it now: a condition that
- * can come true later did not hold yet. Batches that followed it are in the log, so it stays out.
+ * Why a batch was rejected on its first attempt, although it would be accepted now: a condition that can come
+ * true later did not hold yet. Batches that followed it are in the log, so it stays out.
  */
 function earlierConflictOf({ token, expect, sequence }: Append): LogLogError {
   if (token !== undefined) return wrongToken();

@@ -14,7 +14,7 @@ import type { Members } from '../members.js';
 import type { Item, PeerTransport } from '../../peers/peer-messages.js';
 import type { Mark, Message, NodeId } from '../../raft/types.js';
 
-/** Read from the disk for one peer that catches up: appends need the disk as well. */
+/** The disk read rate for one peer that catches up. It is limited because appends need the disk as well. */
 const catchUpBytesPerSecondMax = 128 * 2 ** 20;
 
 /**
@@ -34,7 +34,7 @@ const ordersMax = 8192;
 /** Pairs of a peer and a producer whose misses are remembered. */
 const missesMax = 1024;
 
-/** Before a corrupt batch is read again. */
+/** The pause before a corrupt batch is read again. */
 const unreadableRetryMs = 1000;
 
 /** Body bytes in one reply to a request for bodies; a single larger body still goes. */
@@ -45,7 +45,7 @@ interface Misses {
   inlineLeft: number;
   /** Batches that go inline after the next miss. */
   inlineNext: number;
-  /** Since the last miss. */
+  /** References sent since the last miss. */
   referencesSent: number;
 }
 

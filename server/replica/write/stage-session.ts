@@ -1,7 +1,7 @@
 /**
  * One client's stream of bodies for the staging pool, so that the leader need not send them to this node.
- * Nothing depends on it: a body that does not come, or is wrong, comes from the leader. When there is no
- * room, the session keeps one more body and asks the client to wait, so that memory is bounded.
+ * Nothing depends on it: a body that does not come, or is wrong, comes from the leader. When the pool is
+ * full, the session keeps one more body and asks the client to wait, so that memory is bounded.
  */
 import type { ProducerId } from '../../../proto/batch.js';
 import { LogLogError } from '../../../proto/errors.js';
@@ -30,7 +30,7 @@ export class StageSession implements UploadStream<StagedBody> {
   readonly #handlers: UploadHandlers<StageReply>;
   readonly #parts: StageSessionParts;
   readonly #client: PoolClient;
-  /** The body that found no room in the pool. */
+  /** The body that was rejected because the pool was full. */
   #held: StagedUpload | null = null;
   #isFinished = false;
   #isClosed = false;
@@ -59,12 +59,12 @@ export class StageSession implements UploadStream<StagedBody> {
     if (this.#held === null) queueMicrotask(() => this.end());
   }
 
-  /** By the client. */
+  /** Called when the client closes the stream. */
   close(): void {
     this.end();
   }
 
-  /** By this node, with the reason, or without one by the client. */
+  /** Ends the stream: with an error if this node ends it, and without one if the client does. */
   end(error?: LogLogError): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

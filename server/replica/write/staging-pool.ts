@@ -1,10 +1,10 @@
 /**
- * The staging pool: bodies that clients have uploaded to this node, in memory. An *unnamed* body waits
- * for the leader's reference. A *held* one was matched with its reference, and is kept until its batch is
+ * The staging pool: bodies that clients have uploaded to this node, in memory. An *unnamed* body waits for
+ * the leader's reference. A *held* one was matched with its reference, and is kept until its batch is
  * committed: if a new leader truncates the batch and orders it again, the body need not travel again.
  *
- * Memory is bounded, per client and in all. An unnamed body is dropped only by age. Held ones make room
- * for it, oldest first, because the log has their bytes. A client that finds no room waits in turn.
+ * Memory is bounded, per client and in all. An unnamed body is dropped only by age. Held ones are evicted for
+ * it, oldest first, because the log has their bytes. While the pool is full, clients queue.
  */
 import type { BatchHeader, BodySums, ProducerId } from '../../../proto/batch.js';
 import { isSameBody, sumsOf } from '../../../proto/batch.js';
@@ -22,9 +22,9 @@ export interface StagedUpload extends StagedBody {
 
 /** Limits, and `heldBytes` in the counters, include stagedOverheadBytes for each body. */
 export interface PoolOptions {
-  /** Of everything in the pool. */
+  /** The limit of the whole pool. */
   readonly bytesMax: number;
-  /** Of one client's unnamed bodies. */
+  /** The limit of one client's unnamed bodies. */
   readonly clientBytesMax: number;
   readonly batchesMax: number;
   readonly clientBatchesMax: number;
@@ -48,8 +48,8 @@ export function poolOptions(settings: LogSettings): PoolOptions {
 export const candidatesMax = 4;
 
 /**
- * `full`: stop reading and keep this one upload; `onRoom` says when to stage it again. `dropped`: too
- * many different bodies claim to be this batch. It was counted as mismatched; go on.
+ * `full`: stop reading and keep this one upload; `onRoom` says when to stage it again. `dropped`: too many
+ * different bodies claim to be this batch. It was counted as mismatched; keep reading.
  */
 export type Staging = 'staged' | 'full' | 'dropped';
 
@@ -72,7 +72,7 @@ interface Client {
   unnamedBatches: number;
   unnamedBytes: number;
   state: 'reading' | 'waiting' | 'called' | 'closed';
-  /** Of the upload that found no room last. */
+  /** Memory cost of the last upload rejected because the pool was full. */
   rejectedCost: number;
 }
 
@@ -82,7 +82,7 @@ interface Candidate {
   readonly sums: BodySums;
   readonly cost: number;
   stagedMs: number;
-  /** Of the batch that it was matched with; null while it is unnamed. */
+  /** The offset of the batch that it was matched with; null while it is unnamed. */
   offset: number | null;
 }
 
@@ -96,7 +96,7 @@ export class StagingPool {
   readonly #held = new Set<Candidate>();
   #unnamedBytes = 0;
   #heldBytes = 0;
-  /** Clients that found no room, longest waiting first. */
+  /** Clients that found the pool full, longest waiting first. */
   readonly #waiting = new Set<Client>();
   #isCalling = false;
   readonly #counters = {
@@ -205,7 +205,7 @@ export class StagingPool {
   #stage(client: Client, upload: StagedUpload): Staging {
     const cost = upload.body.length + stagedOverheadBytes;
     this.#checkSize(cost);
-    // Now, and not when the reference comes: then a quorum waits for this node.
+    // Hashes now rather than when the reference arrives, because a quorum is waiting for this node then.
     const sums = sumsOf(upload.body);
     const rivals = this.#candidates.get(keyOf(upload)) ?? [];
     const known = rivals.find((rival) => isSameBody(rival.sums, sums));
@@ -245,7 +245,7 @@ export class StagingPool {
     this.#counters.stagedBatches += 1;
   }
 
-  /** The same body came again: its age begins anew. */
+  /** The same body was uploaded again, which resets its age. */
   #renew(candidate: Candidate): void {
     if (candidate.offset !== null) return;
     this.#leave(candidate);
@@ -307,7 +307,7 @@ export class StagingPool {
     );
   }
 
-  /** There would be room if nothing were held. */
+  /** Whether the cost would fit if all held bodies were evicted. */
   #hasRoom(cost: number): boolean {
     return (
       this.#unnamed.size < this.#options.batchesMax &&
@@ -336,7 +336,7 @@ export class StagingPool {
   }
 
   /**
-   * The client that may take the next room in the pool. Without turns, a large body would wait for as
+   * The client that may take the next free space in the pool. Without turns, a large body would wait for as
    * long as others upload small ones. A client whose own quota is used up delays no others.
    */
   #firstWaiting(): Client | undefined {
@@ -346,7 +346,7 @@ export class StagingPool {
     return undefined;
   }
 
-  /** The first that waits, if there is room for its upload and it has not been called yet. */
+  /** The first waiting client, if its upload fits and it has not been called yet. */
   #nextToCall(): Client | undefined {
     const first = this.#firstWaiting();
     return first?.state === 'waiting' && this.#hasRoom(first.rejectedCost) ? first : undefined;

@@ -90,12 +90,12 @@ export class WriteSession implements UploadStream<WriteBatch> {
     this.#closeIfDone();
   }
 
-  /** By the client. */
+  /** Called when the client closes the stream. */
   close(): void {
     this.end();
   }
 
-  /** By this node, with the reason, or without one by the client. */
+  /** Ends the stream: with an error if this node ends it, and without one if the client does. */
   end(error?: LogLogError): void {
     if (this.#state === 'closed') return;
     this.#flush();
@@ -129,7 +129,7 @@ export class WriteSession implements UploadStream<WriteBatch> {
     }
   }
 
-  /** What the client has done wrong with the stream, which can be no accident of this batch. */
+  /** Describes a protocol violation that concerns the whole stream, not just this batch. */
   #misuseOf({ sequence }: WriteBatch): string | undefined {
     if (this.#state === 'opening') return 'wait for the welcome before sending batches';
     if (!Number.isSafeInteger(sequence) || sequence < 1) {
@@ -207,7 +207,7 @@ function isOver({ code }: LogLogError): boolean {
   return code === 'EPOCH_FENCED' || code === 'PRODUCER_EXPIRED';
 }
 
-/** What a batch is, or why it is invalid, whatever the log says. */
+/** Validates a batch independently of the state of the log. */
 function checkBatch({
   kind,
   sequence,
