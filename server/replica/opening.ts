@@ -69,7 +69,7 @@ export async function rejoin({
  * Warns if `peers` lists nodes that are not members, because the operator probably expects more replicas than
  * exist.
  */
-export function warnOfStrangers({ peers, logger }: LogSettings, { ids }: Members): void {
+export function warnOfNonMembers({ peers, logger }: LogSettings, { ids }: Members): void {
   const strangers = [...peers.keys()].filter((id) => !ids.includes(id));
   if (strangers.length === 0) return;
   const message =

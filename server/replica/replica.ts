@@ -24,7 +24,7 @@ import type { HostReport } from '../peers/host-report.js';
 import { PeerLinks } from '../peers/peer-links.js';
 import { findMember, foundedBy, isCurrent } from '../raft/membership.js';
 import { Members } from './members.js';
-import { openStore, rejoin, warnOfStrangers } from './opening.js';
+import { openStore, rejoin, warnOfNonMembers } from './opening.js';
 import type { LogSettings } from '../settings/log-settings.js';
 import type { PeerMessage } from '../peers/peer-messages.js';
 import { firstIncarnation, termMax } from '../raft/types.js';
@@ -109,7 +109,7 @@ export class Replica {
     members.follow(() => replica.#parts.driver.membership);
     // Without a log, this node knows only the founders.
     if (opened.store.endOffset > 0 && settings.name === undefined)
-      warnOfStrangers(settings, members);
+      warnOfNonMembers(settings, members);
     await opened.store.start({
       largeWriteBytes: () => replica.#largeWriteBytes(environment),
       onWritten: exportFsyncs(metrics),
