@@ -30,6 +30,8 @@ export interface Environment {
   readonly logger?: Logger;
   /** The id of the node that runs in this process. */
   readonly localNode?: string;
+  /** That node's logger, for the machines that are opened on this client. */
+  readonly localLogger?: Logger | undefined;
 }
 
 export interface Member {

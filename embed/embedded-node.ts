@@ -190,6 +190,7 @@ export class Node extends EventEmitter<NodeEvents> {
       random: systemRandom,
       clusterId: this.clusterId,
       localNode: this.id,
+      localLogger: this.logger,
     });
   }
 

@@ -34,6 +34,11 @@ import type { HostOptions } from './machine-options.js';
 export type MachineLog =
   Client | { readonly id: string; readonly logger?: Logger | undefined; client(): Client };
 
+/** The logger of a machine that was given none. */
+export function loggerOf(log: MachineLog): Logger | undefined {
+  return 'client' in log ? log.logger : (log.environment.logger ?? log.environment.localLogger);
+}
+
 export interface MachineEvents {
   /** The machine continues, but is retrying a command, is rebuilding its store, or could not write a snapshot. */
   warning: [reason: LogLogError];
@@ -185,7 +190,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#session = random.bytes(sessionBytes);
     this.#pending = new PendingCommands(client, codec, this.#session);
     this.#scope = new Scope(clock, `machine ${options.name}`, {});
-    this.#logger = options.logger ?? ('client' in log ? log.logger : client.environment.logger);
+    this.#logger = options.logger ?? loggerOf(log);
     this.#barrier = new Barrier(() => client.end());
     this.#watches = new Watches(store);
     const { signal } = this.#scope;

@@ -2,7 +2,7 @@
 import type { Logger } from '../../common/logger.js';
 import type { MachineOptions, OpeningLimits } from '../../machine/machine-options.js';
 import type { MachineLog } from '../../machine/machine.js';
-import { Machine } from '../../machine/machine.js';
+import { loggerOf, Machine } from '../../machine/machine.js';
 import { Gateway } from './gateway.js';
 import { Sweeper } from './sweeper.js';
 import { Watchers } from './watchers.js';
@@ -34,7 +34,7 @@ export async function openGateway(
   // The machine closes a client that it has received from a node.
   const shared = 'client' in log ? { id: log.id, logger: log.logger, client: () => client } : log;
   const { clock, random } = client.environment;
-  const logger = settings.logger ?? ('client' in log ? log.logger : client.environment.logger);
+  const logger = settings.logger ?? loggerOf(log);
   const watchers = new Watchers(clock);
   const turns = new WorkTurns(clock);
   let packer: Packer | undefined = undefined;

@@ -164,6 +164,22 @@ t.test('streams on a node are on disk by default, and problems are process warni
   ]);
 });
 
+t.test('a machine on the client or a named log warns when it stops', async (t) => {
+  await using loglog = await open({ temporary: true });
+  const { client } = loglog;
+  await client.logs.create('orders');
+  const warnings = warningsOf(t);
+  for (const [name, log] of Object.entries({ first: client, second: client.log('orders') })) {
+    await using machine = await Machine.open(log, {
+      name,
+      apply: ({ command }) => JSON.parse(command.toString()),
+    });
+    await t.rejects(machine.submit('{'), { code: 'MACHINE_STOPPED' });
+    await until('the warning', () => warnings.includes('state machine stopped'));
+    warnings.length = 0;
+  }
+});
+
 t.test('a signal closes the instance, and ends the process unless the host listens', async (t) => {
   const directory = await temporaryDirectory(t);
   for (const [host, expected] of [
