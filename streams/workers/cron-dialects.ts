@@ -23,6 +23,8 @@ const bounds = [
 /** A weekday, as opposed to a step or an ordinal. */
 const weekdayNumber = /(?<![/#\d])([0-7])(?!\d)(L?)/g;
 
+const longName = new RegExp(`\\b(${[...weekdays, ...months].join('|')})[A-Z]{1,6}\\b`, 'g');
+
 export function misreadingOf(expression: string): Misreading | undefined {
   const text = expression.trim().toUpperCase();
   const [, zone, rest = ''] = /^\s*(?:CRON_)?TZ=(\S+)\s+(.*)$/.exec(expression) ?? [];
@@ -33,6 +35,9 @@ export function misreadingOf(expression: string): Misreading | undefined {
   const wrapped = /^CRON\((.*)\)$/.exec(text)?.[1];
   const fields = (wrapped ?? text).trim().split(/\s+/);
   if (fields.length < 5 || fields.length > 7) return undefined;
+  const abbreviated = fields.map((field) => field.replace(longName, abbreviation));
+  if (abbreviated.join() !== fields.join())
+    return { reason: 'names have three letters', equivalents: [[abbreviated.join(' ')]] };
   if (fields.length === 6) {
     const isEventBridge = wrapped !== undefined || fields[2] === '?' || fields[4] === '?';
     if (isEventBridge || /^\d{4}/.test(fields[5] ?? ''))
@@ -44,6 +49,11 @@ export function misreadingOf(expression: string): Misreading | undefined {
   const all = fields.length === 5 ? ['0', ...fields] : fields;
   const mayBeQuartz = fields.length === 7 || (fields.length === 6 && text.includes('?'));
   return (mayBeQuartz ? weekdayNumbers(all) : undefined) ?? bothDays(all) ?? foreignSyntax(all);
+}
+
+/** `FRIL` is not a long name, but the last Friday of a month. */
+function abbreviation(name: string, short: string): string {
+  return name === `${short}L` ? name : short;
 }
 
 /** Quartz counts from 1 for Sunday. Spring has the same syntax, and counts from 0. */

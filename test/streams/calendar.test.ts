@@ -177,6 +177,7 @@ t.test('an expression of another dialect is refused with its equivalent', async 
     '@every 30s': "'*/30 * * * * *'",
     '@every 120m': "'0 */2 * * *'",
     'CRON_TZ=Asia/Tokyo 0 6 * * *': "'0 6 * * *'",
+    '0 9 * april-june Monday': "'0 9 * APR-JUN MON'",
   };
   for (const [cron, equivalent] of Object.entries(cases))
     t.equal(refusalOf(cron)?.split('; use ')[1], equivalent, cron);
