@@ -99,6 +99,7 @@ function textOf(value: unknown): string {
 
 function withoutMessage(value: unknown): string {
   const own = Array.isArray(value) ? undefined : guarded(() => String(value));
+  if (own === '[object Response]') return `a Response with status ${(value as Response).status}`;
   if (own !== undefined && !own.startsWith('[object ')) return own;
   return inspect(value, {
     depth: 1,

@@ -40,6 +40,7 @@ t.test('a failure is described whatever was thrown', (t) => {
       Object.assign(new Error('denied'), { status: 401, headers: { token: 'secret' } }),
       /^Error: denied \(status 401\)$/,
     ],
+    [new Response(null, { status: 503 }), /^a Response with status 503$/],
   ];
   for (const [value, expected] of cases) t.match(describeFailure(value), expected);
   t.match(
