@@ -66,7 +66,12 @@ export function curvesOf(plan: Plan, run: Run): string {
       ? []
       : [label(x(run.deletedAt) + 5, 228, 'end', 'everything deleted ↑')]),
     ...[0, 1, 2, 3, 4].map((i) =>
-      label(x((seconds * i) / 4), 428, 'middle', `${Math.round((seconds * i) / 4)} s`),
+      label(
+        x((seconds * i) / 4),
+        428,
+        i === 4 ? 'end' : 'middle',
+        `${Math.round((seconds * i) / 4)} s`,
+      ),
     ),
     '</svg>\n',
   ].join('\n');
