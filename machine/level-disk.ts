@@ -280,6 +280,8 @@ export class LevelDisk implements StateDisk {
     metadata: StateMetadata,
   ): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
+    // Housekeeping stops at damage, and no read may ever report what it has found.
+    if (this.damage !== undefined) throw this.damage;
     const usesFiles = (this.#allowsValueFiles || this.#hasValueFiles) && this.#files.hasCapacity;
     const values = changes.map(([key, value]) => {
       const bytes = typeof value === 'string' ? Buffer.from(value) : value;

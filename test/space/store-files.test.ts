@@ -1,5 +1,5 @@
 /** The files of a store follow its live data. */
-import { readdir, stat } from 'node:fs/promises';
+import { readdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
@@ -108,4 +108,24 @@ t.test('a copy has the values of its beginning while their files are emptied', a
     t.ok([...model].every(([key, value]) => store.get<Buffer>(key)?.equals(value)));
     await store.close();
   }
+});
+
+t.test('damage that is found while a file is emptied fails the next write', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const disk = await LevelDisk.open(directory, 'owner');
+  t.teardown(() => disk.close());
+  disk.allowValueFiles();
+  const keys = Array.from({ length: 20 }, (_, i) => `key ${i}`);
+  await disk.write(
+    keys.map((key) => [key, noise]),
+    1,
+  );
+  await disk.write([['later', noise]], 2);
+  await writeFile(join(directory, 'values', '0000000001'), 'damage', { flag: 'r+' });
+  await disk.write(
+    keys.slice(1).map((key) => [key, undefined]),
+    3,
+  );
+  // The damaged value may be cached, so that no read reports it. No file would be deleted any more.
+  await t.rejects(disk.write([['key 0', undefined]], 4), { code: 'DATA_CORRUPT' });
 });
