@@ -28,7 +28,7 @@ import { findGroup, install, installOthers } from './registry.js';
 
 const renewalsPerLease = 3;
 
-/** The limit on the dead letters in one command. */
+/** The limit on the dead letters and failure texts in one command. */
 const payloadBytesMax = 4 * 2 ** 20;
 
 /** The delay after the data of a lease could not be read. */
@@ -185,11 +185,13 @@ export class Lane {
 
   #collect(): { leases: Lease[]; settlements: Settlement[]; bytes: Buffer } {
     const leases: Lease[] = [];
-    let letterBytes = 0;
+    let failedBytes = 0;
     for (const lease of this.#leases) {
       if (!lease.isFinished && (!this.#isRenewalDue || !lease.isRenewable)) continue;
-      letterBytes += lease.letter?.length ?? 0;
-      if (lease.letter === undefined || letterBytes <= payloadBytesMax) leases.push(lease);
+      const { failure } = lease.settlement;
+      if (failure !== undefined)
+        failedBytes += (lease.letter?.length ?? 0) + Buffer.byteLength(JSON.stringify(failure));
+      if (failure === undefined || failedBytes <= payloadBytesMax) leases.push(lease);
     }
     this.#isRenewalDue = false;
     const bytes = Buffer.concat(leases.flatMap(({ letter }) => letter ?? []));

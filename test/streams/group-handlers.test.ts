@@ -1,6 +1,7 @@
 /** What a worker gives to its handler, and what it accepts from it. */
 import { getEventListeners } from 'node:events';
 import t from 'tap';
+import { deferred } from '../../common/call-scope.js';
 import { all, json, simulated } from './simulated-streams.js';
 
 t.test(
@@ -60,5 +61,31 @@ t.test(
       Object.fromEntries(cases.map(([, text], index) => [`jobs/${index}`, text])),
     );
     t.equal(reports, cases.length);
+  }),
+);
+
+t.test(
+  'many long failures at once do not exceed the size of a command',
+  simulated(async (t, { open, pause }) => {
+    const count = 1024;
+    const streams = await open();
+    const content = Buffer.alloc(4096);
+    await Promise.all(
+      Array.from({ length: count }, (_, i) => streams.create(`jobs/${i}`, { content })),
+    );
+    const codes = new Set<unknown>();
+    const onError = (error: unknown) => void codes.add((error as { code?: string }).code);
+    const options = { prefix: 'jobs/', attempts: 1, concurrency: count, onError };
+    const running = deferred<void>();
+    let started = 0;
+    await streams.consume('g', { ...options, onFailure: 'skip' }, async ({ data }) => {
+      if ((started += 1) === count) running.resolve();
+      await running.promise;
+      // JSON has six bytes for each of these characters.
+      throw new Error(`cannot parse ${data.toString()}`);
+    });
+    await pause(3000);
+    t.has(await streams.groups.list(), [{ deadLetters: count, pendingBytes: 0 }]);
+    t.same([...codes], [undefined]);
   }),
 );
