@@ -37,6 +37,8 @@ function withTail(stream: StreamRecord, marks: readonly Mark[], timeMs: number):
     Math.floor(one / (limit / marksPerLimit)) === Math.floor(other / (limit / marksPerLimit));
   const joins =
     last !== undefined &&
+    // Otherwise the size limit could drop the new append together with a tiered one of nearly that size.
+    tail - (marks.at(-2)?.[0] ?? start) <= maxBytes &&
     isNear(last[0], tail, maxBytes) &&
     isNear(last[1], timeMs, maxAgeSeconds * 1000);
   return joins ? marks.with(-1, [tail, timeMs]) : [...marks, [tail, timeMs]];

@@ -177,6 +177,18 @@ for (const isTiered of [false, true]) {
   );
 }
 
+t.test('a size limit keeps a short append that follows a long, tiered one', async (t) => {
+  const streams = await LocalStreams.open(limitsVersion);
+  streams.apply({ ...create('s'), maxBytes: 16_000 });
+  const add = (text: string) =>
+    streams.applyEntry(encodeBatch([{ command: append('s'), bytes: Buffer.from(text) }]));
+  add('x'.repeat(100));
+  add('y'.repeat(15_950));
+  streams.pack('s');
+  add('z'.repeat(100));
+  t.has(recordOf(streams, 's'), { start: 16_050, tail: 16_150 });
+});
+
 /** Throws if a chunk that a stream needs is missing. */
 function readAll(streams: LocalStreams): void {
   for (const [, stream] of streams.store.entries<StreamRecord>({ prefix: 'stream/' })) {
