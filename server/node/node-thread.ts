@@ -17,6 +17,9 @@ import { PortRelays } from './relay-port.js';
 import type { FromThread, NodeFacts, ThreadData } from './thread-messages.js';
 import { decodeError, stopRequest } from './thread-messages.js';
 
+/** Under load, V8 would let the young generation grow to several times this size, and keep dead buffers for as long. */
+const maxYoungGenerationSizeMb = 24;
+
 /** The program of the thread is next to this file. A bundler does not see that it is needed. */
 function startWorker(options: WorkerOptions): Worker {
   // In a CommonJS bundle `import.meta` is empty.
@@ -66,6 +69,7 @@ export class NodeThread {
       transferList: [port2, relayed.port2],
       // A loader or a debugger of the application is not meant for the node.
       execArgv: [],
+      resourceLimits: { maxYoungGenerationSizeMb },
     });
     const events = new ThreadEvents(
       worker,
