@@ -4,14 +4,14 @@
  *
  * A command passes at once while the leader's last answer leaves ample space. Otherwise it waits for a new answer, and
  * then passes, waits for space that is being reclaimed, or is refused. During a snapshot, commands also wait so that
- * they take at most a third of the log's throughput. While a node with little space is late with a trim, they pass at
- * a low fixed rate. All commands keep their order.
+ * they take at most a third of the log's throughput. While a disk is getting full and reclaiming is late, because of a
+ * delayed trim or an interrupted snapshot, they pass at a low fixed rate. All commands keep their order.
  */
 import type { Clock } from '../common/clock.js';
 import { formatSize } from '../common/wording.js';
 import { LogLogError } from '../proto/errors.js';
 import type { ReportStateReply } from '../proto/space.js';
-import { snapshotReserveBytes } from '../proto/space.js';
+import { isGettingFull, snapshotReserveBytes } from '../proto/space.js';
 import type { Snapshots } from './snapshots.js';
 import type { StateStore } from './state-store.js';
 
@@ -32,7 +32,7 @@ const reclaimPollMs = 50;
 const pacingWaitMsMax = 2000;
 const pacingPollMs = 2;
 
-/** The rate of a replica while a trim is late: 1 MiB/s. */
+/** The rate of a replica while reclaiming is late: 1 MiB/s. */
 const slowBytesPerMs = 2 ** 20 / 1000;
 
 /** So much of that rate may be used at once. */
@@ -76,7 +76,7 @@ export class Admission {
   /** The bytes that may pass before the next answer, and how many those were at first. */
   #credit = { bytes: 0, granted: 0, atMs: -Infinity };
   #isRefreshing = false;
-  /** When the commands that have passed during a late trim will have been paid for. */
+  /** When the commands that have passed at the low rate will have been paid for. */
   #slowUntilMs = -Infinity;
 
   constructor(parts: AdmissionParts) {
@@ -174,7 +174,12 @@ export class Admission {
   }
 
   get #isSlow(): boolean {
-    return this.#parts.snapshots.reports.latest?.isTrimLate === true;
+    const { snapshots, store } = this.#parts;
+    const report = snapshots.reports.latest;
+    if (report?.isTrimLate === true) return true;
+    const logBytes = store.applied - snapshots.policy.last.offset;
+    const isShort = isGettingFull(report?.freeBytes ?? Infinity, logBytes);
+    return isShort && report?.snapshotFrees === true && snapshots.isInterrupted;
   }
 
   /** Commands that outrun a snapshot are garbage that the disk must hold beside it. */

@@ -33,6 +33,9 @@ const silenceMsMax = 30_000;
 /** While garbage accumulates, a `begin` that names the silent one takes over sooner. The time doubles each time. */
 const silenceMsMin = 2000;
 
+/** A longer pause between pieces suggests that the author has stopped. */
+const pauseMsMax = 250;
+
 /** Unless disk space depends on the snapshot, replicas wait a random time, so that most need not append a `begin`. */
 const delayMsMax = 2000;
 
@@ -146,6 +149,12 @@ export class Snapshots<State> {
   get progress(): Readonly<Progress> | undefined {
     const silentMs = this.#clock.monotonicMs() - (this.#progress?.heardMs ?? -Infinity);
     return silentMs < silenceMsMin ? this.#progress : undefined;
+  }
+
+  /** Whether a snapshot has paused, or is being repeated. The log holds every attempt until one is complete. */
+  get isInterrupted(): boolean {
+    const silentMs = this.#clock.monotonicMs() - (this.#progress?.heardMs ?? -Infinity);
+    return silentMs < silenceMsMax && (silentMs >= pauseMsMax || this.#takeovers > 0);
   }
 
   /** Whether a snapshot that will let the log shrink is being written, or is about to be. */

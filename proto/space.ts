@@ -80,3 +80,11 @@ export function snapshotFits(
 ): boolean {
   return stateBytes + reserveBytes / 2 <= freeBytes;
 }
+
+/**
+ * Whether writes must slow down if reclaiming is late. The delay of a trim ends when free space falls below the size of
+ * the log, so this holds well before that.
+ */
+export function isGettingFull(freeBytes: number, logBytes: number): boolean {
+  return freeBytes < 2 * logBytes;
+}

@@ -70,6 +70,11 @@ export const spaceMutations: readonly Mutation[] = [
     'return false',
     'TrimLag',
   ]),
+  breaks(bounded, 'repeated-snapshot-unpaced', 'lets writers outrun an interrupted snapshot', [
+    'return isShort && report?.snapshotFrees === true && snapshots.isInterrupted',
+    'return false',
+    'Admission',
+  ]),
 ];
 
 export const storeMutations: readonly Mutation[] = [

@@ -136,3 +136,35 @@ for (const [volumeBytes, isSlowed] of [
     await small.run(test());
   });
 }
+
+for (const [volumeBytes, isSlowed] of [
+  [36 * MiB, true],
+  [Infinity, false],
+] as const) {
+  t.test(`writes wait for an interrupted snapshot, with volumes of ${volumeBytes}`, async (t) => {
+    const small = await SmallCluster.start({ volumeBytes });
+    const { cluster } = small;
+    const end = async () => (await cluster.node('n1').status()).commitOffset;
+    const timed = async () => {
+      const startMs = cluster.clock.monotonicMs();
+      await churn(small.on(), 512 * KiB);
+      return cluster.clock.monotonicMs() - startMs;
+    };
+    const test = async () => {
+      for (let i = 0; i < 5; i += 1) await put(small.on(), `kept${i}`, MiB);
+      await put(small.on(), 'garbage', MiB);
+      for (let i = 0; i < 5; i += 1) await small.on().append('garbage', Buffer.alloc(MiB));
+      const before = await end();
+      await small.on().delete('garbage');
+      while ((await end()) < before + 2 * MiB) await cluster.sleep(1);
+      small.crash('n1');
+      await small.restart('n1');
+      await cluster.sleep(300);
+      t.equal((await timed()) > 250, isSlowed, 'the writer waits only on a small disk');
+      await cluster.sleep(10_000);
+      t.ok((await timed()) < 250, 'and not afterwards');
+      t.ok(await isIntact(small.on(), 'kept4', MiB));
+    };
+    await small.run(test());
+  });
+}

@@ -4,6 +4,7 @@
  * position and start again, perhaps forever, so machines slow their writes down meanwhile (machine/admission.ts).
  */
 import type { Clock } from '../../../common/clock.js';
+import { isGettingFull } from '../../../proto/space.js';
 import type { Store } from '../store.js';
 import type { Capacity } from './capacity.js';
 import type { Trimmer } from './trimmer.js';
@@ -13,9 +14,6 @@ const lagMsMax = 60_000;
 
 /** Any trim takes a moment. A node is late once the log has grown by this share of a segment in the meantime. */
 const toleratedShare = 1 / 4;
-
-/** The delay of a trim ends when free space falls below the size of the log. Writes slow down at this multiple of it. */
-const freeTimesMin = 2;
 
 export interface TrimLagParts {
   readonly clock: Clock;
@@ -39,7 +37,7 @@ export class TrimLag {
     const { endOffset: end } = store;
     const offsets = [capacity.report, ...capacity.reports.values()].flatMap(
       ({ firstOffset = Infinity, freeBytes = Infinity }) =>
-        firstOffset < trimmer.firstOffset && freeBytes < freeTimesMin * (end - firstOffset)
+        firstOffset < trimmer.firstOffset && isGettingFull(freeBytes, end - firstOffset)
           ? [firstOffset]
           : [],
     );
