@@ -31,14 +31,14 @@ t.test("the guide's example keeps its rows across a restart", async (t) => {
   const [, example] =
     /^### SQLite$[^]*?^```js\n([^]*?)^```/m.exec(readText('docs/guide/state-machines.md')) ?? [];
   const program = `
-    import { Node } from '@loglog/loglog';
-    const node = await Node.start({ id: 'n1', clusterName: 'example', directory: './data' });
+    import { open } from '@loglog/loglog';
+    const { client, close } = await open({ directory: './data' });
     ${example}
     await people.submit(process.argv[2]);
     const names = people.store.prepare('SELECT name FROM people ORDER BY name').pluck().all();
     console.log(names.join());
     await people.close();
-    await node.stop();`;
+    await close();`;
   await writeFile(join(cwd, 'people.mjs'), program);
   for (const [name, expected] of [
     ['bob', 'bob\n'],
