@@ -107,6 +107,8 @@ t.test('the archive', async (t) => {
     revert.values.set('/mnt/copy', 'copy');
     await site.stop('n1');
     await site.run('cp -a n1/data copy');
+    // The restored node was started with the flags of the manual.
+    flags['archive-interval'] = '1s';
     await site.start('n1');
     await site.run('loglog append abandoned');
     await site.retry("loglog status | grep 'lag 0 bytes'");
