@@ -82,6 +82,10 @@ export function keyOf({ id, position, letter }: WorkItem): string {
   return letter === undefined ? padded(id) : `${padded(id)}_${padded(position)}`;
 }
 
+export function isLetterKey(key: string): boolean {
+  return key.includes('_');
+}
+
 /** Parked work items are ordered by key, so that a listing does not meet one again that was retried and failed. */
 function queueKey(group: Group, item: WorkItem): string {
   const { queue, dueMs } = item;

@@ -20,6 +20,11 @@ export class DeliveredAppend implements Delivery {
     },
   };
 
+  /** Whether a delivery is the retry of a dead letter. Handlers are not told, so this is not a field. */
+  static isLetter(delivery: Delivery): boolean {
+    return #isLetter in delivery && delivery.#isLetter;
+  }
+
   readonly path: string;
   readonly offset: string;
   readonly nextOffset: string;
@@ -29,6 +34,7 @@ export class DeliveredAppend implements Delivery {
   declare readonly messages: unknown[];
   declare readonly signal: AbortSignal;
   readonly #scope: Scope;
+  readonly #isLetter: boolean;
   #messages: unknown[] | undefined;
 
   /** `bytes` is the append as it is stored. The handler gets a copy. */
@@ -37,6 +43,7 @@ export class DeliveredAppend implements Delivery {
     bytes: Buffer,
     hasMessages: boolean,
     scope: Scope,
+    isLetter: boolean,
   ) {
     this.path = fields.path;
     this.offset = fields.offset;
@@ -45,6 +52,7 @@ export class DeliveredAppend implements Delivery {
     this.attempt = fields.attempt;
     this.fence = fields.fence;
     this.#scope = scope;
+    this.#isLetter = isLetter;
     this.#messages = hasMessages ? undefined : [];
     Object.defineProperties(this, DeliveredAppend.#lazy);
   }

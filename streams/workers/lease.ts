@@ -27,6 +27,7 @@ import {
   withoutAttempt,
 } from '../state/retry-policy.js';
 import { isJson, offsetToken } from '../state/stream-record.js';
+import { isLetterKey } from '../state/work-items.js';
 import { DeliveredAppend } from './delivery.js';
 import { describeFailure, storedStack } from './failure-text.js';
 import type { Delivery } from './worker-options.js';
@@ -155,6 +156,7 @@ export class Lease {
     const sliceEndMs = clock.monotonicMs() + sliceMs;
     const { path, contentType } = appends;
     const hasMessages = isJson(contentType);
+    const isLetter = isLetterKey(this.key);
     let nextOffset = offsetToken(appends, this.#position);
     let start = 0;
     for (const length of appends.lengths) {
@@ -168,7 +170,7 @@ export class Lease {
       nextOffset = offsetToken(appends, this.#position + length);
       const attempt = Math.min(this.#attempts, attemptsMax);
       const fields = { path, offset, nextOffset, attempt, fence: this.#fence };
-      const delivery = new DeliveredAppend(fields, data, hasMessages, call);
+      const delivery = new DeliveredAppend(fields, data, hasMessages, call, isLetter);
       try {
         if (isExhausted(this.#attempts, attemptsMax, this.#wasReleased)) {
           this.#attempts = withoutAttempt(this.#attempts);

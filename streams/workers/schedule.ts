@@ -8,6 +8,7 @@ import type { StreamService } from '../service/stream-service.js';
 import { schedulesPrefix, ticksPath } from '../state/groups.js';
 import { Calendar } from './calendar.js';
 import { consume } from './consume.js';
+import { DeliveredAppend } from './delivery.js';
 import { unlessMissing } from './registry.js';
 import { isSuperseded, readRecord } from './tick-record.js';
 import { Ticker } from './ticker.js';
@@ -99,18 +100,17 @@ function timeOf({ messages: [first] }: Delivery): Date | undefined {
   return time.toJSON() === first && first !== null ? time : undefined;
 }
 
-/** A tick that has started is retried regardless. So is a dead letter, which the stream no longer has. */
+/** A tick that has started is retried regardless, and so is a dead letter. */
 async function isSkipped(
   service: StreamService,
-  { path, offset, nextOffset, attempt }: Delivery,
+  delivery: Delivery,
   calendar: Calendar,
   time: Date,
 ): Promise<boolean> {
-  if (attempt > 1) return false;
-  // A dead letter outlives its stream.
+  const { path, nextOffset, attempt } = delivery;
+  if (attempt > 1 || DeliveredAppend.isLetter(delivery)) return false;
   const found = await service.perform('inspect', { path }).catch(unlessMissing);
-  if (found === undefined || offset < found.firstOffset || nextOffset >= found.nextOffset)
-    return false;
+  if (found === undefined || nextOffset >= found.nextOffset) return false;
   const record = readRecord(found.stream.sequence, calendar);
   return record !== undefined && isSuperseded(record, time.getTime());
 }

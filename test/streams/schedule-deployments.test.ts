@@ -196,6 +196,31 @@ t.test(
 );
 
 t.test(
+  'a retried dead letter runs although another group keeps its tick in the stream',
+  simulated(async (t, { open, pause }) => {
+    const streams = await open();
+    const [failed, done] = [new Set<number>(), new Set<number>()];
+    let fails = true;
+    const handler = ({ time }: Tick) => {
+      (fails ? failed : done).add(time.getTime());
+      if (fails) throw new Error('no');
+    };
+    await (await streams.consume('audit', { prefix: '__schedules/' }, () => {})).close();
+    await streams.schedule('s', every(2), handler, { attempts: 1, onError() {} });
+    await pause(9000);
+    fails = false;
+    await pause(4000);
+    t.equal(await streams.groups.retry('s'), failed.size);
+    await pause(10_000);
+    t.ok(failed.size >= 4);
+    t.same(
+      [...failed].filter((tick) => !done.has(tick)),
+      [],
+    );
+  }),
+);
+
+t.test(
   'the stream of a schedule can be read, but not changed',
   simulated(async (t, { open }) => {
     const streams = await open();
