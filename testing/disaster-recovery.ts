@@ -4,7 +4,7 @@ import type { ObjectStore } from '../server/archive/object-store.js';
 import { byName } from '../server/archive/object-store.js';
 import { LogCopy, restoreBackup } from '../server/offline/backup.js';
 import { recoverNode } from '../server/offline/lineage.js';
-import type { RestoreEnvironment } from '../server/offline/restore-logs.js';
+import type { RestoreEnvironment } from '../server/offline/log-sources.js';
 import { MemoryDisk } from './memory-disk.js';
 import type { SimulatedCluster, SimulatedNode } from './simulated-cluster.js';
 import { clusterName, directory } from './simulated-cluster.js';

@@ -1,21 +1,20 @@
 /** `loglog restore` for the default log, one named log or all logs of an archive or a backup. */
-import { isUrl, parseArchiveUrl } from '../../common/parse/archive-url.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { HardState } from '../identity/hard-state.js';
 import { hasIdentityOf, restoringIdentity } from '../identity/migration-state.js';
 import { loadIdentity } from '../identity/identity.js';
-import { loadManifest } from '../log/backup-manifest.js';
 import type { Catalogue, LogIdentity } from '../log/catalogue.js';
-import type { LogState } from '../log/log-state.js';
-import type { RestoreOptions } from './archive-restore.js';
-import { latestState, restoreArchive } from './archive-restore.js';
+import { latestState } from './archive-restore.js';
 import { chooseLineage, findLineages } from './archived-lineages.js';
-import { restoreBackup } from './backup.js';
-import type { LineageEnvironment } from './lineage.js';
-import type { LogFailure, SourceEnvironment, Track } from './log-sources.js';
-import { missingLogReason, otherLog, storedLogs, untracked, withArchive } from './log-sources.js';
-import { lineageToRestore } from './named-lineages.js';
+import type {
+  LogFailure,
+  LogOptions,
+  RestoreEnvironment,
+  SourceRestoreOptions,
+  Track,
+} from './log-sources.js';
+import { missingLogReason, sourceAt, storedLogs, untracked, withArchive } from './log-sources.js';
 import type { StoredLog } from './named-logs.js';
 import {
   checkReplicaOwners,
@@ -30,13 +29,6 @@ import type { RestoreProgress, RestoreResult } from './restore-progress.js';
 import { loadProgress, removeProgress, saveProgress } from './restore-progress.js';
 
 export type { RestoreResult };
-
-export type RestoreEnvironment = SourceEnvironment & LineageEnvironment;
-
-type LogOptions = Pick<
-  RestoreOptions,
-  'id' | 'clusterName' | 'clusterId' | 'lineage' | 'from' | 'until'
->;
 
 export interface RestoreRequest extends Omit<LogOptions, 'clusterId'> {
   /** An archive URL or the directory of a backup. */
@@ -142,11 +134,10 @@ export async function restoreAll(
   return outcome;
 }
 
-/** The canonical form of a URL contains no secret. */
 function commandOf({ source, lineage, until, untilText }: RestoreRequest): string {
   const time = until?.timeMs === undefined ? undefined : new Date(until.timeMs).toISOString();
   return [
-    isUrl(source) ? parseArchiveUrl(source).url : source.replace(/(?<=.)\/+$/, ''),
+    sourceAt(source).canonical(),
     '--all',
     ...(lineage === undefined ? [] : ['--lineage', lineage]),
     ...(time === undefined ? [] : ['--until', untilText ?? time]),
@@ -219,7 +210,7 @@ class NamedLogsRestore {
         if (this.#keeps(present.filter((replica) => replica.name === name))) continue;
         const record = catalogue.findLast((each) => each.name === name);
         if (record !== undefined && !stored.some((log) => log.name === name))
-          throw new LogLogError('UNKNOWN_LOG', missingLogReason(source, record));
+          throw new LogLogError('UNKNOWN_LOG', missingLogReason(source, name));
         const log = selectLog(stored, name, source);
         if (record === undefined && (await this.#isOfOtherCluster(log))) continue;
         await this.#restore(log, record?.identity ?? null);
@@ -267,27 +258,20 @@ class NamedLogsRestore {
     await addReplica(this.#environment, log, data, this.#observer, options);
   }
 
-  /** The source also keeps deleted logs and abandoned lineages. The catalogue tells them apart. */
   async #select(
-    log: StoredLog,
+    { name, location }: StoredLog,
     identity: LogIdentity,
   ): Promise<Pick<LogOptions, 'clusterId' | 'lineage'>> {
-    const { name, location } = log;
-    const { clusterId } = identity;
-    if (!isUrl(location)) {
-      const manifest = await loadManifest(this.#environment.disk, location);
-      if (manifest !== undefined && manifest.clusterId !== clusterId) throw otherLog(log);
-      return {};
-    }
-    const lineage = await withArchive(this.#environment, location, (archive) =>
-      lineageToRestore(archive, name, identity, () => this.#readLaterCatalogue()),
+    const selection = await sourceAt(location).select(this.#environment, name, identity, () =>
+      this.#readLaterCatalogue(),
     );
+    const { lineage = identity.lineage } = selection;
     if (lineage !== identity.lineage) {
       this.#observer.onWarning?.(
         `lineage ${identity.lineage} of log ${name} is no longer archived; restoring its successor ${lineage}`,
       );
     }
-    return { clusterId, lineage };
+    return selection;
   }
 
   async #readLaterCatalogue(): Promise<Catalogue> {
@@ -315,20 +299,12 @@ async function addReplica(
   await observer.onRestored?.(log, restored);
 }
 
-async function restoreLog(
+function restoreLog(
   environment: RestoreEnvironment,
   source: string,
   directory: string,
   { track = untracked }: RestoreObserver,
-  options: LogOptions & {
-    readonly beforeCompletion?: (state: LogState, restored: RestoreResult) => Promise<void>;
-  },
+  options: SourceRestoreOptions,
 ): Promise<RestoreResult> {
-  if (!isUrl(source))
-    return { endOffset: await restoreBackup(environment, source, directory, options) };
-  return withArchive(environment, source, ({ store }) =>
-    track((onProgress) =>
-      restoreArchive(environment, store, directory, { ...options, onProgress }),
-    ),
-  );
+  return sourceAt(source).restore(environment, directory, options, track);
 }

@@ -1,15 +1,11 @@
 /** `loglog verify` for the default log, one named log or all logs of an archive, a backup or a stopped node. */
-import { isUrl } from '../../common/parse/archive-url.js';
 import { LogLogError } from '../../proto/errors.js';
-import { checkMigrated } from '../identity/migration-state.js';
 import type { LogRecord } from '../log/catalogue.js';
-import { examineArchive } from './archive-verify.js';
 import type { SourceEnvironment, Track } from './log-sources.js';
-import { missingLogReason, otherLog, storedLogs, untracked, withArchive } from './log-sources.js';
+import { missingLogReason, otherLog, sourceAt, storedLogs, untracked } from './log-sources.js';
 import type { StoredLog } from './named-logs.js';
-import { logLocation, logsInCatalogue, selectLog, whileLocked } from './named-logs.js';
+import { logLocation, logsInCatalogue, selectLog } from './named-logs.js';
 import type { Examined, VerifyReport } from './verify-directory.js';
-import { examineDirectory } from './verify-directory.js';
 
 export interface VerifyOptions {
   /** With `verifyAll`, a lineage of the default log. */
@@ -72,9 +68,8 @@ export async function* verifyAll(
   for (const name of names) {
     const records = required.filter((record) => record.name === name);
     const copies = stored.filter((log) => log.name === name);
-    const [record] = records;
-    if (copies.length === 0 && record !== undefined) {
-      const missing = new LogLogError('DATA_CORRUPT', missingLogReason(source, record));
+    if (copies.length === 0) {
+      const missing = new LogLogError('DATA_CORRUPT', missingLogReason(source, name));
       yield failed(name, logLocation(source, name), missing);
     }
     for (const log of copies) {
@@ -122,24 +117,18 @@ async function verifyStored(
   { name, location }: StoredLog,
   options: VerifyOptions,
 ): Promise<VerifiedLog> {
-  const work = (): Promise<Examined[]> => examine(environment, location, options);
-  const examined = await (isUrl(source) ? work() : whileLocked(environment.disk, source, work));
+  const examined = await sourceAt(source).whileUnchanged(environment, () =>
+    examine(environment, location, options),
+  );
   return resultOf(name, location, examined);
 }
 
-async function examine(
+function examine(
   environment: SourceEnvironment,
   location: string,
   { lineage, track = untracked }: VerifyOptions,
 ): Promise<Examined[]> {
-  if (isUrl(location)) {
-    return withArchive(environment, location, (archive) =>
-      track((onProgress) => examineArchive(archive, lineage, onProgress)),
-    );
-  }
-  const { disk, signal } = environment;
-  await checkMigrated(disk, location);
-  return [await track((onProgress) => examineDirectory(disk, location, onProgress, signal))];
+  return sourceAt(location).examine(environment, lineage, track);
 }
 
 function resultOf(
