@@ -2,6 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Logger } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
+import { isPrivate } from '../state/private-streams.js';
 import { Rejected } from '../state/rejected.js';
 import type { StreamService } from '../service/stream-service.js';
 import { FetchRequest } from './fetch-adapter.js';
@@ -29,7 +30,7 @@ export interface HttpContext {
   readonly memory: HttpMemory;
   readonly longPollMs: number;
   readonly catchUpBytesMax: number;
-  /** Undefined allows everything. A hot reload replaces it. */
+  /** Undefined allows everything but private streams. A hot reload replaces it. */
   authorize: ((access: StreamAccess) => Permission | Promise<Permission>) | undefined;
   readonly logger: Logger | undefined;
 }
@@ -47,6 +48,7 @@ export function permissionFor(
   context: HttpContext,
   access: StreamAccess,
 ): Permission | Promise<Permission> {
+  if (isPrivate(access.path) || isPrivate(access.source ?? '')) return false;
   return context.authorize === undefined || context.authorize(access);
 }
 

@@ -3,6 +3,7 @@ import { boundPrefixes } from '../state/bindings.js';
 import { checkpointOf } from '../state/checkpoints.js';
 import { consumerPosition, consumersOf } from '../state/consumers.js';
 import { isTiered } from '../state/packing.js';
+import { isPrivate } from '../state/private-streams.js';
 import { checkUnrouted, isNewRoute, routesIn } from '../state/routes.js';
 import type { Checkpoint, Route } from '../state/stream-command.js';
 import { issuedOffset } from '../state/stream-page.js';
@@ -168,7 +169,9 @@ export async function list(
     );
   }
   const { nowMs } = gateway.parts.sweeper;
+  const showsPrivate = prefixes.some(isPrivate);
   const streams = found
+    .filter(([key]) => showsPrivate || !isPrivate(key.slice(streamKey('').length)))
     .filter(([, stream]) => !stream.isGone && deadlineMs(stream) > nowMs)
     .map(([key, stream]) => ({
       path: key.slice(streamKey('').length),
