@@ -78,6 +78,7 @@ export class Streams {
     routes: (): Promise<readonly Route[]> => this.#service.router.knownRoutes(),
     listWithUsage: (options: StreamListOptions): AsyncGenerator<ListedWithUsage, void> =>
       list(this.#service, options, true),
+    service: (): StreamService => this.#service,
     endLiveReaders: (): void => this.#service.followers.close(),
     finishJobs: (options: CallOptions): Promise<unknown> =>
       Promise.all([...this.#service.workers].map((worker) => worker.close(options))),

@@ -8,6 +8,7 @@ export const entryFiles = [
   'testing/index.ts',
   'index.ts',
   'streams/resumable.ts',
+  'streams/socket-io/index.ts',
   'cli/main.ts',
   'cli/start.ts',
   'server/node/thread-main.ts',

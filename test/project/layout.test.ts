@@ -38,7 +38,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^machine\//, /^(proto|common|client|machine)\//],
   [/^testing\//, /^(proto|common|server|client|machine|testing)\//],
   [
-    /^streams\/(http\/|(streams|streams-options|open-streams|resumable)\.ts$)/,
+    /^streams\/(http\/|socket-io\/|(streams|streams-options|open-streams|resumable)\.ts$)/,
     /^(proto|common|client|machine|streams)\//,
   ],
   [

@@ -1,0 +1,140 @@
+/**
+ * The stored format. An append is a version byte and one or more frames. A frame is one message:
+ *
+ * | bytes | content                               |
+ * | ----- | ------------------------------------- |
+ * | 4     | length of the JSON text, big-endian   |
+ * | 4     | length of the binary data, big-endian |
+ * | …     | JSON text in UTF-8                    |
+ * | …     | binary data                           |
+ *
+ * In the JSON text, the string U+0000 `START,END` stands for that range of the binary data. Any other string value that
+ * begins with U+0000 is stored with a second one in front. Readers ignore unknown message types and fields.
+ */
+import { types } from 'node:util';
+import { LogLogError } from '../../proto/errors.js';
+import { ownedCopy } from '../../proto/owned-bytes.js';
+import type { Message } from './messages.js';
+
+const formatVersion = 1;
+const headerBytes = 8;
+const marker = '\0';
+
+export const messageBytesMax = 8 * 2 ** 20;
+
+/** Keeps the recursion of every reader within its stack, and ends that of a circular value. */
+const depthMax = 200;
+
+interface Attachments {
+  readonly parts: Uint8Array[];
+  bytes: number;
+}
+
+/** Throws INVALID_ARGUMENT or ENTRY_TOO_LARGE. */
+export function encodeFrame(message: object): Buffer {
+  const attachments: Attachments = { parts: [], bytes: 0 };
+  let text: string;
+  try {
+    text = JSON.stringify(detached(message, attachments, 0));
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : 'toJSON or a getter threw';
+    const problem = `the Socket.IO packet cannot be encoded: ${reason}; use JSON values and binary data`;
+    throw new LogLogError('INVALID_ARGUMENT', problem, { cause: error });
+  }
+  const textBytes = Buffer.byteLength(text);
+  const length = headerBytes + textBytes + attachments.bytes;
+  if (length > messageBytesMax) {
+    const problem = `the Socket.IO packet has ${length} bytes, and the limit is ${messageBytesMax}; split it`;
+    throw new LogLogError('ENTRY_TOO_LARGE', problem, { limit: messageBytesMax });
+  }
+  const frame = Buffer.allocUnsafeSlow(length);
+  frame.writeUInt32BE(textBytes, 0);
+  frame.writeUInt32BE(attachments.bytes, 4);
+  let at = headerBytes + frame.write(text, headerBytes);
+  for (const part of attachments.parts) {
+    frame.set(part, at);
+    at += part.length;
+  }
+  return frame;
+}
+
+/** The binary values of the result are copies. */
+export function decodeFrame(frame: Buffer): Message {
+  const textEnd = headerBytes + frame.readUInt32BE(0);
+  const text = frame.toString('utf8', headerBytes, textEnd);
+  const binary = frame.subarray(textEnd);
+  // A reviver makes parsing several times slower.
+  const reviver = text.includes('"\\u0000')
+    ? (_: string, value: unknown): unknown => attached(value, binary)
+    : undefined;
+  const message = JSON.parse(text, reviver) as Message | null;
+  if (typeof message?.from === 'string' && typeof message.seq === 'number') return message;
+  throw malformed('a message has no sender');
+}
+
+export function encodeAppend(frames: readonly Buffer[]): Buffer {
+  return Buffer.concat([Buffer.of(formatVersion), ...frames]);
+}
+
+/** The frames are views of `append`. */
+export function framesIn(append: Buffer): Buffer[] {
+  if (append[0] !== formatVersion) {
+    const problem = `Socket.IO messages have format ${append[0]}, and this release reads ${formatVersion}; upgrade LogLog in this application`;
+    throw new LogLogError('FORMAT_UNKNOWN', problem);
+  }
+  const frames: Buffer[] = [];
+  for (let start = 1; start < append.length;) {
+    if (start + headerBytes > append.length) throw malformed('a header is incomplete');
+    const end = start + headerBytes + append.readUInt32BE(start) + append.readUInt32BE(start + 4);
+    if (end > append.length) throw malformed('a message is incomplete');
+    frames.push(append.subarray(start, end));
+    start = end;
+  }
+  return frames;
+}
+
+/** A copy for `JSON.stringify`. A replacer would see a Buffer only after its costly `toJSON`. */
+function detached(given: unknown, attachments: Attachments, depth: number): unknown {
+  const value = jsonValueOf(given);
+  if (typeof value === 'string') return value.startsWith(marker) ? marker + value : value;
+  if (typeof value !== 'object' || value === null) return value;
+  const bytes = bytesOf(value);
+  if (bytes !== undefined) {
+    attachments.parts.push(bytes);
+    return `${marker}${attachments.bytes},${(attachments.bytes += bytes.length)}`;
+  }
+  if (depth >= depthMax) throw new Error(`it is circular, or has more than ${depthMax} levels`);
+  if (Array.isArray(value)) return value.map((each) => detached(each, attachments, depth + 1));
+  return Object.fromEntries(
+    Object.entries(value).map(([key, each]) => [key, detached(each, attachments, depth + 1)]),
+  );
+}
+
+function jsonValueOf(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
+  if ('toJSON' in value && typeof value.toJSON === 'function') return value.toJSON();
+  return types.isBoxedPrimitive(value) ? value.valueOf() : value;
+}
+
+function bytesOf(value: object): Uint8Array | undefined {
+  if (ArrayBuffer.isView(value))
+    return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+  if (value instanceof Blob) throw new Error('it contains a Blob');
+  return types.isAnyArrayBuffer(value) ? new Uint8Array(value) : undefined;
+}
+
+function attached(value: unknown, binary: Buffer): unknown {
+  if (typeof value !== 'string' || !value.startsWith(marker)) return value;
+  if (value[1] === marker) return value.slice(1);
+  const [start = NaN, end = NaN] = value.slice(1).split(',').map(Number);
+  if (start >= 0 && start <= end && end <= binary.length)
+    return ownedCopy(binary.subarray(start, end));
+  throw malformed('a binary range is invalid');
+}
+
+function malformed(reason: string): LogLogError {
+  return new LogLogError(
+    'BAD_FRAMING',
+    `malformed Socket.IO data: ${reason}; only the adapter may append to its stream`,
+  );
+}

@@ -1,0 +1,115 @@
+/**
+ * The other instances, known without heartbeats. `hello` and `present` add one, and `gone` removes one. Those messages
+ * age out of the stream, so each instance is also registered as a named consumer, where later instances find it.
+ *
+ * Failures are detected on demand: every instance answers a request or a `hello` at once, and the sender declares those
+ * gone that stay silent. A live instance that reads this about itself joins again.
+ */
+import { Backoff, sleep } from '../../common/call-scope.js';
+import type { Context } from './context.js';
+import type { Outbox } from './outbox.js';
+import type { Reader } from './reader.js';
+
+/** Each round ends with a linearizable read, so an outage or a pause of this process counts as one at most. */
+const roundMs = 500;
+const silentRoundsMax = 5;
+
+export class Members {
+  readonly others = new Set<string>();
+  readonly #context: Context;
+  readonly #outbox: Outbox;
+  readonly #reader: Reader;
+  /** The instances that owe a message. */
+  readonly #suspects = new Map<string, { rounds: number }>();
+  #isWatching = false;
+
+  constructor(context: Context, outbox: Outbox, reader: Reader) {
+    this.#context = context;
+    this.#outbox = outbox;
+    this.#reader = reader;
+  }
+
+  reset(registered: readonly string[]): void {
+    this.others.clear();
+    this.#suspects.clear();
+    for (const instance of registered) this.add(instance);
+  }
+
+  add(instance: string): void {
+    if (instance !== this.#context.id) this.others.add(instance);
+  }
+
+  remove(instance: string): void {
+    this.others.delete(instance);
+    this.#suspects.delete(instance);
+  }
+
+  heardFrom(instance: string): void {
+    this.#suspects.delete(instance);
+  }
+
+  /** Called when a message that everyone answers has been stored. */
+  expectAnswers(): void {
+    for (const instance of this.others)
+      if (!this.#suspects.has(instance)) this.#suspects.set(instance, { rounds: 0 });
+    if (!this.#isWatching) void this.#watch();
+  }
+
+  async join(): Promise<void> {
+    const { streams, path, id, leaving } = this.#context;
+    await streams.consumer(path, id).save('now');
+    if (!leaving.aborted) this.#outbox.sendControl({ type: 'hello' });
+  }
+
+  /** Retries until the instance leaves. Never rejects. */
+  async rejoin(): Promise<void> {
+    const { clock, random, warnings, leaving } = this.#context;
+    for (const backoff = new Backoff(random); !leaving.aborted;) {
+      try {
+        return await this.join();
+      } catch (error) {
+        if (!leaving.aborted) warnings.retrying(error);
+        await sleep(clock, backoff.next(), leaving).catch(() => {});
+      }
+    }
+  }
+
+  /** Never rejects. */
+  leave(): Promise<void> {
+    this.#outbox.sendControl({ type: 'gone', instance: this.#context.id });
+    return this.#unregister(this.#context.id);
+  }
+
+  /** After a failure the registration remains, and the next instance that starts evicts it. */
+  async #unregister(instance: string): Promise<void> {
+    const consumer = this.#context.streams.consumer(this.#context.path, instance);
+    await consumer.remove().catch(() => {});
+  }
+
+  async #watch(): Promise<void> {
+    const { clock, leaving } = this.#context;
+    this.#isWatching = true;
+    while (this.#suspects.size > 0 && !leaving.aborted) {
+      const round = [...this.#suspects];
+      const isSilent = ([instance, suspect]: (typeof round)[number]): boolean =>
+        this.#suspects.get(instance) === suspect;
+      try {
+        await sleep(clock, roundMs, leaving);
+        if (round.some(isSilent)) await this.#reader.caughtUp(leaving);
+      } catch {
+        // Without a leader, no instance can answer.
+        continue;
+      }
+      for (const [instance, suspect] of round.filter(isSilent))
+        if ((suspect.rounds += 1) === silentRoundsMax) void this.#evict(instance);
+    }
+    this.#isWatching = false;
+  }
+
+  /** The message comes last, so that the new registration of a live instance is not removed. */
+  async #evict(instance: string): Promise<void> {
+    this.#context.warnings.evicted(instance);
+    await this.#unregister(instance);
+    this.#outbox.sendControl({ type: 'gone', instance });
+  }
+}
