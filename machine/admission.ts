@@ -42,7 +42,15 @@ const slowBurstMs = 100;
 const waitingMax = 65_536;
 
 /** The machines of one process whose logs share the disks. */
-export type Neighbors = Set<Pick<Snapshots<unknown>, 'stateBytes' | 'isFreeingSpace'>>;
+export type Neighbors = Set<Pick<Snapshots<unknown>, 'logId' | 'stateBytes' | 'isFreeingSpace'>>;
+
+/** The leader of a log adds up the states in that log itself. */
+export function bytesInOtherLogs(neighbors: Neighbors, logId: string): number {
+  return [...neighbors].reduce(
+    (sum, each) => sum + (each.logId === logId ? 0 : each.stateBytes),
+    0,
+  );
+}
 
 /** The error of a command that was refused for disk space. It was not sent. */
 export class NoSpace extends LogLogError {
@@ -64,6 +72,8 @@ export interface AdmissionParts {
   readonly store: StateStore<unknown>;
   readonly snapshots: Snapshots<unknown>;
   readonly neighbors: Neighbors;
+  /** How a user makes this state smaller. */
+  readonly remedy: string;
   /** Aborted when the machine is closed. Commands then pass, and fail like any other. */
   readonly signal: AbortSignal;
 }
@@ -200,7 +210,7 @@ export class Admission {
     const needed = formatSize(report === undefined ? 0 : this.#neededBytes(report));
     return new NoSpace(
       `not enough disk space: ${formatSize(freeBytes)} is free, of which ${needed} is reserved for reclaiming; ` +
-        `delete or trim streams, or add disk space${heldBy === undefined ? '' : `; note that ${heldBy}`}`,
+        `${this.#parts.remedy}, or add disk space${heldBy === undefined ? '' : `; note that ${heldBy}`}`,
     );
   }
 }

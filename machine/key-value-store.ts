@@ -53,6 +53,10 @@ export interface RawKeyValues extends KeyValues {
   shared<Kind extends object>(key: string): DecodedJson<Kind> | undefined;
   /** Stores the value itself. The caller must not modify it afterwards. */
   adopt(key: string, value: CachedValue): void;
+  /** Like `adopt`, but returns the previous value. Undefined deletes the key. */
+  swap(key: string, value: CachedValue | undefined): CachedValue | undefined;
+  /** The keys, without their values. */
+  readonly index: Pick<SortedKeys, 'next' | 'previous' | 'count' | 'slice'>;
 }
 
 export function rawOf(store: KeyValues): RawKeyValues {
@@ -228,6 +232,15 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     this.#change(key, value);
   }
 
+  swap(key: string, value: CachedValue | undefined): CachedValue | undefined {
+    return this.#change(key, value);
+  }
+
+  get index(): SortedKeys {
+    this.#checkIntact();
+    return this.#keys;
+  }
+
   transact<Result>(change: () => Result): Result {
     const undo = new Map<string, CachedValue | undefined>();
     this.#undo = undo;
@@ -358,15 +371,17 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     }
   }
 
-  #change(key: string, value: CachedValue | undefined): void {
+  #change(key: string, value: CachedValue | undefined): CachedValue | undefined {
     if (this.#undo === null) {
       throw new LogLogError(
         'INVALID_ARGUMENT',
         'only apply can change the store; submit a command',
       );
     }
-    if (!this.#undo.has(key)) this.#undo.set(key, this.#stored(key));
+    const before = this.#stored(key);
+    if (!this.#undo.has(key)) this.#undo.set(key, before);
     this.#put(key, value);
+    return before;
   }
 
   #put(key: string, value: CachedValue | undefined): void {

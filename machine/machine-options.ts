@@ -80,6 +80,8 @@ export interface OpeningLimits {
 export interface HostOptions {
   readonly [internal]?: {
     readonly neighbors?: Neighbors | undefined;
+    /** How a user makes the state smaller, for the error of a full disk. */
+    readonly remedy?: string;
     /** Called when the store has been replaced, and anything in it may have changed. */
     readonly onRebuilt?: () => void;
     /** Whether `apply` neither keeps nor modifies the bytes of a command, which then need no copy. */

@@ -26,7 +26,7 @@ import type { StateChange, WatchOptions } from './watches.js';
 import { Watches, watchOptionTypes } from './watches.js';
 import { internal } from '../client/internal.js';
 import type { Neighbors } from './admission.js';
-import { Admission } from './admission.js';
+import { Admission, bytesInOtherLogs } from './admission.js';
 import { StoreDamaged } from './failures.js';
 import type { HostOptions } from './machine-options.js';
 
@@ -163,7 +163,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       const limits = (options as OpeningLimits)[opening];
       const { clusterId } = await client.status(limits?.signal && { signal: limits.signal });
       const store = await openStore(options, `${options.name} of cluster ${clusterId}`);
-      machine = new Machine(log, client, options, codec, store);
+      machine = new Machine(log, client, options, codec, store, clusterId);
       await machine.barrier(limits);
       return machine;
     } catch (error) {
@@ -179,6 +179,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     options: MachineOptions<Result, State>,
     codec: CommandCodec,
     store: StateStore<State>,
+    logId: string,
   ) {
     super();
     const { clock, random } = client.environment;
@@ -194,31 +195,23 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#barrier = new Barrier(() => client.end());
     this.#watches = new Watches(store);
     const { signal } = this.#scope;
+    const host = (options as HostOptions)[internal] ?? {};
+    const { neighbors = new Set(), remedy = 'delete or trim streams', onRebuilt = () => {} } = host;
     this.#snapshots = new Snapshots({
       client,
       codec,
       store,
+      logId,
       name: options.name,
       session: this.#session,
       bytesMin: options.snapshotBytes,
-      neighborBytes: () =>
-        [...this.#neighbors].reduce(
-          (sum, each) => sum + (each === this.#snapshots ? 0 : each.stateBytes),
-          0,
-        ),
+      neighborBytes: () => bytesInOtherLogs(neighbors, logId),
       signal,
       onFailed: (error) => this.#warnUnlessDamage(error),
     });
-    const { neighbors: shared, onRebuilt = () => {} } = (options as HostOptions)[internal] ?? {};
-    const neighbors: Neighbors = shared ?? new Set();
-    this.#neighbors = neighbors.add(this.#snapshots);
-    this.#admission = new Admission({
-      clock,
-      store,
-      snapshots: this.#snapshots,
-      neighbors,
-      signal,
-    });
+    const snapshots = this.#snapshots;
+    this.#neighbors = neighbors.add(snapshots);
+    this.#admission = new Admission({ clock, store, snapshots, neighbors, remedy, signal });
     this.#applier = new Applier({
       options,
       client,

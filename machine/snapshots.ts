@@ -70,6 +70,7 @@ export interface Progress {
 
 export interface SnapshotParts<State> {
   readonly client: Client;
+  readonly logId: string;
   readonly name: string;
   readonly codec: CommandCodec;
   readonly session: Buffer;
@@ -138,6 +139,10 @@ export class Snapshots<State> {
         this.#beginIfDue();
       },
     });
+  }
+
+  get logId(): string {
+    return this.#parts.logId;
   }
 
   /** The approximate size of a snapshot that began now. */

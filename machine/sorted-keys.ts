@@ -108,6 +108,28 @@ export class SortedKeys {
     return at > 0 ? piece?.[at - 1] : this.#pieces[index - 1]?.at(-1);
   }
 
+  /** The number of keys from `from` up to, but not including, `to`. */
+  count(from: string, to: string): number {
+    const [first, last] = [this.#pieceOf(from), this.#pieceOf(to)];
+    let count =
+      firstFrom(this.#pieces[last] ?? [], to) - firstFrom(this.#pieces[first] ?? [], from);
+    for (let index = first; index < last; index += 1) count += this.#pieces[index]?.length ?? 0;
+    return count;
+  }
+
+  /** Up to `limit` keys at or after `from`, without the first `skip` of them. */
+  slice(from: string, skip: number, limit: number): string[] {
+    const keys: string[] = [];
+    let index = this.#pieceOf(from);
+    let at = firstFrom(this.#pieces[index] ?? [], from) + skip;
+    for (let piece = this.#pieces[index]; piece !== undefined && keys.length < limit;) {
+      keys.push(...piece.slice(at, at + limit - keys.length));
+      at = Math.max(0, at - piece.length);
+      piece = this.#pieces[(index += 1)];
+    }
+    return keys;
+  }
+
   /** The first piece that ends at the key or later; the number of pieces if there is none. */
   #pieceOf(key: string): number {
     let low = 0;

@@ -200,6 +200,15 @@ class WatchedStore implements RawKeyValues {
     rawOf(this.#store).adopt(key, value);
   }
 
+  swap(key: string, value: CachedValue | undefined): CachedValue | undefined {
+    this.#changes.push(value === undefined ? [key] : [key, encoded(value)]);
+    return rawOf(this.#store).swap(key, value);
+  }
+
+  get index(): RawKeyValues['index'] {
+    return rawOf(this.#store).index;
+  }
+
   delete(key: string): void {
     this.#changes.push([key]);
     this.#store.delete(key);

@@ -16,7 +16,6 @@
 import { canonicalName, isPlainName } from '../../common/stream-names.js';
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { rawOf } from '../../machine/key-value-store.js';
-import { socketIoPrefix } from './private-streams.js';
 import { Rejected } from './rejected.js';
 import { padded } from './stream-record.js';
 
@@ -89,7 +88,6 @@ export function covers({ prefix }: GroupSettings, path: string): boolean {
   const name = isPlainName(path) ? path : canonicalName(path);
   return (
     name.startsWith(prefix) &&
-    !name.startsWith(socketIoPrefix) &&
     (prefix.startsWith(schedulesPrefix) || !name.startsWith(schedulesPrefix))
   );
 }

@@ -110,6 +110,7 @@ t.test(
       const store = await KeyValueStore.open(null);
       const snapshots = new Snapshots({
         client: cluster.client(),
+        logId: 'log',
         name: 'texts',
         codec: new CommandCodec('texts'),
         store,
@@ -183,6 +184,7 @@ t.test('a copy of a state that is replaced meanwhile is not completed', async (t
   const session = Buffer.alloc(sessionBytes);
   const snapshots = new Snapshots({
     client,
+    logId: 'log',
     name: 'texts',
     codec,
     store,
@@ -214,6 +216,7 @@ t.test('of two copies that begin at the same time, only the first is written', a
   const session = Buffer.alloc(sessionBytes);
   const snapshots = new Snapshots({
     client,
+    logId: 'log',
     name: 'texts',
     codec,
     store,
