@@ -9,6 +9,7 @@ import { internal } from '../../client/internal.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import { isPlainName } from '../../common/stream-names.js';
+import type { Neighbors } from '../../machine/admission.js';
 import type { MachineLog } from '../../machine/machine.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { RelayHandler, RelayHost } from '../../proto/relay.js';
@@ -19,6 +20,7 @@ import { streamsService } from '../shards/relay-frames.js';
 import { relayHandler } from '../shards/relay-server.js';
 import { ShardRouter } from '../shards/shard-router.js';
 import { schedulesPrefix, ticksPath } from '../state/groups.js';
+import { isPrivate } from '../state/private-streams.js';
 import type { Reply } from '../state/rejected.js';
 import { Rejected } from '../state/rejected.js';
 import { routesIn, routesKey } from '../state/routes.js';
@@ -52,6 +54,7 @@ export class StreamService {
   readonly followers: Followers;
   readonly reductions: Reductions;
   readonly logger: Logger | undefined;
+  readonly neighbors: Neighbors | undefined;
   /** Those that are running. They are closed before the stores. */
   readonly workers = new Set<{ close(options: CallOptions): Promise<void> }>();
   readonly #log: MachineLog;
@@ -69,6 +72,7 @@ export class StreamService {
     this.client = client;
     ({ clock: this.clock, random: this.random } = client.environment);
     this.logger = settings.logger;
+    this.neighbors = neighbors;
     this.#log = log;
     this.#root = root;
     this.#scope = new Scope(this.clock, 'the streams', {});
@@ -170,7 +174,7 @@ export class StreamService {
 
   /** Section 6 of the protocol reserves `__ds`. Streams that an earlier release created under a reserved prefix remain usable. */
   async checkNotReserved(path: string): Promise<void> {
-    const isSchedules = path.startsWith(schedulesPrefix);
+    const isSchedules = path.startsWith(schedulesPrefix) && !isPrivate(path);
     if (!isSchedules && !/^__ds(\/|$)/.test(path)) return;
     if ((await this.perform('find', { path })).stream !== undefined) return;
     if (isSchedules) throw reservedForSchedules();

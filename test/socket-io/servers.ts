@@ -12,7 +12,7 @@ import { createAdapter } from '../../streams/socket-io/index.js';
 import { until } from '../harness/embedded-cluster.js';
 import { TestClient } from './clients.js';
 
-export const path = '__socket.io/default';
+export const path = '__schedules/_socket.io/default';
 
 export const recovering = { connectionStateRecovery: {} };
 

@@ -3,22 +3,22 @@ import t from 'tap';
 import { createAdapter } from '../../streams/socket-io/index.js';
 import { all, createAsFirstRelease, request, simulated } from '../streams/simulated-streams.js';
 
-const path = '__socket.io/default';
+const path = '__schedules/_socket.io/default';
 
 t.test(
   'the stream is not served over HTTP, whatever authorize says',
   simulated(async (t, { open }) => {
     const streams = await open({ authorize: () => true });
     await createAdapter({ streams });
-    for (const name of [path, '%5F_socket%2Eio/default', 'a/../__socket.io/default']) {
+    for (const name of [path, '%5F_schedules/_socket%2Eio/default', `a/../${path}`]) {
       for (const method of ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'])
         t.equal((await request(streams, name, { method })).status, 403, `${method} ${name}`);
       const headers = { 'Stream-Forked-From': `/v1/stream/${name}` };
       t.equal((await request(streams, 'copy', { method: 'PUT', headers })).status, 403);
     }
-    for (const prefix of ['__socket.io/', '%255F_socket.io/d'])
+    for (const prefix of ['__schedules/_socket.io/', '%255F_schedules/_socket.io/d'])
       t.equal((await request(streams, `?prefix=${prefix}`)).status, 403);
-    for (const prefix of ['', '__socket.io'])
+    for (const prefix of ['', '__schedules/'])
       t.same(await (await request(streams, `?prefix=${prefix}`)).json(), { streams: [] });
     await streams.close();
   }),
@@ -31,7 +31,7 @@ t.test(
     await createAdapter({ streams });
     await streams.create('orders', { content: { item: 'tea' } });
     const seen: string[] = [];
-    for (const prefix of ['', '__socket.io/'])
+    for (const prefix of ['', '__'])
       await streams.consume(`g${prefix.length}`, { prefix }, (each) => seen.push(each.path));
     await createAdapter({ streams });
     await pause(5000);
@@ -40,7 +40,7 @@ t.test(
       (await all(streams.list(options))).map((each) => each.path);
     t.same(await listed({}), ['orders']);
     t.same(await listed({ limit: 1 }), ['orders']);
-    t.same(await listed({ prefix: '__socket.io/' }), [path]);
+    t.same(await listed({ prefix: '__schedules/_socket.io/' }), [path]);
     await streams.close();
   }),
 );
