@@ -1,6 +1,7 @@
 /** One call that gives an application a node or client, and its streams. */
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
+import type { Locks } from '../jobs/locks.js';
 import type { Streams } from '../streams/streams.js';
 import { sameDirectoryIn } from './data-directory.js';
 import type { Node } from './embedded-node.js';
@@ -12,6 +13,7 @@ import { ShutdownSignals } from './shutdown-signals.js';
 /** What `open` resolves with. */
 export interface LogLog extends AsyncDisposable {
   readonly streams: Streams;
+  readonly locks: Locks;
   /** For the log itself, named logs and state machines. */
   readonly client: Client;
   /** Undefined if this process is a client of a cluster. */
@@ -89,23 +91,25 @@ async function start(
 ): Promise<Shared> {
   const { temporary = false, handleSignals = !temporary } = options;
   const running = await RunningInstance.start(settings, temporary);
-  const { node, client, streams, logger } = running;
+  const { node, client, streams, jobs, logger } = running;
   const close = (): Promise<void> => {
     // The host's own signal handler may call this, and must not cut the jobs short.
-    const jobs = handleSignals ? registry.signals.jobsFinished : undefined;
-    const closing = jobs?.then(() => running.close()) ?? running.close();
+    const finished = handleSignals ? registry.signals.jobsFinished : undefined;
+    const closing = finished?.then(() => running.close()) ?? running.close();
     shared.closed ??= Promise.allSettled([closing]).then(() => {
       unlisten?.();
       onClosed();
     });
     return shared.closed.then(() => closing);
   };
-  const { endLiveReaders, finishJobs, reconfigure } = streams[internal];
+  const { endLiveReaders, reconfigure } = streams[internal];
+  const finishJobs = (limits: { readonly signal: AbortSignal }): Promise<unknown> =>
+    Promise.all([streams[internal].finishJobs(limits), jobs.finish(limits.signal)]);
   const unlisten = handleSignals
     ? registry.signals.add({ endLiveReaders, finishJobs, close })
     : undefined;
   const shared: Shared = {
-    instance: { streams, client, node, close, [Symbol.asyncDispose]: close },
+    instance: { streams, locks: jobs.locks, client, node, close, [Symbol.asyncDispose]: close },
     async update(later) {
       if (running.failure !== undefined) throw running.failure;
       const changed = changedOptions(options, later);

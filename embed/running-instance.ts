@@ -6,6 +6,8 @@ import { connect } from '../client/connect.js';
 import { internal } from '../client/internal.js';
 import type { Logger } from '../common/logger.js';
 import { systemClock } from '../common/system.js';
+import type { Jobs } from '../jobs/open-jobs.js';
+import { openJobs } from '../jobs/open-jobs.js';
 import { isDiskFull } from '../machine/failures.js';
 import { opening } from '../machine/machine-options.js';
 import type { ErrorCode } from '../proto/errors.js';
@@ -40,6 +42,7 @@ export class RunningInstance {
   readonly node: Node | undefined;
   readonly client: Client;
   readonly streams: Streams;
+  readonly jobs: Jobs;
   readonly logger: Logger;
   /** Set if the instance has closed itself. */
   failure: LogLogError | undefined;
@@ -74,7 +77,11 @@ export class RunningInstance {
       const streams = await openStreams(node ?? client, options);
       cleanup.add(() => streams.close());
       cleanup.add(() => streams[internal].drain(drainMs));
-      const instance = new RunningInstance({ node, client, streams, logger }, cleanup);
+      const { neighbors } = streams[internal].service();
+      const hosting = node && directory !== undefined ? { node, directory, neighbors } : undefined;
+      const jobs = openJobs(client, logger, hosting);
+      cleanup.add(() => jobs.close());
+      const instance = new RunningInstance({ node, client, streams, jobs, logger }, cleanup);
       if (directory !== undefined) instance.#closeIfDeleted(directory);
       return instance;
     } catch (error) {
@@ -85,12 +92,13 @@ export class RunningInstance {
   }
 
   private constructor(
-    parts: Pick<RunningInstance, 'node' | 'client' | 'streams' | 'logger'>,
+    parts: Pick<RunningInstance, 'node' | 'client' | 'streams' | 'jobs' | 'logger'>,
     cleanup: Cleanup,
   ) {
     this.node = parts.node;
     this.client = parts.client;
     this.streams = parts.streams;
+    this.jobs = parts.jobs;
     this.logger = parts.logger;
     this.#cleanup = cleanup;
   }

@@ -7,6 +7,8 @@ import { invalidAddress, splitAddress, splitList } from '../../common/parse/addr
 import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
 import type { Client, Node, StreamsOptions } from '../../index.js';
 import { Streams } from '../../index.js';
+import { internal } from '../../client/internal.js';
+import { openJobs } from '../../jobs/open-jobs.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { StreamsSecurity } from '../../server/index.js';
 import { parseBytes, parseDuration } from '../shared/command-options.js';
@@ -94,6 +96,25 @@ export async function serveStreams(
   return {
     streams,
     url: `${'setSecureContext' in server ? 'https' : 'http'}://${bound}/v1/stream/`,
+  };
+}
+
+/** A node that serves streams also serves jobs and locks. Returns a function that ends that. */
+export function serveJobs(
+  node: Node,
+  streams: Streams,
+  directory: string,
+  logger: Logger,
+): () => Promise<void> {
+  const client = node.client();
+  const jobs = openJobs(client, logger, {
+    node,
+    directory,
+    neighbors: streams[internal].service().neighbors,
+  });
+  return async () => {
+    await jobs.close();
+    await client.close();
   };
 }
 

@@ -17,7 +17,7 @@ import { checkConsoleFlags, serveNodeConsole } from './serve-console.js';
 import type { ProcessOptions } from './serve-options.js';
 import { nodeOptions, processOptions } from './serve-options.js';
 import type { ServedStreams } from './serve-streams.js';
-import { serveStreams } from './serve-streams.js';
+import { serveJobs, serveStreams } from './serve-streams.js';
 import { announce, writeOrDrop } from './service-output.js';
 import { limitGarbage } from '../shared/v8.js';
 
@@ -165,6 +165,7 @@ function startStreams(
   close(): Promise<void>;
 } {
   let served: ServedStreams | undefined;
+  let closeJobs: (() => Promise<void>) | undefined;
   const failed = new Promise<LogLogError>((resolve) => {
     if (streams === undefined) return;
     const open = async () => {
@@ -179,6 +180,7 @@ function startStreams(
     open()
       .then((started) => {
         served = started;
+        closeJobs = serveJobs(node, started.streams, data, logger);
         announce(`${node.id} serves streams below ${started.url}`);
       })
       .catch(async (error: unknown) => {
@@ -186,7 +188,10 @@ function startStreams(
         resolve(asLogLogError(error));
       });
   });
-  return { failed, opened: () => served?.streams, close: async () => served?.streams.close() };
+  const close = async (): Promise<void> => {
+    await Promise.all([closeJobs?.(), served?.streams.close()]);
+  };
+  return { failed, opened: () => served?.streams, close };
 }
 
 /**

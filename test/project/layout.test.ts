@@ -50,13 +50,16 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^streams\/entry-decoder\.ts$/, /^(proto|common|machine|streams\/state\/)/],
   [/^streams\/reply-status\.ts$/, /^(proto|streams\/state)\//],
   [/^streams\/state\//, /^(proto|common\/stream-names|machine|streams\/state\/)/],
+  [/^jobs\/state\//, /^(machine|jobs\/state)\//],
+  [/^jobs\/service\//, /^(proto|common|client|machine|jobs\/(state|service))\//],
+  [/^jobs\//, /^(proto|common|client|machine|jobs)\//],
   [
     /^cli\//,
-    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|index)\.ts$)/,
+    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|jobs\/open-jobs|index)\.ts$)/,
   ],
   [/^console\//, /^((proto|common|client|streams|console\/backend)\/|server\/index\.ts$)/],
-  [/^embed\//, /^((proto|common|client|machine|streams|embed)\/|server\/index\.ts$)/],
-  [/^index\.ts$/, /^(proto|common|server|client|machine|streams|embed)\//],
+  [/^embed\//, /^((proto|common|client|machine|streams|jobs|embed)\/|server\/index\.ts$)/],
+  [/^index\.ts$/, /^(proto|common|server|client|machine|streams|jobs|embed)\//],
 ];
 /** The words that all of the server shares: types, and the number of the first incarnation. */
 const sharedTypes = 'server/raft/types.ts';
@@ -85,7 +88,7 @@ const worldlyWords =
   /\bDate\.now\b|\bnew Date\(\)|\bMath\.random\b|\bperformance\b|\bset(Timeout|Interval|Immediate)\(|\bprocess\.|\brandom(Bytes|Int|UUID|FillSync|Fill)\b|from 'node:(fs|net|http2?|timers|child_process|worker_threads|os|dns)\b/;
 
 function isDeterministic(path: string): boolean {
-  const inside = /^(common|proto|server|client|machine|streams)\//.test(path);
+  const inside = /^(common|proto|server|client|machine|streams|jobs)\//.test(path);
   return inside && !worldly.some((exception) => path.startsWith(exception));
 }
 

@@ -1,0 +1,245 @@
+/** The part of a BullMQ backend that workers use: claiming, waiting, locks, and the end of an attempt. */
+import type { KeepJobs, MinimalJob, MoveToDelayedOpts, MoveToWaitingChildrenOpts } from 'bullmq';
+import type { RetryJobOpts } from 'bullmq';
+import type { Claim } from '../state/claiming.js';
+import { flowJobsMax } from '../state/limits.js';
+import type { RequestOf } from '../state/operations.js';
+import type { JobWithData } from '../state/reads.js';
+import { BackendGetters } from './backend-getters.js';
+import { failureOf, jobJsonOf, positive, retentionOf, whole } from './conversions.js';
+
+type Removal = boolean | number | KeepJobs | undefined;
+type FinishedJob = Pick<MinimalJob, 'id' | 'opts'>;
+type Finished = { result: unknown[]; finishedOn: number };
+
+/** For a backend without a worker's options, whose jobs are moved by hand. */
+const lockMsDefault = 30_000;
+
+/** The longest delay of a timer. */
+const timerMsMax = 2 ** 31 - 1;
+
+export class BackendWorker extends BackendGetters {
+  readonly minimumBlockTimeout = 0.001;
+  /** The last claim found a job, or a wait has reported one. Otherwise a claim reads first, and usually writes nothing. */
+  #expectsJob = false;
+  /** The time of the next delayed job, as the worker knows it. */
+  #knownDueMs = 0;
+  #started: Promise<unknown> | undefined;
+  /** The jobs that this worker is running. */
+  readonly #held = new Set<string>();
+
+  async moveToActive(token: string, name?: string): Promise<unknown[]> {
+    const { running, producers } = this.connection.client;
+    // A new worker must not report an empty queue before the jobs that were added just before it.
+    await (this.#started ??= producers.settled());
+    const worker = this.#claimant(token, name);
+    if (worker === undefined) return [];
+    const request = { queue: this.qualifiedName, worker, nowMs: Date.now() };
+    const method = this.#expectsJob ? 'write' : 'read';
+    running.add(1);
+    try {
+      return await this.#nextJob(await this.connection[method]('claim', request));
+    } catch (error) {
+      return await this.failSlowly(error);
+    } finally {
+      running.add(-1);
+    }
+  }
+
+  /** The timeout uses the global timer, so that the fake timers of an application's tests end it. */
+  async waitForJob(blockTimeout: number): Promise<{ member: string; score: number } | null> {
+    const timeoutMs = Math.min(Math.ceil(blockTimeout * 1000), timerMsMax);
+    const timeout = new AbortController();
+    const timer = setTimeout(() => timeout.abort(), timeoutMs);
+    // During a shutdown, a queue without jobs stands in for this one.
+    const queue = this.connection.client.running.isStopping ? '' : this.qualifiedName;
+    const request = { queue, knownDueMs: this.#knownDueMs };
+    try {
+      const found = await this.connection.wait('awaitJob', request, timeoutMs, timeout.signal);
+      if (found === undefined) return null;
+      this.#expectsJob = found.dueMs === 0;
+      this.#knownDueMs = found.dueMs;
+      return { member: '0', score: found.dueMs };
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  async moveToCompleted(
+    job: FinishedJob,
+    returnValue: unknown,
+    removeOnComplete: Removal,
+    token: string,
+    fetchNext: boolean,
+  ): Promise<Finished> {
+    const keep = retentionOf(removeOnComplete ?? this.options.removeOnComplete);
+    const ending = { state: 'completed', keep, returnValue: JSON.stringify(returnValue) } as const;
+    return this.#finish(job, token, fetchNext, ending);
+  }
+
+  async moveToFailed(
+    job: FinishedJob,
+    failedReason: string,
+    removeOnFail: Removal,
+    token: string,
+    fetchNext: boolean,
+    fieldsToUpdate?: Record<string, unknown>,
+  ): Promise<Finished> {
+    const keep = retentionOf(removeOnFail ?? this.options.removeOnFail);
+    const failure = failureOf({ ...fieldsToUpdate, failedReason });
+    return this.#finish(job, token, fetchNext, { state: 'failed', keep, failure });
+  }
+
+  moveToDelayed(
+    jobId: string,
+    timestamp: number,
+    delay: number,
+    token = '0',
+    opts: MoveToDelayedOpts = {},
+  ): Promise<unknown[]> {
+    const request = {
+      ...this.#attempt(jobId, token),
+      nowMs: whole(timestamp),
+      delay: whole(delay),
+      isAttempt: !opts.skipAttempt,
+      failure: failureOf(opts.fieldsToUpdate),
+      next: opts.fetchNext ? this.#claimant(token) : undefined,
+    };
+    const moved = this.connection.write('postpone', request, { command: 'moveToDelayed', jobId });
+    return this.#ending(jobId, moved, (claim) => this.#nextJob({ ...claim, dueMs: 0 }));
+  }
+
+  retryJob(jobId: string, lifo: boolean, token = '0', opts: RetryJobOpts = {}): Promise<void> {
+    const failure = failureOf(opts.fieldsToUpdate);
+    const request = { ...this.#attempt(jobId, token), lifo: Boolean(lifo), failure };
+    const moved = this.connection.write('retry', request, { command: 'retryJob', jobId });
+    return this.#ending(jobId, moved, () => undefined);
+  }
+
+  moveJobFromActiveToWait(jobId: string, token = '0'): Promise<number> {
+    const context = { command: 'moveJobFromActiveToWait', jobId };
+    const moved = this.connection.write('giveBack', this.#attempt(jobId, token), context);
+    return this.#ending(jobId, moved, (leftMs) => leftMs);
+  }
+
+  async moveToWaitingChildren(
+    jobId: string,
+    token: string,
+    { child }: MoveToWaitingChildrenOpts = {},
+  ): Promise<boolean> {
+    const request = {
+      ...this.#attempt(jobId, token),
+      child: child && `${child.queue}:${child.id}`,
+    };
+    const context = { command: 'moveToWaitingChildren', jobId };
+    const isMoved = await this.connection.write('awaitChildren', request, context);
+    if (isMoved) this.#letGo(jobId);
+    return isMoved;
+  }
+
+  async extendLock(jobId: string, token: string, duration: number): Promise<number> {
+    return 1 - (await this.extendLocks([jobId], [token], duration)).length;
+  }
+
+  async extendLocks(jobIds: string[], tokens: string[], duration: number): Promise<string[]> {
+    const locks = jobIds.map((id, index) => ({ id, token: tokens[index] ?? '' }));
+    const parts: Promise<string[]>[] = [];
+    for (let at = 0; at < locks.length; at += flowJobsMax) {
+      const part = locks.slice(at, at + flowJobsMax);
+      const request = { queue: this.qualifiedName, locks: part, lockMs: whole(duration) };
+      parts.push(this.connection.write('extendLocks', request));
+    }
+    const lost = (await Promise.all(parts)).flat();
+    for (const id of lost) this.#letGo(id);
+    return lost;
+  }
+
+  async moveStalledJobsToWait(): Promise<string[]> {
+    const request = {
+      queue: this.qualifiedName,
+      stallsMax: whole(this.options.maxStalledCount ?? 1),
+    };
+    const stalled: string[] = [];
+    for (;;) {
+      const { ids, isDone } = await this.connection.read('recoverStalled', request);
+      stalled.push(...ids);
+      if (isDone) return stalled;
+    }
+  }
+
+  override async close(force?: boolean): Promise<void> {
+    for (const id of this.#held) this.#letGo(id);
+    await super.close(force);
+  }
+
+  /** Undefined while the backend or the process is shutting down. */
+  #claimant(token: string, name = this.options.name): RequestOf<'claim'>['worker'] | undefined {
+    if (this.closing !== undefined || this.connection.client.running.isStopping) return undefined;
+    const { lockDuration = lockMsDefault, limiter } = this.options;
+    return {
+      token,
+      name: name || undefined,
+      lockMs: whole(lockDuration),
+      limiter: limiter
+        ? { max: whole(limiter.max), duration: whole(Math.floor(limiter.duration)) }
+        : undefined,
+    };
+  }
+
+  #attempt(id: string, token = ''): { queue: string; id: string; token: string; nowMs: number } {
+    return { queue: this.qualifiedName, id, token, nowMs: Date.now() };
+  }
+
+  async #finish(
+    { id: jobId = '', opts }: FinishedJob,
+    token: string,
+    fetchNext: boolean,
+    ending: Pick<RequestOf<'finish'>, 'state' | 'keep' | 'returnValue' | 'failure'>,
+  ): Promise<Finished> {
+    const request = {
+      ...this.#attempt(jobId, token),
+      ...ending,
+      attempts: positive(opts.attempts),
+      metricPoints: positive(this.options.metrics?.maxDataPoints),
+      next: fetchNext ? this.#claimant(token) : undefined,
+    };
+    const moved = this.connection.write('finish', request, { command: 'moveToFinished', jobId });
+    const result = await this.#ending(jobId, moved, (claim) => this.#nextJob(claim));
+    return { result, finishedOn: request.nowMs };
+  }
+
+  /** The process is not idle between the end of one job and the claim that came with it. */
+  async #ending<Value, Result>(
+    id: string,
+    moved: Promise<Value>,
+    then: (value: Value) => Result | Promise<Result>,
+  ): Promise<Result> {
+    const { running } = this.connection.client;
+    running.add(1);
+    try {
+      return await then(await moved.finally(() => this.#letGo(id)));
+    } finally {
+      running.add(-1);
+    }
+  }
+
+  #letGo(id: string): void {
+    if (this.#held.delete(id)) this.connection.client.running.add(-1);
+  }
+
+  /** BullMQ's tuple: the job, its ID, the wait for the rate limit, and the time of the next delayed job. */
+  async #nextJob(claim: Claim & { readonly found?: JobWithData | null }): Promise<unknown[]> {
+    const { claimed, limitMs = 0, dueMs = 0 } = claim;
+    this.#expectsJob = claimed !== undefined;
+    this.#knownDueMs = dueMs;
+    const found =
+      claimed && (claim.found === undefined ? await this.find(claimed.id) : claim.found);
+    if (!found) return limitMs + dueMs > 0 ? [null, 0, limitMs, dueMs] : [];
+    const { id } = found.job;
+    if (!this.#held.has(id) && this.closing === undefined) {
+      this.#held.add(id);
+      this.connection.client.running.add(1);
+    }
+    return [jobJsonOf(found), id, 0, 0];
+  }
+}

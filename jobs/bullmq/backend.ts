@@ -1,0 +1,322 @@
+/**
+ * BullMQ's backend interface on the job store. This file adds and changes jobs and queues; it extends the parts for
+ * workers, getters and the lifecycle. Like BullMQ itself, it takes the times of jobs from `Date.now()`.
+ */
+import type { FinishedStatus, IQueueBackend, JobJson, JobProgress, JobsOptions } from 'bullmq';
+import type { MinimalJob, ParentKeyOpts, RepeatableOptions, RetryOptions } from 'bullmq';
+import { LogLogError } from '../../proto/errors.js';
+import { shown } from '../../common/option-types.js';
+import type { JobState } from '../state/keys.js';
+import { flowJobsMax, msMax } from '../state/limits.js';
+import type { RequestOf } from '../state/operations.js';
+import { stateNamed } from './backend-getters.js';
+import { BackendWorker } from './backend-worker.js';
+import { iterationOf, newJobOf, positive, schedulerSettingsOf, whole } from './conversions.js';
+import { missingParentCode } from './errors.js';
+
+type QueuedJob = RequestOf<'add'>['jobs'][number];
+type FlowEntry = Parameters<IQueueBackend['addFlow']>[0][number];
+type BulkEntry = Parameters<IQueueBackend['addJobs']>[0][number];
+
+/** The text in one part of a bulk. With escapes and multibyte characters, it still fits into one operation. */
+const bulkLengthMax = 4 * 2 ** 20;
+
+export class Backend extends BackendWorker implements IQueueBackend {
+  forQueue(queueName: string, prefix = this.prefix): Backend {
+    return new Backend(this.connection, queueName, { ...this.options, prefix }, false);
+  }
+
+  async addJob(job: JobJson, jobId: string, parentKeyOpts?: ParentKeyOpts): Promise<string> {
+    const [id = ''] = await this.#add([
+      this.#queued({ job, jobId, ...(parentKeyOpts && { parentKeyOpts }) }),
+    ]);
+    return id;
+  }
+
+  /** Each part is atomic, and a part that fails ends the call. */
+  async addJobs(
+    entries: BulkEntry[],
+    onJobAdded?: (index: number, id: string) => void,
+  ): Promise<string[]> {
+    const ids: string[] = [];
+    for (const part of partsOf(entries.map((entry) => this.#queued(entry))))
+      for (const id of await this.#add(part)) {
+        onJobAdded?.(ids.length, id);
+        ids.push(id);
+      }
+    return ids;
+  }
+
+  async addFlow(entries: FlowEntry[]): Promise<[null, string | number][]> {
+    const jobs = entries.map(({ jobData, jobId, parentKeyOpts, prefix, queueName }) => ({
+      queue: `${prefix}:${queueName}`,
+      ...newJobOf(jobData, jobId, parentKeyOpts.addToWaitingChildren),
+    }));
+    const request = { jobs, skipsOrphans: true, nowMs: Date.now() };
+    const ids = await this.connection.write('add', request, { command: 'addJob' });
+    return ids.map((id) => [null, id ?? missingParentCode]);
+  }
+
+  async addJobScheduler(
+    id: string,
+    nextMillis: number,
+    templateData: string,
+    templateOpts: JobsOptions,
+    opts: RepeatableOptions,
+    delayedJobOpts: JobsOptions,
+  ): Promise<[string, number]> {
+    const settings = schedulerSettingsOf(opts, templateData, templateOpts);
+    const request = { ...this.#now(id), settings, next: iterationOf(nextMillis, delayedJobOpts) };
+    const job = await this.connection.write('upsertScheduler', request, {
+      command: 'addJobScheduler',
+    });
+    return [job.id, job.delay];
+  }
+
+  updateJobSchedulerNextMillis(
+    id: string,
+    nextMillis: number,
+    _data: string,
+    delayedJobOpts: JobsOptions,
+    producer = '',
+  ): Promise<string | null> {
+    const request = {
+      ...this.#now(id),
+      producer,
+      next: iterationOf(nextMillis, delayedJobOpts),
+    };
+    return this.connection.write('advanceScheduler', request);
+  }
+
+  /** BullMQ expects 0 for success. */
+  async removeJobScheduler(id: string): Promise<number> {
+    return (await this.connection.write('removeScheduler', this.#job(id))) ? 0 : 1;
+  }
+
+  async updateData({ id: jobId = '' }: Pick<MinimalJob, 'id'>, data: unknown): Promise<void> {
+    const request = { ...this.#job(jobId), data: JSON.stringify(data) ?? '{}' };
+    await this.connection.write('updateData', request, { command: 'updateData', jobId });
+  }
+
+  async updateProgress(jobId: string, progress: JobProgress): Promise<void> {
+    const request = { ...this.#job(jobId), progress: JSON.stringify(progress) ?? '0' };
+    await this.connection.write('updateProgress', request, { command: 'updateProgress', jobId });
+  }
+
+  addLog(jobId: string, logRow: string, keepLogs?: number): Promise<number> {
+    const request = { ...this.#job(jobId), row: String(logRow ?? ''), keep: positive(keepLogs) };
+    return this.connection.write('addLog', request, { command: 'addLog', jobId });
+  }
+
+  async clearLogs(jobId: string, keepLogs?: number): Promise<void> {
+    const request = { ...this.#job(jobId), keep: positive(keepLogs) ?? 0 };
+    await untilDone(() => this.connection.write('clearLogs', request));
+  }
+
+  async changeDelay(jobId: string, delay: number): Promise<void> {
+    const context = { command: 'changeDelay', jobId, state: 'delayed' };
+    await this.connection.write(
+      'changeDelay',
+      { ...this.#now(jobId), delay: whole(delay) },
+      context,
+    );
+  }
+
+  async changePriority(jobId: string, priority = 0, lifo = false): Promise<void> {
+    const request = { ...this.#job(jobId), priority: Number(priority), lifo: Boolean(lifo) };
+    await this.connection.write('changePriority', request, { command: 'changePriority', jobId });
+  }
+
+  async promote(jobId: string): Promise<void> {
+    const context = { command: 'promote', jobId, state: 'delayed' };
+    await this.connection.write('promoteOne', this.#job(jobId), context);
+  }
+
+  /** BullMQ repeats the call until it returns 0. */
+  async promoteJobs(): Promise<number> {
+    return (await this.connection.write('promoteAll', { queue: this.qualifiedName })).isDone
+      ? 0
+      : 1;
+  }
+
+  async retryFinishedJob(
+    { id: jobId = '', opts }: Pick<MinimalJob, 'id' | 'opts'>,
+    state: FinishedStatus,
+    { resetAttemptsMade, resetAttemptsStarted }: RetryOptions = {},
+  ): Promise<void> {
+    const request = {
+      ...this.#job(jobId),
+      state,
+      lifo: Boolean(opts.lifo),
+      resetsMade: Boolean(resetAttemptsMade),
+      resetsStarted: Boolean(resetAttemptsStarted),
+    };
+    await this.connection.write('retryFinished', request, {
+      command: 'reprocessJob',
+      jobId,
+      state,
+    });
+  }
+
+  /** Finishes in one call. BullMQ would repeat it with a later time, and so retry jobs that have failed again. */
+  async retryFinishedJobs(
+    state: FinishedStatus = 'failed',
+    _count?: number,
+    timestamp = Date.now(),
+  ): Promise<number> {
+    const request = { queue: this.qualifiedName, state, beforeMs: whole(timestamp) };
+    await untilDone(() => this.connection.write('retryAllFinished', request));
+    return 0;
+  }
+
+  async remove(jobId: string, withChildren: boolean): Promise<number> {
+    const request = { ...this.#job(jobId), withChildren: Boolean(withChildren) };
+    const context = { command: 'removeJob', jobId };
+    return (await untilDone(() => this.connection.write('remove', request, context))).isLocked
+      ? 0
+      : 1;
+  }
+
+  async removeUnprocessedChildren(jobId: string): Promise<void> {
+    await untilDone(() => this.connection.write('removeUnprocessedChildren', this.#job(jobId)));
+  }
+
+  removeChildDependency(jobId: string, parentKey: string): Promise<boolean> {
+    const context = { command: 'removeChildDependency', jobId, parentKey };
+    return this.connection.write('removeDependency', this.#job(jobId), context);
+  }
+
+  async removeDeduplicationKey(id: string, jobId?: string): Promise<number> {
+    return Number(await this.connection.write('removeDeduplication', { ...this.#job(id), jobId }));
+  }
+
+  deleteDeduplicationKey(id: string): Promise<number> {
+    return this.removeDeduplicationKey(id);
+  }
+
+  async cleanJobsByState(type: string, timestamp: number, limit = 0): Promise<string[]> {
+    const state = stateNamed(type);
+    if (state === undefined && type !== 'paused')
+      throw new LogLogError('INVALID_ARGUMENT', `cannot clean jobs of the state ${shown(type)}`);
+    const ids =
+      state === undefined ? [] : await this.#clean(state, whole(timestamp), positive(limit));
+    await this.connection.write('reportCleaned', { queue: this.qualifiedName, count: ids.length });
+    return ids;
+  }
+
+  async drain(delayed: boolean): Promise<void> {
+    const states: JobState[] = [
+      'waiting',
+      'prioritized',
+      ...(delayed ? (['delayed'] as const) : []),
+    ];
+    // The counts bound the work, so that the call ends although producers keep adding jobs.
+    const counts = await this.getCounts(states);
+    for (const [index, state] of states.entries())
+      await this.#clean(state, undefined, counts[index]);
+  }
+
+  async obliterate({ force }: { force: boolean }): Promise<number> {
+    const request = { queue: this.qualifiedName, force: Boolean(force) };
+    return (await this.connection.write('obliterate', request)).isDone ? 0 : 1;
+  }
+
+  async pause(isPaused: boolean): Promise<void> {
+    await this.connection.write('pause', { queue: this.qualifiedName, isPaused });
+  }
+
+  setQueueMeta(values: Record<string, string | number>): Promise<number> {
+    const fields = Object.entries(values).map(([field, value]) => ({
+      field,
+      value: String(value),
+    }));
+    return this.connection.write('setMeta', { queue: this.qualifiedName, fields });
+  }
+
+  removeQueueMetaFields(names: string[]): Promise<number> {
+    const fields = names.map((field) => ({ field }));
+    return this.connection.write('setMeta', { queue: this.qualifiedName, fields });
+  }
+
+  async setRateLimit(expireTimeMs: number): Promise<void> {
+    await this.connection.write('setRateLimit', {
+      queue: this.qualifiedName,
+      durationMs: whole(expireTimeMs),
+    });
+  }
+
+  async removeRateLimitKey(): Promise<number> {
+    return Number(
+      await this.connection.write('setRateLimit', { queue: this.qualifiedName, durationMs: 0 }),
+    );
+  }
+
+  /** None can exist: a job and its index entry change in one atomic operation. */
+  async removeOrphanedJobs(): Promise<number> {
+    return 0;
+  }
+
+  /** Only Redis stores written by old releases of BullMQ have that key. */
+  async removeDeprecatedPriorityKey(): Promise<number> {
+    return 0;
+  }
+
+  #job(id: string): { queue: string; id: string } {
+    return { queue: this.qualifiedName, id: String(id) };
+  }
+
+  #now(id: string): { queue: string; id: string; nowMs: number } {
+    return { ...this.#job(id), nowMs: Date.now() };
+  }
+
+  #queued({ job, jobId, parentKeyOpts }: BulkEntry): QueuedJob {
+    return {
+      queue: this.qualifiedName,
+      ...newJobOf(job, jobId, parentKeyOpts?.addToWaitingChildren),
+    };
+  }
+
+  #add(jobs: QueuedJob[]): Promise<string[]> {
+    const request = { jobs, nowMs: Date.now() };
+    return this.connection.write('add', request, { command: 'addJob' }) as Promise<string[]>;
+  }
+
+  async #clean(state: JobState, beforeMs: number | undefined, limit = msMax): Promise<string[]> {
+    const removed: string[] = [];
+    for (let after: string | undefined; removed.length < limit;) {
+      const request = { queue: this.qualifiedName, state, beforeMs, after };
+      const cleaned = await this.connection.write('clean', {
+        ...request,
+        limit: limit - removed.length,
+      });
+      removed.push(...cleaned.ids);
+      if ((after = cleaned.after) === undefined) break;
+    }
+    return removed;
+  }
+}
+
+async function untilDone<Result extends { readonly isDone: boolean }>(
+  step: () => Promise<Result>,
+): Promise<Result> {
+  for (;;) {
+    const result = await step();
+    if (result.isDone) return result;
+  }
+}
+
+function* partsOf(jobs: readonly QueuedJob[]): Generator<QueuedJob[]> {
+  let part: QueuedJob[] = [];
+  let length = 0;
+  for (const job of jobs) {
+    const jobLength =
+      job.data.length + job.options.length + job.name.length + job.queue.length + 100;
+    if (part.length === flowJobsMax || (part.length > 0 && length + jobLength > bulkLengthMax)) {
+      yield part;
+      [part, length] = [[], 0];
+    }
+    part.push(job);
+    length += jobLength;
+  }
+  if (part.length > 0) yield part;
+}

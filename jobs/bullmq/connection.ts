@@ -1,0 +1,113 @@
+/**
+ * What a Queue, Worker, QueueEvents or FlowProducer has in place of a Redis connection. Its calls take effect in the
+ * order in which they were made, also if they are not awaited, and it can be closed alone.
+ */
+import { EventEmitter } from 'node:events';
+import { Scope } from '../../common/call-scope.js';
+import type { JobClient } from '../service/job-client.js';
+import { callOf, resultOf } from '../service/job-client.js';
+import type { Session } from '../service/session.js';
+import type { OperationName, RequestOf, ResultOf } from '../state/operations.js';
+import type { NotYet } from '../state/operation.js';
+import type { Outcome } from '../state/refusal.js';
+import type { ErrorContext } from './errors.js';
+import { closedConnection, errorFor } from './errors.js';
+
+/** Refused while disk space is short. Everything else is needed to work a backlog off. */
+const growing: ReadonlySet<OperationName> = new Set(['add', 'upsertScheduler', 'publishEvent']);
+
+export class Connection extends EventEmitter {
+  readonly client: JobClient;
+  closing: Promise<void> | undefined;
+  readonly #session: Session;
+  /** Settles with the last write, and so with all. */
+  #lastWrite: Promise<unknown> | undefined;
+  /** Aborted while waits are interrupted. */
+  #waits: Scope;
+  #isClosed = false;
+
+  constructor(client: JobClient, session: Session) {
+    super();
+    this.client = client;
+    this.#session = session;
+    this.#waits = new Scope(client.caller.clock, 'the wait', {});
+  }
+
+  async write<Name extends OperationName>(
+    name: Name,
+    request: RequestOf<Name>,
+    context?: ErrorContext,
+  ): Promise<ResultOf<Name>> {
+    if (this.#isClosed) throw closedConnection();
+    const sent = this.#session.send(callOf(name, request), growing.has(name));
+    this.#lastWrite = sent;
+    try {
+      return resultOf<Name>(await sent);
+    } catch (error) {
+      throw errorFor(error, context ?? { command: name });
+    } finally {
+      if (this.#lastWrite === sent) this.#lastWrite = undefined;
+    }
+  }
+
+  /** Also for an operation that rarely has an effect: it is written to the log only if it has one. */
+  async read<Name extends OperationName>(
+    name: Name,
+    request: RequestOf<Name>,
+  ): Promise<ResultOf<Name>> {
+    if (this.#isClosed) throw closedConnection();
+    await this.#lastWrite?.catch(() => undefined);
+    try {
+      const outcome = await this.client.read(callOf(name, request));
+      if (outcome.refused !== 'needsWrite') return resultOf<Name>(outcome);
+    } catch (error) {
+      throw errorFor(error, { command: name });
+    }
+    return this.write(name, request);
+  }
+
+  /** Undefined after the timeout, and while waits are interrupted. */
+  async wait<Name extends 'awaitJob' | 'readEvents'>(
+    name: Name,
+    request: RequestOf<Name>,
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ): Promise<Exclude<ResultOf<Name>, NotYet> | undefined> {
+    const scope = new Scope(this.client.caller.clock, 'the wait', { signal }, this.#waits.signal);
+    const wait = { call: callOf(name, request), topic: request.queue, timeoutMs };
+    try {
+      const outcome: Outcome | undefined = await this.client.wait(wait, scope.signal);
+      return outcome && (resultOf<Name>(outcome) as Exclude<ResultOf<Name>, NotYet>);
+    } catch (error) {
+      throw errorFor(error, { command: name });
+    } finally {
+      scope.end();
+    }
+  }
+
+  get isInterrupted(): boolean {
+    return this.#waits.reason !== undefined;
+  }
+
+  interruptWaits(): void {
+    this.#waits.abort(closedConnection());
+  }
+
+  allowWaits(): void {
+    if (this.isInterrupted && this.closing === undefined)
+      this.#waits = new Scope(this.client.caller.clock, 'the wait', {});
+  }
+
+  close(force: boolean): Promise<void> {
+    return (this.closing ??= this.#close(force));
+  }
+
+  async #close(force: boolean): Promise<void> {
+    this.interruptWaits();
+    if (!force) await this.#lastWrite?.catch(() => undefined);
+    this.#isClosed = true;
+    const announced = this.client.presence.set(this, undefined);
+    if (!force) await announced;
+    this.emit('close');
+  }
+}

@@ -1,0 +1,78 @@
+/** The errors that BullMQ and its users expect. Applications match these messages and codes, so they are BullMQ's. */
+import { LogLogError } from '../../proto/errors.js';
+import type { Reason } from '../state/refusal.js';
+import { Refusal } from '../state/refusal.js';
+
+export const missingParentCode = -5;
+
+export interface ErrorContext {
+  /** BullMQ's name for the operation. */
+  readonly command: string;
+  readonly jobId?: string | undefined;
+  /** The state that the job had to be in. */
+  readonly state?: string;
+  readonly parentKey?: string;
+}
+
+function described(
+  reason: Reason,
+  { command, jobId, state = 'active', parentKey }: ErrorContext,
+): [code: number | undefined, message: string] {
+  switch (reason) {
+    case 'missingJob':
+      return [-1, `Missing key for job ${jobId}. ${command}`];
+    case 'missingLock':
+      return [-2, `Missing lock for job ${jobId}. ${command}`];
+    case 'wrongState':
+      return [-3, `Job ${jobId} is not in the ${state} state. ${command}`];
+    case 'pendingChildren':
+      return [-4, `Job ${jobId} has pending dependencies. ${command}`];
+    case 'missingParent':
+      return [missingParentCode, `Missing key for parent job ${parentKey}. ${command}`];
+    case 'lockMismatch':
+      return [-6, `Lock mismatch for job ${jobId}. Cmd ${command} from ${state}`];
+    case 'otherParent':
+      return [-7, `The parent job ${parentKey} cannot be replaced. ${command}`];
+    case 'scheduled':
+      return [
+        -8,
+        `Job ${jobId} belongs to a job scheduler and cannot be removed directly. ${command}`,
+      ];
+    case 'failedChildren':
+      return [
+        -9,
+        `Cannot complete job ${jobId} because it has at least one failed child. ${command}`,
+      ];
+    case 'idCollision':
+      return [-10, `Cannot create job scheduler iteration - job ID already exists. ${command}`];
+    case 'slotsBusy':
+      return [
+        -11,
+        `Cannot create job scheduler iteration - current and next time slots already have jobs. ${command}`,
+      ];
+    case 'notPaused':
+      return [undefined, 'Cannot obliterate non-paused queue'];
+    case 'hasActiveJobs':
+      return [undefined, 'Cannot obliterate queue with active jobs'];
+    default:
+      return [undefined, `${command} was refused: ${reason}`];
+  }
+}
+
+export function errorFor(error: unknown, context: ErrorContext): unknown {
+  if (error instanceof LogLogError && error.code === 'CLOSED') return closedConnection(error);
+  if (!(error instanceof Refusal)) return error;
+  const parentKey = error.message || (context.parentKey ?? '');
+  const [code, message] = described(error.reason, { ...context, parentKey });
+  // BullMQ does not retry a job that has failed with an error of this name.
+  const name = error.reason === 'failedChildren' ? 'UnrecoverableError' : 'Error';
+  return Object.assign(new Error(message), { name }, code !== undefined && { code });
+}
+
+/** With exactly this message, a worker pauses instead of failing its job and claiming the next in a loop. */
+export function closedConnection(cause?: LogLogError): LogLogError {
+  return new LogLogError('CLOSED', 'Connection is closed.', {
+    cause,
+    outcome: cause?.outcome ?? 'none',
+  });
+}

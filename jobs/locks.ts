@@ -1,0 +1,136 @@
+/** Named locks across all processes of a cluster, after the Web Locks API. */
+import { Scope, untilAborted } from '../common/call-scope.js';
+import { internal } from '../client/internal.js';
+import type { OptionTypes } from '../common/option-types.js';
+import { checkOptions, optionTypes, shown } from '../common/option-types.js';
+import { LogLogError } from '../proto/errors.js';
+import type { JobClient } from './service/job-client.js';
+import { LockRequest } from './service/lock-request.js';
+import { nameBytesMax } from './state/limits.js';
+
+export interface Lock {
+  readonly name: string;
+  /** Greater than that of every earlier holder. A resource that remembers the highest one can reject a stale holder. */
+  readonly fence: number;
+  /** Aborted when the lease may have expired, so that another process may hold the lock. */
+  readonly signal: AbortSignal;
+}
+
+export interface LockOptions {
+  /** Aborting it ends the wait. It has no effect once the lock is held. */
+  readonly signal?: AbortSignal | undefined;
+  /** Does not wait: the callback receives null if the lock is taken. */
+  readonly ifAvailable?: boolean | undefined;
+  /** How long the lock outlives a process that has died or is blocked; 10 s by default. */
+  readonly leaseMs?: number | undefined;
+}
+
+const leaseMsDefault = 10_000;
+const [leaseMsMin, leaseMsMax] = [1000, 24 * 60 * 60 * 1000];
+
+const lockOptionTypes: OptionTypes<LockOptions> = {
+  signal: optionTypes.signal,
+  ifAvailable: optionTypes.flag,
+  leaseMs: {
+    what: `an integer from ${leaseMsMin} to ${leaseMsMax}`,
+    accepts: (value) =>
+      Number.isInteger(value) && Number(value) >= leaseMsMin && Number(value) <= leaseMsMax,
+  },
+};
+
+export class Locks {
+  /** For `createBackend`. */
+  readonly [internal]: JobClient;
+  /** By name, resolves when this process's requests so far have ended. Only the first of them watches the lock. */
+  readonly #turns = new Map<string, Promise<unknown>>();
+
+  /** Use the property `locks` of `open`. */
+  constructor(client: JobClient) {
+    this[internal] = client;
+  }
+
+  /**
+   * Waits for the lock, runs the callback, and releases the lock when that has settled. Resolves with the callback's
+   * result. Requests are served in order, and the lock is not reentrant.
+   *
+   * ```js
+   * import { open } from '@loglog/loglog';
+   *
+   * const { locks, close } = await open({ directory: './app-data' });
+   * await locks.request('migrate', async ({ fence, signal }) => {
+   *   signal.throwIfAborted();
+   *   console.log(`migrating with fence ${fence}`);
+   * });
+   * await close();
+   * ```
+   */
+  request<Result>(name: string, callback: (lock: Lock) => Result): Promise<Awaited<Result>>;
+  request<Result>(
+    name: string,
+    options: LockOptions & { readonly ifAvailable?: false | undefined },
+    callback: (lock: Lock) => Result,
+  ): Promise<Awaited<Result>>;
+  request<Result>(
+    name: string,
+    options: LockOptions,
+    callback: (lock: Lock | null) => Result,
+  ): Promise<Awaited<Result>>;
+  async request(name: string, ...rest: unknown[]): Promise<unknown> {
+    const [options, callback] = checked(name, rest);
+    const { clock, closing } = this[internal].caller;
+    const waiting = new Scope(clock, 'the request for the lock', options, closing);
+    try {
+      if (waiting.reason !== undefined) throw waiting.reason;
+      const request = new LockRequest(this[internal], name, options.leaseMs ?? leaseMsDefault);
+      const earlier = this.#turns.get(name);
+      const result = this.#run(request, options, earlier, waiting.signal, callback);
+      const turn = Promise.allSettled([earlier, result]).then(() => {
+        if (this.#turns.get(name) === turn) this.#turns.delete(name);
+      });
+      this.#turns.set(name, turn);
+      return await result;
+    } finally {
+      waiting.end();
+    }
+  }
+
+  async #run(
+    request: LockRequest,
+    { ifAvailable = false }: LockOptions,
+    earlier: Promise<unknown> | undefined,
+    signal: AbortSignal,
+    callback: (lock: Lock | null) => unknown,
+  ): Promise<unknown> {
+    const { running } = this[internal];
+    let lock: Lock | null;
+    try {
+      lock = await untilAborted(request.acquire(ifAvailable, earlier, signal), signal);
+    } catch (error) {
+      void request.release();
+      throw error;
+    }
+    if (lock === null) return callback(null);
+    running.add(1);
+    try {
+      return await callback(lock);
+    } finally {
+      await request.release();
+      running.add(-1);
+    }
+  }
+}
+
+function checked(name: unknown, rest: unknown[]): [LockOptions, (lock: Lock | null) => unknown] {
+  const [options, callback] = rest.length < 2 ? [{}, rest[0]] : rest;
+  const isName = typeof name === 'string' && name !== '' && name.isWellFormed();
+  if (!isName || Buffer.byteLength(name) > nameBytesMax) {
+    const message = `the name of a lock must be a string of 1 to ${nameBytesMax} bytes`;
+    throw new LogLogError('INVALID_ARGUMENT', message);
+  }
+  if (typeof callback !== 'function') {
+    const message = `the last argument of locks.request must be a function, got ${shown(callback)}`;
+    throw new LogLogError('INVALID_ARGUMENT', message);
+  }
+  checkOptions('locks.request', options as LockOptions, lockOptionTypes);
+  return [options as LockOptions, callback as (lock: Lock | null) => unknown];
+}

@@ -1,0 +1,41 @@
+/** What a process can ask of a replica of the job store, whether that is in the process or behind a relay. */
+import type { Call } from '../state/operations.js';
+import type { Outcome } from '../state/refusal.js';
+
+/** The name under which a node announces that it serves jobs and locks. */
+export const jobsService = 'jobs';
+
+/** The longest wait of one call. A longer one is repeated, which also detects a replica that has lost its leader. */
+export const waitMsMax = 5000;
+
+/** `noSpace` is the message of a command that was refused for disk space, and so was not sent. */
+export type WriteReply = { readonly outcomes: readonly Outcome[] } | { readonly noSpace: string };
+
+export interface Wait {
+  /** An operation that returns `NotYet` until the wait is over. */
+  readonly call: Call;
+  /** The queue or lock whose changes can end it. */
+  readonly topic: string;
+  readonly timeoutMs: number;
+}
+
+/** The workers and event readers of one process, by their BullMQ client names. */
+export interface Attendance {
+  readonly process: string;
+  /** Increases with every change. */
+  readonly version: number;
+  readonly names: readonly string[];
+}
+
+export interface Endpoint {
+  /** `grows` marks a command that is refused while disk space is short. */
+  write(command: Buffer, grows: boolean): Promise<WriteReply>;
+  /** Linearizable. Answers at least the first call, and the others as far as the size of a reply allows. */
+  read(calls: readonly Call[]): Promise<readonly Outcome[]>;
+  wait(wait: Wait, signal?: AbortSignal): Promise<Outcome>;
+  announce(attendance: Attendance): Promise<void>;
+}
+
+export function isPending(outcome: Outcome): boolean {
+  return outcome.refused === undefined && Object(outcome.value).isPending === true;
+}

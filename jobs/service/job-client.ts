@@ -1,0 +1,147 @@
+/** How one process uses the job store: through the host in the process, or through the relay to another. */
+import { Scope, sleep } from '../../common/call-scope.js';
+import type { Client } from '../../client/client.js';
+import { asLogLogError, LogLogError, withOutcome } from '../../proto/errors.js';
+import { operationsMax } from '../state/limits.js';
+import type { Call, OperationName, RequestOf, ResultOf } from '../state/operations.js';
+import type { Outcome } from '../state/refusal.js';
+import { Refusal } from '../state/refusal.js';
+import type { Caller } from './attempts.js';
+import { holdMs, withRetries } from './attempts.js';
+import type { Endpoint, Wait } from './endpoint.js';
+import { isPending, waitMsMax } from './endpoint.js';
+import type { JobHost } from './job-host.js';
+import { namesIn, Presence } from './presence.js';
+import { RelayedEndpoint } from './relay.js';
+import { RunningWork } from './running-work.js';
+import { Session } from './session.js';
+
+/** The interval of a wait that an endpoint has no capacity for. */
+const pollMs = 250;
+
+interface Reading {
+  readonly call: Call;
+  readonly resolve: (outcome: Outcome) => void;
+  readonly reject: (error: LogLogError) => void;
+}
+
+export function callOf<Name extends OperationName>(name: Name, request: RequestOf<Name>): Call {
+  return [name, request];
+}
+
+/** Throws a Refusal, or a LogLogError for invalid input and an exhausted limit. */
+export function resultOf<Name extends OperationName>(outcome: Outcome): ResultOf<Name> {
+  if (outcome.refused === undefined) return outcome.value as ResultOf<Name>;
+  const { refused, detail } = outcome;
+  if (refused === 'invalid') throw new LogLogError('INVALID_ARGUMENT', detail);
+  if (refused === 'limit') throw new LogLogError('RESOURCE_EXHAUSTED', detail);
+  throw new Refusal(refused, detail);
+}
+
+export class JobClient {
+  readonly caller: Caller;
+  /** Each kind of caller has its own session, so that none waits behind jobs that wait for disk space. */
+  readonly producers: Session;
+  /** It outlasts any outage: BullMQ would fail a job whose completion has failed. */
+  readonly workers: Session;
+  readonly locks: Session;
+  readonly presence: Presence;
+  readonly running = new RunningWork();
+  readonly #scope: Scope;
+  readonly #host: JobHost | undefined;
+  readonly #relayed: RelayedEndpoint;
+  readonly #endpoint: Endpoint;
+  #readings: Reading[] = [];
+
+  constructor(client: Client, host: JobHost | undefined) {
+    const { clock, random } = client.environment;
+    this.#scope = new Scope(clock, 'the jobs', {});
+    this.caller = { clock, random, closing: this.#scope.signal };
+    this.#host = host;
+    this.#relayed = new RelayedEndpoint(client, this.#scope.signal);
+    const endpoint = (this.#endpoint = host ?? this.#relayed);
+    this.producers = new Session(this.caller, endpoint, holdMs);
+    this.workers = new Session(this.caller, endpoint, Infinity);
+    this.locks = new Session(this.caller, endpoint, holdMs);
+    const id = random.bytes(12).toString('base64url');
+    this.presence = new Presence(clock, id, (attendance) => endpoint.announce(attendance));
+  }
+
+  /** Resolves when a replica answers. One in this process may take as long as it needs to load. */
+  async ready(): Promise<void> {
+    await this.#host?.open().catch(() => undefined);
+    await this.read(callOf('lastEvent', {}));
+  }
+
+  /** The reads of one turn of the event loop share a barrier. An operation that would write has the outcome `needsWrite`. */
+  read(call: Call): Promise<Outcome> {
+    return new Promise((resolve, reject) => {
+      if (this.#readings.push({ call, resolve, reject }) === 1)
+        this.caller.clock.soon(this.#readAll);
+    });
+  }
+
+  /** Returns the first outcome that is not pending, or undefined after the timeout or when the scope's signal is aborted. */
+  async wait({ call, topic, timeoutMs }: Wait, signal: AbortSignal): Promise<Outcome | undefined> {
+    const { clock } = this.caller;
+    const endMs = clock.monotonicMs() + timeoutMs;
+    const scope = new Scope(clock, 'the wait', { signal }, this.#scope.signal);
+    const caller = { ...this.caller, closing: scope.signal };
+    try {
+      for (let nowMs; (nowMs = clock.monotonicMs()) < endMs;) {
+        const wait = { call, topic, timeoutMs: Math.ceil(Math.min(endMs - nowMs, waitMsMax)) };
+        const outcome = await withRetries(caller, holdMs, () =>
+          this.#endpoint.wait(wait, scope.signal),
+        );
+        if (!isPending(outcome)) return outcome;
+        const pauseMs = Math.min(nowMs + pollMs, endMs) - clock.monotonicMs();
+        if (pauseMs > 0) await sleep(clock, pauseMs, scope.signal);
+      }
+    } catch (error) {
+      if (!signal.aborted) throw withOutcome(asLogLogError(error), 'none');
+    } finally {
+      scope.end();
+    }
+    return undefined;
+  }
+
+  /** The BullMQ client names of all processes. */
+  async clientNames(): Promise<string[]> {
+    const local = this.#host?.attendees.list() ?? [];
+    return namesIn([...(await this.#relayed.attendance()), ...local, this.presence.attendance]);
+  }
+
+  /** Waits up to `timeoutMs` for the writes in progress, whose outcome would otherwise be unknown. */
+  async close(timeoutMs: number): Promise<void> {
+    const idle = Promise.all([this.producers, this.workers, this.locks].map((each) => each.idle()));
+    await Promise.race([idle, sleep(this.caller.clock, timeoutMs, this.#scope.signal)]).catch(
+      () => undefined,
+    );
+    this.#scope.abort(
+      new LogLogError('CLOSED', 'LogLog is closed; close workers and queues first'),
+    );
+    this.presence.close();
+  }
+
+  readonly #readAll = (): void => {
+    const readings = this.#readings;
+    this.#readings = [];
+    void this.#answer(readings);
+  };
+
+  async #answer(readings: readonly Reading[]): Promise<void> {
+    let answered = 0;
+    try {
+      while (answered < readings.length) {
+        const calls = readings.slice(answered, answered + operationsMax).map(({ call }) => call);
+        for (const outcome of await withRetries(this.caller, holdMs, () =>
+          this.#endpoint.read(calls),
+        ))
+          readings[answered++]?.resolve(outcome);
+      }
+    } catch (error) {
+      const failure = withOutcome(asLogLogError(error), 'none');
+      for (const { reject } of readings.slice(answered)) reject(failure);
+    }
+  }
+}

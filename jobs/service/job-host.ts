@@ -1,0 +1,138 @@
+/**
+ * Serves jobs and locks on a node, to its own process and through the relay. The replica opens at the first call, so a
+ * cluster that uses neither has no second machine. Once the log has one, every host opens it: only a running replica
+ * writes the snapshots that let the log shrink.
+ */
+import { Scope, sleep, timeoutMsMax, untilAborted } from '../../common/call-scope.js';
+import type { Client } from '../../client/client.js';
+import { opening } from '../../machine/machine-options.js';
+import type { MachineLog } from '../../machine/machine.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import type { RelayHost } from '../../proto/relay.js';
+import { machineName } from '../state/apply.js';
+import type { Call } from '../state/operations.js';
+import type { Outcome } from '../state/refusal.js';
+import type { Attendance, Endpoint, Wait, WriteReply } from './endpoint.js';
+import { jobsService } from './endpoint.js';
+import type { ReplicaOptions } from './job-replica.js';
+import { JobReplica } from './job-replica.js';
+import { Attendees } from './presence.js';
+import { relayHandler } from './relay.js';
+
+/** How often a host without a replica asks whether the log has the machine. */
+const discoveryMs = 60_000;
+
+/** After a replica has failed to open or has stopped, as on a full disk. */
+const reopenMs = 1000;
+
+/** A call waits this long for the replica to load, and is then repeated. */
+const loadWaitMs = 4000;
+
+export interface HostParts extends ReplicaOptions {
+  readonly log: MachineLog;
+  /** A client that outlives the host. */
+  readonly client: Client;
+  readonly relays: RelayHost | undefined;
+}
+
+export class JobHost implements Endpoint {
+  readonly attendees: Attendees;
+  readonly #parts: HostParts;
+  readonly #scope: Scope;
+  readonly #unregister: (() => void) | undefined;
+  #replica: JobReplica | undefined;
+  #opening: Promise<JobReplica> | undefined;
+  /** Settles when the previous replica is closed, and another may be opened. */
+  #retiring: Promise<unknown> = Promise.resolve();
+  #lastFailure: string | undefined;
+
+  constructor(parts: HostParts) {
+    const { clock } = parts.client.environment;
+    this.#parts = parts;
+    this.#scope = new Scope(clock, 'the job store', {});
+    this.attendees = new Attendees(clock);
+    this.#unregister = parts.relays?.register(jobsService, relayHandler(this, this.attendees));
+    void this.#discover();
+  }
+
+  /** Resolves when the replica has caught up, however long that takes. */
+  open(): Promise<JobReplica> {
+    return (this.#opening ??= this.#open());
+  }
+
+  async write(command: Buffer, grows: boolean): Promise<WriteReply> {
+    return (this.#replica ?? (await this.#loaded())).write(command, grows);
+  }
+
+  async read(calls: readonly Call[]): Promise<readonly Outcome[]> {
+    return (this.#replica ?? (await this.#loaded())).read(calls);
+  }
+
+  async wait(wait: Wait, signal?: AbortSignal): Promise<Outcome> {
+    return (this.#replica ?? (await this.#loaded())).wait(wait, signal);
+  }
+
+  async announce(attendance: Attendance): Promise<void> {
+    this.attendees.note(attendance);
+  }
+
+  async close(): Promise<void> {
+    this.#unregister?.();
+    this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the job store of this node is closed'));
+    await this.#opening?.catch(() => undefined);
+    await this.#retiring;
+    await this.#replica?.close();
+  }
+
+  async #loaded(): Promise<JobReplica> {
+    const { clock } = this.#parts.client.environment;
+    const scope = new Scope(clock, 'loading the job store', { timeoutMs: loadWaitMs });
+    return untilAborted(this.open(), scope.signal).finally(() => scope.end());
+  }
+
+  async #open(): Promise<JobReplica> {
+    const { log, client, relays: _, ...options } = this.#parts;
+    const { signal } = this.#scope;
+    try {
+      await this.#retiring;
+      if (this.#scope.reason !== undefined) throw this.#scope.reason;
+      const limits = { [opening]: { signal, timeoutMs: timeoutMsMax } };
+      const replica = await JobReplica.open(log, client.environment, { ...options, ...limits });
+      replica.machine.once('stopped', () => this.#retire(replica));
+      this.#lastFailure = undefined;
+      return (this.#replica = replica);
+    } catch (error) {
+      const { code, message: reason } = asLogLogError(error);
+      if (!signal.aborted && code !== this.#lastFailure)
+        options.logger?.warn({ code, reason }, 'cannot open the job store; retrying');
+      this.#lastFailure = code;
+      this.#retire(undefined);
+      throw this.#scope.reason ?? error;
+    }
+  }
+
+  #retire(replica: JobReplica | undefined): void {
+    const { clock } = this.#parts.client.environment;
+    this.#replica = this.#opening = undefined;
+    // Closing reports the failure again.
+    this.#retiring = Promise.allSettled([
+      replica?.close(),
+      sleep(clock, reopenMs, this.#scope.signal),
+    ]);
+  }
+
+  async #discover(): Promise<void> {
+    const { client } = this.#parts;
+    const { signal } = this.#scope;
+    const cursor = client.cursor(`machine/${machineName}`);
+    while (!signal.aborted) {
+      try {
+        if (this.#opening === undefined && (await cursor.position({ signal })) !== undefined)
+          await this.open();
+      } catch {
+        // There is no leader, or `#open` has reported the failure.
+      }
+      await sleep(client.environment.clock, discoveryMs, signal).catch(() => undefined);
+    }
+  }
+}

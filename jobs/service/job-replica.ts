@@ -1,0 +1,189 @@
+/** The job store on one node: its state machine, the readers that wait for it, and the upkeep of an idle log. */
+import { deferred, Scope, sleep } from '../../common/call-scope.js';
+import { internal } from '../../client/internal.js';
+import type { Clock, RandomSource } from '../../common/clock.js';
+import type { Neighbors } from '../../machine/admission.js';
+import { NoSpace } from '../../machine/admission.js';
+import { rawOf } from '../../machine/key-value-store.js';
+import type { CommandTerm, HostOptions, MachineOptions } from '../../machine/machine-options.js';
+import type { OpeningLimits } from '../../machine/machine-options.js';
+import { commandTerm } from '../../machine/machine-options.js';
+import type { MachineLog } from '../../machine/machine.js';
+import { Machine } from '../../machine/machine.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { Applied } from '../state/apply.js';
+import { applyCommand, machineName, perform } from '../state/apply.js';
+import type { Claim } from '../state/claiming.js';
+import { nextSweepMs } from '../state/expiry.js';
+import type { NotYet } from '../state/operation.js';
+import type { Call } from '../state/operations.js';
+import { Queues } from '../state/queue.js';
+import { withData } from '../state/reads.js';
+import type { Outcome } from '../state/refusal.js';
+import { Transaction } from '../state/transaction.js';
+import type { Wait, WriteReply } from './endpoint.js';
+import { isPending, waitMsMax } from './endpoint.js';
+import { LogTime } from './log-time.js';
+import { Topics } from './topics.js';
+
+/** The caller repeats a call that takes longer, here or on another node. */
+const attempt = { timeoutMs: 10_000 };
+
+const upkeepMs = 1000;
+
+/** Expired records wait this long for an ordinary command, and are then swept together. */
+const sweepDelayMs = 30_000;
+
+const sweepCommand = Buffer.from('{}');
+
+export interface ReplicaOptions
+  extends Pick<MachineOptions<Applied>, 'directory' | 'store' | 'logger'>, OpeningLimits {
+  readonly neighbors?: Neighbors | undefined;
+}
+
+export class JobReplica {
+  readonly machine: Machine<Applied>;
+  readonly #clock: Clock;
+  readonly #topics: Topics;
+  readonly #time: LogTime;
+  readonly #scope: Scope;
+
+  static async open(
+    log: MachineLog,
+    { clock, random }: { readonly clock: Clock; readonly random: RandomSource },
+    { neighbors, ...options }: ReplicaOptions,
+  ): Promise<JobReplica> {
+    const topics = new Topics(clock);
+    const time = new LogTime(clock);
+    const onRebuilt = (): void => topics.notifyAll();
+    const remedy = 'remove jobs with queue.clean() or queue.drain()';
+    const host: HostOptions = {
+      [internal]: { neighbors, remedy, onRebuilt, borrowsCommands: true },
+    };
+    const machine = await Machine.open<Applied>(log, {
+      ...options,
+      ...host,
+      name: machineName,
+      apply(given) {
+        const timeMs = given.time.getTime();
+        const term = (given as CommandTerm)[commandTerm] ?? 0;
+        const applied = applyCommand(rawOf(given.store), given.command, timeMs, term);
+        time.applied(timeMs);
+        topics.notify(applied.topics);
+        return applied;
+      },
+    });
+    const replica = new JobReplica(machine, clock, topics, time);
+    void replica.#keepUp(random);
+    return replica;
+  }
+
+  private constructor(machine: Machine<Applied>, clock: Clock, topics: Topics, time: LogTime) {
+    this.machine = machine;
+    this.#clock = clock;
+    this.#topics = topics;
+    this.#time = time;
+    this.#scope = new Scope(clock, 'the job store', {});
+  }
+
+  async write(command: Buffer, grows: boolean): Promise<WriteReply> {
+    try {
+      // Other commands must not queue behind those that wait for disk space: they renew locks and free space.
+      const { outcomes } = await (grows
+        ? this.machine[internal].submit(command, true, attempt)
+        : this.machine.submit(command, attempt));
+      this.#time.synchronize();
+      return { outcomes: this.#withClaimedJobs(outcomes) };
+    } catch (error) {
+      if (error instanceof NoSpace) return { noSpace: error.message };
+      throw error;
+    }
+  }
+
+  async read(calls: readonly Call[]): Promise<Outcome[]> {
+    await this.machine.barrier(attempt);
+    const transaction = this.#reading();
+    const outcomes: Outcome[] = [];
+    for (const call of calls) {
+      outcomes.push(perform(transaction, call));
+      if (transaction.isSpent) break;
+    }
+    return outcomes;
+  }
+
+  /** Looks at this replica only. After a wait in vain, a barrier confirms that it still follows the log. */
+  async wait({ call, topic, timeoutMs }: Wait, signal?: AbortSignal): Promise<Outcome> {
+    const endMs = this.#clock.monotonicMs() + Math.min(timeoutMs, waitMsMax);
+    for (;;) {
+      if (this.machine[internal].isRebuilding()) await this.machine.barrier(attempt);
+      const outcome = perform(this.#reading(), call);
+      if (!isPending(outcome) || signal?.aborted) return outcome;
+      const leftMs = endMs - this.#clock.monotonicMs();
+      if (leftMs <= 0) {
+        if (timeoutMs >= waitMsMax) await this.machine.barrier(attempt);
+        return outcome;
+      }
+      const { recheckMs = Infinity } = (outcome as { value: NotYet }).value;
+      await this.#change(topic, Math.ceil(Math.min(leftMs, recheckMs)), signal);
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the job store of this node is closed'));
+    this.#topics.notifyAll();
+    await this.machine.close();
+  }
+
+  #reading(): Transaction {
+    if (this.#scope.reason !== undefined) throw this.#scope.reason;
+    if (this.machine[internal].isRebuilding())
+      throw new LogLogError('UNAVAILABLE', 'the job store of this node is being rebuilt');
+    return new Transaction(rawOf(this.machine.store), this.#time.nowMs);
+  }
+
+  async #change(topic: string, timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    const over = deferred<void>();
+    const end = (): void => over.resolve();
+    const unsubscribe = this.#topics.subscribe(topic, end);
+    const timer = this.#clock.after(timeoutMs, end);
+    signal?.addEventListener('abort', end, { once: true });
+    await over.promise;
+    signal?.removeEventListener('abort', end);
+    timer.cancel();
+    unsubscribe();
+  }
+
+  /** An outcome names the claimed job, so that stored outcomes stay small. The caller reads those that do not fit. */
+  #withClaimedJobs(outcomes: readonly Outcome[]): readonly Outcome[] {
+    let queues: Queues | undefined;
+    return outcomes.map((outcome) => {
+      const claim =
+        outcome.refused === undefined ? (outcome.value as Claim | undefined) : undefined;
+      if (claim?.claimed === undefined) return outcome;
+      queues ??= new Queues(this.#reading());
+      if (queues.transaction.isSpent) return outcome;
+      const { queue, id } = claim.claimed;
+      return { value: { claimed: claim.claimed, found: withData(queues.get(queue), id) } };
+    });
+  }
+
+  /** A sweep is due, or a new term has begun: leases stand still until its first command. */
+  get #needsCommand(): boolean {
+    const transaction = this.#reading();
+    const { term, lastMs } = transaction.root;
+    if (lastMs > 0 && term < this.machine[internal].term()) return true;
+    return nextSweepMs(transaction) + sweepDelayMs <= transaction.timeMs;
+  }
+
+  /** The random pause usually lets one replica do the work for all. */
+  async #keepUp(random: RandomSource): Promise<void> {
+    while (this.#scope.reason === undefined) {
+      try {
+        await sleep(this.#clock, upkeepMs * (0.5 + random.fraction()), this.#scope.signal);
+        while (this.#needsCommand) await this.write(sweepCommand, false);
+      } catch {
+        // The machine reports its own failures, and the next round tries again.
+      }
+    }
+  }
+}

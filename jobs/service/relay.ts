@@ -1,0 +1,168 @@
+/**
+ * An endpoint across the network. A write needs the `append` permission, and its payload is one byte, 1 if it grows the
+ * state, followed by the command. Every other request needs `read`, and is JSON with one of the fields of `Request`.
+ * Replies are JSON.
+ */
+import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import type { RelayHandler, RelayRight } from '../../proto/relay.js';
+import { integer, list, name, optional, shape, text } from '../state/checks.js';
+import { operationsMax } from '../state/limits.js';
+import type { Call } from '../state/operations.js';
+import type { Outcome } from '../state/refusal.js';
+import type { Attendance, Endpoint, Wait, WriteReply } from './endpoint.js';
+import { jobsService, waitMsMax } from './endpoint.js';
+import type { Attendees } from './presence.js';
+
+/** After this long, a call is repeated on another node. A growing write may wait 10 s for disk space. */
+const attemptMs = 5000;
+const growingAttemptMs = 12_000;
+
+/** Calls that wait, per host and per client. Further ones poll, so that writes still find a free call. */
+const hostWaitsMax = 1000;
+const clientWaitsMax = 200;
+
+const namesMax = 100_000;
+
+/** The machine checks a call when it runs it. */
+const call = (value: unknown): Call => value as Call;
+
+const checkRequest = shape({
+  read: optional(list(call, operationsMax)),
+  wait: optional(shape({ call, topic: text(), timeoutMs: integer() })),
+  announce: optional(shape({ process: name, version: integer(), names: list(text(), namesMax) })),
+});
+
+type Request = ReturnType<typeof checkRequest>;
+
+function requestIn(payload: Buffer): Request {
+  try {
+    return checkRequest(JSON.parse(payload.toString()), 'a request');
+  } catch (cause) {
+    throw new LogLogError('BAD_FRAMING', 'a relayed request for jobs is malformed', { cause });
+  }
+}
+
+export function relayHandler(host: Endpoint, attendees: Attendees): RelayHandler {
+  let waits = 0;
+  const answer = async (payload: Buffer, signal: AbortSignal): Promise<unknown> => {
+    const { read, wait, announce } = requestIn(payload);
+    if (read !== undefined) return host.read(read);
+    if (announce !== undefined) return host.announce(announce).then(() => null);
+    if (wait === undefined) return attendees.list();
+    const timeoutMs = waits < hostWaitsMax ? wait.timeoutMs : 0;
+    waits += 1;
+    return host.wait({ ...wait, timeoutMs }, signal).finally(() => (waits -= 1));
+  };
+  return async ({ log, right, payload }, signal) => {
+    // The node has checked the permission on the log of the call, and jobs are in the default log.
+    if (log !== undefined)
+      throw new LogLogError('INVALID_ARGUMENT', 'jobs and locks are in the default log');
+    const reply = await (right === 'append'
+      ? host.write(payload.subarray(1), payload[0] === 1)
+      : answer(payload, signal));
+    return Buffer.from(JSON.stringify(reply));
+  };
+}
+
+/** Keeps to one node until a call to it fails. The caller repeats that call. */
+export class RelayedEndpoint implements Endpoint {
+  readonly #client: Client;
+  readonly #closing: AbortSignal;
+  #node: string | undefined;
+  #failed: string | undefined;
+  #choosing: Promise<string> | undefined;
+  #waits = 0;
+
+  constructor(client: Client, closing: AbortSignal) {
+    this.#client = client;
+    this.#closing = closing;
+  }
+
+  write(command: Buffer, grows: boolean): Promise<WriteReply> {
+    const payload = Buffer.concat([Buffer.of(grows ? 1 : 0), command]);
+    return this.#call('append', payload, grows ? growingAttemptMs : attemptMs);
+  }
+
+  read(calls: readonly Call[]): Promise<readonly Outcome[]> {
+    return this.#ask({ read: calls });
+  }
+
+  wait(wait: Wait, signal?: AbortSignal): Promise<Outcome> {
+    const timeoutMs = this.#waits < clientWaitsMax ? Math.min(wait.timeoutMs, waitMsMax) : 0;
+    this.#waits += 1;
+    return this.#ask<Outcome>({ wait: { ...wait, timeoutMs } }, timeoutMs, signal).finally(
+      () => (this.#waits -= 1),
+    );
+  }
+
+  async announce(attendance: Attendance): Promise<void> {
+    await this.#ask({ announce: attendance });
+  }
+
+  /** What all hosts know, without those that do not answer. */
+  async attendance(): Promise<Attendance[]> {
+    const replies = (await this.#hosts()).map((node) =>
+      this.#send<Attendance[]>(node, 'read', Buffer.from('{}'), attemptMs).catch(() => []),
+    );
+    return (await Promise.all(replies)).flat();
+  }
+
+  #ask<Reply>(request: Request, waitMs = 0, signal?: AbortSignal): Promise<Reply> {
+    return this.#call('read', Buffer.from(JSON.stringify(request)), waitMs + attemptMs, signal);
+  }
+
+  async #call<Reply>(
+    right: RelayRight,
+    payload: Buffer,
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ): Promise<Reply> {
+    const node =
+      this.#node ??
+      (await (this.#choosing ??= this.#choose().finally(() => (this.#choosing = undefined))));
+    try {
+      return await this.#send<Reply>(node, right, payload, timeoutMs, signal);
+    } catch (error) {
+      if (this.#node === node && asLogLogError(error).code !== 'CANCELLED')
+        [this.#node, this.#failed] = [undefined, node];
+      throw error;
+    }
+  }
+
+  async #send<Reply>(
+    node: string,
+    right: RelayRight,
+    payload: Buffer,
+    timeoutMs: number,
+    signal = this.#closing,
+  ): Promise<Reply> {
+    const request = { node, service: jobsService, right, payload };
+    const reply = await this.#client[internal].relay(request, { timeoutMs, signal });
+    return JSON.parse(reply.toString()) as Reply;
+  }
+
+  async #hosts(): Promise<string[]> {
+    const limits = { linearizable: false, timeoutMs: attemptMs, signal: this.#closing };
+    const { nodes } = await this.#client.logs.list(limits);
+    return nodes
+      .filter(({ reachable, services }) => reachable && services.includes(jobsService))
+      .map(({ id }) => id);
+  }
+
+  async #choose(): Promise<string> {
+    const hosts = await this.#hosts();
+    const failed = hosts.findIndex((host) => host === this.#failed);
+    const index =
+      failed < 0
+        ? Math.floor(this.#client.environment.random.fraction() * hosts.length)
+        : failed + 1;
+    this.#node = hosts[index % hosts.length];
+    if (this.#node !== undefined) return this.#node;
+    throw new LogLogError(
+      'UNAVAILABLE',
+      'no node serves jobs and locks; start the nodes with --streams, on LogLog 0.5.0 or later',
+    );
+  }
+}

@@ -1,0 +1,126 @@
+/**
+ * The state machine of jobs and locks. A command is a batch of operations from one session, as JSON. The session's last
+ * outcomes are stored, so a batch that is sent again after an unknown outcome takes effect once. Nothing in a command
+ * can make `apply` throw.
+ */
+import type { RawKeyValues } from '../../machine/key-value-store.js';
+import { integer, list, name, optional, shape } from './checks.js';
+import { storeEvents } from './events.js';
+import type { Expiring } from './expiry.js';
+import { putExpiring, sweep } from './expiry.js';
+import { prefixes, rootKey } from './keys.js';
+import { operationsMax } from './limits.js';
+import type { Operation } from './operation.js';
+import { operations } from './operations.js';
+import type { QueueEvent } from './queue.js';
+import { Queues } from './queue.js';
+import type { Outcome } from './refusal.js';
+import { Refusal } from './refusal.js';
+import { Transaction } from './transaction.js';
+
+/** It has a slash, which the names of applications' machines rarely do. */
+export const machineName = 'loglog/jobs';
+
+/** How long the outcomes of a session's last batch are kept, in lease time. */
+export const sessionMs = 600_000;
+
+/** A command without a session only sweeps. */
+const checkCommand = shape({
+  session: optional(name),
+  sequence: optional(integer()),
+  calls: optional(list((call) => call, operationsMax)),
+});
+
+interface SessionRecord extends Expiring {
+  readonly sequence: number;
+  readonly outcomes: readonly Outcome[];
+}
+
+export interface Applied {
+  /** Empty if the command is malformed, or older than the session's last. */
+  readonly outcomes: readonly Outcome[];
+  readonly topics: ReadonlySet<string>;
+}
+
+/** Events by the name of their queue. The number tells the queue from one of that name that was obliterated. */
+type PendingEvents = Map<string, { readonly number: number; readonly events: QueueEvent[] }>;
+
+export function applyCommand(
+  store: RawKeyValues,
+  command: Buffer,
+  timeMs: number,
+  term: number,
+): Applied {
+  const transaction = new Transaction(store, timeMs, term);
+  const { session, sequence = 0, calls = [] } = parsed(command);
+  const outcomes = session === undefined ? [] : applyOnce(transaction, session, sequence, calls);
+  sweep(transaction);
+  transaction.putRecord(rootKey, transaction.root);
+  return { outcomes, topics: transaction.topics };
+}
+
+function parsed(command: Buffer): ReturnType<typeof checkCommand> {
+  try {
+    return checkCommand(JSON.parse(command.toString()), 'a command');
+  } catch {
+    return {};
+  }
+}
+
+function applyOnce(
+  transaction: Transaction,
+  session: string,
+  sequence: number,
+  calls: readonly unknown[],
+): readonly Outcome[] {
+  const key = prefixes.session + session;
+  const last = transaction.record<SessionRecord>(key);
+  if (last !== undefined && sequence <= last.sequence)
+    return sequence === last.sequence ? last.outcomes : [];
+  const pending: PendingEvents = new Map();
+  const outcomes = calls.map((call) => perform(transaction, call, pending));
+  for (const [queueName, { number, events }] of pending) {
+    const queue = new Queues(transaction).get(queueName);
+    if (queue.record.number === number) storeEvents(queue, events);
+  }
+  const record: SessionRecord = {
+    sequence,
+    outcomes,
+    untilMs: transaction.leaseTimeMs + sessionMs,
+  };
+  putExpiring(transaction, key, record, 100 + 50 * outcomes.length);
+  return outcomes;
+}
+
+/** Runs one call atomically. A read has no `pending`. */
+export function perform(transaction: Transaction, call: unknown, pending?: PendingEvents): Outcome {
+  const queues = new Queues(transaction);
+  try {
+    const [operationName, request] = Array.isArray(call) ? (call as unknown[]) : [];
+    const { check, run } = operationNamed(operationName);
+    const value = transaction.atomically(() => run(queues, check(request)));
+    if (pending !== undefined) collectEvents(queues, pending);
+    return { value };
+  } catch (error) {
+    if (error instanceof Refusal) return { refused: error.reason, detail: error.message };
+    // The message of any other error may depend on the release of Node.js. A failed store stops the command anyway.
+    if (pending === undefined) throw error;
+    return { refused: 'invalid', detail: 'the operation failed unexpectedly' };
+  }
+}
+
+function operationNamed(given: unknown): Operation<unknown, unknown> {
+  if (typeof given === 'string' && Object.hasOwn(operations, given))
+    return operations[given as keyof typeof operations] as Operation<unknown, unknown>;
+  throw new Refusal('invalid', 'the nodes do not know this operation; upgrade them first');
+}
+
+function collectEvents(queues: Queues, pending: PendingEvents): void {
+  for (const { name: queueName, record, events } of queues.used.values()) {
+    if (events.length === 0) continue;
+    const earlier = pending.get(queueName);
+    if (earlier?.number !== record.number)
+      pending.set(queueName, { number: record.number, events });
+    else for (const event of events) earlier.events.push(event);
+  }
+}

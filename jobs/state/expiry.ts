@@ -1,0 +1,118 @@
+/**
+ * What later commands remove: records that expire, and ranges of keys that were too large to delete at once.
+ *
+ * An expiring record has one entry in an index by log time. Extending the record leaves that entry alone: a sweep that
+ * finds it due moves it to the new end.
+ */
+import { numberAt, prefixes, sortable } from './keys.js';
+import type { Transaction } from './transaction.js';
+
+export interface Expiring {
+  /** In lease time for sessions and locks, and otherwise in log time. Absent if the record never expires. */
+  readonly untilMs?: number | undefined;
+  /** The time of its entry in the index. */
+  readonly indexedMs?: number | undefined;
+}
+
+/** Keys of each kind that a command removes in addition to its own work, which may have used up its budget. */
+const sweptKeysMin = 32;
+
+function indexKey(key: string, timeMs: number): string {
+  return prefixes.expiry + sortable(timeMs) + key;
+}
+
+/** The remaining life of a record: 0 if it has expired, and Infinity if it never does. */
+export function leftMs(transaction: Transaction, key: string, { untilMs }: Expiring): number {
+  const nowMs = key.startsWith(prefixes.queue) ? transaction.timeMs : transaction.leaseTimeMs;
+  return Math.max(0, (untilMs ?? Infinity) - nowMs);
+}
+
+/** Undefined also for a record that has expired and awaits the sweep. */
+export function liveRecord<Kind extends Expiring>(
+  transaction: Transaction,
+  key: string,
+): Readonly<Kind> | undefined {
+  const record = transaction.record<Kind>(key);
+  return record !== undefined && leftMs(transaction, key, record) > 0 ? record : undefined;
+}
+
+export function putExpiring(
+  transaction: Transaction,
+  key: string,
+  record: Expiring,
+  estimatedBytes?: number,
+): void {
+  let { indexedMs } = transaction.record<Expiring>(key) ?? {};
+  const endMs = transaction.timeMs + leftMs(transaction, key, record);
+  if (indexedMs !== undefined && (endMs < indexedMs || endMs === Infinity)) {
+    transaction.delete(indexKey(key, indexedMs));
+    indexedMs = undefined;
+  }
+  if (indexedMs === undefined && endMs !== Infinity) {
+    indexedMs = endMs;
+    transaction.putText(indexKey(key, indexedMs), '0');
+  }
+  transaction.putRecord(key, { ...record, indexedMs }, estimatedBytes);
+}
+
+export function deleteExpiring(transaction: Transaction, key: string): void {
+  const record = transaction.record<Expiring>(key);
+  if (record === undefined) return;
+  if (record.indexedMs !== undefined) transaction.delete(indexKey(key, record.indexedMs));
+  transaction.delete(key);
+}
+
+/** Deletes the keys with a prefix that is never used again, now or in later commands. */
+export function discardAll(transaction: Transaction, prefix: string): void {
+  if (!discardSome(transaction, prefix, 0)) transaction.putText(prefixes.garbage + prefix, '0');
+}
+
+/** Returns true if none is left. */
+function discardSome(transaction: Transaction, prefix: string, keysMin: number): boolean {
+  for (let count = 0; ; count += 1) {
+    const key = transaction.nextKey(prefix);
+    if (key === undefined) return true;
+    if (count >= keysMin && transaction.isSpent) return false;
+    transaction.discard(key);
+  }
+}
+
+/** The log time from which a sweep has work to do. */
+export function nextSweepMs(transaction: Transaction): number {
+  if (transaction.nextKey(prefixes.garbage) !== undefined) return 0;
+  const entry = transaction.nextKey(prefixes.expiry);
+  return entry === undefined ? Infinity : numberAt(entry, prefixes.expiry.length).value;
+}
+
+export function sweep(transaction: Transaction): void {
+  for (let count = 0; count < sweptKeysMin || !transaction.isSpent; count += 1) {
+    if (!expireOne(transaction)) break;
+  }
+  for (let entry; (entry = transaction.nextKey(prefixes.garbage)) !== undefined;) {
+    if (!discardSome(transaction, entry.slice(prefixes.garbage.length), sweptKeysMin)) return;
+    transaction.discard(entry);
+    if (transaction.isSpent) return;
+  }
+}
+
+/** Returns false if nothing is due. */
+function expireOne(transaction: Transaction): boolean {
+  const entry = transaction.nextKey(prefixes.expiry);
+  if (entry === undefined) return false;
+  const { value: dueMs, end } = numberAt(entry, prefixes.expiry.length);
+  if (dueMs > transaction.timeMs) return false;
+  transaction.discard(entry);
+  const key = entry.slice(end);
+  const record = transaction.record<Expiring>(key);
+  // Its queue was obliterated.
+  if (record === undefined) return true;
+  const remainingMs = leftMs(transaction, key, record);
+  if (remainingMs === 0) {
+    transaction.discard(key);
+    return true;
+  }
+  const indexedMs = transaction.timeMs + remainingMs;
+  transaction.putText(indexKey(key, indexedMs), '0');
+  transaction.putRecord(key, { ...record, indexedMs });
+  return true;
+}

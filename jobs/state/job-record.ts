@@ -1,0 +1,100 @@
+/**
+ * The changing part of a job. Its data is stored apart, so that a retry does not rewrite it.
+ *
+ * | state            | entered by                                  | left by                                     |
+ * | ---------------- | ------------------------------------------- | ------------------------------------------- |
+ * | waiting          | adding, promotion, a retry, a stall         | a claim                                     |
+ * | prioritized      | the same, for a job with a priority         | a claim, once no job is waiting             |
+ * | delayed          | adding or retrying with a delay             | promotion by a claim, when it is due        |
+ * | active           | a claim, which sets `lock`                  | the holder of the lock, or a stall          |
+ * | waiting-children | adding a flow, or the holder of the lock    | the last child, or a failed one (flows.ts)  |
+ * | completed/failed | the holder of the lock                      | a manual retry                              |
+ */
+import type { Checked } from './checks.js';
+import { name, oneOf, optional, shape } from './checks.js';
+import type { JobState } from './keys.js';
+
+export const parentReference = shape({
+  queue: name,
+  id: name,
+  /** What the failure of this child does to the parent. By default the parent keeps waiting. */
+  onFailure: optional(oneOf('fail', 'continue', 'ignore', 'remove')),
+});
+
+export type ParentReference = Checked<typeof parentReference>;
+
+/** Times are those of the callers' clocks, as BullMQ computes them, except for that of the lock. */
+export interface Job {
+  id: string;
+  /** Unique in its queue, also among earlier jobs with the same ID. It names the attachments. */
+  number: number;
+  name: string;
+  /** JSON that the machine does not interpret, like `progress`, `returnValue` and `stacktrace`. */
+  options: string;
+  dataLength: number;
+  timestamp: number;
+  state: JobState;
+  /** The end of its key in the index of its state. */
+  position: string;
+  delay: number | undefined;
+  priority: number | undefined;
+  parent: ParentReference | undefined;
+  scheduler: string | undefined;
+  deduplicationId: string | undefined;
+  /** `untilMs` is in lease time. */
+  lock: { readonly token: string; readonly untilMs: number } | undefined;
+  attemptsStarted: number | undefined;
+  attemptsMade: number | undefined;
+  stalls: number | undefined;
+  processedOn: number | undefined;
+  processedBy: string | undefined;
+  finishedOn: number | undefined;
+  progress: string | undefined;
+  returnValue: string | undefined;
+  failedReason: string | undefined;
+  stacktrace: string | undefined;
+  /** The next worker fails the job with this reason instead of running it. */
+  deferredFailure: string | undefined;
+  hasAttachments: boolean | undefined;
+}
+
+type Identity = 'id' | 'number' | 'name' | 'options' | 'dataLength' | 'timestamp';
+
+/** A modifiable copy. It lists every field, because their order is part of the stored bytes. */
+export function copyOfJob(job: Readonly<Pick<Job, Identity> & Partial<Job>>): Job {
+  return {
+    id: job.id,
+    number: job.number,
+    name: job.name,
+    options: job.options,
+    dataLength: job.dataLength,
+    timestamp: job.timestamp,
+    state: job.state ?? 'waiting',
+    position: job.position ?? '',
+    delay: job.delay,
+    priority: job.priority,
+    parent: job.parent,
+    scheduler: job.scheduler,
+    deduplicationId: job.deduplicationId,
+    lock: job.lock,
+    attemptsStarted: job.attemptsStarted,
+    attemptsMade: job.attemptsMade,
+    stalls: job.stalls,
+    processedOn: job.processedOn,
+    processedBy: job.processedBy,
+    finishedOn: job.finishedOn,
+    progress: job.progress,
+    returnValue: job.returnValue,
+    failedReason: job.failedReason,
+    stacktrace: job.stacktrace,
+    deferredFailure: job.deferredFailure,
+    hasAttachments: job.hasAttachments,
+  };
+}
+
+/** The approximate size of the record, without the data. */
+export function recordBytesOf(job: Readonly<Job>): number {
+  const { progress = '', returnValue = '', failedReason = '', stacktrace = '' } = job;
+  const outcome = progress.length + returnValue.length + failedReason.length + stacktrace.length;
+  return 200 + job.id.length + job.name.length + job.options.length + outcome;
+}

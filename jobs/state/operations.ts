@@ -1,0 +1,56 @@
+/** Every operation, by the name that it has in a command. */
+import { add } from './adding.js';
+import { awaitJob, claim, extendLocks, recoverStalled } from './claiming.js';
+import { deduplicatedJob, removeDeduplication } from './deduplication.js';
+import { lastEvent, publishEvent, readEvents, trimEvents } from './events.js';
+import * as finishing from './finishing.js';
+import * as jobChanges from './job-changes.js';
+import { awaitLock, releaseLock, renewLock, requestLock } from './lock-queue.js';
+import { metrics } from './metrics.js';
+import * as queueSettings from './queue-settings.js';
+import { count, countByPriority, job, maxed, page, stateOf } from './reads.js';
+import { clean, obliterate, remove, removeDependency } from './removal.js';
+import { removeUnprocessedChildren, reportCleaned } from './removal.js';
+import * as schedulers from './schedulers.js';
+
+export const operations = {
+  add,
+  awaitJob,
+  claim,
+  extendLocks,
+  recoverStalled,
+  ...finishing,
+  ...jobChanges,
+  ...queueSettings,
+  ...schedulers,
+  deduplicatedJob,
+  removeDeduplication,
+  lastEvent,
+  publishEvent,
+  readEvents,
+  trimEvents,
+  metrics,
+  count,
+  countByPriority,
+  job,
+  maxed,
+  page,
+  stateOf,
+  clean,
+  obliterate,
+  remove,
+  removeDependency,
+  removeUnprocessedChildren,
+  reportCleaned,
+  awaitLock,
+  releaseLock,
+  renewLock,
+  requestLock,
+};
+
+export type OperationName = keyof typeof operations;
+export type RequestOf<Name extends OperationName> = ReturnType<(typeof operations)[Name]['check']>;
+export type ResultOf<Name extends OperationName> = ReturnType<(typeof operations)[Name]['run']>;
+
+/** An operation as it is sent: its name and its request. */
+export type Call = readonly [name: string, request: object];
