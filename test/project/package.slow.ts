@@ -16,7 +16,8 @@ const snippetTimeoutMs = 30_000;
 const run = promisify(execFile);
 
 t.test('the packed package installs, and the examples in the documents run with it', async (t) => {
-  const { directory, packed } = await installPacked(t);
+  // The oldest release of BullMQ that the guide names.
+  const { directory, packed } = await installPacked(t, 'bullmq@6.2.0');
   const paths = packed.files.map(({ path }) => path);
   for (const needed of [
     'LICENSE',
@@ -30,7 +31,7 @@ t.test('the packed package installs, and the examples in the documents run with 
     t.ok(paths.includes(needed), `${needed} is packed`);
   }
   const strays = paths.filter((path) =>
-    /^(dist\/test|test|common|proto|server|client|machine|streams|testing|cli)\//.test(path),
+    /^(dist\/test|test|common|proto|server|client|machine|streams|jobs|testing|cli)\//.test(path),
   );
   t.same(strays, [], 'neither tests nor sources are');
 
