@@ -3,12 +3,13 @@ import type { Command, OptionValues } from 'commander';
 import { InvalidArgumentError, Option } from 'commander';
 import { tuneV8 } from '../cli/shared/v8.js';
 
-/** Parses the command line, runs `main`, and exits. */
+/** Parses the command line, runs `main`, and exits. An application that embeds a node runs with V8's default flags. */
 export async function runProgram<Flags extends OptionValues>(
   command: Command,
   main: (flags: Flags, signal: AbortSignal) => Promise<void>,
+  { tunesV8 = true } = {},
 ): Promise<never> {
-  tuneV8();
+  if (tunesV8) tuneV8();
   try {
     await main(command.parse().opts<Flags>(), interruption());
   } catch (error) {

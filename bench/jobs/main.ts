@@ -1,0 +1,153 @@
+/** `npm run bench:jobs`: BullMQ on LogLog, Redis and PostgreSQL, in alternating turns. */
+import { mkdir, chmod } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Command } from 'commander';
+import { countRange, number } from '../../test/harness/command-line.js';
+import { invocation, names, runProgram, tell } from '../command.js';
+import { intervalOf } from '../compare/interval.js';
+import { checkDisk, describeMachine } from '../machine.js';
+import { rate, table } from '../report.js';
+import { median } from '../results.js';
+import { inDirectory, rotated } from '../run.js';
+import type { Backend, Defer, SystemName } from './backends.js';
+import { systems } from './backends.js';
+import { measureBacklogs } from './backlog.js';
+import type { Rates } from './turn.js';
+import { takeTurn } from './turn.js';
+
+interface Flags {
+  readonly systems?: readonly SystemName[];
+  readonly concurrency?: readonly string[];
+  readonly rounds: number;
+  readonly backlog?: number;
+  readonly directory: string;
+}
+
+const script = 'bench:jobs';
+const concurrencies = ['1', '16', '256'];
+const turnMs = 400;
+const warmUpMs = 1000;
+
+const comparisons: readonly (readonly [SystemName, SystemName])[] = [
+  ['embedded', 'redis'],
+  ['embedded', 'postgres'],
+  ['embedded', 'redis-defaults'],
+  ['three-nodes', 'redis'],
+];
+
+const command = new Command(script)
+  .description('measures adds and completions of BullMQ jobs of 100 bytes')
+  .addOption(names('--systems <name,...>', 'backends', Object.keys(systems)))
+  .addOption(names('--concurrency <count,...>', 'concurrencies', concurrencies))
+  .addOption(number('--rounds <count>', 'turns of each backend', countRange, 9))
+  .addOption(
+    number(
+      '--backlog <count>',
+      'instead, measure an embedded node with this backlog, and a tenth of it',
+      { min: 10_000, max: 3_000_000 },
+    ),
+  )
+  .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
+
+type Samples = Map<SystemName, Rates[]>;
+
+async function measure(
+  backends: ReadonlyMap<SystemName, Backend>,
+  concurrency: number,
+  rounds: number,
+  signal: AbortSignal,
+): Promise<Samples> {
+  const samples: Samples = new Map([...backends.keys()].map((name) => [name, []]));
+  for (let round = 0; round <= rounds; round += 1) {
+    for (const [name, backend] of rotated([...backends], round)) {
+      signal.throwIfAborted();
+      const rates = await takeTurn(backend, concurrency, round === 0 ? warmUpMs : turnMs);
+      if (round > 0) samples.get(name)?.push(rates);
+    }
+  }
+  tell(`measured concurrency ${concurrency}`);
+  return samples;
+}
+
+function ratioOf(
+  samples: Samples,
+  [one, other]: readonly [SystemName, SystemName],
+  kind: keyof Rates,
+): string {
+  const ratios = (samples.get(one) ?? []).map(
+    (rates, round) => rates[kind] / Number(samples.get(other)?.[round]?.[kind]),
+  );
+  const { min, max } = intervalOf(ratios) ?? { min: Number.NaN, max: Number.NaN };
+  return `${median(ratios).toFixed(2)} (${min.toFixed(2)}–${max.toFixed(2)})`;
+}
+
+function tablesOf(
+  columns: ReadonlyMap<string, Samples>,
+  started: readonly SystemName[],
+): string[][] {
+  const all = [...columns.values()];
+  const kinds = ['adds', 'completions'] as const;
+  const head = [...columns.keys()].map((concurrency) => `concurrency ${concurrency}`);
+  const medians = (samples: Samples, name: SystemName): string =>
+    kinds
+      .map((kind) => rate(median((samples.get(name) ?? []).map((rates) => rates[kind]))))
+      .join(' / ');
+  const rates = started.map((name) => [
+    systems[name].title,
+    ...all.map((each) => medians(each, name)),
+  ]);
+  const ratios = comparisons
+    .filter((pair) => pair.every((name) => started.includes(name)))
+    .flatMap((pair) =>
+      kinds.map((kind) => [
+        `${pair.map((name) => systems[name].title.replace('LogLog, ', '')).join(' ÷ ')}: ${kind}`,
+        ...all.map((samples) => ratioOf(samples, pair, kind)),
+      ]),
+    );
+  return [
+    table([['adds / completions per second', ...head], ...rates]),
+    table([['ratio', ...head], ...ratios]),
+  ];
+}
+
+async function run(
+  directory: string,
+  defer: Defer,
+  flags: Flags,
+  signal: AbortSignal,
+): Promise<string[][]> {
+  const { backlog, systems: wanted = Object.keys(systems) as SystemName[] } = flags;
+  const backends = new Map<SystemName, Backend>();
+  await chmod(directory, 0o755);
+  for (const name of backlog === undefined ? wanted : (['embedded'] as const)) {
+    await mkdir(join(directory, name));
+    const backend = await systems[name].start(join(directory, name), defer);
+    if (backend === undefined) tell(`skipping ${name}, which is not installed`);
+    else if (backlog === undefined) backends.set(name, backend);
+    else return [await measureBacklogs(backend, [Math.round(backlog / 10), backlog])];
+  }
+  const columns = new Map<string, Samples>();
+  for (const concurrency of flags.concurrency ?? concurrencies)
+    columns.set(concurrency, await measure(backends, Number(concurrency), flags.rounds, signal));
+  return tablesOf(columns, [...backends.keys()]);
+}
+
+await runProgram(
+  command,
+  async (flags: Flags, signal) => {
+    await checkDisk(flags.directory);
+    const machine = await describeMachine(flags.directory);
+    const tables = await inDirectory(flags.directory, 'jobs', async (directory) => {
+      const stops: Parameters<Defer>[0][] = [];
+      try {
+        return await run(directory, (stop) => stops.unshift(stop), flags, signal);
+      } finally {
+        for (const stop of stops) await stop();
+      }
+    });
+    const sections = [[`${machine}.`], ['```sh', invocation(script), '```'], ...tables];
+    process.stdout.write(`${sections.map((lines) => lines.join('\n')).join('\n\n')}\n`);
+  },
+  { tunesV8: false },
+);
