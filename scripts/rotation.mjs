@@ -12,6 +12,7 @@ export const groups = [
       'interop/example-sizes.slow',
       'interop/failover.slow',
       'interop/hosts.slow',
+      'interop/nestjs.slow',
       'project/bundles.slow',
       'project/tutorial.slow',
       'console/console-pages.slow',
