@@ -55,6 +55,9 @@ function addOne(queue: Queue, given: NewJob, parent: Located | undefined): strin
   }
   const retained = deduplicate(queue, id, given);
   if (retained !== undefined) return retained;
+  // Deduplication may have replaced the parent itself.
+  if (parent !== undefined && parent.queue.find(parent.job.id) === undefined)
+    throw new Refusal('missingParent', parent.queue.jobKey(parent.job.id));
   const job = createJob(queue, id, given);
   if (parent !== undefined) listChild(parent, 'unprocessed', { queue, job });
   return id;

@@ -11,7 +11,7 @@ import { putExpiring, sweep } from './expiry.js';
 import { prefixes, rootKey } from './keys.js';
 import { operationsMax } from './limits.js';
 import type { Operation } from './operation.js';
-import { operations } from './operations.js';
+import { largeReads, operations } from './operations.js';
 import type { QueueEvent } from './queue.js';
 import { Queues } from './queue.js';
 import type { Outcome } from './refusal.js';
@@ -98,6 +98,8 @@ export function perform(transaction: Transaction, call: unknown, pending?: Pendi
   try {
     const [operationName, request] = Array.isArray(call) ? (call as unknown[]) : [];
     const { check, run } = operationNamed(operationName);
+    if (pending !== undefined && largeReads.has(operationName))
+      throw new Refusal('invalid', 'this operation can only be sent as a read');
     const value = transaction.atomically(() => run(queues, check(request)));
     if (pending !== undefined) collectEvents(queues, pending);
     return { value };

@@ -104,7 +104,6 @@ function expireOne(transaction: Transaction): boolean {
   transaction.discard(entry);
   const key = entry.slice(end);
   const record = transaction.record<Expiring>(key);
-  // Its queue was obliterated.
   if (record === undefined) return true;
   const remainingMs = leftMs(transaction, key, record);
   if (remainingMs === 0) {

@@ -1,7 +1,10 @@
 /** The limits of jobs and locks. Replicas must agree on them, so a change needs a new version of the machine. */
 
-/** Of a queue with its prefix, a job, a job scheduler, a deduplication ID, a lock token or a lock. */
+/** Of a queue with its prefix, a job, a deduplication ID, a lock token or a lock. */
 export const nameBytesMax = 1024;
+
+/** The IDs of its jobs are up to 24 bytes longer. */
+export const schedulerIdBytesMax = 1000;
 
 export const dataBytesMax = 4 * 2 ** 20;
 export const resultBytesMax = 2 * 2 ** 20;

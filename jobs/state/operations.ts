@@ -52,5 +52,15 @@ export type OperationName = keyof typeof operations;
 export type RequestOf<Name extends OperationName> = ReturnType<(typeof operations)[Name]['check']>;
 export type ResultOf<Name extends OperationName> = ReturnType<(typeof operations)[Name]['run']>;
 
+/** Not allowed in a command, which stores its outcomes: their results can be far larger than their requests. */
+export const largeReads: ReadonlySet<unknown> = new Set<OperationName>([
+  'job',
+  'meta',
+  'metrics',
+  'page',
+  'readEvents',
+  'scheduler',
+]);
+
 /** An operation as it is sent: its name and its request. */
 export type Call = readonly [name: string, request: object];

@@ -1,7 +1,7 @@
 /** Removing jobs: one, a tree, a state, or a whole queue. An operation that reports `isDone: false` is repeated. */
 import { flag, integer, milliseconds, name, oneOf, optional, text } from './checks.js';
 import { releaseDeduplication } from './deduplication.js';
-import { discardAll } from './expiry.js';
+import { deleteExpiring, discardAll } from './expiry.js';
 import type { ChildEntry, ChildOutcome, Located } from './flows.js';
 import {
   childOutcomes,
@@ -214,6 +214,12 @@ export const obliterate = queueOperation(
         purgeJob(queue, job);
         if (transaction.isSpent) return { isDone: false };
       }
+    }
+    // These have entries in the expiry index, which is outside the queue's prefix.
+    for (let key; (key = transaction.nextKey(queue.key('deduplication'))) !== undefined;) {
+      deleteExpiring(transaction, key);
+      transaction.spend();
+      if (transaction.isSpent) return { isDone: false };
     }
     discardAll(transaction, queue.prefix);
     transaction.delete(prefixes.queueByName + queue.name);

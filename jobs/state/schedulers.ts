@@ -1,8 +1,9 @@
 /** Creating, advancing and removing job schedulers. */
 import type { Checked } from './checks.js';
-import { flag, milliseconds, name, optional, shape, text } from './checks.js';
+import { flag, milliseconds, name, optional, shape, text, wellFormed } from './checks.js';
 import type { Job } from './job-record.js';
 import { sortable } from './keys.js';
+import { schedulerIdBytesMax } from './limits.js';
 import { createJob, priority } from './new-job.js';
 import { queueOperation } from './operation.js';
 import type { Queue } from './queue.js';
@@ -85,7 +86,12 @@ function withdraw(queue: Queue, id: string, { nextMs }: Scheduler): Job | undefi
 }
 
 export const upsertScheduler = queueOperation(
-  { id: name, settings: schedulerSettings, next: iteration, nowMs: milliseconds },
+  {
+    id: wellFormed(schedulerIdBytesMax),
+    settings: schedulerSettings,
+    next: iteration,
+    nowMs: milliseconds,
+  },
   (queue, { id, settings, next, nowMs }): { id: string; delay: number } => {
     queue.checkCapacity();
     const before = schedulerOf(queue, id);
