@@ -5,6 +5,7 @@ import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../common/option-types.js';
 import { LogLogError } from '../proto/errors.js';
 import type { JobClient } from './service/job-client.js';
+import type { LocalTurns } from './service/lock-request.js';
 import { LockRequest } from './service/lock-request.js';
 import { nameBytesMax } from './state/limits.js';
 
@@ -41,8 +42,7 @@ const lockOptionTypes: OptionTypes<LockOptions> = {
 export class Locks {
   /** For `createBackend`. */
   readonly [internal]: JobClient;
-  /** By name, resolves when this process's requests so far have ended. Only the first of them watches the lock. */
-  readonly #turns = new Map<string, Promise<unknown>>();
+  readonly #turns: LocalTurns = new Map();
 
   /** Use the property `locks` of `open`. */
   constructor(client: JobClient) {
@@ -81,14 +81,9 @@ export class Locks {
     const waiting = new Scope(clock, 'the request for the lock', options, closing);
     try {
       if (waiting.reason !== undefined) throw waiting.reason;
-      const request = new LockRequest(this[internal], name, options.leaseMs ?? leaseMsDefault);
-      const earlier = this.#turns.get(name);
-      const result = this.#run(request, options, earlier, waiting.signal, callback);
-      const turn = Promise.allSettled([earlier, result]).then(() => {
-        if (this.#turns.get(name) === turn) this.#turns.delete(name);
-      });
-      this.#turns.set(name, turn);
-      return await result;
+      const leaseMs = options.leaseMs ?? leaseMsDefault;
+      const request = new LockRequest(this[internal], this.#turns, name, leaseMs);
+      return await this.#run(request, options, waiting.signal, callback);
     } finally {
       waiting.end();
     }
@@ -97,14 +92,13 @@ export class Locks {
   async #run(
     request: LockRequest,
     { ifAvailable = false }: LockOptions,
-    earlier: Promise<unknown> | undefined,
     signal: AbortSignal,
     callback: (lock: Lock | null) => unknown,
   ): Promise<unknown> {
     const { running } = this[internal];
     let lock: Lock | null;
     try {
-      lock = await untilAborted(request.acquire(ifAvailable, earlier, signal), signal);
+      lock = await untilAborted(request.acquire(ifAvailable, signal), signal);
     } catch (error) {
       void request.release();
       throw error;

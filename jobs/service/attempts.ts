@@ -48,12 +48,13 @@ export async function withRetries<Result>(
       const outcome = isUncertain ? 'unknown' : 'none';
       if (closing.aborted) continue;
       if (finalCodes.has(cause.code)) throw withOutcome(cause, outcome);
+      backoff ??= new Backoff(random);
+      await sleep(clock, backoff.next(), closing).catch(() => undefined);
+      // After the sleep: a process that was suspended in it may have outlived the session that detects a repetition.
       if (clock.monotonicMs() >= endMs) {
         const message = `the job store was unavailable for ${timeoutMs} ms: ${cause.message}`;
         throw new LogLogError('UNAVAILABLE', message, { outcome, cause });
       }
-      backoff ??= new Backoff(random);
-      await sleep(clock, backoff.next(), closing).catch(() => undefined);
     }
   }
 }

@@ -4,6 +4,7 @@
  *
  * The holder counts its lease from before it sent the last successful renewal, so it gives up before the log does.
  */
+import type { Deferred } from '../../common/call-scope.js';
 import { deferred, Scope } from '../../common/call-scope.js';
 import type { Timer } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -14,6 +15,12 @@ import { callOf, resultOf } from './job-client.js';
 
 const renewalsPerLease = 4;
 
+/**
+ * By name, resolves when the tickets that this process has so far have left the queue. Only the first of them watches the
+ * lock. A ticket must wait for nothing but lower fences: it would block the lock for all processes.
+ */
+export type LocalTurns = Map<string, Promise<unknown>>;
+
 /** One place in the queue of the lock. */
 interface Ticket {
   readonly fence: number;
@@ -21,10 +28,12 @@ interface Ticket {
   validUntilMs: number;
   /** Aborted when the log says that the lease has expired. */
   readonly scope: Scope;
+  readonly left: Deferred<void>;
 }
 
 export class LockRequest {
   readonly #client: JobClient;
+  readonly #turns: LocalTurns;
   readonly #name: string;
   readonly #leaseMs: number;
   #ticket: Ticket | undefined;
@@ -33,26 +42,27 @@ export class LockRequest {
   #holding: Scope | undefined;
   #expiry: Timer | undefined;
 
-  constructor(client: JobClient, name: string, leaseMs: number) {
+  constructor(client: JobClient, turns: LocalTurns, name: string, leaseMs: number) {
     this.#client = client;
+    this.#turns = turns;
     this.#name = name;
     this.#leaseMs = leaseMs;
   }
 
-  /** `earlier` settles when the requests that this process made before have ended. */
   async acquire(
     ifAvailable: boolean,
-    earlier: Promise<unknown> | undefined,
     signal: AbortSignal,
   ): Promise<{ name: string; fence: number; signal: AbortSignal } | null> {
     const { clock, closing } = this.#client.caller;
     const [name, leaseMs] = [this.#name, this.#leaseMs];
-    while (!this.#isReleased) {
+    while (!this.#isReleased && !signal.aborted) {
+      this.#leave();
       const validUntilMs = clock.monotonicMs() + leaseMs;
       const joined = await this.#write('requestLock', { name, leaseMs, ifAvailable });
       if (joined === null) return null;
       const scope = new Scope(clock, 'the request for the lock', {}, signal);
-      const ticket = (this.#ticket = { fence: joined.fence, validUntilMs, scope });
+      const ticket: Ticket = { fence: joined.fence, validUntilMs, scope, left: deferred() };
+      const earlier = this.#enter(ticket);
       if (this.#isReleased) break;
       this.#renewSoon(ticket);
       try {
@@ -76,7 +86,7 @@ export class LockRequest {
   async release(): Promise<void> {
     const ticket = this.#ticket;
     this.#isReleased = true;
-    this.#ticket = undefined;
+    this.#leave();
     this.#renewal?.cancel();
     this.#expiry?.cancel();
     this.#holding?.end();
@@ -87,6 +97,22 @@ export class LockRequest {
     const released = this.#write('releaseLock', { name: this.#name, fence: ticket.fence });
     await Promise.race([released, over.promise]).catch(() => undefined);
     timer.cancel();
+  }
+
+  /** Returns the end of this process's earlier tickets. Their session answers them in the order of their fences. */
+  #enter(ticket: Ticket): Promise<unknown> | undefined {
+    const earlier = this.#turns.get(this.#name);
+    const turn = Promise.all([earlier, ticket.left.promise]).then(() => {
+      if (this.#turns.get(this.#name) === turn) this.#turns.delete(this.#name);
+    });
+    this.#turns.set(this.#name, turn);
+    this.#ticket = ticket;
+    return earlier;
+  }
+
+  #leave(): void {
+    this.#ticket?.left.resolve();
+    this.#ticket = undefined;
   }
 
   /** Returns false if the ticket has expired, or the caller has given up. */
@@ -138,7 +164,7 @@ export class LockRequest {
     if (await this.#write('renewLock', { name, leaseMs, fence: ticket.fence })) {
       ticket.validUntilMs = Math.max(ticket.validUntilMs, validUntilMs);
     } else if (this.#ticket === ticket) {
-      this.#ticket = undefined;
+      this.#leave();
       ticket.scope.abort(this.#lost());
       this.#holding?.abort(this.#lost());
     }

@@ -9,6 +9,7 @@ import { prefixes } from '../../jobs/state/keys.js';
 import { stepsMax } from '../../jobs/state/limits.js';
 import type { OperationName, RequestOf, ResultOf } from '../../jobs/state/operations.js';
 import type { Outcome } from '../../jobs/state/refusal.js';
+import { Refusal } from '../../jobs/state/refusal.js';
 import { Transaction } from '../../jobs/state/transaction.js';
 import { KeyValueStore } from '../../machine/key-value-store.js';
 import { LevelDisk } from '../../machine/level-disk.js';
@@ -91,6 +92,16 @@ function digestOf(store: KeyValueStore): string {
   for (const steps = store.digest(); ;) {
     const step = steps.next();
     if (step.done === true) return step.value;
+  }
+}
+
+function refusalOf(operation: () => unknown): string | undefined {
+  try {
+    operation();
+    return undefined;
+  } catch (error) {
+    if (error instanceof Refusal) return error.reason;
+    throw error;
   }
 }
 
@@ -217,12 +228,21 @@ t.test('only the current lock completes a job, and an outage does not expire it'
   replica.term += 1;
   t.same(replica.do('recoverStalled', { queue, stallsMax: 1 }).ids, []);
   replica.timeMs += 1000;
-  t.throws(() => replica.complete('x', 'first'), { reason: 'missingLock' });
+  t.equal(
+    refusalOf(() => replica.complete('x', 'first')),
+    'missingLock',
+  );
   t.same(replica.do('recoverStalled', { queue, stallsMax: 1 }).ids, ['x']);
   replica.claim('second');
-  t.throws(() => replica.complete('x', 'first'), { reason: 'lockMismatch' });
+  t.equal(
+    refusalOf(() => replica.complete('x', 'first')),
+    'lockMismatch',
+  );
   replica.complete('x', 'second');
-  t.throws(() => replica.complete('x', 'second'), { reason: 'missingLock' });
+  t.equal(
+    refusalOf(() => replica.complete('x', 'second')),
+    'missingLock',
+  );
 });
 
 t.test('fences increase within one millisecond', async (t) => {
@@ -237,9 +257,10 @@ t.test('a job does not replace its own parent', async (t) => {
   const replica = await Replica.open();
   const deduplication = { id: 'k', replace: true };
   replica.add({ id: 'x', delay: 1000, deduplication });
-  t.throws(() => replica.add({ parent: { queue, id: 'x' }, deduplication }), {
-    reason: 'missingParent',
-  });
+  t.equal(
+    refusalOf(() => replica.add({ parent: { queue, id: 'x' }, deduplication })),
+    'missingParent',
+  );
   checkStore(replica.store);
 });
 
