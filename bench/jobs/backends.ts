@@ -78,7 +78,11 @@ const postgres: BackendSystem = {
     await eventually([server], async () => {
       const options = { connection: { ...connection, migrate: true } };
       const queue = new Queue('schema', options, createPostgresBackend).on('error', () => {});
-      await queue.waitUntilReady().finally(() => queue.close());
+      try {
+        await queue.waitUntilReady();
+      } finally {
+        await queue.close();
+      }
     });
     return { connection, factory: createPostgresBackend };
   },

@@ -1,4 +1,5 @@
 /** The identity, the lifecycle and the events of a BullMQ backend. The other parts of the interface extend it. */
+import { hostname } from 'node:os';
 import type { StreamReadRaw, WorkerOptions } from 'bullmq';
 import { sleep } from '../../common/call-scope.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -37,6 +38,8 @@ const keyNames = [
     'events',
   ])
   .concat(['pc', 'marker', 'de']);
+
+let announcements = 0;
 
 export class BackendBase {
   readonly qualifiedName: string;
@@ -86,9 +89,12 @@ export class BackendBase {
     await this.#ready;
   }
 
-  /** Lists this backend among the clients of the queue. */
+  /** Lists this backend among the clients of the queue, as a line of `field=value` pairs that BullMQ parses. */
   announce(name: string): void {
-    this.#ready = this.connection.client.presence.set(this.connection, name);
+    const addr = `${hostname()}:${process.pid}`;
+    const fields = { since: Date.now(), id: `${addr}/${(announcements += 1)}`, addr, name };
+    const pairs = Object.entries(fields).map((pair) => pair.join('=').replaceAll(/\s/g, '_'));
+    this.#ready = this.connection.client.presence.set(this.connection, pairs.join(' '));
   }
 
   /** QueueEvents calls it before it reads. Once it is ready, it must receive every later event. */
@@ -101,8 +107,10 @@ export class BackendBase {
   }
 
   async getClientList(): Promise<string[]> {
-    const names = await this.connection.client.clientNames();
-    return [names.map((name) => `name=${name.replaceAll(/\s/g, '_')}`).join('\n')];
+    const lines = await this.connection.client.clientLines();
+    const age = (_: string, sinceMs: string): string =>
+      `age=${Math.max(0, Math.floor((Date.now() - Number(sinceMs)) / 1000))}`;
+    return [lines.map((line) => line.replace(/^since=(\d+)/, age)).join('\n')];
   }
 
   get closing(): Promise<void> | undefined {

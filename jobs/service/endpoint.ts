@@ -19,7 +19,7 @@ export interface Wait {
   readonly timeoutMs: number;
 }
 
-/** The workers and event readers of one process, by their BullMQ client names. */
+/** The workers and event readers of one process, each as a line of BullMQ's client list. */
 export interface Attendance {
   readonly process: string;
   /** Increases with every change. */

@@ -105,8 +105,8 @@ export class JobClient {
     return undefined;
   }
 
-  /** The BullMQ client names of all processes. */
-  async clientNames(): Promise<string[]> {
+  /** The workers and event readers of all processes. */
+  async clientLines(): Promise<string[]> {
     const local = this.#host?.attendees.list() ?? [];
     return namesIn([...(await this.#relayed.attendance()), ...local, this.presence.attendance]);
   }

@@ -192,7 +192,10 @@ t.test('on one instance', async (t) => {
       if (data.includes('"calls"')) calls.push(data.toString());
     t.same(calls, []);
     const isListed = async (): Promise<boolean> =>
-      (await queue.getWorkers()).some(({ rawname }) => rawname?.endsWith(':w:idle_one'));
+      (await queue.getWorkers()).some(
+        ({ rawname, addr, age }) =>
+          rawname?.endsWith(':w:idle_one') && addr?.endsWith(`:${process.pid}`) && Number(age) >= 0,
+      );
     t.ok(await isListed());
     await worker.close();
     t.notOk(await isListed());
