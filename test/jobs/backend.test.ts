@@ -5,6 +5,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Job } from 'bullmq';
+import type { Test } from 'tap';
 import t from 'tap';
 import { open } from '../../index.js';
 import { createBackend } from '../../jobs/bullmq/index.js';
@@ -41,9 +42,12 @@ t.test('jobs survive a restart, also without the store', async (t) => {
 t.test('on one instance', async (t) => {
   const app = await application(t);
   const queue = app.queue();
-  t.afterEach(() => queue.obliterate({ force: true }));
+  const onEmptyQueue = async (name: string, body: (t: Test) => Promise<void>): Promise<void> => {
+    await t.test(name, body);
+    await queue.obliterate({ force: true });
+  };
 
-  await t.test('invalid jobs are refused one by one, and name the field', async (t) => {
+  await onEmptyQueue('invalid jobs are refused one by one, and name the field', async (t) => {
     const results = await Promise.allSettled([
       queue.add('job', 'x'.repeat(dataBytesMax)),
       queue.add('job', {}, { jobId: 'x'.repeat(2000) }),
@@ -66,7 +70,7 @@ t.test('on one instance', async (t) => {
     t.equal(await queue.count(), 1);
   });
 
-  await t.test('a bulk with an invalid job adds none', async (t) => {
+  await onEmptyQueue('a bulk with an invalid job adds none', async (t) => {
     await t.rejects(
       queue.addBulk([...bulkOf(3), { name: 'job', data: {}, opts: { priority: -1 } }]),
     );
@@ -77,7 +81,7 @@ t.test('on one instance', async (t) => {
     t.equal(await queue.count(), 0);
   });
 
-  await t.test('calls that are not awaited take effect in order', async (t) => {
+  await onEmptyQueue('calls that are not awaited take effect in order', async (t) => {
     const worker = app.worker(async (job) => {
       void job.log('first');
       void job.updateProgress(50);
@@ -91,28 +95,31 @@ t.test('on one instance', async (t) => {
     await worker.close();
   });
 
-  await t.test('an oversized result or error fails its job, and not the worker', async (t) => {
-    const worker = app.worker(async ({ name }) => {
-      if (name === 'result') return 'x'.repeat(resultBytesMax);
-      throw new Error('é"'.repeat(2 ** 20));
-    });
-    worker.on('error', () => {});
-    await queue.add('result', {});
-    await queue.add('error', {}, { attempts: 12 });
-    await until('both have failed', async () => (await queue.getFailedCount()) === 2);
-    const [error, result] = await queue.getFailed();
-    t.match(result?.failedReason, /returnValue may have at most 2097152 bytes/);
-    t.match(error, { attemptsMade: 12, failedReason: /^é"é"/, stacktrace: [/^Error: é"/] });
-    await worker.close();
-  });
+  await onEmptyQueue(
+    'an oversized result or error fails its job, and not the worker',
+    async (t) => {
+      const worker = app.worker(async ({ name }) => {
+        if (name === 'result') return 'x'.repeat(resultBytesMax);
+        throw new Error('é"'.repeat(2 ** 20));
+      });
+      worker.on('error', () => {});
+      await queue.add('result', {});
+      await queue.add('error', {}, { attempts: 12 });
+      await until('both have failed', async () => (await queue.getFailedCount()) === 2);
+      const [error, result] = await queue.getFailed();
+      t.match(result?.failedReason, /returnValue may have at most 2097152 bytes/);
+      t.match(error, { attemptsMade: 12, failedReason: /^é"é"/, stacktrace: [/^Error: é"/] });
+      await worker.close();
+    },
+  );
 
-  await t.test('infinite attempts and delays are not lost in JSON', async (t) => {
+  await onEmptyQueue('infinite attempts and delays are not lost in JSON', async (t) => {
     const { id = '' } = await queue.add('job', {}, { attempts: Infinity, delay: Infinity });
     t.equal((await queue.getJob(id))?.opts.attempts, Number.MAX_SAFE_INTEGER);
     t.equal(await queue.getJobState(id), 'delayed');
   });
 
-  await t.test('a worker that has lost its lock cannot complete the job', async (t) => {
+  await onEmptyQueue('a worker that has lost its lock cannot complete the job', async (t) => {
     const options = { lockDuration: 1, skipLockRenewal: true };
     const [slow, other] = [app.worker(null, options), app.worker(null)];
     await queue.add('job', {});
@@ -128,7 +135,7 @@ t.test('on one instance', async (t) => {
     t.equal((await queue.getJob('1'))?.returnvalue, 'current');
   });
 
-  await t.test('work beyond the budget of one command is completed', async (t) => {
+  await onEmptyQueue('work beyond the budget of one command is completed', async (t) => {
     const count = stepsMax + 100;
     const children = bulkOf(count).map((job) => ({
       ...job,
@@ -147,7 +154,7 @@ t.test('on one instance', async (t) => {
     t.equal(await queue.count(), 0);
   });
 
-  await t.test('reads and bulks that exceed one message are split', async (t) => {
+  await onEmptyQueue('reads and bulks that exceed one message are split', async (t) => {
     const jobs = await queue.addBulk(bulkOf(9, 'x'.repeat(2 ** 20)));
     t.same(
       (await queue.getWaiting()).map(({ id }) => id),
@@ -159,7 +166,7 @@ t.test('on one instance', async (t) => {
     t.same(logs.map(Number), rows.map(Number).reverse().slice(2, -1));
   });
 
-  await t.test(
+  await onEmptyQueue(
     'a reader continues after an event, and sees new ones once it is ready',
     async (t) => {
       await queue.add('before', {});
@@ -175,7 +182,7 @@ t.test('on one instance', async (t) => {
     },
   );
 
-  await t.test('an idle worker and reader write nothing', async (t) => {
+  await onEmptyQueue('an idle worker and reader write nothing', async (t) => {
     const worker = app.worker(async () => {}, {
       drainDelay: 0.01,
       stalledInterval: 10,
