@@ -12,10 +12,11 @@ export type ToNode = { readonly call: number } & (
   | { readonly type: 'cancel' }
 );
 
+/** The node posts them in arrays, because each post may wake the other thread. */
 export type FromNode = { readonly call: number } & (
   | { readonly type: 'message'; readonly message: Uint8Array }
-  /** The node handles another message of the client; those in `open` do not count. */
-  | { readonly type: 'taken' }
+  /** The node has handled this many more messages of the client; those in `open` do not count. */
+  | { readonly type: 'taken'; readonly count: number }
   | { readonly type: 'end'; readonly status: PortStatus }
 );
 

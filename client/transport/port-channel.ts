@@ -10,7 +10,7 @@ import { reasonOf } from '../../common/call-scope.js';
 import type { Channel, MessageStream, StreamHandlers } from './remote-service.js';
 import { markExclusive } from '../../proto/owned-bytes.js';
 
-type PortToNode = Port<ToNode, FromNode>;
+type PortToNode = Port<ToNode, readonly FromNode[]>;
 
 interface Call {
   received(message: FromNode): void;
@@ -26,7 +26,9 @@ export class PortChannel implements Channel {
 
   constructor(port: PortToNode) {
     this.#port = port;
-    port.on('message', (message) => this.#calls.get(message.call)?.received(message));
+    port.on('message', (messages) => {
+      for (const message of messages) this.#calls.get(message.call)?.received(message);
+    });
   }
 
   /** The thread has ended: so do all calls. */
@@ -81,7 +83,7 @@ class PortStream<Request, Reply> implements MessageStream<Request, Reply>, Call 
   readonly #outcome: Outcome;
   readonly #onClose: (error?: LogLogError) => void;
   #onMessage: (reply: Reply) => void = () => undefined;
-  /** For messages that the node has not handled yet. */
+  /** For messages that the node has not reported as handled yet. */
   readonly #untaken: (() => void)[] = [];
   #isOpen = false;
   isClosed = false;
@@ -134,7 +136,7 @@ class PortStream<Request, Reply> implements MessageStream<Request, Reply>, Call 
         this.#onMessage(this.#method.responseDeserialize(asBuffer(markExclusive(message.message))));
         break;
       case 'taken':
-        this.#untaken.shift()?.();
+        for (const onSent of this.#untaken.splice(0, message.count)) onSent();
         break;
       case 'end':
         this.end(errorOf(message.status, this.#outcome));

@@ -7,17 +7,22 @@ import type { NodeApi } from '../../proto/methods.js';
 import type { CallHandlers, CallStatus, ServerCall } from './server-call.js';
 import { methodsOf } from './methods.js';
 
-type PortToClient = Port<FromNode, ToNode>;
+type PortToClient = Port<readonly FromNode[], ToNode>;
+
+/** Handled messages are reported at either limit. The client stops sending only when many more bytes are unreported. */
+const unreportedBytesMax = 64 * 2 ** 10;
+const unreportedMessagesMax = 256;
 
 export function servePort(port: PortToClient, service: NodeApi, logger: Logger): void {
   const methods = methodsOf(logger);
   const calls = new Map<number, PortCall>();
+  const replies = new Replies(port);
   port.on('message', (message) => {
     if (message.type !== 'open') {
       calls.get(message.call)?.received(message);
       return;
     }
-    const call = new PortCall(port, message.call, () => calls.delete(message.call));
+    const call = new PortCall(replies, message.call, () => calls.delete(message.call));
     calls.set(message.call, call);
     const serve = methods.get(message.path);
     if (serve === undefined) call.end({ code: grpcStatus.UNIMPLEMENTED, details: message.path });
@@ -26,13 +31,36 @@ export function servePort(port: PortToClient, service: NodeApi, logger: Logger):
   });
 }
 
+/** Posts together what one event and its promises produce, such as an acknowledgement and the pages of all readers. */
+class Replies {
+  readonly #port: PortToClient;
+  #messages: FromNode[] = [];
+  #buffers: ArrayBuffer[] = [];
+
+  constructor(port: PortToClient) {
+    this.#port = port;
+  }
+
+  add(message: FromNode, transferred?: ArrayBuffer): void {
+    if (transferred !== undefined) this.#buffers.push(transferred);
+    // A tick that is requested from a microtask runs after all microtasks.
+    if (this.#messages.push(message) === 1) queueMicrotask(() => process.nextTick(this.#post));
+  }
+
+  readonly #post = (): void => {
+    const [messages, buffers] = [this.#messages, this.#buffers];
+    [this.#messages, this.#buffers] = [[], []];
+    this.#port.postMessage(messages, buffers);
+  };
+}
+
 /**
  * Memory needs no budget here. The application can take what it wants anyway, and its client limits what it sends
  * and asks for.
  */
 class PortCall implements ServerCall {
   readonly queuedMessages = 0;
-  readonly #port: PortToClient;
+  readonly #replies: Replies;
   readonly #call: number;
   readonly #onEnd: () => void;
   #handlers: CallHandlers | undefined;
@@ -40,9 +68,10 @@ class PortCall implements ServerCall {
   readonly #waiting: ToNode[] = [];
   #isPaused = false;
   #isEnded = false;
+  #unreported = { count: 0, bytes: 0 };
 
-  constructor(port: PortToClient, call: number, onEnd: () => void) {
-    this.#port = port;
+  constructor(replies: Replies, call: number, onEnd: () => void) {
+    this.#replies = replies;
     this.#call = call;
     this.#onEnd = onEnd;
   }
@@ -77,7 +106,7 @@ class PortCall implements ServerCall {
   send(message: Buffer, onSent?: () => void): void {
     if (this.#isEnded) return;
     const bytes = transferable(message);
-    this.#port.postMessage({ call: this.#call, type: 'message', message: bytes }, [bytes.buffer]);
+    this.#replies.add({ call: this.#call, type: 'message', message: bytes }, bytes.buffer);
     if (onSent !== undefined) queueMicrotask(onSent);
   }
 
@@ -86,14 +115,23 @@ class PortCall implements ServerCall {
     this.#isEnded = true;
     this.#onEnd();
     const trailers = metadata?.toHttp2Headers() ?? {};
-    this.#port.postMessage({ call: this.#call, type: 'end', status: { code, details, trailers } });
+    this.#replies.add({ call: this.#call, type: 'end', status: { code, details, trailers } });
   }
 
   #handle(message: ToNode): void {
     if (this.#isEnded) return;
+    if (message.type === 'message') this.#countTaken(message.message.length);
     if (message.type === 'finish') this.#handlers?.onHalfClose();
     else if (message.type !== 'cancel') this.#handlers?.onMessage(asBuffer(message.message));
-    if (message.type === 'message') this.#port.postMessage({ call: this.#call, type: 'taken' });
+  }
+
+  #countTaken(bytes: number): void {
+    const unreported = this.#unreported;
+    unreported.count += 1;
+    unreported.bytes += bytes;
+    if (unreported.count < unreportedMessagesMax && unreported.bytes < unreportedBytesMax) return;
+    this.#replies.add({ call: this.#call, type: 'taken', count: unreported.count });
+    this.#unreported = { count: 0, bytes: 0 };
   }
 
   #cancelled(): void {

@@ -47,7 +47,7 @@ export class NodeThread {
   readonly peerAddress: string | undefined;
   readonly httpAddress: string | undefined;
   /** For calls. */
-  readonly port: Port<ToNode, FromNode>;
+  readonly port: Port<ToNode, readonly FromNode[]>;
   readonly relays: PortRelays;
   /** Resolves with the reason if the node had to stop by itself, for example because its disk failed. */
   readonly failed: Promise<LogLogError>;
@@ -81,7 +81,7 @@ export class NodeThread {
 
   private constructor(
     facts: NodeFacts,
-    port: Port<ToNode, FromNode>,
+    port: Port<ToNode, readonly FromNode[]>,
     relays: PortRelays,
     events: ThreadEvents,
   ) {
