@@ -15,6 +15,9 @@ const leaseMs = 3000;
 /** The nodes stay within the 10 s beyond which a leader follows the others' clocks: a step of its time shortens leases. */
 const nodeSkewMsMax = 3000;
 
+/** A fourth would stop a replica, which faults.test.ts covers. */
+const corruptionsMax = 3;
+
 interface Holder {
   readonly process: JobProcess;
   readonly lock: Lock;
@@ -36,8 +39,10 @@ export class FaultRun {
   /** The last acquisition of each process. */
   readonly #grantedMs = new Map<JobProcess, number>();
   readonly #violations: unknown[] = [];
+  #cutOff: JobProcess | undefined;
   #isHealed = false;
   #count = 0;
+  #corruptions = 0;
 
   /** Throws if an invariant is violated. */
   static async run(seed: number): Promise<FaultRun['counts']> {
@@ -153,6 +158,7 @@ export class FaultRun {
     this.counts.grants += 1;
     this.#holders.add(holder);
     await process.sleep(below(8) === 0 ? below(2 * leaseMs) : below(200));
+    while (this.#cutOff === process) await process.sleep(100);
     this.#holders.delete(holder);
   }
 
@@ -162,7 +168,6 @@ export class FaultRun {
     const { below, pick } = this.#dice;
     const durationMs = below(8) === 0 ? 35_000 : below(8000);
     const [id, outsider] = [pick(ids), pick(this.#outsiders)];
-    const holder = pick([...this.#holders])?.process ?? outsider;
     const crash = async (victims: readonly string[]) => {
       for (const victim of victims) jobs.crash(victim, below(1000));
       await cluster.sleep(durationMs);
@@ -178,6 +183,7 @@ export class FaultRun {
       return cluster.sleep(durationMs);
     };
     if (below(2) === 0) jobs.snapshot(pick(ids)).catch(() => undefined);
+    if (below(4) === 0 && (this.#corruptions += 1) <= corruptionsMax) jobs.corrupt(pick(ids));
     await cluster.sleep(below(20));
     await pick([
       () => crash([id]),
@@ -190,11 +196,7 @@ export class FaultRun {
       ),
       during(() => cluster.node(id).pause(durationMs)),
       during(() => outsider.clock.pause(durationMs)),
-      during(() => {
-        const direction = pick(['request', 'reply'] as const);
-        for (const { address } of cluster.nodes)
-          cluster.clients.cutOneWay(holder.name, address, direction);
-      }),
+      () => this.#cutOffHolder(),
       async () => {
         this.#outsiders.splice(this.#outsiders.indexOf(outsider), 1);
         jobs.kill(outsider);
@@ -206,6 +208,18 @@ export class FaultRun {
     await cluster.sleep(below(6000));
   }
 
+  /** It keeps running its callback beyond the lease. */
+  async #cutOffHolder(): Promise<void> {
+    const { cluster } = this.#jobs;
+    const find = () => [...this.#holders].find(({ process }) => process.isAlive)?.process;
+    while ((this.#cutOff = find()) === undefined) await cluster.sleep(20);
+    const direction = this.#dice.pick(['request', 'reply'] as const);
+    for (const { address } of cluster.nodes)
+      cluster.clients.cutOneWay(this.#cutOff.name, address, direction);
+    await cluster.sleep(3 * leaseMs);
+    this.#cutOff = undefined;
+  }
+
   async #check(): Promise<void> {
     const jobs = this.#jobs;
     const healedMs = jobs.nowMs;
@@ -215,7 +229,7 @@ export class FaultRun {
     const processes = [...this.#outsiders, ...jobs.ids.map((id) => jobs.on(id))];
     await Promise.all(processes.map((process) => process.jobs.producers.idle()));
     const of = (['waiting', 'active', 'completed'] as const).map((index) => ({ index }));
-    let [waiting, active, completed = 0] = [1, 1, 0];
+    let [waiting, active, completed] = [1, 1, 0];
     const isStarved = (process: JobProcess) => (this.#grantedMs.get(process) ?? 0) <= healedMs;
     while (waiting !== 0 || active !== 0 || processes.some(isStarved)) {
       assert.deepEqual(this.#violations, []);

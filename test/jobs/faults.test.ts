@@ -135,6 +135,24 @@ t.test('a callback that outlives its lease does not block the lock', async (t) =
   t.ok(stale.signal.aborted);
 });
 
+t.test('a host reopens a replica that repeated damage has stopped', async (t) => {
+  const jobs = await JobCluster.start(firstSeed);
+  const process = jobs.on('n1');
+  // Together, they exceed the cache.
+  const data = 'x'.repeat(30_000);
+  const ids = ['a', 'b', 'c'];
+  await jobs.run(process.add(...ids.map((id) => ({ id, data }))));
+  for (let round = 0; round < 5; round += 1) {
+    await jobs.cluster.clock.pass(1000);
+    // The write evicts them.
+    await jobs.run(process.add({ data }));
+    jobs.corrupt('n1');
+    const found = await jobs.run(Promise.all(ids.map((id) => process.read('job', { queue, id }))));
+    t.ok(found.every((job) => job?.data === data));
+  }
+  t.match(jobs.errors.join(), /state machine stopped/);
+});
+
 t.test('a call is not repeated after a pause in which its session has expired', async (t) => {
   const time = new VirtualClock();
   const clock = new ProcessClock(time, 0);

@@ -11,6 +11,7 @@ import { callOf, JobClient, resultOf } from '../../jobs/service/job-client.js';
 import { JobHost } from '../../jobs/service/job-host.js';
 import type { Session } from '../../jobs/service/session.js';
 import type { OperationName, RequestOf, ResultOf } from '../../jobs/state/operations.js';
+import { StoreDamaged } from '../../machine/failures.js';
 import { KeyValueStore } from '../../machine/key-value-store.js';
 import type { RelayedCall, RelayHost } from '../../proto/relay.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
@@ -167,6 +168,11 @@ export class JobCluster {
     this.#host(id, losesStore ? undefined : this.#member(id).disk);
   }
 
+  /** The replica notices at its next read from disk, and rebuilds its store. */
+  corrupt(id: string): void {
+    this.#member(id).disk?.corrupt();
+  }
+
   /** Sets the wall clocks of all nodes forward. */
   jump(byMs: number): void {
     this.#jumpedMs += byMs;
@@ -179,13 +185,25 @@ export class JobCluster {
 
   /** Throws unless all replicas are consistent and equal, and none has ever stopped or diverged. */
   async checkReplicas(): Promise<void> {
-    await Promise.all(this.ids.map((id) => this.on(id).jobs.ready()));
-    const stores = this.ids.flatMap((id) => this.storeOf(id) ?? []);
-    while (new Set(stores.map(({ applied }) => applied)).size > 1) await this.cluster.sleep(10);
+    const stores = await this.#settledStores();
     const contents = stores.map((store) => JSON.stringify(contentOf(store)));
     assert.deepEqual([contents.length, new Set(contents).size], [3, 1], 'replicas are equal');
     stores.forEach(checkStore);
     assert.deepEqual(this.errors, []);
+  }
+
+  /** Intact, and at the same offset. */
+  async #settledStores(): Promise<KeyValueStore[]> {
+    for (; ; await this.cluster.sleep(10)) {
+      await Promise.all(this.ids.map((id) => this.on(id).jobs.ready()));
+      const stores = this.ids.flatMap((id) => this.storeOf(id) ?? []);
+      try {
+        stores.forEach(contentOf);
+        if (new Set(stores.map(({ applied }) => applied)).size === 1) return stores;
+      } catch (error) {
+        if (!(error instanceof StoreDamaged)) throw error;
+      }
+    }
   }
 
   #member(id: string): Member {
@@ -220,7 +238,7 @@ export class JobCluster {
       // A small cache, so that the store is written and read often.
       store: async () => {
         member.disk = new MemoryStateDisk(clock, member.disk);
-        return (member.store = await KeyValueStore.open(member.disk, 256 * 1024));
+        return (member.store = await KeyValueStore.open(member.disk, 32 * 1024));
       },
     });
     const process = new JobProcess(`process on ${id}`, clock, client, host);

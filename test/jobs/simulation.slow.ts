@@ -114,8 +114,7 @@ for (const hasStreams of [false, true]) {
     const last = jobs.outside();
     await jobs.run(last.write('pause', { queue, isPaused: true }));
     assert.ok((await jobs.run(last.write('obliterate', { queue }))).isDone);
-    jobs.jump(2 * sessionMs);
-    await cluster.clock.pass(2 * minuteMs);
+    for (let half = 0; half < 2; half += 1) await cluster.clock.pass(sessionMs / 2 + minuteMs);
     t.same(
       ids.map((id) => jobs.storeOf(id)).map((store) => store && keysOf(store)),
       ids.map(() => ['root']),
