@@ -4,6 +4,7 @@ import { clientMutations } from './client-mutants.js';
 import { embeddingMutations } from './embedding-mutants.js';
 import { groupMutations } from './group-mutants.js';
 import { incarnationMutations } from './incarnations-mutants.js';
+import { jobMutations } from './job-mutants.js';
 import { linkMutations } from './links-mutants.js';
 import { logMutations } from './log-mutants.js';
 import { machineMutations } from './machine-mutants.js';
@@ -206,6 +207,12 @@ export const areas: readonly Area[] = [
     mutations: scheduleMutations,
     isCore: false,
     tests: ['streams/calendar.test.js', 'streams/schedule-deployments.test.js'],
+  },
+  {
+    name: 'jobs',
+    mutations: jobMutations,
+    isCore: false,
+    tests: ['jobs/state.test.js', 'jobs/faults.test.js'],
   },
   {
     name: 'embedding',

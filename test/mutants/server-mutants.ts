@@ -206,6 +206,7 @@ export const serverMutations: readonly Mutation[] = [
   breaks('time does not go back', 'clock-believed', 'takes the time of a clock that went back', [
     'return Math.max(nowMs, lastMs);',
     'return nowMs;',
+    'ClusterClock',
   ]),
   breaks('time is what a majority says', 'own-clock-believed', 'dates entries by its own clock', [
     'Math.min(Math.max(ownMs, reachedMs - apartMsMax), reachedMs + apartMsMax)',

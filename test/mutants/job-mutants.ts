@@ -1,0 +1,49 @@
+/** Faults in jobs and locks. */
+import type { Mutation } from './mutation.js';
+import { breaks } from './mutation.js';
+
+const once = 'a job operation takes effect once';
+const oneHolder = 'a lock has one holder';
+
+export const jobMutations: readonly Mutation[] = [
+  breaks(once, 'job-batch-repeated', 'applies the repeated batch of a session again', [
+    'sequence <= last.sequence',
+    'false',
+    'applyOnce',
+  ]),
+  breaks(once, 'job-refusal-kept', 'keeps the writes of a refused operation', [
+    'this.#journal.reverse()',
+    '[]',
+    'Transaction',
+  ]),
+  breaks(once, 'job-attachments-kept', 'leaves the log and the children of a removed job', [
+    'if (job.hasAttachments)',
+    'if (false)',
+    'eraseJob',
+  ]),
+  breaks(oneHolder, 'job-token-ignored', "lets a worker complete a job under another's lock", [
+    'job.lock?.token !== token',
+    'false',
+    'heldJob',
+  ]),
+  breaks(oneHolder, 'lock-fence-repeated', 'gives the requests of one millisecond the same fence', [
+    'transaction.root.fence + 1',
+    '0',
+    'requestLock',
+  ]),
+  breaks(
+    oneHolder,
+    'lock-loss-unnoticed',
+    'does not abort the signal of a holder that is cut off',
+    [
+      'if (leftMs <= 0) return this.#holding?.abort(this.#lost());',
+      'if (leftMs <= 0) return;',
+      'LockRequest',
+    ],
+  ),
+  breaks('a lease measures silence', 'lock-expires-in-outage', 'counts outages against locks', [
+    'this.timeMs - this.root.outagesMs',
+    'this.timeMs',
+    'Transaction',
+  ]),
+];
