@@ -54,6 +54,7 @@ export const groups = [
       'node/killed.slow',
       'node/liveness.slow',
       'bench/scale.slow',
+      'jobs/processes.slow',
       'streams/conformance.slow',
       'streams/deployments.slow',
       'streams/group-processes.slow',
