@@ -7,6 +7,7 @@ import type { RequestOf } from '../state/operations.js';
 import type { JobWithData } from '../state/reads.js';
 import { BackendGetters } from './backend-getters.js';
 import { failureOf, jobJsonOf, positive, retentionOf, whole } from './conversions.js';
+import { closedConnection } from './errors.js';
 
 type Removal = boolean | number | KeepJobs | undefined;
 type FinishedJob = Pick<MinimalJob, 'id' | 'opts'>;
@@ -35,11 +36,15 @@ export class BackendWorker extends BackendGetters {
     const worker = this.#claimant(token, name);
     if (worker === undefined) return [];
     const request = { queue: this.qualifiedName, worker, nowMs: Date.now() };
-    const method = this.#expectsJob ? 'write' : 'read';
+    const { connection } = this;
     running.add(1);
     try {
-      return await this.#nextJob(await this.connection[method]('claim', request));
+      const claim = this.#expectsJob
+        ? connection.write('claim', request)
+        : connection.claimIfAny(request);
+      return await this.#nextJob((await claim) ?? {});
     } catch (error) {
+      this.#expectsJob = false;
       return await this.failSlowly(error);
     } finally {
       running.add(-1);
@@ -48,6 +53,8 @@ export class BackendWorker extends BackendGetters {
 
   /** The timeout uses the global timer, so that the fake timers of an application's tests end it. */
   async waitForJob(blockTimeout: number): Promise<{ member: string; score: number } | null> {
+    // After `worker.disconnect()`, the loop continues, and only an error makes it pause.
+    if (this.closing !== undefined) throw closedConnection();
     const timeoutMs = Math.min(Math.ceil(blockTimeout * 1000), timerMsMax);
     const timeout = new AbortController();
     const timer = setTimeout(() => timeout.abort(), timeoutMs);

@@ -39,15 +39,23 @@ export class Backend extends BackendWorker implements IQueueBackend {
     onJobAdded?: (index: number, id: string) => void,
   ): Promise<string[]> {
     const ids: string[] = [];
-    for (const part of partsOf(entries.map((entry) => this.#queued(entry))))
-      for (const id of await this.#add(part)) {
+    for (const part of partsOf(entries.map((entry) => this.#queued(entry)))) {
+      const added = await this.#add(part).catch((error: unknown) => {
+        throw ids.length === 0 ? error : partlyAdded(error, ids.length);
+      });
+      for (const id of added) {
         onJobAdded?.(ids.length, id);
         ids.push(id);
       }
+    }
     return ids;
   }
 
   async addFlow(entries: FlowEntry[]): Promise<[null, string | number][]> {
+    if (entries.length > flowJobsMax) {
+      const message = `a flow may have at most ${flowJobsMax} jobs, got ${entries.length}; add further children with addBulk and the option parent`;
+      throw new LogLogError('INVALID_ARGUMENT', message, { limit: flowJobsMax });
+    }
     const jobs = entries.map(({ jobData, jobId, parentKeyOpts, prefix, queueName }) => ({
       queue: `${prefix}:${queueName}`,
       ...newJobOf(jobData, jobId, parentKeyOpts.addToWaitingChildren),
@@ -294,6 +302,12 @@ export class Backend extends BackendWorker implements IQueueBackend {
     }
     return removed;
   }
+}
+
+function partlyAdded(cause: unknown, count: number): LogLogError {
+  const code = cause instanceof LogLogError ? cause.code : 'INVALID_ARGUMENT';
+  const message = `addBulk added its first ${count} jobs, and then failed: ${(cause as Error).message}`;
+  return new LogLogError(code, message, { outcome: 'unknown', cause });
 }
 
 async function untilDone<Result extends { readonly isDone: boolean }>(

@@ -2,8 +2,8 @@
  * What a Queue, Worker, QueueEvents or FlowProducer has in place of a Redis connection. Its calls take effect in the
  * order in which they were made, also if they are not awaited, and it can be closed alone.
  */
-import { EventEmitter } from 'node:events';
-import { Scope } from '../../common/call-scope.js';
+import { EventEmitter, once } from 'node:events';
+import { Scope, untilAborted } from '../../common/call-scope.js';
 import type { JobClient } from '../service/job-client.js';
 import { callOf, resultOf } from '../service/job-client.js';
 import type { Session } from '../service/session.js';
@@ -15,6 +15,9 @@ import { closedConnection, errorFor } from './errors.js';
 
 /** Refused while disk space is short. Everything else is needed to work a backlog off. */
 const growing: ReadonlySet<OperationName> = new Set(['add', 'upsertScheduler', 'publishEvent']);
+
+/** How long closing waits to be removed from the list of workers. Otherwise the entry expires. */
+const farewellMs = 500;
 
 export class Connection extends EventEmitter {
   readonly client: JobClient;
@@ -76,12 +79,30 @@ export class Connection extends EventEmitter {
     const scope = new Scope(this.client.caller.clock, 'the wait', { signal }, this.#waits.signal);
     const wait = { call: callOf(name, request), topic: request.queue, timeoutMs };
     try {
-      const outcome: Outcome | undefined = await this.client.wait(wait, scope.signal);
+      const outcome = await this.#poll(this.client.wait(wait, scope.signal));
       return outcome && (resultOf<Name>(outcome) as Exclude<ResultOf<Name>, NotYet>);
-    } catch (error) {
-      throw errorFor(error, { command: name });
     } finally {
       scope.end();
+    }
+  }
+
+  /** Like `read` for a claim, but undefined if waits are interrupted first. A worker can then close during an outage. */
+  async claimIfAny(request: RequestOf<'claim'>): Promise<ResultOf<'claim'> | undefined> {
+    await this.#lastWrite?.catch(() => undefined);
+    const outcome = await this.#poll(this.client.read(callOf('claim', request)));
+    if (outcome?.refused === 'needsWrite') return this.write('claim', request);
+    return outcome && resultOf<'claim'>(outcome);
+  }
+
+  /** BullMQ polls in a loop. After LogLog is closed, that stops here until the worker or reader is closed too. */
+  async #poll(outcome: Promise<Outcome | undefined>): Promise<Outcome | undefined> {
+    const { signal } = this.#waits;
+    try {
+      return await untilAborted(outcome, signal);
+    } catch (error) {
+      if (!signal.aborted && !this.client.caller.closing.aborted) throw error;
+      if (!signal.aborted) await once(signal, 'abort');
+      return undefined;
     }
   }
 
@@ -107,7 +128,11 @@ export class Connection extends EventEmitter {
     if (!force) await this.#lastWrite?.catch(() => undefined);
     this.#isClosed = true;
     const announced = this.client.presence.set(this, undefined);
-    if (!force) await announced;
+    const scope = new Scope(this.client.caller.clock, 'closing', {
+      timeoutMs: force ? 0 : farewellMs,
+    });
+    await untilAborted(announced, scope.signal).catch(() => undefined);
+    scope.end();
     this.emit('close');
   }
 }

@@ -60,7 +60,6 @@ function described(
 }
 
 export function errorFor(error: unknown, context: ErrorContext): unknown {
-  if (error instanceof LogLogError && error.code === 'CLOSED') return closedConnection(error);
   if (!(error instanceof Refusal)) return error;
   const parentKey = error.message || (context.parentKey ?? '');
   const [code, message] = described(error.reason, { ...context, parentKey });
@@ -69,10 +68,7 @@ export function errorFor(error: unknown, context: ErrorContext): unknown {
   return Object.assign(new Error(message), { name }, code !== undefined && { code });
 }
 
-/** With exactly this message, a worker pauses instead of failing its job and claiming the next in a loop. */
-export function closedConnection(cause?: LogLogError): LogLogError {
-  return new LogLogError('CLOSED', 'Connection is closed.', {
-    cause,
-    outcome: cause?.outcome ?? 'none',
-  });
+/** BullMQ knows this message, and does not report it as an error of a worker that is closing. */
+export function closedConnection(): LogLogError {
+  return new LogLogError('CLOSED', 'Connection is closed.');
 }

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Job } from 'bullmq';
 import type { Test } from 'tap';
 import t from 'tap';
+import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
 import { open } from '../../index.js';
 import { createBackend } from '../../jobs/bullmq/index.js';
 import { dataBytesMax, resultBytesMax, stepsMax } from '../../jobs/state/limits.js';
@@ -70,7 +71,7 @@ t.test('on one instance', async (t) => {
     t.equal(await queue.count(), 1);
   });
 
-  await onEmptyQueue('a bulk with an invalid job adds none', async (t) => {
+  await onEmptyQueue('a bulk with an invalid job adds none, or says how many', async (t) => {
     await t.rejects(
       queue.addBulk([...bulkOf(3), { name: 'job', data: {}, opts: { priority: -1 } }]),
     );
@@ -79,6 +80,11 @@ t.test('on one instance', async (t) => {
       message: /Missing key for parent job bull:jobs:missing/,
     });
     t.equal(await queue.count(), 0);
+    const parts = [...bulkOf(3, 'x'.repeat(2 ** 20)), ...bulkOf(1, 'x'.repeat(dataBytesMax))];
+    await t.rejects(queue.addBulk(parts), {
+      outcome: 'unknown',
+      message: /added its first 3 jobs/,
+    });
   });
 
   await onEmptyQueue('calls that are not awaited take effect in order', async (t) => {
@@ -182,6 +188,18 @@ t.test('on one instance', async (t) => {
     },
   );
 
+  await onEmptyQueue(
+    'a disconnected worker claims nothing, and does not block the event loop',
+    async (t) => {
+      const worker = app.worker(async () => {});
+      await once(worker, 'drained');
+      await worker.disconnect();
+      await queue.add('job', {});
+      await worker.close();
+      t.equal(await queue.getWaitingCount(), 1);
+    },
+  );
+
   await onEmptyQueue('an idle worker and reader write nothing', async (t) => {
     const worker = app.worker(async () => {}, {
       drainDelay: 0.01,
@@ -214,6 +232,27 @@ t.test('after LogLog is closed, calls fail and a worker can still be closed', as
   const [queue, worker] = [app.queue(), app.worker(async () => {})];
   await once(worker, 'drained');
   await app.loglog.close();
-  await t.rejects(queue.add('job', {}), { code: 'CLOSED', outcome: 'none' });
+  await t.rejects(queue.add('job', {}), {
+    code: 'CLOSED',
+    outcome: 'none',
+    message: /close workers and queues first/,
+  });
   await t.resolves(worker.close());
 });
+
+t.test(
+  'an idle worker and a reader close without an error while the cluster is down',
+  async (t) => {
+    const listen = `${localHost}:${await freeBasePort(1)}`;
+    const node = await application(t, { temporary: true, listen });
+    const client = await application(t, { cluster: listen });
+    const [worker, events] = [client.worker(async () => {}), client.events()];
+    const errors: unknown[] = [];
+    worker.on('error', (error) => errors.push(error));
+    events.on('error', (error) => errors.push(error));
+    await Promise.all([once(worker, 'drained'), events.waitUntilReady()]);
+    await node.close();
+    await Promise.all([worker.close(), events.close()]);
+    t.same(errors, []);
+  },
+);
