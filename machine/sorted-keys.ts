@@ -3,7 +3,7 @@
  * moves half a piece.
  */
 
-const pieceKeysMax = 1024;
+const pieceKeysMax = 256;
 
 export interface KeyRange {
   /** The first key, or the first that begins like this. */
@@ -63,8 +63,8 @@ export class SortedKeys {
     numbers?.splice(at, 0, number);
     this.#size += 1;
     if (piece.length > pieceKeysMax) {
-      this.#pieces.splice(index + 1, 0, piece.splice(pieceKeysMax / 2));
-      this.#numbers?.splice(index + 1, 0, numbers?.splice(pieceKeysMax / 2) ?? []);
+      this.#pieces.splice(index, 1, ...halves(piece));
+      this.#numbers?.splice(index, 1, ...halves(numbers ?? []));
     }
     return undefined;
   }
@@ -142,6 +142,11 @@ export class SortedKeys {
     }
     return low;
   }
+}
+
+/** Both are copies, because a shortened array keeps its capacity, which would be three times its length. */
+function halves<Item>(items: readonly Item[]): Item[][] {
+  return [items.slice(0, pieceKeysMax / 2), items.slice(pieceKeysMax / 2)];
 }
 
 /** The index of the first key at or after `key`. */

@@ -27,7 +27,7 @@ interface Flags {
 const script = 'bench:jobs';
 const concurrencies = ['1', '16', '256'];
 const turnMs = 400;
-const warmUpMs = 1000;
+const warmUpMs = 1500;
 
 const comparisons: readonly (readonly [SystemName, SystemName])[] = [
   ['embedded', 'redis'],
@@ -128,9 +128,10 @@ async function run(
     else return [await measureBacklogs(backend, [Math.round(backlog / 10), backlog])];
   }
   const columns = new Map<string, Samples>();
-  for (const concurrency of flags.concurrency ?? concurrencies)
+  // The highest first, because nodes at concurrency 1 would still be compiling after the warm-up.
+  for (const concurrency of (flags.concurrency ?? concurrencies).toReversed())
     columns.set(concurrency, await measure(backends, Number(concurrency), flags.rounds, signal));
-  return tablesOf(columns, [...backends.keys()]);
+  return tablesOf(new Map([...columns].reverse()), [...backends.keys()]);
 }
 
 await runProgram(

@@ -27,6 +27,17 @@ t.test('keys stay in order, whatever comes and goes', async (t) => {
   t.same(forwards, expected);
   t.same(backwards.toReversed(), expected);
   t.equal(keys.size, model.size);
+  for (const [from, to] of [
+    ['', 'z'],
+    ['k1', 'k4'],
+    ['k25', 'k26'],
+    ['x', 'z'],
+  ] as const) {
+    const rest = expected.filter((key) => key >= from);
+    t.equal(keys.count(from, to), rest.filter((key) => key < to).length);
+    for (const skip of [0, 300, 5000])
+      t.same(keys.slice(from, skip, 400), rest.slice(skip, skip + 400));
+  }
 });
 
 t.test('the neighbours of a key need not be there', async (t) => {
