@@ -13,7 +13,7 @@ import { readText } from '../project/repository.js';
 const deadlineMs = 90_000;
 
 /** No telemetry or update checks, and none of the variables of the test run. */
-const baseVariables = {
+export const baseVariables = {
   ...Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^(LOGLOG_|NODE_OPTIONS)/.test(name)),
   ),

@@ -9,6 +9,7 @@ import { freeBasePort, localHost, mainFile } from '../../cli/serve/local-cluster
 import { hashOf } from '../access/access-fixture.js';
 import { TestAuthority } from '../harness/certificates.js';
 import { temporaryDirectory } from '../harness/temporary.js';
+import { baseVariables } from '../hosts/host-process.js';
 import { application, bulkOf } from './application.js';
 
 const run = promisify(execFile);
@@ -79,7 +80,9 @@ t.test('a restored backup has the jobs, and fences keep increasing', async (t) =
 
 t.test('after SIGTERM, the running job finishes and no other starts', async (t) => {
   const directory = await temporaryDirectory(t);
-  const ended = run(process.execPath, [program('signalled-main.js'), directory]);
+  const ended = run(process.execPath, [program('signalled-main.js'), directory], {
+    env: baseVariables,
+  });
   t.match(await ended.catch((error: unknown) => error), { signal: 'SIGTERM', stderr: /^$/ });
   const counts = await (await application(t, { directory })).queue().getJobCounts();
   t.match(counts, { completed: 1, active: 0, waiting: 2 });

@@ -10,6 +10,7 @@ import type { OpenOptions } from '../../index.js';
 import { connect } from '../../index.js';
 import { owned } from '../harness/processes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
+import { baseVariables } from '../hosts/host-process.js';
 import { StreamsProcesses } from '../streams/streams-processes.js';
 import { range, TestClient } from './clients.js';
 
@@ -23,7 +24,10 @@ interface Application {
 }
 
 async function start(t: Test, options: OpenOptions): Promise<Application> {
-  const child = owned(t, spawn(process.execPath, [main, JSON.stringify(options)]));
+  const child = owned(
+    t,
+    spawn(process.execPath, [main, JSON.stringify(options)], { env: baseVariables }),
+  );
   let errors = '';
   child.stderr.on('data', (data: Buffer) => (errors += data.toString()));
   const ended = once(child, 'close').then(([code, signal]) => ({ code, signal, errors }));
