@@ -191,26 +191,18 @@ export async function readLastEntry(
 /** Pages requested ahead of the reader: enough to keep the connection busy. */
 const pageCreditsMax = 4;
 
-/** The credits of smaller pages are returned together, which saves a message and a wake-up of the node for most. */
-const smallPageBytesMax = 16 * 2 ** 10;
-
 /** A tail stream that can be awaited. */
 class TailPages {
   readonly #clock: Clock;
   readonly #stream: TailStream;
   /** At most pageCreditsMax. */
   readonly #pages: Page[] = [];
-  /** How many credits of small pages are returned at once, and how many are due. */
-  readonly #creditsPerMessage: number;
-  #creditsDue = 0;
   #hasBegun = false;
   #ended: LogLogError | undefined;
   #wake = () => {};
 
-  constructor(clock: Clock, service: LogLogService, request: TailRequest, isLocal: boolean) {
+  constructor(clock: Clock, service: LogLogService, request: TailRequest) {
     this.#clock = clock;
-    // Across a network, the node needs credits for the time that new ones take to arrive.
-    this.#creditsPerMessage = isLocal ? pageCreditsMax - 1 : pageCreditsMax / 2;
     this.#stream = service.tail(request, {
       onPage: (page) => this.#onPage(page),
       onClose: (error) => {
@@ -232,7 +224,7 @@ class TailPages {
     if (signal.aborted) throw reasonOf(signal);
     const page = this.#pages.shift();
     if (page !== undefined) {
-      this.#returnCredit(page);
+      this.#stream.credit(1);
       return page;
     }
     if (this.#ended !== undefined) throw this.#ended;
@@ -241,14 +233,6 @@ class TailPages {
 
   close(): void {
     this.#stream.close();
-  }
-
-  #returnCredit({ batches }: Page): void {
-    this.#creditsDue += 1;
-    if (batches.length < smallPageBytesMax && this.#creditsDue < this.#creditsPerMessage) return;
-    const credits = this.#creditsDue;
-    this.#creditsDue = 0;
-    this.#stream.credit(credits);
   }
 
   #onPage(page: Page): void {
@@ -416,9 +400,8 @@ export class BatchFeed {
     this.#nodeId = this.#turns.next();
     const service = this.#cluster.service(this.#nodeId);
     const request = { offset: this.#offset, limit: this.#options.bytesMax };
-    const { clock, localNode } = this.#cluster.environment;
-    const isLocal = localNode === this.#nodeId;
-    return new TailPages(clock, service, { ...request, ...this.#cluster.identity() }, isLocal);
+    const { clock } = this.#cluster.environment;
+    return new TailPages(clock, service, { ...request, ...this.#cluster.identity() });
   }
 
   /** Returns whether the feed has moved to the start of the log. */
