@@ -146,7 +146,7 @@ t.test('a dynamic namespace may exist on some servers only, and come back', asyn
   }
 });
 
-t.test('an invalid packet is reported, reaches nobody and blocks nothing', async (t) => {
+t.test('an invalid packet is reported, reaches no client and blocks nothing', async (t) => {
   const servers = await Servers.open(t);
   const [a, b] = await servers.pair();
   const near = await TestClient.connect(t, a);
