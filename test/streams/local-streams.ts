@@ -1,6 +1,7 @@
 /** The streams machine on a store in memory, without a log. */
 import assert from 'node:assert/strict';
 import { KeyValueStore } from '../../machine/key-value-store.js';
+import { commandTerm } from '../../machine/machine-options.js';
 import type { Applied } from '../../streams/state/apply.js';
 import { applyCommand } from '../../streams/state/apply.js';
 import type { StreamData } from '../../streams/state/chunks.js';
@@ -18,6 +19,8 @@ export class LocalStreams {
   readonly data: StreamData;
   version: number;
   timeMs = 1_000_000;
+  /** The Raft term of the next command. Without one, no outages are recorded. */
+  term: number | undefined;
   #offset = 0;
   readonly #packs = new Map<number, Buffer>();
 
@@ -47,8 +50,12 @@ export class LocalStreams {
   }
 
   applyEntry(command: Buffer): Applied {
-    const { store, version } = this;
-    const at = { offset: (this.#offset += 1), time: new Date(this.timeMs) };
+    const { store, version, term } = this;
+    const at = {
+      offset: (this.#offset += 1),
+      time: new Date(this.timeMs),
+      ...(term !== undefined && { [commandTerm]: term }),
+    };
     return store.transact(() => applyCommand({ command, store, version, ...at }));
   }
 

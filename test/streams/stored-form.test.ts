@@ -6,10 +6,12 @@ import { createHash } from 'node:crypto';
 import t from 'tap';
 import { KeyValueStore } from '../../machine/key-value-store.js';
 import { applyCommand } from '../../streams/state/apply.js';
+import { groupsIn } from '../../streams/state/groups.js';
 import { encodeCommand } from '../../streams/state/stream-command.js';
+import type { WorkItem } from '../../streams/state/work-items.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { LocalStreams } from './local-streams.js';
-import { randomCommands } from './random-commands.js';
+import { groupCommand, itemsOf, randomCommands } from './random-commands.js';
 
 /** Computed with version 0.1.0. */
 const expected = '8332e3e2994e1882df801835c328cfeb117e87caf68fc0716a20c7b5eddd50a8';
@@ -42,3 +44,30 @@ t.test('at machine version 3, commands produce the store and replies of 0.3.0', 
   }
   t.equal(hash.digest('hex'), expectedAtVersion3);
 });
+
+/** Computed with version 0.4.0. */
+const expectedAtVersion4 = 'ef9bdb4901e651eac7b609dc4ee2fc05aa64229332d77adc3470444d5f1d04b6';
+
+t.test('at machine version 4, commands produce the store and replies of 0.4.0', async (t) => {
+  const streams = await LocalStreams.open(4);
+  const dice = diceOf(seededRandom(1));
+  const step = streams.churn(dice);
+  const hash = createHash('sha256');
+  const seen = new Set<string>();
+  for (let count = 1; count <= 6000; count += 1) {
+    streams.term = Math.ceil(count / 50);
+    const { reply, work } =
+      count % 3 === 0 ? streams.applyEntry(groupCommand(dice, streams.store, true)) : step();
+    hash.update(JSON.stringify([reply, work]));
+    if (count % 20 === 0) for (const record of streams.store.copy()) hash.update(record);
+    for (const group of groupsIn(streams.store))
+      for (const item of itemsOf(streams.store, group)) seen.add(variantOf(item));
+  }
+  t.equal(hash.digest('hex'), expectedAtVersion4);
+  t.equal(seen.size, 13, 'the commands reach work items in every state');
+});
+
+function variantOf({ queue, fence, letter, removedTail, outagesMs }: WorkItem): string {
+  const fields = Object.entries({ fence, letter, removedTail, outagesMs });
+  return [queue, ...fields.flatMap(([name, value]) => (value === undefined ? [] : name))].join(' ');
+}
