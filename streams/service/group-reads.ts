@@ -263,9 +263,9 @@ export async function groupLag(gateway: Gateway, request: GroupIdentity): Promis
 }
 
 export interface FailurePage {
-  /** `bytes` has the data of the dead letters among them, in order. */
-  /** The field name is in the reply that other releases read. */
+  /** The parked work items. Other releases read the field by this name. */
   readonly cursors: readonly WorkItem[];
+  /** The data of the dead letters among them, in order. */
   readonly bytes: Buffer;
 }
 

@@ -9,11 +9,11 @@ import { dataPrefix } from './stream-record.js';
 
 export const letterBytesMax = 2 ** 20;
 
-/** Per group and log. */
+/** Limits on the dead letters of one group in one log. */
 export const lettersMax = 10_000;
 const totalBytesMax = 64 * 2 ** 20;
 
-/** Without it, data could be mistaken for an extent when it is removed. */
+/** Precedes the data of a dead letter, which could otherwise be mistaken for an extent when it is removed. */
 const marker = Buffer.of(0);
 
 const dataKey = (group: Group, item: WorkItem): string => `${dataPrefix(group.id)}d/${keyOf(item)}`;

@@ -2,7 +2,7 @@
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { boundPrefixes, checkNoReducer } from './bindings.js';
 import { removeLetter } from './dead-letters.js';
-import { itemAt, makeExclusive, newItem, replaceItem } from './work-items.js';
+import { itemAt, makeExclusive, newItem, replaceItem, retried, skipped } from './work-items.js';
 import type { Group, GroupIdentity, GroupSettings } from './groups.js';
 import {
   checkSettings,
@@ -19,11 +19,10 @@ import { acknowledge } from './progress.js';
 import { Rejected } from './rejected.js';
 import type { Removal } from './removal.js';
 import { removeAllData } from './removal.js';
-import { noAttempts } from './retry-policy.js';
 import type { StreamRecord } from './stream-record.js';
 import { streamKey } from './stream-record.js';
 
-/** Streams that one command scans. */
+/** The most streams that one command scans. */
 const scannedMax = 500;
 
 const deletedKey = 'groups-deleted';
@@ -58,7 +57,7 @@ export type GroupCommand = GroupChange & { readonly op: 'group' };
 
 export interface GroupStep extends Removal {
   readonly id: number;
-  /** Of this command; see `tokenAt`. */
+  /** The unique token of this command; see `tokenAt`. */
   readonly token: string;
   /** Receives the paths of streams that are trimmed. */
   readonly changed: string[];
@@ -128,19 +127,14 @@ function resolveFailures(step: GroupStep, change: ResolveFailures): void {
   for (const [key, position] of change.cursors) {
     const item = itemAt(store, group, key);
     if (item?.queue !== 'parked' || item.position !== position) continue;
-    const ready = { ...item, queue: 'ready', attempts: noAttempts, dueMs: timeMs } as const;
+    const ready = retried(item, timeMs);
     if (change.action === 'retry') replaceItem(store, group, item, ready);
     else if (item.letter !== undefined) removeLetter(store, group, item);
-    else
-      acknowledge(step, group, item, {
-        ...ready,
-        position: item.failure?.end ?? position,
-        failure: undefined,
-      });
+    else acknowledge(step, group, item, skipped(ready, item.failure?.end ?? position));
   }
 }
 
-/** One step of the scan. Appends leave the streams that it has not reached to it. */
+/** Runs one step of the scan. Appends create no work item for a stream that the scan has not reached yet. */
 export function scan(step: GroupStep, group: Group): void {
   const { store, timeMs } = step;
   if (group.scanFrom === undefined) return;
@@ -159,7 +153,7 @@ export function scan(step: GroupStep, group: Group): void {
   writeGroup(store, group.name, { ...group, scanFrom: undefined });
 }
 
-/** Disjoint and in order. Every spelling of the prefix starts with its plain characters, or with an escape among them. */
+/** Returns disjoint key prefixes in order. Every spelling of the prefix starts with its plain characters, or with an escape among them. */
 function spellingStarts(prefix: string): string[] {
   const [plain = ''] = /^[\w./-]*/.exec(prefix) ?? [];
   return [...Array.from(plain, (_, length) => `${plain.slice(0, length)}%`), plain].sort();

@@ -6,8 +6,8 @@ import type { KeyValues } from '../../machine/key-value-store.js';
 import { addLetter, removeLetter } from './dead-letters.js';
 import type { GroupStep } from './group-commands.js';
 import { scan } from './group-commands.js';
-import type { WorkItem, Queue } from './work-items.js';
-import { itemAt, headOf, replaceItem } from './work-items.js';
+import type { Failure, LeasedItem, Queue, WorkItem } from './work-items.js';
+import { headOf, itemAt, parked, released, replaceItem, skipped } from './work-items.js';
 import type { Group, GroupIdentity } from './groups.js';
 import { existingGroup } from './groups.js';
 import { addMissed, dropItem } from './missed-data.js';
@@ -16,7 +16,7 @@ import { acknowledge, streamOf } from './progress.js';
 import { afterSharedExpiry, isNearLimit, noAttempts, withAttempt } from './retry-policy.js';
 import { hasLimits } from './stream-record.js';
 
-/** Limit per command. */
+/** The most work items that one command can claim. */
 export const claimsMax = 1024;
 
 /** A lease covers the appends that fit into this size, and at least one. */
@@ -32,7 +32,7 @@ export interface Settlement {
   readonly attempts: number;
   /** With `release`, the backoff. */
   readonly delayMs?: number | undefined;
-  readonly failure?: WorkItem['failure'];
+  readonly failure?: Failure | undefined;
   /** With `park`: the payload has the failed append, which becomes a dead letter if the limits allow. */
   readonly hasLetter?: true | undefined;
 }
@@ -49,7 +49,7 @@ export interface WorkCommand extends GroupIdentity {
   readonly takesSuspect: boolean;
 }
 
-/** It has no path and no data, which require the read permission. */
+/** A new lease. It omits the path and the data, because those require the read permission. */
 export interface Claim {
   readonly key: string;
   readonly position: number;
@@ -72,7 +72,7 @@ export interface WorkResult {
   /** Indexes of the settlements that had no effect, because their lease has ended or their position is invalid. */
   readonly lost: readonly number[];
   readonly due: DueWork;
-  /** What the claims have skipped in streams with limits, if anything. */
+  /** Bytes that the claims skipped because a stream's limits had dropped them. Absent if there were none. */
   readonly droppedBytes?: number;
 }
 
@@ -126,16 +126,19 @@ function isInRange(store: KeyValues, item: WorkItem, { position, failure }: Sett
   return item.position <= position && position <= end && end <= tail;
 }
 
+/** Starts or renews a lease. */
 function leased(
   { store, timeMs }: GroupStep,
   item: WorkItem,
+  fence: string,
   { leaseMs, attemptsMax }: WorkCommand,
-): WorkItem {
+): LeasedItem {
   const isSuspect =
     item.position < (item.singleUntil ?? 0) || isNearLimit(item.attempts, attemptsMax);
   return {
     ...item,
     queue: isSuspect ? 'suspect' : 'ready',
+    fence,
     dueMs: timeMs + leaseMs,
     outagesMs: outagesMs(store),
   };
@@ -144,29 +147,21 @@ function leased(
 function settled(
   step: GroupStep,
   command: WorkCommand,
-  item: WorkItem,
+  item: LeasedItem,
   settlement: Settlement,
 ): WorkItem {
   const { outcome, position, attempts, delayMs = 0 } = settlement;
   const failure = settlement.failure ?? (position === item.position ? item.failure : undefined);
-  if (outcome === 'renew') return leased(step, { ...item, position, failure, attempts }, command);
-  const queue = outcome === 'park' ? 'parked' : 'ready';
-  return {
-    ...item,
-    position,
-    failure,
-    attempts,
-    queue,
-    dueMs: step.timeMs + delayMs,
-    fence: undefined,
-    outagesMs: undefined,
-  };
+  const advanced = { ...item, position, failure, attempts };
+  if (outcome === 'renew') return leased(step, advanced, item.fence, command);
+  const dueMs = step.timeMs + delayMs;
+  return outcome === 'park' ? parked(advanced, dueMs) : released(advanced, dueMs);
 }
 
 function settle(
   step: GroupStep,
   group: Group,
-  before: WorkItem,
+  before: LeasedItem,
   after: WorkItem,
   letter: Buffer,
 ): void {
@@ -181,14 +176,7 @@ function settle(
     letter.length > 0 &&
     addLetter(store, group, after, streamOf(store, before).contentType, letter)
   ) {
-    const position = after.position + letter.length;
-    acknowledge(step, group, before, {
-      ...after,
-      position,
-      queue: 'ready',
-      attempts: noAttempts,
-      failure: undefined,
-    });
+    acknowledge(step, group, before, skipped(after, after.position + letter.length));
   } else acknowledge(step, group, before, after);
 }
 
@@ -207,7 +195,7 @@ function claim(
       head !== undefined && head.dueMs <= timeMs ? itemAt(store, group, head.key) : undefined;
     if (head === undefined || item === undefined) break;
     const dueMs = leaseEndMs(store, item) ?? item.dueMs;
-    if (dueMs > item.dueMs && dueMs > timeMs) {
+    if (item.fence !== undefined && dueMs > item.dueMs && dueMs > timeMs) {
       replaceItem(store, group, item, { ...item, dueMs, outagesMs: outagesMs(store) });
       continue;
     }
@@ -217,7 +205,7 @@ function claim(
     }
     const next = item.letter === undefined ? resumed(step, group, command, item) : item;
     const lease =
-      next && leased(step, { ...next, fence, attempts: withAttempt(next.attempts) }, command);
+      next && leased(step, { ...next, attempts: withAttempt(next.attempts) }, fence, command);
     replaceItem(store, group, item, lease);
     if (lease === undefined) continue;
     claims.push({
@@ -231,12 +219,12 @@ function claim(
   return claims;
 }
 
-/** Undefined if the work item is not leased. */
+/** The end of the lease, extended by outages. Undefined if the work item is not leased. */
 export function leaseEndMs(store: KeyValues, item: WorkItem): number | undefined {
   return item.fence === undefined ? undefined : extendedEndMs(store, item.dueMs, item.outagesMs);
 }
 
-/** Where the next lease of a stream begins. Undefined if nothing is left. */
+/** Moves the item to where its next lease begins, past any trimmed data. Undefined if no data is left. */
 function resumed(
   step: ClaimStep,
   group: Group,

@@ -16,7 +16,7 @@ interface Step extends Removal {
 
 export function streamOf(store: KeyValues, { path, id }: WorkItem): StreamRecord {
   const stream = activeStreamAt(store, path);
-  assert(stream?.id === id, 'a cursor is removed with its stream');
+  assert(stream?.id === id, 'a work item is removed with its stream');
   return stream;
 }
 

@@ -1,22 +1,34 @@
 /**
  * A work item is a group's position in a stream that has unacknowledged data, or one dead letter. Streams that a group
- * has caught up with have none, so idle streams cost nothing. Items are stored as JSON, and the state of one follows
- * from its fields:
+ * has caught up with have none, so idle streams cost nothing. An item has one of three types, and the log's time divides
+ * two of them further, so that neither a backoff nor a lease needs a command to end:
  *
- * | State       | `queue`        | `fence` | `dueMs`           | Next                                              |
- * | ----------- | -------------- | ------- | ----------------- | ------------------------------------------------- |
- * | ready       | ready          | unset   | has passed        | leased, by a claim                                |
- * | backing off | ready          | unset   | time of the retry | ready                                             |
- * | leased      | ready, suspect | set     | end of the lease  | renewed, released, parked or expired              |
- * | expired     | ready, suspect | set     | has passed        | leased with a new fence, or settled late          |
- * | parked      | parked         | unset   | when it parked    | ready, when its failure is retried or discarded   |
+ * | Type          | `queue`        | `fence` | `dueMs`           | Before `dueMs` | From `dueMs` on |
+ * | ------------- | -------------- | ------- | ----------------- | -------------- | --------------- |
+ * | `WaitingItem` | ready          | unset   | earliest claim    | backing off    | ready           |
+ * | `LeasedItem`  | ready, suspect | set     | end of the lease  | held           | expired         |
+ * | `ParkedItem`  | parked         | unset   | when it parked    |                |                 |
  *
- * A released item is ready or backing off. An item is removed when it is at the tail of its stream and has no fence.
- * Two fields mark items that are detached from their stream:
+ * `queue` and `fence` are the discriminants. There is no separate tag, because replicas of different releases must store
+ * the same JSON, and reads share the stored object.
+ *
+ * | From                 | Event                                        | To      | Function   |
+ * | -------------------- | -------------------------------------------- | ------- | ---------- |
+ * | none                 | an append, or the group's scan               | waiting | `newItem`  |
+ * | waiting, when ready  | a claim                                      | leased  | `leased`   |
+ * | leased, when expired | a claim, which sets a new fence              | leased  | `leased`   |
+ * | leased               | a renewal                                    | leased  | `leased`   |
+ * | leased               | a release, with a backoff after a failure    | waiting | `released` |
+ * | leased               | the last attempt fails                       | parked  | `parked`   |
+ * | parked               | a retry                                      | waiting | `retried`  |
+ * | parked               | a discard, or a dead letter takes the append | waiting | `skipped`  |
+ *
+ * `leased` is in leases.ts. An expired lease can still be settled until it is claimed again. An item is removed when it
+ * is at the tail of its stream and is not leased. Two fields mark items that are detached from their stream:
  *
  * - `letter`: a dead letter. It starts parked, passes through the same states if it is retried, and is removed when it
  *   is acknowledged or discarded.
- * - `removedTail`: the stream was removed while the item had a fence. The item is never leased again, and is removed
+ * - `removedTail`: the stream was removed while the item was leased. The item is never leased again, and is removed
  *   when its worker ends the lease or a claim finds it expired.
  */
 import { DecodedJson } from '../../machine/decoded-values.js';
@@ -24,43 +36,65 @@ import type { KeyValues } from '../../machine/key-value-store.js';
 import { rawOf } from '../../machine/key-value-store.js';
 import type { Group } from './groups.js';
 import { groupChange, groupsCovering, hasScanned, schedulesPrefix } from './groups.js';
+import { noAttempts } from './retry-policy.js';
 import { dataPrefix, padded } from './stream-record.js';
 
 /**
  * `suspect` has the leases that follow an expired one, or whose expiry would leave at most one attempt. If they expire, a
- * worker takes one of them at a time, so that an append which crashes the process does not use up the attempts of the
+ * worker claims one of them at a time, so that an append which crashes the process does not use up the attempts of the
  * other streams that it was handling.
  */
 export type Queue = 'ready' | 'suspect' | 'parked';
 
-export interface WorkItem {
+export type WorkItem = WaitingItem | LeasedItem | ParkedItem;
+
+/** `end` is the end of the failed append. Only the failure that parks an item has a `stack`. */
+export interface Failure {
+  readonly error: string;
+  readonly stack?: string | undefined;
+  readonly end: number;
+}
+
+interface ItemFields {
   readonly path: string;
   readonly id: number;
   /** The start of the first append that is not acknowledged. */
   readonly position: number;
   /** Delivery attempts of that append, including one in progress. */
   readonly attempts: number;
-  readonly queue: Queue;
-  /** When it became ready, when its lease ends, when it is retried, or when it was parked. */
+  /** Its meaning depends on the type; see the table above. */
   readonly dueMs: number;
   /** No unacknowledged append is older. */
   readonly sinceMs: number;
   /** The tail at an earlier time, which becomes `sinceMs` when the position passes it. */
   readonly mark?: readonly [tail: number, timeMs: number] | undefined;
-  /** Set while it is leased, also after the lease has expired. */
-  readonly fence?: string | undefined;
   /** After a lease has expired, appends before this position are leased singly to find the one at fault. */
   readonly singleUntil?: number | undefined;
-  /** The last failure at this position. `end` is the end of the append. Only a parked work item has a `stack`. */
-  readonly failure?:
-    | { readonly error: string; readonly stack?: string | undefined; readonly end: number }
-    | undefined;
+  /** The last failure at this position. */
+  readonly failure?: Failure | undefined;
+  /** Set for a dead letter, which outlives its stream. */
+  readonly letter?: { readonly contentType: string; readonly end: number } | undefined;
+}
+
+export interface LeasedItem extends ItemFields {
+  readonly queue: 'ready' | 'suspect';
+  /** The fencing token of the lease. It stays after the lease has expired. */
+  readonly fence: string;
   /** Machine version 4: the total outage time when the lease was last extended; see outages.ts. */
   readonly outagesMs?: number | undefined;
   /** Machine version 4: the stream was removed with this tail during the lease, whose end decides what was missed. */
   readonly removedTail?: number | undefined;
-  /** Set for a dead letter, which outlives its stream. */
-  readonly letter?: { readonly contentType: string; readonly end: number } | undefined;
+}
+
+const noLease = { fence: undefined, outagesMs: undefined, removedTail: undefined } as const;
+type NoLease = Partial<typeof noLease>;
+
+export interface WaitingItem extends ItemFields, NoLease {
+  readonly queue: 'ready';
+}
+
+export interface ParkedItem extends ItemFields, NoLease {
+  readonly queue: 'parked';
 }
 
 export interface Tally {
@@ -86,7 +120,7 @@ export function isLetterKey(key: string): boolean {
   return key.includes('_');
 }
 
-/** Parked work items are ordered by key, so that a listing does not meet one again that was retried and failed. */
+/** Parked work items are ordered by key, so that a listing does not repeat one that was retried and failed again. */
 function queueKey(group: Group, item: WorkItem): string {
   const { queue, dueMs } = item;
   return `${queuePrefix(group, queue)}${padded(queue === 'parked' ? 0 : dueMs)}/${keyOf(item)}`;
@@ -99,8 +133,8 @@ export function itemAt(store: KeyValues, group: Group, key: string): WorkItem | 
 /** The usual size of a decoded work item, without its strings. */
 const itemBytes = 256;
 
-/** The fields have one order, whether or not a replica has parsed the work item again in between. */
-function decoded(item: WorkItem): DecodedJson<WorkItem> {
+/** Fixes the order of the fields, so that the JSON does not depend on how a replica built or parsed the item. */
+function decoded(item: WorkItem): DecodedJson<object> {
   const {
     path,
     id,
@@ -189,8 +223,28 @@ export function headOf(
   return key === undefined ? undefined : { key, dueMs: Number(dueMs) };
 }
 
-export function newItem(path: string, id: number, position: number, timeMs: number): WorkItem {
+export function newItem(path: string, id: number, position: number, timeMs: number): WaitingItem {
   return { path, id, position, attempts: 0, queue: 'ready', dueMs: timeMs, sinceMs: timeMs };
+}
+
+/** Ends a lease. The item can be claimed again from `dueMs` on. */
+export function released(item: LeasedItem, dueMs: number): WaitingItem {
+  return { ...item, ...noLease, queue: 'ready', dueMs };
+}
+
+/** Ends a lease. The item is not claimed again until its failure is resolved. */
+export function parked(item: LeasedItem, dueMs: number): ParkedItem {
+  return { ...item, ...noLease, queue: 'parked', dueMs };
+}
+
+/** Delivers the failed append again, with a new count of attempts. */
+export function retried(item: ParkedItem, timeMs: number): WaitingItem {
+  return { ...item, queue: 'ready', attempts: noAttempts, dueMs: timeMs };
+}
+
+/** Continues at `position`, the end of the failed append. */
+export function skipped(item: WorkItem, position: number): WorkItem {
+  return { ...item, position, queue: 'ready', attempts: noAttempts, failure: undefined };
 }
 
 /** Data is being added at `position`. Adds the groups that had caught up with the stream to `changed`. */

@@ -72,7 +72,7 @@ function checkItem(
     position <= (letter?.end ?? removedTail ?? stream?.tail ?? -1),
     'a position is within its stream',
   );
-  assert.ok(queue !== 'parked' || fence === undefined, 'a parked cursor is not leased');
+  assert.ok(queue !== 'parked' || fence === undefined, 'a parked work item is not leased');
   assert.ok(removedTail === undefined || fence !== undefined, 'only a lease outlives its stream');
 }
 
