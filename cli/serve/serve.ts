@@ -19,7 +19,7 @@ import { nodeOptions, processOptions } from './serve-options.js';
 import type { ServedStreams } from './serve-streams.js';
 import { serveJobs, serveStreams } from './serve-streams.js';
 import { announce, writeOrDrop } from './service-output.js';
-import { limitGarbage } from '../shared/v8.js';
+import { limitGarbage } from '../shared/garbage.js';
 
 /** A clean stop takes less. A disk that hangs must not keep the process. */
 const stopTimeoutMs = 5000;

@@ -1,5 +1,4 @@
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { setFlagsFromString } from 'node:v8';
 
 /**
  * V8 flags for a process that moves many buffers and should be fast soon after its start. V8 marks the whole
@@ -29,41 +28,4 @@ export function v8Flags(version: string): readonly string[] {
 /** For programs. A library must not change the flags of its application. */
 export function tuneV8(): void {
   for (const flag of v8Flags(process.versions.v8)) setFlagsFromString(flag);
-}
-
-/** An ordinary load stays below it. */
-const buffersBytesMax = 160 * 2 ** 20;
-/** If more buffers are in use, V8 may keep a quarter as much garbage. */
-const garbageShareMax = 0.25;
-/** After a burst of connections, a heap that may grow tenfold would keep hundreds of megabytes of garbage. */
-const heapBytesMax = 128 * 2 ** 20;
-/** Applies instead if much of the heap is in use. */
-const heapGrowthMax = 2;
-/** A smaller process can afford that garbage. */
-const residentBytesMax = 320 * 2 ** 20;
-const garbageIntervalMs = 25;
-
-/**
- * Forces a garbage collection when a node has many buffers. By default V8 allows garbage in proportion to the
- * heap, which the flags above let grow: under greedy clients a node took 845 MiB with Node.js 24, and 478 MiB
- * with this.
- */
-export function limitGarbage(): void {
-  setFlagsFromString('--expose-gc');
-  const collectGarbage = runInNewContext('gc') as () => void;
-  let usedBytes = 0;
-  let liveHeapBytes = 0;
-  const check = () => {
-    const { external_memory: bytes, used_heap_size: heapBytes } = getHeapStatistics();
-    // V8 frees buffers in the background after a collection: the least that is seen is in use.
-    usedBytes = Math.min(usedBytes, bytes);
-    liveHeapBytes = Math.min(liveHeapBytes, heapBytes);
-    const buffersFit = bytes < Math.max(buffersBytesMax, usedBytes * (1 + garbageShareMax));
-    const heapFits = heapBytes < Math.max(heapBytesMax, liveHeapBytes * heapGrowthMax);
-    if (buffersFit && (heapFits || process.memoryUsage.rss() < residentBytesMax)) return;
-    collectGarbage();
-    usedBytes = bytes;
-    liveHeapBytes = heapBytes;
-  };
-  setInterval(check, garbageIntervalMs).unref();
 }

@@ -1,9 +1,10 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
+import { youngGrowthFlag } from '../../cli/shared/garbage.js';
 import { v8Flags } from '../../cli/shared/v8.js';
 
 t.test('this Node.js knows every flag that it is given', async (t) => {
-  const flags = v8Flags(process.versions.v8);
+  const flags = [...v8Flags(process.versions.v8), youngGrowthFlag(false)];
   const { status, stderr } = spawnSync(process.execPath, [...flags, '--eval', '']);
   t.equal(stderr.toString(), '');
   t.equal(status, 0);
@@ -14,4 +15,25 @@ t.test('flags follow the version of V8', async (t) => {
   t.match(ofVersion('11.3.244.8-node.38'), /interrupt-budget/, 'Node.js 20');
   t.match(ofVersion('12.4.254.21-node.57'), /^\S+percent=1000 --invocation-count/, 'Node.js 22');
   t.match(ofVersion('13.6.233.17-node.53'), /external-memory.* --invocation-count/, 'Node.js 24');
+});
+
+t.test('the young generation of a node stays at 32 MiB unless its size is given', async (t) => {
+  const module = new URL('../../cli/shared/garbage.js', import.meta.url).href;
+  const program = `
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { setTimeout as sleep } from 'node:timers/promises';
+    import { limitGarbage } from '${module}';
+    limitGarbage();
+    const kept = [];
+    for (let round = 0; round < 30; round += 1) {
+      kept[round % 8] = Array.from({ length: 100_000 }, (_, i) => JSON.parse('{"a":' + i + '}'));
+      await sleep(26);
+    }
+    console.log(getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size);`;
+  const youngBytes = (...flags: string[]) => {
+    const args = [...flags, '--input-type=module', '--eval', program];
+    return Number.parseInt(spawnSync(process.execPath, args, { env: {} }).stdout.toString(), 10);
+  };
+  t.ok(youngBytes() < 64 * 2 ** 20);
+  t.ok(youngBytes('--min-semi-space-size=32', '--max-semi-space-size=64') >= 64 * 2 ** 20);
 });
