@@ -87,6 +87,7 @@ export function defaultLogView({ seeds, clusterId, ...environment }: ClientOptio
 export interface ClientInternals {
   /** The id of the node that runs in this process. */
   readonly localNode: string | undefined;
+  readonly view: Pick<ClusterView, 'leader' | 'refresh'>;
   /** Unlike `log`, returns a client that no other caller shares. */
   openLog(name: string): Client;
   createLog(creation: LogCreation, limits?: Limits): Promise<LogInfo>;
@@ -147,6 +148,7 @@ export class Client {
     );
     this[internal] = {
       localNode: cluster.environment.localNode,
+      view: cluster,
       openLog: (name) => named.open(name),
       createLog: (creation, limits = {}) =>
         this.#within('creating the log', limits, (signal) => createLog(root, creation, signal)),

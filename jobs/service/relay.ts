@@ -23,6 +23,9 @@ const growingAttemptMs = 12_000;
 const hostWaitsMax = 1000;
 const clientWaitsMax = 200;
 
+/** How often a client that writes checks whether its node still leads. */
+const leaderCheckMs = 5000;
+
 const namesMax = 100_000;
 
 /** The machine checks a call when it runs it. */
@@ -66,12 +69,17 @@ export function relayHandler(host: Endpoint, attendees: Attendees): RelayHandler
   };
 }
 
-/** Keeps to one node until a call to it fails. The caller repeats that call. */
+/**
+ * Prefers the leader, where a write needs two network hops less. After a failed call, which the caller repeats, it uses
+ * the next node. It does not return to a failed leader in the same term, because that may be out of this client's reach.
+ */
 export class RelayedEndpoint implements Endpoint {
   readonly #client: Client;
   readonly #closing: AbortSignal;
   #node: string | undefined;
-  #failed: string | undefined;
+  #knownHosts: readonly string[] = [];
+  #failed: { readonly node: string; readonly term: number } | undefined;
+  #refreshedMs = -Infinity;
   #choosing: Promise<string> | undefined;
   #waits = 0;
 
@@ -81,6 +89,7 @@ export class RelayedEndpoint implements Endpoint {
   }
 
   write(command: Buffer, grows: boolean): Promise<WriteReply> {
+    if (this.#node !== undefined) this.#node = this.#leadingHost() ?? this.#node;
     const payload = Buffer.concat([Buffer.of(grows ? 1 : 0), command]);
     return this.#call('append', payload, grows ? growingAttemptMs : attemptMs);
   }
@@ -125,8 +134,9 @@ export class RelayedEndpoint implements Endpoint {
     try {
       return await this.#send<Reply>(node, right, payload, timeoutMs, signal);
     } catch (error) {
+      const { term } = this.#client[internal].view.leader;
       if (this.#node === node && asLogLogError(error).code !== 'CANCELLED')
-        [this.#node, this.#failed] = [undefined, node];
+        [this.#node, this.#failed] = [undefined, { node, term }];
       throw error;
     }
   }
@@ -143,22 +153,36 @@ export class RelayedEndpoint implements Endpoint {
     return JSON.parse(reply.toString()) as Reply;
   }
 
-  async #hosts(): Promise<string[]> {
+  async #hosts(): Promise<readonly string[]> {
     const limits = { linearizable: false, timeoutMs: attemptMs, signal: this.#closing };
     const { nodes } = await this.#client.logs.list(limits);
-    return nodes
+    this.#knownHosts = nodes
       .filter(({ reachable, services }) => reachable && services.includes(jobsService))
       .map(({ id }) => id);
+    return this.#knownHosts;
+  }
+
+  #leadingHost(): string | undefined {
+    const nowMs = this.#client.environment.clock.monotonicMs();
+    const { view } = this.#client[internal];
+    if (nowMs - this.#refreshedMs >= leaderCheckMs) {
+      this.#refreshedMs = nowMs;
+      view.refresh();
+      this.#hosts().catch(() => undefined);
+    }
+    const { id, term } = view.leader;
+    if (id === this.#failed?.node && term === this.#failed?.term) return undefined;
+    return this.#knownHosts.find((host) => host === id);
   }
 
   async #choose(): Promise<string> {
     const hosts = await this.#hosts();
-    const failed = hosts.findIndex((host) => host === this.#failed);
+    const failed = hosts.findIndex((host) => host === this.#failed?.node);
     const index =
       failed < 0
         ? Math.floor(this.#client.environment.random.fraction() * hosts.length)
         : failed + 1;
-    this.#node = hosts[index % hosts.length];
+    this.#node = this.#leadingHost() ?? hosts[index % hosts.length];
     if (this.#node !== undefined) return this.#node;
     throw new LogLogError(
       'UNAVAILABLE',
