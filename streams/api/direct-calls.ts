@@ -3,7 +3,7 @@ import { checkOptions } from '../../common/option-types.js';
 import { isPlainName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
 import { release } from '../../proto/owned-bytes.js';
-import { accepted, tailOffset } from '../state/rejected.js';
+import { tailOffset } from '../state/rejected.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { AppendCommand, CreateCommand } from '../state/stream-command.js';
 import type {
@@ -105,7 +105,7 @@ async function submitCreate(
     anchor: at === 'now' ? undefined : at,
   };
   await checkSupportsLimits(service, command);
-  const reply = accepted(await service.perform('create', { path, command, bytes }));
+  const reply = await service.perform('create', { path, command, bytes });
   return { created: reply.code === 'CREATED', nextOffset: tailOffset(reply) };
 }
 
@@ -133,7 +133,7 @@ export async function append(
       ifMatch: expect,
       sequence,
     };
-    const reply = accepted(await service.append(command, body));
+    const reply = await service.append(command, body);
     const duplicate = producer !== undefined && body.length > 0 && reply.code !== 'PRODUCED';
     release(body);
     return { nextOffset: tailOffset(reply), duplicate };
@@ -147,19 +147,15 @@ export async function close(service: StreamService, name: string): Promise<Strea
 
 export function trim(service: StreamService, name: string, before: string): Promise<void> {
   return onStream(service, name, async (path) => {
-    accepted(
-      await service.append(
-        { op: 'append', path, closes: false, trimBefore: checkedOffset(before) },
-        noBytes,
-      ),
+    await service.append(
+      { op: 'append', path, closes: false, trimBefore: checkedOffset(before) },
+      noBytes,
     );
   });
 }
 
 export async function remove(service: StreamService, name: string): Promise<boolean> {
-  const removed = onStream(service, name, (path) =>
-    service.perform('remove', { path }).then(accepted),
-  );
+  const removed = onStream(service, name, (path) => service.perform('remove', { path }));
   return (await removed.catch(unlessMissing)) !== undefined;
 }
 
@@ -199,7 +195,7 @@ export function consumer(service: StreamService, stream: string, name: string): 
   checkConsumerName(name);
   const save = (position: { offset?: string }): Promise<void> =>
     onStream(service, stream, async (path) => {
-      accepted(await service.perform('saveConsumer', { path, name, ...position }));
+      await service.perform('saveConsumer', { path, name, ...position });
     });
   return {
     position: () =>

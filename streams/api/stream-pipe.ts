@@ -4,7 +4,7 @@ import type { Timer } from '../../common/clock.js';
 import { checkOptions } from '../../common/option-types.js';
 import { withOutcome } from '../../proto/errors.js';
 import { asArray, jsonDepthMax, messagesIn, withoutByteOrderMark } from '../state/json-messages.js';
-import { accepted, isAccepted, Rejected, tailOffset } from '../state/rejected.js';
+import { Rejected, tailOffset } from '../state/rejected.js';
 import { characterBytesMax, incompleteBytes } from '../service/live-page.js';
 import type { ResolvedOffset } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
@@ -241,26 +241,27 @@ class Pipe {
       id === undefined
         ? { ifMatch: this.#nextOffset }
         : { producer: { id, epoch: 0, sequence: this.#sequence++ } };
-    const reply = await this.#service.append(
-      {
-        op: 'append',
-        path: this.#path,
-        contentType: this.#contentType,
-        closes: false,
-        leaseMs: this.#leaseMs,
-        ...guard,
-        ...ending,
-      },
-      body,
-    );
-    if (
-      reply.producer?.expected === 0 ||
-      (isAccepted(reply) && reply.stream?.id !== this.#streamId)
-    )
-      throw new Rejected(
-        'STREAM_CONFLICT',
-        'the stream was deleted and created again during the pipe, or has forgotten this producer',
-      );
-    this.#nextOffset = tailOffset(accepted(reply));
+    const command: AppendCommand = {
+      op: 'append',
+      path: this.#path,
+      contentType: this.#contentType,
+      closes: false,
+      leaseMs: this.#leaseMs,
+      ...guard,
+      ...ending,
+    };
+    const reply = await this.#service.append(command, body).catch((error: unknown) => {
+      const isForgotten = error instanceof Rejected && error.reply.producer?.expected === 0;
+      throw isForgotten ? streamReplaced() : error;
+    });
+    if (reply.stream?.id !== this.#streamId) throw streamReplaced();
+    this.#nextOffset = tailOffset(reply);
   }
+}
+
+function streamReplaced(): Rejected {
+  return new Rejected(
+    'STREAM_CONFLICT',
+    'the stream was deleted and created again during the pipe, or has forgotten this producer',
+  );
 }

@@ -6,7 +6,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { checkSupportsLimits } from '../api/upgrade.js';
 import { shuttingDown } from '../service/watchers.js';
 import type { Reply } from '../state/rejected.js';
-import { isAccepted, Rejected } from '../state/rejected.js';
+import { Rejected } from '../state/rejected.js';
 import { statusOf } from '../reply-status.js';
 import { FetchResponder } from './fetch-adapter.js';
 import type { HttpContext, StreamAccess } from './http-context.js';
@@ -171,7 +171,7 @@ async function create(given: StreamRequest, access: StreamAccess): Promise<Answe
   return withBody(context.memory, request, async (body) => {
     const reply = await service.perform('create', { path: access.path, command, bytes: body });
     const answer = answerOf(reply);
-    if (reply.stream === undefined || !isAccepted(reply)) return answer;
+    if (reply.stream === undefined) return answer;
     const location = reply.code === 'CREATED' && { location: url.origin + url.pathname };
     const type = { 'content-type': reply.stream.contentType };
     return { ...answer, headers: { ...answer.headers, ...type, ...location } };

@@ -1,4 +1,4 @@
-/** Between requests and the state: commands go through the log, and reads see everything that was acknowledged before. */
+/** One replica of a log's streams. Commands go through the log, and reads see everything that was acknowledged before. */
 import type { Client } from '../../client/client.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
@@ -8,8 +8,8 @@ import type { Machine } from '../../machine/machine.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { StreamData } from '../state/chunks.js';
 import { resolvePosition } from '../state/command-positions.js';
-import type { Reply } from '../state/rejected.js';
-import { accepted, Rejected } from '../state/rejected.js';
+import type { Accepted } from '../state/rejected.js';
+import { accepted, Rejected, unlessRemoved } from '../state/rejected.js';
 import { checkUnrouted } from '../state/routes.js';
 import type { Applied } from '../state/apply.js';
 import { existingStream } from '../state/stream-changes.js';
@@ -34,16 +34,16 @@ import type { Watchers } from './watchers.js';
 import type { WorkTurns } from './work-turns.js';
 import { NoSpace } from '../../machine/admission.js';
 
-/** While there is no leader, requests are held: not every client sends a request again after an error. */
+/** How long a request waits for a leader. Not every client retries after an error. */
 export const holdMs = 25_000;
 const hold = { timeoutMs: holdMs };
 
-/** Behind a load balancer, requests of one producer can overtake each other. An early one waits for so long. */
+/** Behind a load balancer, requests of one producer can overtake each other. An early one waits this long for the others. */
 const earlyMsMax = 250;
 
 const noBytes: Buffer = Buffer.alloc(0);
 
-/** Idle readers trust a barrier for so long. */
+/** How long idle readers rely on the last barrier as proof that the replica is connected. */
 const connectedMs = 10_000;
 
 export interface AtPath {
@@ -86,7 +86,7 @@ export class Gateway {
     return this.store instanceof KeyValueStore ? this.store.metadata.lineage : undefined;
   }
 
-  async submit(command: StreamCommand, bytes: Buffer = noBytes): Promise<Reply> {
+  async submit(command: StreamCommand, bytes: Buffer = noBytes): Promise<Accepted> {
     const { cold, packer } = this.parts;
     if (bytes.length > 0 && packer.hot.isThrottled) await packer.hot.untilUnthrottled(holdMs);
     let reply = await this.#batcher.submit(command, bytes).catch(asRejection);
@@ -94,16 +94,15 @@ export class Gateway {
       const resolved = await cold.read((data) => resolvePosition(data, command));
       reply = await this.#batcher.submit({ ...command, resolved }, bytes).catch(asRejection);
     }
-    if (reply.code === 'MISDIRECTED') accepted(reply);
     const { stream } = reply;
-    if (stream?.source === undefined) return reply;
-    return { ...reply, forkOffset: issuedOffset(this.store, stream, stream.tail) };
+    if (stream?.source === undefined) return accepted(reply);
+    return accepted({ ...reply, forkOffset: issuedOffset(this.store, stream, stream.tail) });
   }
 
-  async submitExtended(command: ExtendedCommand): Promise<Reply> {
+  async submitExtended(command: ExtendedCommand): Promise<Accepted> {
     const { machine } = this.parts;
     if (machine.version < extendedVersion) await this.#upgrade();
-    return (await machine.submit(encodeCommand(command, noBytes), hold)).reply;
+    return accepted((await machine.submit(encodeCommand(command, noBytes), hold)).reply);
   }
 
   /** The upgrade stops gateways of 0.1.0, so it waits for the end of a rolling upgrade. */
@@ -150,20 +149,24 @@ export class Gateway {
     return streamAt(this.store, path);
   }
 
-  append(command: AppendCommand, bytes: Buffer): Promise<Reply> {
+  append(command: AppendCommand, bytes: Buffer): Promise<Accepted> {
     const isPlain = command.ifMatch === undefined && command.producer === undefined;
     return isPlain ? this.submit(command, bytes) : this.#appendConditionally(command, bytes);
   }
 
-  async #appendConditionally(requested: AppendCommand, bytes: Buffer): Promise<Reply> {
+  async #appendConditionally(requested: AppendCommand, bytes: Buffer): Promise<Accepted> {
     const { path, ifMatch } = requested;
     const command =
       ifMatch === undefined
         ? requested
         : { ...requested, ifMatch: await this.#ownOffset(path, ifMatch) };
-    const reply = await this.submit(command, bytes);
-    const isEarly = reply.producer?.expected !== undefined && (await this.#isDue(command));
-    return isEarly ? this.submit(command, bytes) : reply;
+    try {
+      return await this.submit(command, bytes);
+    } catch (error) {
+      const isEarly = error instanceof Rejected && error.reply.producer?.expected !== undefined;
+      if (isEarly && (await this.#isDue(command))) return this.submit(command, bytes);
+      throw error;
+    }
   }
 
   /** A new fork ends at an offset of its source, but the state machine compares `If-Match` with the fork's own id. */
@@ -190,7 +193,7 @@ export class Gateway {
     }
   }
 
-  /** After it, this node has everything that was acknowledged before the call. */
+  /** Resolves when this replica has applied everything that was acknowledged before the call. */
   async barrier(): Promise<void> {
     await this.parts.machine.barrier(hold);
     this.#lastBarrierMs = this.parts.clock.monotonicMs();
@@ -210,7 +213,7 @@ export class Gateway {
       if (this.parts.sweeper.nowMs >= ageDeadlineMs(stream)) await this.parts.sweeper.touch(path);
       return stream;
     }
-    return accepted(await this.submit({ op: 'touch', path, isRead })).stream ?? stream;
+    return (await this.submit({ op: 'touch', path, isRead })).stream ?? stream;
   }
 
   /** Renews or expires a stream on behalf of its live readers. Never rejects: the callers retry periodically. */
@@ -220,7 +223,7 @@ export class Gateway {
     try {
       const stream = streamAt(this.store, path);
       if (stream === undefined || !this.needsTouch(stream, true)) return;
-      await this.submit({ op: 'touch', path, isRead: true });
+      await this.submit({ op: 'touch', path, isRead: true }).catch(unlessRemoved);
     } catch (error) {
       this.parts.logger?.debug({ err: error }, 'stream TTL renewal failed');
     } finally {
@@ -244,7 +247,7 @@ export class Gateway {
   }
 }
 
-/** As a rejection, the refusal is final: other gateways of the log would give the same answer. */
+/** A lack of disk space becomes a rejection, which is final: other gateways of the log would give the same answer. */
 function asRejection(error: unknown): never {
   throw error instanceof NoSpace ? new Rejected('RESOURCE_EXHAUSTED', error.message) : error;
 }

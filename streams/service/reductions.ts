@@ -7,7 +7,7 @@ import { canonicalName } from '../../common/stream-names.js';
 import { ValueCache } from '../../machine/value-cache.js';
 import { LogLogError } from '../../proto/errors.js';
 import { asArray } from '../state/json-messages.js';
-import { accepted, hasCode, Rejected } from '../state/rejected.js';
+import { hasCode, Rejected } from '../state/rejected.js';
 import { hasLimits, isJson, padded } from '../state/stream-record.js';
 import type { ReducerInput } from './lookup-operations.js';
 import type { Perform } from './operations.js';
@@ -77,7 +77,7 @@ export class Reductions {
     for (const [prefix, reducer] of this.#reducers) {
       const isBound = reducer !== null;
       if (prefixes.includes(prefix) !== isBound)
-        accepted(await this.#perform('record', { op: 'bind', prefix, isBound }));
+        await this.#perform('record', { op: 'bind', prefix, isBound });
     }
   }
 
@@ -121,9 +121,7 @@ export class Reductions {
         );
       const { state, exact } = await this.#reduce({ ...input, path, prefix, reducer }, position);
       const checkpoint = { position, prefix, version: reducer.version, state, exact };
-      accepted(
-        await this.#perform('record', { op: 'checkpoint', path, id: stream.id, checkpoint }),
-      );
+      await this.#perform('record', { op: 'checkpoint', path, id: stream.id, checkpoint });
     });
   }
 

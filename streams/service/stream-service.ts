@@ -21,7 +21,7 @@ import { relayHandler } from '../shards/relay-server.js';
 import { ShardRouter } from '../shards/shard-router.js';
 import { schedulesPrefix, ticksPath } from '../state/groups.js';
 import { isPrivate } from '../state/private-streams.js';
-import type { Reply } from '../state/rejected.js';
+import type { Accepted } from '../state/rejected.js';
 import { Rejected } from '../state/rejected.js';
 import { routesIn, routesKey } from '../state/routes.js';
 import type { AppendCommand } from '../state/stream-command.js';
@@ -55,7 +55,7 @@ export class StreamService {
   readonly reductions: Reductions;
   readonly logger: Logger | undefined;
   readonly neighbors: Neighbors | undefined;
-  /** Those that are running. They are closed before the stores. */
+  /** The running workers. They are closed before the stores. */
   readonly workers = new Set<{ close(options: CallOptions): Promise<void> }>();
   readonly #log: MachineLog;
   readonly #root: RootGateway | undefined;
@@ -163,7 +163,7 @@ export class StreamService {
     return isPlainName(path) ? path : (await this.perform('resolve', { path })).path;
   }
 
-  append(command: AppendCommand, bytes: Buffer): Promise<Reply> {
+  append(command: AppendCommand, bytes: Buffer): Promise<Accepted> {
     const { path, trimBefore } = command;
     const request = { path, command, bytes };
     if (trimBefore === undefined) return this.perform('append', request);

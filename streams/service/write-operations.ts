@@ -1,10 +1,10 @@
-/** Operations that submit a command. A rejection is either thrown or returned as the reply. */
+/** Operations that submit a command. They throw `Rejected` if the state machine rejects it. */
 import { assert } from '../../proto/errors.js';
 import type { GroupChange } from '../state/group-commands.js';
 import { jsonDepthMax, messagesIn, withoutByteOrderMark } from '../state/json-messages.js';
 import { checkJson } from '../state/json-syntax.js';
 import type { WorkCommand, WorkResult } from '../state/leases.js';
-import type { Reply } from '../state/rejected.js';
+import type { Accepted } from '../state/rejected.js';
 import { accepted, hasCode, Rejected } from '../state/rejected.js';
 import type {
   AppendCommand,
@@ -30,7 +30,7 @@ export interface Write<Command> extends AtPath {
 export async function create(
   gateway: Gateway,
   { command, bytes }: Write<CreateCommand>,
-): Promise<Reply> {
+): Promise<Accepted> {
   const { contentType, source } = command;
   const inherits = contentType === undefined && source !== undefined;
   if (!inherits || bytes.length === 0)
@@ -42,29 +42,31 @@ export async function create(
   return gateway.submit(command, text);
 }
 
-/** Without a content type, the bytes have that of the stream. */
+/** A command without a content type uses the stream's. */
 export async function append(
   gateway: Gateway,
   { path, command, bytes }: Write<AppendCommand>,
-): Promise<Reply> {
+): Promise<Accepted> {
   if (command.contentType !== undefined || bytes.length === 0)
-    return await appendAs(gateway, command, bytes);
+    return await gateway.append(command, appendedContent(bytes, command.contentType));
   const known = knownContentType(gateway, path);
-  if (known !== undefined) {
-    // This replica may not have seen yet that the stream was created again with another type.
+  // This replica may not have seen yet that the stream was created again with another type.
+  const content = known === undefined ? undefined : contentIfValid(bytes, known);
+  if (content !== undefined) {
     try {
-      const reply = await appendAs(gateway, { ...command, contentType: known }, bytes);
-      if (reply.code !== 'STREAM_CONFLICT' || (reply.stream?.contentType ?? known) === known)
-        return reply;
+      return await gateway.append({ ...command, contentType: known }, content);
     } catch (error) {
-      if (!hasCode(error, 'INVALID_ARGUMENT')) throw error;
+      const actual = hasCode(error, 'STREAM_CONFLICT')
+        ? error.reply.stream?.contentType
+        : undefined;
+      if (actual === undefined || actual === known) throw error;
     }
   }
   const { contentType } = await gateway.current(path, false);
-  return appendAs(gateway, { ...command, contentType }, bytes);
+  return gateway.append({ ...command, contentType }, appendedContent(bytes, contentType));
 }
 
-export function remove(gateway: Gateway, { path }: AtPath): Promise<Reply> {
+export function remove(gateway: Gateway, { path }: AtPath): Promise<Accepted> {
   return gateway.submit({ op: 'delete', path });
 }
 
@@ -72,22 +74,22 @@ export function remove(gateway: Gateway, { path }: AtPath): Promise<Reply> {
 export async function saveConsumer(
   gateway: Gateway,
   { path, name, offset }: AtPath & { readonly name: string; readonly offset?: string },
-): Promise<Reply> {
-  const place = await locate(gateway, { path, offset: offset ?? 'now', isRead: false });
-  const position = offset === undefined ? undefined : place.position;
-  return gateway.submitExtended({ op: 'consumer', path, id: place.stream.id, name, position });
+): Promise<Accepted> {
+  const located = await locate(gateway, { path, offset: offset ?? 'now', isRead: false });
+  const position = offset === undefined ? undefined : located.position;
+  return gateway.submitExtended({ op: 'consumer', path, id: located.stream.id, name, position });
 }
 
 export function record(
   gateway: Gateway,
   command: CheckpointCommand | BindCommand | RouteCommand,
-): Promise<Reply> {
+): Promise<Accepted> {
   return gateway.submitExtended(command);
 }
 
-export async function changeGroup(gateway: Gateway, change: GroupChange): Promise<Reply> {
+export async function changeGroup(gateway: Gateway, change: GroupChange): Promise<Accepted> {
   const command = encodeCommand({ ...change, op: 'group' }, Buffer.alloc(0));
-  return (await gateway.parts.machine.submit(command, { timeoutMs: holdMs })).reply;
+  return accepted((await gateway.parts.machine.submit(command, { timeoutMs: holdMs })).reply);
 }
 
 /** `bytes` has the dead letters. `applied` lets the caller find its leases on another replica. */
@@ -108,7 +110,7 @@ export async function work(
 export async function upgrade(
   gateway: Gateway,
   { version = groupsVersion }: { readonly version?: number },
-): Promise<Reply> {
+): Promise<Accepted> {
   await gateway.parts.machine.upgrade({ timeoutMs: holdMs, version });
   return { code: 'DONE' };
 }
@@ -123,18 +125,27 @@ function knownContentType({ store }: Gateway, path: string): string | undefined 
   }
 }
 
-function appendAs(gateway: Gateway, command: AppendCommand, body: Buffer): Promise<Reply> {
-  const bytes = contentOf(body, command.contentType);
+function contentIfValid(body: Buffer, contentType: string): Buffer | undefined {
+  try {
+    return appendedContent(body, contentType);
+  } catch (error) {
+    if (hasCode(error, 'INVALID_ARGUMENT')) return undefined;
+    throw error;
+  }
+}
+
+function appendedContent(body: Buffer, contentType: string | undefined): Buffer {
+  const bytes = contentOf(body, contentType);
   if (body.length > 0 && bytes.length === 0) {
     throw new Rejected(
       'INVALID_ARGUMENT',
       'an append requires at least one message, got an empty array',
     );
   }
-  return gateway.append(command, bytes);
+  return bytes;
 }
 
-/** JSON as messages, other bytes as they are. */
+/** Splits JSON into messages, and leaves other content unchanged. */
 function contentOf(body: Buffer, contentType: string | undefined): Buffer {
   return body.length > 0 && isJson(contentType ?? '')
     ? messagesIn(withoutByteOrderMark(body), jsonDepthMax)

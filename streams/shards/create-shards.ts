@@ -9,7 +9,7 @@ import { shown } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ListLogsReply } from '../../proto/logs.js';
 import { logsMax, replicasPerNodeMax } from '../../proto/logs.js';
-import { accepted, hasCode, Rejected } from '../state/rejected.js';
+import { hasCode, Rejected } from '../state/rejected.js';
 import { shardNames } from '../state/routes.js';
 import type { Perform } from '../service/operations.js';
 import type { Route } from '../state/stream-command.js';
@@ -52,7 +52,7 @@ export async function createShards(
 /** A stream or another route may have taken the prefix while the logs were being created. */
 async function addRoute(perform: Perform, route: Route): Promise<void> {
   try {
-    accepted(await perform('record', { op: 'route', route }));
+    await perform('record', { op: 'route', route });
   } catch (error) {
     if (!hasCode(error, 'STREAM_CONFLICT')) throw error;
     const logs = `${route.logs[0]?.replace(/\d+$/, '')}*`;

@@ -71,16 +71,27 @@ export function resultFrame(value: object): Frame {
   return { tag: 'result', value: 'code' in value ? relayedReply(value as Reply) : value };
 }
 
-export function failureFrame(error: unknown): Frame {
-  if (error instanceof Rejected) return { tag: 'rejected', value: relayedReply(error.reply) };
+/**
+ * Gateways up to release 0.4.0 expect the rejection of these operations in a `result` frame, and tolerate some, such as
+ * a conflict when a schedule creates its stream.
+ */
+const rejectedInResult: ReadonlySet<string> = new Set(['create', 'append', 'remove']);
+
+export function failureFrame(operation: string, error: unknown): Frame {
+  if (error instanceof Rejected) {
+    // Those gateways reroute or fail over only after a `rejected` frame.
+    const isAnswer = error.reply.code !== 'MISDIRECTED' && error.reply.code !== 'CLOSED';
+    const tag = isAnswer && rejectedInResult.has(operation) ? 'result' : 'rejected';
+    return { tag, value: relayedReply(error.reply) };
+  }
   const { code, message, outcome } = handlerFailure(error);
   return { tag: 'error', value: { code, message, outcome } };
 }
 
 /** Throws what the operation threw. */
 export function resultIn({ tag, value }: Frame): object {
-  if (tag === 'result') return 'status' in value ? replyIn(value as RelayedReply) : value;
-  if (tag === 'rejected') return accepted(replyIn(value as RelayedReply));
+  if (tag === 'result' && !('status' in value)) return value;
+  if (tag === 'result' || tag === 'rejected') return accepted(replyIn(value as RelayedReply));
   const { code, message, outcome } = value as {
     code: ErrorCode;
     message: string;

@@ -42,7 +42,7 @@ export function relayHandler(
           : perform(name, request));
         return encodeFrame(resultFrame(value));
       } catch (error) {
-        return encodeFrame(failureFrame(error));
+        return encodeFrame(failureFrame(frame.tag, error));
       }
     });
     return Buffer.concat(await Promise.all(replies));

@@ -6,7 +6,7 @@ import type { Client } from '../../client/client.js';
 import { canonicalName, isShardName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
 import { logsMax } from '../../proto/logs.js';
-import { accepted, hasCode } from '../state/rejected.js';
+import { hasCode } from '../state/rejected.js';
 import { shardNames } from '../state/routes.js';
 import type { Perform } from '../service/operations.js';
 import type { Route } from '../state/stream-command.js';
@@ -29,7 +29,7 @@ export async function restoreRoutes(client: Client, perform: Perform): Promise<R
     if (route === undefined) continue;
     for (const log of route.logs) settled.add(log);
     try {
-      accepted(await perform('record', { op: 'route', route }));
+      await perform('record', { op: 'route', route });
       added.push(route);
     } catch (error) {
       if (!hasCode(error, 'STREAM_CONFLICT')) throw error;

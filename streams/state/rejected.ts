@@ -1,12 +1,19 @@
-/** The outcome of a stream operation, independent of HTTP and of the direct calls. */
+/**
+ * The outcome of a stream operation, independent of HTTP and of the direct calls. An operation resolves with its result
+ * or throws; a rejection is a value only as the result of a command in the state machine, and in a response.
+ *
+ * `Rejected` is the answer to a request: another replica would give the same one, and its code selects the HTTP status.
+ * A `LogLogError` is a failure of this replica or its log: the forwarder may try another, and HTTP answers 503. Both can
+ * have the same code, such as RESOURCE_EXHAUSTED. `callError` converts a rejection for the callers of the public API.
+ */
 import type { StreamRecord } from './stream-record.js';
 import { offsetToken } from './stream-record.js';
 
-/** What the headers of a response say about a producer. */
+/** The state of a producer, as reported in the headers of a response. */
 export interface ProducerReply {
   readonly epoch?: number;
   readonly sequence?: number;
-  /** The next sequence, when another has come. */
+  /** The next sequence. It is set only if the request had a later one. */
   readonly expected?: number;
   readonly received?: number;
 }
@@ -34,7 +41,7 @@ export type Rejection =
   | 'CLOSED'
   | 'INTERNAL';
 
-/** What became of a request. */
+/** The outcome of a command or a request. */
 export interface Reply {
   readonly code: Acceptance | Rejection;
   readonly message?: string;
@@ -47,6 +54,8 @@ export interface Reply {
   readonly needsPosition?: true;
 }
 
+export type Accepted = Reply & { readonly code: Acceptance };
+
 export class Rejected extends Error {
   readonly reply: Reply & { readonly code: Rejection };
 
@@ -56,18 +65,25 @@ export class Rejected extends Error {
   }
 }
 
-export function isAccepted({ code }: Reply): boolean {
+export function isAccepted(reply: Reply): reply is Accepted {
+  const { code } = reply;
   return code === 'DONE' || code === 'PRODUCED' || code === 'CREATED' || code === 'EXISTED';
 }
 
 /** Throws the reply if it is a rejection. */
-export function accepted(reply: Reply): Reply {
+export function accepted(reply: Reply): Accepted {
   if (isAccepted(reply)) return reply;
   throw new Rejected(reply.code as Rejection, reply.message ?? '', reply);
 }
 
 export function hasCode(error: unknown, code: Rejection): error is Rejected {
   return error instanceof Rejected && error.reply.code === code;
+}
+
+/** For `catch` after a `remove`, where a stream that is already gone is no error. */
+export function unlessRemoved(error: unknown): undefined {
+  if (hasCode(error, 'STREAM_NOT_FOUND') || hasCode(error, 'STREAM_DELETED')) return undefined;
+  throw error;
 }
 
 /** The offset at the stream's tail after the request; empty if the reply has no stream. */

@@ -16,7 +16,6 @@ import type { StreamService } from '../service/stream-service.js';
 import type { WorkItem } from '../state/work-items.js';
 import { keyOf } from '../state/work-items.js';
 import type { GroupIdentity, GroupSettings } from '../state/groups.js';
-import { accepted } from '../state/rejected.js';
 import { offsetToken } from '../state/stream-record.js';
 import type { Backlog } from './backlogs.js';
 import { allBacklogs, backlogsOf, recentBacklogs } from './backlogs.js';
@@ -230,7 +229,6 @@ export class Groups {
       if (cursors.length === 0 || action === 'count') continue;
       await this.#service.router
         .on(log)('changeGroup', { action, ...group, cursors })
-        .then(accepted)
         .catch((error: unknown) => {
           throw callError(error);
         });

@@ -6,7 +6,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { Group, GroupIdentity, GroupSettings } from '../state/groups.js';
 import { checkSettings, isSchedule, ticksPath } from '../state/groups.js';
-import { accepted, hasCode, Rejected } from '../state/rejected.js';
+import { hasCode, Rejected, unlessRemoved } from '../state/rejected.js';
 import { logsUnder, shardOf } from '../state/routes.js';
 import type { Route } from '../state/stream-command.js';
 import { groupsVersion } from '../state/stream-command.js';
@@ -104,14 +104,12 @@ export async function ensureGroup(
   const existing = groups.find((group) => group.name === name);
   if (existing !== undefined) checkSettings(existing, settings);
   await checkReadable(service, logsOf(routes, settings));
-  accepted(
-    await service.perform('changeGroup', { action: 'create', name, ...settings, skipsExisting }),
-  );
+  await service.perform('changeGroup', { action: 'create', name, ...settings, skipsExisting });
   const { group, logs } = await findGroup(service, name);
   checkSettings(group, settings);
   await Promise.all(logs.map((log) => install(service, group, log)));
   if (group.skipsExisting)
-    accepted(await service.perform('changeGroup', { action: 'installed', ...identityOf(group) }));
+    await service.perform('changeGroup', { action: 'installed', ...identityOf(group) });
   return { group, logs };
 }
 
@@ -127,17 +125,15 @@ export async function install(
   if (groups.some(({ token }) => token === group.token)) return;
   if (version < groupsVersion) await perform('upgrade', {});
   const { name, token, prefix, onFailure, trim, skipsExisting } = group;
-  accepted(
-    await perform('changeGroup', {
-      action: 'create',
-      name,
-      token,
-      prefix,
-      onFailure,
-      trim,
-      skipsExisting,
-    }),
-  );
+  await perform('changeGroup', {
+    action: 'create',
+    name,
+    token,
+    prefix,
+    onFailure,
+    trim,
+    skipsExisting,
+  });
 }
 
 /** Adds the groups to new shards, so that their backlog is counted while no worker runs. */
@@ -178,7 +174,7 @@ export async function deleteGroup(service: StreamService, name: string): Promise
     const token = (root ?? own)?.token;
     if (token === undefined || (own === undefined && !spanned.includes(log))) return false;
     if (own === undefined) await perform('upgrade', {});
-    accepted(await perform('changeGroup', { action: 'delete', name, token }));
+    await perform('changeGroup', { action: 'delete', name, token });
     return true;
   };
   const inShards = await Promise.all(routes.flatMap(({ logs }) => logs).map(deleteIn));
@@ -192,6 +188,6 @@ async function deleteTicks(service: StreamService, name: string): Promise<boolea
   const path = ticksPath(name);
   const found = await service.perform('find', { path });
   if (found.stream === undefined || found.stream.isGone) return false;
-  await service.router.perform('remove', { path });
+  await service.router.perform('remove', { path }).catch(unlessRemoved);
   return true;
 }

@@ -7,7 +7,7 @@ import { assert } from '../../proto/errors.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { GroupIdentity } from '../state/groups.js';
 import { ticksPath } from '../state/groups.js';
-import { accepted, hasCode } from '../state/rejected.js';
+import { hasCode, Rejected, unlessRemoved } from '../state/rejected.js';
 import type { AppendCommand } from '../state/stream-command.js';
 import type { StreamRecord } from '../state/stream-record.js';
 import { isJson, offsetToken } from '../state/stream-record.js';
@@ -69,7 +69,7 @@ export class Ticker {
     }
   }
 
-  /** Until the signal is aborted. Never rejects. */
+  /** Appends ticks until the signal is aborted. Never rejects. */
   async run(signal: AbortSignal, report: (error: unknown) => void): Promise<void> {
     const backoff = new Backoff(this.#service.random);
     let failure: unknown;
@@ -102,8 +102,12 @@ export class Ticker {
   async #create(): Promise<void> {
     const path = this.#path;
     const command = { op: 'create', path, contentType, isClosed: false } as const;
-    const reply = await this.#service.router.perform('create', { path, command, bytes: noBytes });
-    if (reply.stream === undefined) accepted(reply);
+    try {
+      await this.#service.router.perform('create', { path, command, bytes: noBytes });
+    } catch (error) {
+      const exists = error instanceof Rejected && error.reply.stream !== undefined;
+      if (!exists) throw error;
+    }
   }
 
   /** In release 0.3.0, any client could write to the stream. */
@@ -120,7 +124,7 @@ export class Ticker {
     if (pendingBytes > 0) return stream.usedMs + drainPollMs;
     // Another instance may have replaced it.
     if ((await service.perform('find', { path })).stream?.id === stream.id)
-      await service.router.perform('remove', { path });
+      await service.router.perform('remove', { path }).catch(unlessRemoved);
     return stream.usedMs;
   }
 
@@ -262,8 +266,7 @@ export class Ticker {
   ): Promise<StreamRecord> {
     const path = this.#path;
     const command = { op: 'append', path, contentType, closes: false, ...conditions } as const;
-    const reply = await this.#service.router.perform('append', { path, command, bytes });
-    const { stream } = accepted(reply);
+    const { stream } = await this.#service.router.perform('append', { path, command, bytes });
     assert(stream !== undefined, 'an accepted append returns its stream');
     return stream;
   }

@@ -5,6 +5,7 @@ import { restoreArchive } from '../../server/offline/archive-restore.js';
 import { livePacks } from '../../streams/state/extents.js';
 import type { Gateway } from '../../streams/service/gateway.js';
 import { applyCommand } from '../../streams/state/apply.js';
+import { hasCode } from '../../streams/state/rejected.js';
 import { existingStream } from '../../streams/state/stream-changes.js';
 import { encodeCommand } from '../../streams/state/stream-command.js';
 import { positionOf, readPage } from '../../streams/state/stream-page.js';
@@ -62,8 +63,9 @@ t.test('existing data is packed, and forks and trims find their positions in it'
   await run(gateway.submit({ ...append('s'), trimBefore: token(6) }, Buffer.from('40,')));
   t.equal(await run(read(gateway, 's')), '30,40,');
   const resolved = { id: existingStream(gateway.store, 's').id, start: 0, position: 0 };
-  const stale = await run(gateway.submit({ ...append('s'), trimBefore: token(0), resolved }));
-  t.equal(stale.code, 'OFFSET_TRIMMED', 'a position from before a trim is not used');
+  const stale = gateway.submit({ ...append('s'), trimBefore: token(0), resolved });
+  const error = await run(stale.catch((rejection: unknown) => rejection));
+  t.ok(hasCode(error, 'OFFSET_TRIMMED'), 'a position from before a trim is not used');
 });
 
 t.test('a small cold stream costs two GETs, and an outage is an error', async (t) => {
