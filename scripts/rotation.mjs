@@ -67,6 +67,7 @@ export const groups = [
   {
     files: [
       'compat/first-release.slow',
+      'compat/fourth-release.slow',
       'compat/migration.slow',
       'compat/previous-release.slow',
       'compat/third-release.slow',

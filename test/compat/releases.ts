@@ -26,14 +26,21 @@ export const current: Release = {
   root: repositoryRoot,
 };
 
-/** Needs the full git history, and installs the release's locked dependencies into `directory`. */
+/**
+ * Needs the full git history, and installs the release's locked dependencies into `directory`. The directories in
+ * `omitted` are not compiled.
+ */
 export async function buildRelease(
   name: string,
   commit: string,
   directory: string,
+  omitted: readonly string[] = [],
 ): Promise<Release> {
   const archive = join(directory, 'source.tar');
-  await run('git', ['archive', '--output', archive, commit], { cwd: repositoryRoot });
+  const paths = ['.', ...omitted.map((path) => `:!${path}`)];
+  await run('git', ['archive', '--output', archive, commit, '--', ...paths], {
+    cwd: repositoryRoot,
+  });
   await run('tar', ['-xf', archive], { cwd: directory });
   await run('npm', ['ci', '--prefer-offline', '--ignore-scripts', '--include=dev'], {
     cwd: directory,
@@ -48,9 +55,14 @@ export async function buildRelease(
   };
 }
 
+export function buildThirdRelease(directory: string): Promise<Release> {
+  return buildRelease('0.3.0', 'b4aebd042c3af83bc45d89097f42d87d7555c31e', directory);
+}
+
 /** The release from which users upgrade to the current code. */
 export function buildLastRelease(directory: string): Promise<Release> {
-  return buildRelease('0.3.0', 'b4aebd042c3af83bc45d89097f42d87d7555c31e', directory);
+  const commit = '2fe909b0b1b527aefb056419241eb0c15a9dbb78';
+  return buildRelease('0.4.0', commit, directory, ['test', 'bench', 'examples']);
 }
 
 /** Returns standard output. Rejects if the command fails. */

@@ -5,9 +5,9 @@ import { opensWhole } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
 import { keepsNames, runsGuides } from './public-surface.js';
 import { reclaimsEmbedded, reclaimsOnRequest } from './reclaiming.js';
-import { buildLastRelease } from './releases.js';
+import { buildThirdRelease } from './releases.js';
 
-const previous = await buildLastRelease(await temporaryDirectory(t));
+const previous = await buildThirdRelease(await temporaryDirectory(t));
 
 t.test('every export, method, command and flag of 0.3.0 exists', (t) => keepsNames(t, previous));
 t.test('the programs in the guides of 0.3.0 run', (t) => runsGuides(t, previous));
