@@ -2,16 +2,10 @@
  * Unary calls to the cluster. Each is retried at other nodes until it succeeds or times out. The retry loop
  * comes first, and the individual calls follow.
  */
-import type { ErrorCode, Outcome } from '../proto/errors.js';
+import type { ErrorCode } from '../proto/errors.js';
 import { asLogLogError, assert, LogLogError } from '../proto/errors.js';
 import type { NodeApi } from '../proto/methods.js';
-import type {
-  AppendReply,
-  AppendRequest,
-  EndReply,
-  InLineage,
-  NodeStatus,
-} from '../proto/service.js';
+import type { EndReply, InLineage, NodeStatus } from '../proto/service.js';
 import { withProtocolVersion } from '../proto/service.js';
 import type { ClusterView, KnownLeader, Member } from './cluster-view.js';
 import { Backoff, explained, reasonOf, Scope, sleep, untilAborted } from '../common/call-scope.js';
@@ -160,43 +154,6 @@ export class Turns {
 /** The route to the named node, or to any node. */
 export function routeTo(nodeId: string | undefined): Route {
   return nodeId === undefined ? { type: 'any' } : { type: 'node', id: nodeId };
-}
-
-/** The timeout of one attempt at the leader, before the allowance for uploading the body. */
-const appendTimeoutMs = 2000;
-const bodyBytesPerMsMin = 1000;
-
-/** Appends exactly once, however often the request is retried, because the log deduplicates it by its key. */
-export async function appendKeyed(
-  cluster: ClusterView,
-  request: AppendRequest & { readonly key: string },
-  signal: AbortSignal,
-): Promise<AppendReply> {
-  const bytes = request.entries.reduce((sum, { length }) => sum + length, 0);
-  let outcome: Outcome = 'none';
-  try {
-    return await ask(cluster, signal, {
-      what: 'append',
-      route: { type: 'leader' },
-      attemptTimeoutMs: appendTimeoutMs + bytes / bodyBytesPerMsMin,
-      async ask(service, attemptSignal) {
-        const outcomeBefore = outcome;
-        outcome = 'unknown';
-        try {
-          return await service.append({ ...request, ...cluster.identity() }, attemptSignal);
-        } catch (error) {
-          const isKnown = !attemptSignal.aborted && asLogLogError(error).outcome === 'none';
-          if (isKnown) outcome = outcomeBefore;
-          throw error;
-        }
-      },
-    });
-  } catch (error) {
-    const failure = asLogLogError(error);
-    if (!signal.aborted || outcome === 'none') throw failure;
-    const { code, message, cause } = failure;
-    throw new LogLogError(code, message, { outcome, retry: 'safe', cause });
-  }
 }
 
 const boundsTimeoutMs = 2000;

@@ -46,6 +46,9 @@ export const producerNameMsMin = 40 * 24 * 60 * 60 * 1000;
 /** Batches that the log remembers of each producer; a client has no more than this without an answer. */
 export const producerBatchesMax = 16;
 
+/** Appends in one call of AppendMany. */
+export const appendsPerCallMax = 1024;
+
 /** Idempotency keys that the log remembers: the newest. */
 export const keysMax = 262_144;
 

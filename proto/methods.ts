@@ -51,6 +51,12 @@ export const unaryMethods: {
     request: messageWithOptional('AppendRequest', ['clusterId', 'key']),
     reply: message('AppendResponse'),
   }),
+  appendMany: unary('AppendMany', {
+    right: 'append',
+    outcome: 'unknown',
+    request: messageWithOptional('AppendManyRequest', ['clusterId']),
+    reply: message('AppendManyResponse'),
+  }),
   read: unary('Read', {
     right: 'read',
     outcome: 'none',

@@ -39,6 +39,21 @@ export interface AppendReply {
   readonly existing: boolean;
 }
 
+export interface KeyedAppend {
+  readonly entries: readonly Buffer[];
+  readonly key: string;
+}
+
+export interface AppendManyRequest {
+  readonly appends: readonly KeyedAppend[];
+  readonly clusterId?: string;
+}
+
+export interface AppendManyReply {
+  /** In the order of the request. An append whose result is missing or ends at 0 was refused, and had no effect. */
+  readonly results: readonly AppendReply[];
+}
+
 /** Identifies a producer, and is the same on all its streams. */
 export interface ProducerIdentity {
   /** A name that outlives the process; absent for a producer that ends with it. */
@@ -394,6 +409,7 @@ export interface BasePiece {
 
 export interface LogLogService {
   append(request: AppendRequest, signal: AbortSignal): Promise<AppendReply>;
+  appendMany(request: AppendManyRequest, signal: AbortSignal): Promise<AppendManyReply>;
   /** Batches of one producer, each exactly once and in order. Only the leader accepts them. */
   write(hello: WriteHello, handlers: UploadHandlers<WriteReply>): UploadStream<WriteBatch>;
   /** Bodies of batches, so that the leader need not send them to this node. */

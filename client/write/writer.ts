@@ -19,9 +19,9 @@ import {
   toEntries,
 } from '../arguments.js';
 import type { LogBounds } from '../calls.js';
-import { appendKeyed } from '../calls.js';
 import type { ClusterView } from '../cluster-view.js';
 import type { IntakeLimits } from './intake.js';
+import { KeyedAppends } from './keyed-appends.js';
 import type { Appended, WriteConditions } from './outgoing-batch.js';
 import { noConditions, Submission } from './outgoing-batch.js';
 import { readLastEntry } from '../read/pages.js';
@@ -299,13 +299,14 @@ export class Appender {
   readonly #cluster: ClusterView;
   readonly #limits: IntakeLimits;
   #producer: Producer | undefined;
-  readonly #keyed = new Map<Scope, Promise<unknown>>();
+  readonly #keyed: KeyedAppends;
   /** Why no more appends are accepted. */
   #closed: LogLogError | undefined;
 
   constructor(cluster: ClusterView, limits: IntakeLimits) {
     this.#cluster = cluster;
     this.#limits = limits;
+    this.#keyed = new KeyedAppends(cluster);
   }
 
   /** One promise and no async function: promises are much of what an append costs its thread. */
@@ -333,7 +334,7 @@ export class Appender {
     });
   }
 
-  async appendKeyed(
+  appendKeyed(
     key: string,
     data: Bytes | readonly Bytes[],
     options: AppendOptions,
@@ -346,25 +347,17 @@ export class Appender {
     const { timeoutMs = appendTimeoutMsDefault, signal } = options;
     const request = { entries, key, ...conditionsOf(options) };
     const scope = new Scope(this.#cluster.environment.clock, 'append', { timeoutMs, signal });
-    const answer = appendKeyed(this.#cluster, request, scope.signal);
-    this.#keyed.set(scope, answer);
-    try {
-      const { end, entryOffsets: offsets, existing } = await answer;
-      return { offset: offsets[0] ?? end, end, offsets, existing };
-    } finally {
-      this.#keyed.delete(scope);
-      scope.end();
-    }
+    return this.#keyed.append(request, scope);
   }
 
   /** Accepts no more appends, and resolves when those so far have been answered. */
   async close(error: LogLogError): Promise<void> {
     this.#closed = error;
-    await Promise.allSettled([...this.#keyed.values(), this.#producer?.settled()]);
+    await Promise.allSettled([this.#keyed.settled(), this.#producer?.settled()]);
   }
 
   end(error: LogLogError): void {
-    for (const scope of this.#keyed.keys()) scope.abort(error);
+    this.#keyed.end(error);
     this.#producer?.end(error);
   }
 }

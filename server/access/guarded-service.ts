@@ -7,7 +7,10 @@ import type { NodeApi, ReplyOf, RequestOf, UnaryApi, UnaryName } from '../../pro
 import { forwardUnary, loglogMethods } from '../../proto/methods.js';
 import type { RelayReply, RelayRequest } from '../../proto/relay.js';
 import type {
+  AppendManyReply,
+  AppendManyRequest,
   AppendReply,
+  KeyedAppend,
   AppendRequest,
   WaitForCapacity,
   Page,
@@ -59,6 +62,7 @@ class GuardedService {
       ...guardCatalogue(service, principal),
       relay: (request, signal, waitForCapacity) => this.#relay(request, signal, waitForCapacity),
       append: (request, signal) => this.#append(request, signal),
+      appendMany: (request, signal) => this.#appendMany(request, signal),
       read: (request, signal, waitForCapacity) => this.#read(request, signal, waitForCapacity),
       saveCursor: (request, signal) => this.#saveCursor(request, signal),
       tail: (request, handlers) => this.#tail(request, handlers),
@@ -72,9 +76,21 @@ class GuardedService {
   async #append(request: AppendRequest, signal: AbortSignal): Promise<AppendReply> {
     const { rules, usage } = this.#demand('append', request);
     usage.checkRate(rules);
-    const bytes = request.entries.reduce((sum, { length }) => sum + length, 0);
-    usage.appended(bytes, rules.limits);
+    usage.appended(bytesOf(request.entries), rules.limits);
     return this.#service.append(request, signal);
+  }
+
+  /** Appends beyond a rate limit get no result. */
+  async #appendMany(request: AppendManyRequest, signal: AbortSignal): Promise<AppendManyReply> {
+    const { rules, usage } = this.#demand('appendMany', request);
+    usage.checkRate(rules);
+    const appends: KeyedAppend[] = [];
+    for (const append of request.appends) {
+      if (usage.waitMs > 0) break;
+      usage.appended(bytesOf(append.entries), rules.limits);
+      appends.push(append);
+    }
+    return this.#service.appendMany({ ...request, appends }, signal);
   }
 
   async #read(
@@ -247,4 +263,8 @@ class GuardedService {
       close: () => stream.close(),
     };
   }
+}
+
+function bytesOf(entries: readonly Buffer[]): number {
+  return entries.reduce((sum, { length }) => sum + length, 0);
 }

@@ -1,9 +1,9 @@
 /** Implements the client API for one replica, over gRPC or in the same process. */
 import type { ProducerId } from '../../proto/batch.js';
-import { noKey, noProducer, sumsOf } from '../../proto/batch.js';
-import { withSafeRetry, LogLogError } from '../../proto/errors.js';
-import { nameBytesMax } from '../../proto/limits.js';
+import { LogLogError } from '../../proto/errors.js';
 import type {
+  AppendManyReply,
+  AppendManyRequest,
   AppendReply,
   AppendRequest,
   BasePiece,
@@ -35,12 +35,10 @@ import type {
   WriteReply,
 } from '../../proto/service.js';
 import { commonVersion, protocolVersions } from '../../proto/service.js';
-import { keyHashOf } from '../log/append-keys.js';
 import type { BaseTransfer } from './base-transfer.js';
-import { frame, offsetsOf } from './write/entry-framing.js';
 import type { MemberRequests } from './member-requests.js';
 import type { Members } from './members.js';
-import type { Append, AppendResult, Orderer } from './write/orderer.js';
+import type { Orderer } from './write/orderer.js';
 import type { Directory } from '../identity/directory.js';
 import type { Identity } from '../identity/identity.js';
 import type { Archiver } from './archiving/archiver.js';
@@ -52,6 +50,7 @@ import type { RetentionLimits } from './space/retention-limits.js';
 import type { Store } from './store.js';
 import { StageSession } from './write/stage-session.js';
 import type { StagingPool } from './write/staging-pool.js';
+import { nameProblemOf, UnaryAppends } from './write/unary-appends.js';
 import { WriteSession } from './write/write-session.js';
 import type { ReportStateReply, ReportStateRequest } from '../../proto/space.js';
 import type { SpaceRequests } from './space/space-requests.js';
@@ -89,6 +88,7 @@ export interface ServiceParts {
 
 export class Service implements LogLogService {
   readonly #parts: ServiceParts;
+  readonly #appends: UnaryAppends;
   /** In the order in which they were opened. */
   readonly #writers = new Set<WriteSession>();
   readonly #stagers = new Set<StageSession>();
@@ -96,17 +96,17 @@ export class Service implements LogLogService {
 
   constructor(parts: ServiceParts) {
     this.#parts = parts;
+    this.#appends = new UnaryAppends(parts.orderer, (clusterId) => this.#check(clusterId));
   }
 
   async append(request: AppendRequest, signal: AbortSignal): Promise<AppendReply> {
     this.#check(request.clusterId);
-    const problem = nameProblemOf(request.key, 'a key');
-    if (problem !== undefined) throw problem;
-    const body = frame(request.entries);
-    await this.#awaitRoom(signal);
+    return this.#appends.one(request, signal);
+  }
+
+  async appendMany(request: AppendManyRequest, signal: AbortSignal): Promise<AppendManyReply> {
     this.#check(request.clusterId);
-    const { offset, end, existing } = await this.#order(body, request, signal);
-    return { offset, end, entryOffsets: offsetsOf(request.entries, offset), existing };
+    return this.#appends.many(request, signal);
   }
 
   write(hello: WriteHello, handlers: UploadHandlers<WriteReply>): UploadStream<WriteBatch> {
@@ -346,51 +346,6 @@ export class Service implements LogLogService {
     }
   }
 
-  async #order(
-    body: Buffer,
-    request: AppendRequest,
-    signal: AbortSignal,
-  ): Promise<Extract<AppendResult, { type: 'committed' }>> {
-    const { expect, token, key } = request;
-    return new Promise((resolve, reject) => {
-      // With a key, a retry gets the result of this append.
-      const fail = (error: LogLogError) => reject(key === undefined ? error : withSafeRetry(error));
-      const cancel = () =>
-        fail(new LogLogError('CANCELLED', 'the append was cancelled', { outcome: 'unknown' }));
-      signal.addEventListener('abort', cancel);
-      const append: Append = {
-        kind: 'data',
-        producer: noProducer,
-        epoch: 0,
-        sequence: 0,
-        key: key === undefined ? noKey : keyHashOf(key),
-        entryCount: request.entries.length,
-        ...sumsOf(body),
-        body,
-        stagedAt: [],
-        ...(expect !== undefined && { expect }),
-        ...(token !== undefined && { token }),
-        done(result) {
-          signal.removeEventListener('abort', cancel);
-          if (result.type === 'committed') resolve(result);
-          else fail(result.error);
-        },
-      };
-      this.#parts.orderer.submit(append);
-    });
-  }
-
-  async #awaitRoom(signal: AbortSignal): Promise<void> {
-    const { orderer } = this.#parts;
-    while (!orderer.hasRoom && !signal.aborted) {
-      await new Promise<void>((resolve) => {
-        orderer.onRoom(resolve);
-        signal.addEventListener('abort', () => resolve(), { once: true });
-      });
-    }
-    if (signal.aborted) throw new LogLogError('CANCELLED', 'the append was cancelled');
-  }
-
   /** Negotiates the protocol version for a hello, or returns the reason for refusing it. */
   #welcome(
     { versions, clusterId: expected, session, producer }: StageHello,
@@ -442,10 +397,4 @@ export function closedStream(
 ): UploadStream<unknown> {
   queueMicrotask(() => handlers.onClose(error));
   return { send: () => true, finish: () => undefined, close: () => undefined };
-}
-
-function nameProblemOf(name: string | undefined, what: string): LogLogError | undefined {
-  if (name === undefined || Buffer.byteLength(name) <= nameBytesMax) return undefined;
-  const reason = `${what} may have at most ${nameBytesMax} bytes, got ${Buffer.byteLength(name)}`;
-  return new LogLogError('INVALID_ARGUMENT', reason, { limit: nameBytesMax });
 }

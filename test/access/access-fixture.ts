@@ -138,6 +138,9 @@ export const calls: Readonly<Record<keyof NodeApi, (service: NodeApi) => Promise
   status: unary((service, signal) => service.status({}, signal)),
   transfer: unary((service, signal) => service.transfer({}, signal)),
   trim: unary((service, signal) => service.trim({ before: 0 }, signal)),
+  appendMany: unary((service, signal) =>
+    service.appendMany({ appends: [{ entries: [Buffer.from('x')], key: 'k' }] }, signal),
+  ),
   reclaim: unary((service, signal) => service.reclaim({}, signal)),
   reportState: unary((service, signal) =>
     service.reportState(

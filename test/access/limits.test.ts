@@ -72,6 +72,10 @@ t.test('who takes more per second than it may has to wait', async (t) => {
     'an append is rejected',
   );
   clock.advance(2000);
+  const appends = Array.from({ length: 50 }, () => ({ entries: [], key: 'k' }));
+  await app.appendMany({ appends }, signal);
+  t.same(service.requests.at(-1), { appends: appends.slice(0, 11) }, 'each of many appends counts');
+  clock.advance(2000);
   await append(1);
 
   let drained = 0;

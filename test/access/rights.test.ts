@@ -23,6 +23,7 @@ import { audience, calls, hashOf, issuer, startGuarded, TestIssuer } from './acc
 /** What each call needs; null is enough for every client. */
 const needed: Readonly<Record<keyof NodeApi, Right | null>> = {
   append: 'append',
+  appendMany: 'append',
   write: 'append',
   stage: 'append',
   read: 'read',

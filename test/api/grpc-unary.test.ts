@@ -23,6 +23,10 @@ const calls = {
     },
     reply: { offset: 192, end: 300, entryOffsets: [288, 294], existing: true },
   },
+  appendMany: {
+    request: { appends: [{ entries: [Buffer.from('first')], key: 'k' }], clusterId: 'cluster-1' },
+    reply: { results: [{ offset: 192, end: 300, entryOffsets: [288], existing: true }] },
+  },
   read: { request: { offset: 2 ** 53 - 1, limit: 2 ** 32 - 1, waitMs: 250 }, reply: page },
   end: {
     request: { linearizable: true, clusterId: 'cluster-1' },

@@ -194,6 +194,11 @@ export class RecordingService implements NodeApi, LogNames {
     return this.#answer(request, signal, {});
   }
 
+  appendMany(request: unknown, signal: AbortSignal) {
+    const result = { offset: 192, end: 300, entryOffsets: [288], existing: true };
+    return this.#answer(request, signal, { results: [result] });
+  }
+
   reportState(request: unknown, signal: AbortSignal) {
     return this.#answer(request, signal, stateReply);
   }

@@ -75,6 +75,7 @@ export class FakeNode implements LogLogService {
   readonly bodies: StagedBody[] = [];
   /** Acknowledgements that get lost with their stream. */
   acknowledgementsToLose = 0;
+  unimplementedCalls = 0;
   /** Acknowledges only so long after the commit. */
   acknowledgementDelayMs = 0;
   /** Ends the stream of the next batches with these errors. */
@@ -143,6 +144,14 @@ export class FakeNode implements LogLogService {
       if (this.acknowledgementsToLose === 0) return reply;
       this.acknowledgementsToLose -= 1;
       throw new LogLogError('UNAVAILABLE', `${this.address} hung up`, { outcome: 'unknown' });
+    });
+  }
+
+  /** As a node before 0.5.0 answers. */
+  appendMany(_request: unknown, signal: AbortSignal): Promise<never> {
+    this.unimplementedCalls += 1;
+    return this.#answer(signal, () => {
+      throw new LogLogError('PROTOCOL_VERSION', 'unimplemented', { outcome: 'unknown' });
     });
   }
 

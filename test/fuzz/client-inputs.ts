@@ -68,6 +68,7 @@ const calls: readonly Call[] = [
   sample(trim, { before: 2 ** 40 }),
   sample(changeMembers, { change: { type: 'voters', voters: ['n1'] } }),
   sample(saveCursor, { name: 'fuzz', offset: 0 }),
+  sample(loglogMethods.appendMany, { appends: [{ entries: [batch.body], key: 'a key' }] }),
   sample(reclaim, {}),
   sample(reportState, { machine: 'm', stateBytes: 1, snapshotOffset: 1, beginsSnapshot: true }),
   sample(readCursors, {}),

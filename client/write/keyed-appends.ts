@@ -1,0 +1,178 @@
+/**
+ * Appends with an idempotency key. The log deduplicates them, so they need no producer and can be sent any number of
+ * times. The small, unconditional ones of one turn of the event loop share one attempt at the leader. Whatever that
+ * attempt does not commit is retried alone, which also gives it its own error.
+ */
+import { Scope, untilAborted } from '../../common/call-scope.js';
+import type { ErrorCode, Outcome } from '../../proto/errors.js';
+import { asLogLogError, LogLogError, withOutcome, withSafeRetry } from '../../proto/errors.js';
+import { appendsPerCallMax } from '../../proto/limits.js';
+import type { AppendReply, AppendRequest, KeyedAppend } from '../../proto/service.js';
+import { ask } from '../calls.js';
+import type { ClusterView } from '../cluster-view.js';
+import type { Appended } from './outgoing-batch.js';
+
+/** The timeout of one attempt at the leader, before the allowance for uploading the body. */
+const attemptMs = 2000;
+const bodyBytesPerMsMin = 1000;
+
+/** A larger append gains little from sharing a call. */
+const sharedBytesMax = 16 * 1024;
+const callBytesMax = 2 ** 20;
+
+/** The leader gives these only for a key that has not brought these entries into the log. */
+const verdicts: ReadonlySet<ErrorCode> = new Set([
+  'KEY_REUSED',
+  'CONDITION_FAILED',
+  'CONDITION_AHEAD',
+  'TOKEN_MISMATCH',
+]);
+
+interface Pending {
+  readonly request: AppendRequest & KeyedAppend;
+  readonly bytes: number;
+  readonly scope: Scope;
+  /** `unknown` while or since an attempt may have taken effect. */
+  outcome: Outcome;
+  readonly resolve: (appended: Appended) => void;
+  readonly reject: (error: LogLogError) => void;
+}
+
+export class KeyedAppends {
+  readonly #cluster: ClusterView;
+  readonly #pending = new Map<Pending, Promise<unknown>>();
+  #collected: Pending[] = [];
+  /** A term whose leader is of a release without AppendMany. */
+  #olderTerm: number | undefined;
+
+  constructor(cluster: ClusterView) {
+    this.#cluster = cluster;
+  }
+
+  /** Ends the scope. */
+  append(request: Pending['request'], scope: Scope): Promise<Appended> {
+    let pending!: Pending;
+    const answer = new Promise<Appended>((resolve, reject) => {
+      const bytes = request.entries.reduce((sum, { length }) => sum + length, 0);
+      pending = { request, bytes, scope, outcome: 'none', resolve, reject };
+    });
+    this.#pending.set(pending, answer);
+    const isConditional = request.expect !== undefined || request.token !== undefined;
+    if (isConditional || pending.bytes > sharedBytesMax || scope.reason !== undefined) {
+      // After the earlier ones, as callers that do not await each append would expect.
+      this.#sendCollected();
+      void this.#sendAlone(pending);
+    } else {
+      scope.onAbort((reason) => this.#fail(pending, reason));
+      if (this.#collected.push(pending) === 1)
+        this.#cluster.environment.clock.soon(() => this.#sendCollected());
+    }
+    return answer;
+  }
+
+  /** Resolves when the appends so far have been answered. */
+  async settled(): Promise<void> {
+    await Promise.allSettled(this.#pending.values());
+  }
+
+  end(error: LogLogError): void {
+    for (const { scope } of this.#pending.keys()) scope.abort(error);
+  }
+
+  #sendCollected(): void {
+    const collected = this.#collected;
+    this.#collected = [];
+    let shared: Pending[] = [];
+    let bytes = 0;
+    for (const pending of collected) {
+      if (!this.#pending.has(pending)) continue;
+      bytes += pending.bytes;
+      if (shared.push(pending) < appendsPerCallMax && bytes < callBytesMax) continue;
+      void this.#sendTogether(shared, bytes);
+      [shared, bytes] = [[], 0];
+    }
+    void this.#sendTogether(shared, bytes);
+  }
+
+  async #sendTogether(shared: readonly Pending[], bytes: number): Promise<void> {
+    const results = shared.length > 1 ? await this.#attempt(shared, bytes) : [];
+    for (const [index, pending] of shared.entries()) {
+      const result = results[index];
+      if (result !== undefined && result.end > 0) this.#succeed(pending, result);
+      else if (this.#pending.has(pending)) void this.#sendAlone(pending);
+    }
+  }
+
+  /** Never rejects. */
+  async #attempt(shared: readonly Pending[], bytes: number): Promise<readonly AppendReply[]> {
+    const cluster = this.#cluster;
+    const { id, term } = cluster.leader;
+    const isUsable = id !== undefined && term !== this.#olderTerm && cluster.broken === undefined;
+    const service = isUsable && cluster.isHealthy(id) ? cluster.findService(id) : undefined;
+    if (service === undefined) return [];
+    const limits = { timeoutMs: attemptMs + bytes / bodyBytesPerMsMin };
+    const scope = new Scope(cluster.environment.clock, 'append', limits, cluster.closing);
+    const request = { appends: shared.map((each) => each.request), ...cluster.identity() };
+    let outcome: Outcome = 'none';
+    for (const pending of shared) pending.outcome = 'unknown';
+    try {
+      return (await untilAborted(service.appendMany(request, scope.signal), scope.signal)).results;
+    } catch (error) {
+      const failure = asLogLogError(error);
+      if (failure.code === 'PROTOCOL_VERSION') this.#olderTerm = term;
+      else outcome = scope.reason === undefined ? failure.outcome : 'unknown';
+      cluster.refresh();
+      return [];
+    } finally {
+      scope.end();
+      for (const pending of shared) pending.outcome = outcome;
+    }
+  }
+
+  async #sendAlone(pending: Pending): Promise<void> {
+    const cluster = this.#cluster;
+    // The retry loop adds the last failure to a timeout.
+    pending.scope.onAbort(() => undefined);
+    try {
+      const reply = await ask(cluster, pending.scope.signal, {
+        what: 'append',
+        route: { type: 'leader' },
+        attemptTimeoutMs: attemptMs + pending.bytes / bodyBytesPerMsMin,
+        async ask(service, signal) {
+          const outcomeBefore = pending.outcome;
+          pending.outcome = 'unknown';
+          try {
+            return await service.append({ ...pending.request, ...cluster.identity() }, signal);
+          } catch (error) {
+            const isKnown = !signal.aborted && asLogLogError(error).outcome === 'none';
+            if (isKnown) pending.outcome = outcomeBefore;
+            throw error;
+          }
+        },
+      });
+      this.#succeed(pending, reply);
+    } catch (error) {
+      this.#fail(pending, asLogLogError(error));
+    }
+  }
+
+  #succeed(pending: Pending, { end, entryOffsets: offsets, existing }: AppendReply): void {
+    this.#forget(pending);
+    pending.resolve({ offset: offsets[0] ?? end, end, offsets, existing });
+  }
+
+  #fail(pending: Pending, failure: LogLogError): void {
+    const { outcome, scope } = pending;
+    const { code, message, cause } = failure;
+    this.#forget(pending);
+    if (outcome === 'none' || verdicts.has(code)) pending.reject(failure);
+    else if (scope.reason === undefined)
+      pending.reject(withSafeRetry(withOutcome(failure, outcome)));
+    else pending.reject(new LogLogError(code, message, { outcome, retry: 'safe', cause }));
+  }
+
+  #forget(pending: Pending): void {
+    this.#pending.delete(pending);
+    pending.scope.end();
+  }
+}
