@@ -1,4 +1,5 @@
 /** An SVG bar chart of LogLog's speed relative to each peer with the same durability. */
+import { isLevel } from './ratio.js';
 import { titles } from './report.js';
 import type { WorkloadResult } from './results.js';
 import { isLatency, titleOf } from './workloads.js';
@@ -32,6 +33,8 @@ export interface Bar {
   readonly peer: string;
   /** Above 1, LogLog is faster. */
   readonly speedup: number;
+  /** Whether the confidence interval includes 1. */
+  readonly isLevel?: boolean;
 }
 
 export interface BarGroup {
@@ -91,19 +94,26 @@ export function drawChart(heading: string, caption: string, groups: readonly Bar
 
 function barsOf({ name, ratios }: WorkloadResult): Bar[] {
   return peers.flatMap((peer) => {
-    const ratio = ratios[peer];
-    if (ratio === undefined) return [];
+    const paired = ratios[peer];
+    if (paired === undefined) return [];
+    const ratio = paired.median;
     if (!(ratio > 0)) throw new Error(`${name} has a ratio of ${ratio}; measure it again`);
-    return { peer: titles[peer], speedup: isLatency(name) ? 1 / ratio : ratio };
+    return {
+      peer: titles[peer],
+      speedup: isLatency(name) ? 1 / ratio : ratio,
+      isLevel: isLevel(paired),
+    };
   });
 }
 
-function drawBar({ peer, speedup }: Bar, from: number, to: number, y: number): string[] {
+function drawBar(bar: Bar, from: number, to: number, y: number): string[] {
+  const { peer, speedup } = bar;
   const isFaster = speedup >= 1;
-  const label = `${speedup.toFixed(speedup < 10 ? 2 : 0)}×`;
+  const kind = bar.isLevel ? 'muted' : isFaster ? 'faster' : 'slower';
+  const label = bar.isLevel ? 'level' : `${speedup.toFixed(speedup < 10 ? 2 : 0)}×`;
   return [
     text(peerRight, y + 14, peer, 'end', 'muted'),
-    `<rect class="${isFaster ? 'faster' : 'slower'}" x="${Math.min(from, to)}" y="${y + 3}" width="${Math.abs(to - from)}" height="14"/>`,
+    `<rect class="${kind}" x="${Math.min(from, to)}" y="${y + 3}" width="${Math.abs(to - from)}" height="14"/>`,
     isFaster ? text(to + 5, y + 14, label) : text(to - 5, y + 14, label, 'end'),
   ];
 }

@@ -2,29 +2,16 @@
 import { appendFor, bulkFor, fill, readAllOf, tailFor } from '../cli/commands/bench/client-load.js';
 import type { Span } from '../cli/commands/bench/measurement.js';
 import type { Client } from '../index.js';
-import type { Measured } from './contender.js';
-import { warmUpSecondsFor } from './driving.js';
+import type { Load, Measured } from './contender.js';
+import { rampSeconds } from './driving.js';
 import type { Workload } from './workloads.js';
 
-export async function measureClient(
-  client: Client,
-  workload: Workload,
-  seconds: number,
-): Promise<Measured> {
-  await prepare(client, workload);
-  return measurePrepared(client, workload, { seconds, warmUpSeconds: warmUpSecondsFor(seconds) });
-}
-
-export async function prepare(client: Client, workload: Workload): Promise<void> {
+export async function clientLoad(client: Client, workload: Workload): Promise<Load> {
   if (workload.kind === 'read') await fill(client, workload);
+  return { turn: (seconds) => measure(client, workload, { seconds, warmUpSeconds: rampSeconds }) };
 }
 
-/** Can be repeated on the same cluster. */
-export async function measurePrepared(
-  client: Client,
-  workload: Workload,
-  span: Span,
-): Promise<Measured> {
+async function measure(client: Client, workload: Workload, span: Span): Promise<Measured> {
   const { entryBytes } = workload;
   switch (workload.kind) {
     case 'append':

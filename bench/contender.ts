@@ -1,5 +1,5 @@
 /**
- * A contender is a cluster of three nodes on this machine, started empty for every measurement, and
+ * A contender is a cluster of three nodes on this machine, started empty for every workload, and
  * a client that is fast enough not to be what is measured.
  */
 import type { LatencyMs } from '../cli/commands/bench/measurement.js';
@@ -15,8 +15,6 @@ export interface Measured {
    * arrival of the entry at the reader. Null where single entries are not timed.
    */
   readonly latencyMs: LatencyMs | null;
-  /** CPU cores that the load generator used, if it can leave out preparation and verification. */
-  readonly driverCores?: number;
 }
 
 export const contenderNames = [
@@ -41,9 +39,15 @@ export interface Contender {
   start(directory: string): Promise<Cluster>;
 }
 
+/** A workload that can be run again and again. */
+export interface Load {
+  turn(seconds: number): Promise<Measured>;
+  /** Verifies what the turns have written, and closes their connections. */
+  finish?(): Promise<void>;
+}
+
 export interface Cluster {
-  /** Carries the workload out for so long, after a warm-up that does not count. */
-  measure(workload: Workload, seconds: number): Promise<Measured>;
+  prepare(workload: Workload): Promise<Load>;
   /** Ends every process that `start` has begun. */
   stop(): Promise<void>;
 }

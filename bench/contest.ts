@@ -5,7 +5,8 @@ import type { Command } from 'commander';
 import { countRange, number } from '../test/harness/command-line.js';
 import { invocation, tell } from './command.js';
 import type { Contender, ContenderName } from './contender.js';
-import { checkDisk, describeMachine } from './machine.js';
+import { checkDisk, idleMachine } from './machine.js';
+import { ratioText } from './ratio.js';
 import type { SavedResults } from './report.js';
 import { doubtsAbout, markdownOf, writeReport } from './report.js';
 import { summarize } from './results.js';
@@ -13,13 +14,13 @@ import type { Sample } from './run.js';
 import { run } from './run.js';
 import type { Workload } from './workloads.js';
 
-const seconds = 5;
-const quickSeconds = 2;
+const roundsDefault = 9;
+const turnMsDefault = 600;
 
 export interface ContestFlags {
-  readonly quick?: true;
   readonly rounds: number;
-  readonly seconds?: number;
+  readonly turnMs: number;
+  readonly warmUp: number;
   readonly only?: readonly string[];
   readonly peers?: readonly ContenderName[];
   readonly json?: string;
@@ -27,18 +28,13 @@ export interface ContestFlags {
   readonly directory: string;
 }
 
-export function addContestOptions(command: Command): Command {
+export function addContestOptions(command: Command, warmUpSeconds: number): Command {
   return command
-    .option('--quick', `${quickSeconds} s per measurement instead of ${seconds}`)
-    .addOption(number('--rounds <count>', 'rounds of all measurements', countRange, 3))
-    .addOption(
-      number('--seconds <count>', 'seconds per measurement', countRange).conflicts('quick'),
-    )
+    .addOption(number('--rounds <count>', 'turns of each system', countRange, roundsDefault))
+    .addOption(number('--turn-ms <count>', 'duration of a turn', countRange, turnMsDefault))
+    .addOption(number('--warm-up <seconds>', 'load before the turns', countRange, warmUpSeconds))
     .option('--json <file>', 'write the results to this file')
-    .option(
-      '--no-report',
-      'do not update docs/BENCHMARKS.md; only complete runs with three rounds do',
-    )
+    .option('--no-report', 'do not update docs/BENCHMARKS.md; only complete runs do')
     .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 }
 
@@ -54,24 +50,18 @@ export async function runContest(
   const { present, missing } = await findInstalled(
     contenders.filter(({ name }) => peers?.includes(name) ?? true),
   );
-  const context = {
-    contenders: present,
-    missing,
-    machine: await describeMachine(directory),
-    command: invocation(script),
-    date: new Date(),
-    rounds,
-    seconds: flags.seconds ?? (flags.quick ? quickSeconds : seconds),
-  };
+  const machine = await idleMachine(directory);
+  const timing = { rounds, turnSeconds: flags.turnMs / 1000, warmUpSeconds: flags.warmUp };
   const samples = await run({
     contenders: present.map(({ contender }) => contender),
     workloads,
-    rounds,
-    seconds: context.seconds,
+    ...timing,
     directory,
     signal,
-    onSample: (sample, done, total) => tell(`${done}/${total} ${lineOf(sample)}`),
+    onWorkload: (workload, own) => tell(lineOf(workload, own)),
   });
+  const about = { machine: machine(), command: invocation(script), date: new Date() };
+  const context = { contenders: present, missing, ...about, ...timing };
   return { script, context, ...summarize(workloads, samples) };
 }
 
@@ -106,14 +96,12 @@ async function findInstalled(contenders: readonly Contender[]): Promise<{
 
 /** Only a complete run may update docs/BENCHMARKS.md. */
 function isWhole(flags: ContestFlags): boolean {
-  const isLong = flags.quick !== true && (flags.seconds ?? seconds) >= seconds && flags.rounds >= 3;
+  const isLong = flags.rounds >= roundsDefault && flags.turnMs >= turnMsDefault;
   return flags.report && isLong && flags.only === undefined && flags.peers === undefined;
 }
 
-function lineOf({ workload, contender, measured, driverCores, idleCores }: Sample): string {
-  const { entries, seconds: elapsed, latencyMs } = measured;
-  const rate = `${Math.round(entries / elapsed)}/s`;
-  const p50 = latencyMs === null ? '' : `, p50 ${latencyMs.p50.toFixed(2)} ms`;
-  const cores = `driver ${driverCores.toFixed(2)} cores, ${idleCores.toFixed(2)} idle`;
-  return `${workload} ${contender}: ${rate}${p50}, ${cores}`;
+function lineOf(workload: Workload, samples: readonly Sample[]): string {
+  const ratios = Object.entries(summarize([workload], samples).workloads[0]?.ratios ?? {});
+  const texts = ratios.map(([name, ratio]) => `÷ ${name} ${ratioText(ratio)}`);
+  return [`measured ${workload.name}`, ...texts].join('; ');
 }

@@ -2,10 +2,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Payload } from '../cli/commands/bench/ledger.js';
 import { Latencies, Tally } from '../cli/commands/bench/measurement.js';
-import type { Measured } from './contender.js';
+import type { Load, Measured } from './contender.js';
 import type { ReadWorkload, TailWorkload, Workload } from './workloads.js';
 
 const quietTimeoutMs = 30_000;
+
+/** Not counted at the start of each turn, while the requests in flight build up. */
+export const rampSeconds = 0.1;
 
 const warmUpSecondsMin = 2;
 
@@ -33,26 +36,27 @@ export interface PeerLog {
   tail(onEntry: (bytes: number) => void): Promise<void>;
 }
 
-export async function measurePeer(
-  log: PeerLog,
-  workload: Workload,
-  seconds: number,
-): Promise<Measured> {
+export async function peerLoad(log: PeerLog, workload: Workload): Promise<Load> {
+  const { entryBytes } = workload;
   switch (workload.kind) {
     case 'append': {
       const appends = Array<Append>(workload.inFlight).fill((entry) => log.append(entry));
-      return appendFor(appends, workload.entryBytes, seconds);
+      return { turn: (seconds) => appendFor(appends, entryBytes, seconds) };
     }
     case 'bulk': {
-      const { entryBytes } = workload;
       const append = (entry: Buffer) => log.appendInBulk?.(entry) ?? log.append(entry);
       const appends = Array<Append>(log.bulkInFlight(entryBytes)).fill(append);
-      return { ...(await appendFor(appends, entryBytes, seconds)), latencyMs: null };
+      return {
+        turn: async (seconds) => ({
+          ...(await appendFor(appends, entryBytes, seconds)),
+          latencyMs: null,
+        }),
+      };
     }
     case 'read':
-      return readFor(log, workload, seconds);
+      return readLoad(log, workload);
     case 'tail':
-      return tailFor(log, workload, seconds);
+      return tailLoad(log, workload);
   }
 }
 
@@ -66,7 +70,7 @@ export async function appendFor(
 ): Promise<Measured> {
   const entry = new Payload(entryBytes).entry();
   const latencies = new Latencies();
-  const tally = new Tally({ seconds, warmUpSeconds: warmUpSecondsFor(seconds) });
+  const tally = new Tally({ seconds, warmUpSeconds: rampSeconds });
   const appendInTurn = async (append: Append) => {
     let calledMs = performance.now();
     while (calledMs < tally.endMs) {
@@ -80,7 +84,7 @@ export async function appendFor(
   return { ...tally.measured(performance.now()), latencyMs: latencies.summary };
 }
 
-async function readFor(log: PeerLog, workload: ReadWorkload, seconds: number): Promise<Measured> {
+async function readLoad(log: PeerLog, workload: ReadWorkload): Promise<Load> {
   const { entryBytes, totalBytes } = workload;
   const count = Math.ceil(totalBytes / entryBytes);
   await log.fill(new Payload(entryBytes).entry(), count);
@@ -92,16 +96,15 @@ async function readFor(log: PeerLog, workload: ReadWorkload, seconds: number): P
     });
     if (entries !== count) throw new Error(`${entries} entries were read, not ${count}`);
   };
-  await pass();
-  const beginMs = performance.now();
-  let passes = 0;
-  let elapsedMs = 0;
-  while (elapsedMs < 1000 * seconds) {
-    await pass();
-    passes += 1;
-    elapsedMs = performance.now() - beginMs;
-  }
-  return { entries: passes * count, seconds: elapsedMs / 1000, latencyMs: null };
+  return {
+    async turn(seconds) {
+      const beginMs = performance.now();
+      let passes = 0;
+      for (; performance.now() < beginMs + 1000 * seconds; passes += 1) await pass();
+      const elapsed = (performance.now() - beginMs) / 1000;
+      return { entries: passes * count, seconds: elapsed, latencyMs: null };
+    },
+  };
 }
 
 /** Calls `work` so often, with so many calls on their way at a time. */
@@ -120,17 +123,24 @@ export async function repeat(
   await Promise.all(Array.from({ length: inFlight }, workInTurn));
 }
 
-export async function tailFor(
+export async function tailLoad(
   log: Pick<PeerLog, 'append' | 'tail'>,
-  workload: TailWorkload,
-  seconds: number,
-): Promise<Measured> {
-  const { entryBytes } = workload;
-  const entry = new Payload(entryBytes).entry();
+  { entryBytes }: TailWorkload,
+): Promise<Load> {
   const arrivals = new Arrivals(entryBytes);
   await log.tail((bytes) => arrivals.add(bytes));
+  return { turn: (seconds) => tailFor(log, arrivals, entryBytes, seconds) };
+}
+
+async function tailFor(
+  log: Pick<PeerLog, 'append'>,
+  arrivals: Arrivals,
+  entryBytes: number,
+  seconds: number,
+): Promise<Measured> {
+  const entry = new Payload(entryBytes).entry();
   const latencies = new Latencies();
-  const tally = new Tally({ seconds, warmUpSeconds: warmUpSecondsFor(seconds) });
+  const tally = new Tally({ seconds, warmUpSeconds: rampSeconds });
   while (performance.now() < tally.endMs) {
     const arrival = arrivals.next();
     // If the append fails nobody waits for it.

@@ -2,7 +2,7 @@
 import { freeBasePort, hasLeader, LocalCluster, untilStatus } from '../cli/serve/local-cluster.js';
 import type { Client } from '../index.js';
 import { connect } from '../index.js';
-import { measureClient } from './client-driving.js';
+import { clientLoad } from './client-driving.js';
 import type { Cluster, Contender } from './contender.js';
 
 const nodeCount = 3;
@@ -46,7 +46,7 @@ export async function startLogLog(
     await untilStatus(client, hasLeader, { timeoutMs: electionTimeoutMs, what });
     return {
       client,
-      measure: (workload, seconds) => measureClient(client, workload, seconds),
+      prepare: (workload) => clientLoad(client, workload),
       async stop() {
         try {
           await client.close({ timeoutMs: 1 });

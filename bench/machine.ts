@@ -1,6 +1,10 @@
 /** What a measurement depends on besides the programs: the machine, in words. */
 import { readFile, statfs } from 'node:fs/promises';
 import { cpus, release, totalmem } from 'node:os';
+import { tell } from './command.js';
+import { HostLoad, untilIdle } from './host-load.js';
+
+const idleWaitMs = 30_000;
 
 const fileSystems = new Map([
   [0xef53, 'ext4'],
@@ -18,19 +22,24 @@ export async function checkDisk(directory: string): Promise<void> {
   }
 }
 
-export async function describeMachine(directory: string): Promise<string> {
+/** Waits until the host is idle. The result describes it, with the steal time since then. */
+export async function idleMachine(directory: string): Promise<() => string> {
+  const isIdle = await untilIdle(2000, idleWaitMs);
+  if (!isIdle)
+    tell(`the host is still busy after ${idleWaitMs / 1000} s; the figures are doubtful`);
   const cores = cpus();
-  const memory = `${Math.round(totalmem() / 2 ** 30)} GiB of memory`;
-  const load = (await readFile('/proc/loadavg', 'utf8')).split(' ', 3).join(' ');
   const hasSha = /\b(sha_ni|sha2)\b/.test(await readFile('/proc/cpuinfo', 'utf8'));
-  return [
-    `${cores.length} cores (${cores[0]?.model ?? 'unknown'}, ${hasSha ? 'with' : 'without'} SHA extensions)`,
-    memory,
-    `Linux ${release()}`,
-    `data on ${await fileSystemOf(directory)}`,
-    `Node.js ${process.versions.node}`,
-    `load averages at the start ${load}`,
-  ].join(', ');
+  const fileSystem = await fileSystemOf(directory);
+  const load = new HostLoad();
+  return () =>
+    [
+      `${cores.length} ${isIdle ? 'idle' : '**busy**'} cores (${cores[0]?.model ?? 'unknown'}, ${hasSha ? 'with' : 'without'} SHA extensions)`,
+      `${(100 * load.stealShare).toFixed(1)} % steal time`,
+      `${Math.round(totalmem() / 2 ** 30)} GiB of memory`,
+      `Linux ${release()}`,
+      `data on ${fileSystem}`,
+      `Node.js ${process.versions.node}`,
+    ].join(', ');
 }
 
 async function fileSystemOf(directory: string): Promise<string> {

@@ -8,35 +8,24 @@ import { loglog } from './loglog.js';
 import { etcd } from './peers/etcd.js';
 import { jetstream, jetstreamSynced } from './peers/jetstream.js';
 import { redis } from './peers/redis.js';
-import type { Workload } from './workloads.js';
 import { workloads } from './workloads.js';
 
 const contenders: readonly Contender[] = [loglog, etcd, jetstream, jetstreamSynced, redis];
 
-/** Filling a log to read takes the slower ones long. */
-const quickReadBytesMax = 64 * 2 ** 20;
+const warmUpSeconds = 4;
 
 const script = 'bench:peers';
 const workloadNames = workloads.map(({ name }) => name);
 const contenderNames = contenders.map(({ name }) => name);
 
-const command = addContestOptions(new Command(script))
+const command = addContestOptions(new Command(script), warmUpSeconds)
   .description('measures LogLog and other installed systems at the same workloads')
   .addOption(names('--only <name,...>', 'workloads', workloadNames))
   .addOption(names('--peers <name,...>', 'systems', contenderNames));
 
 async function main(flags: ContestFlags, signal: AbortSignal): Promise<void> {
-  await publish(await runContest(script, contenders, workloadsFor(flags), flags, signal), flags);
-}
-
-function workloadsFor({ only = workloadNames, quick }: ContestFlags): Workload[] {
-  return workloads
-    .filter(({ name }) => only.includes(name))
-    .map((workload) =>
-      quick === true && workload.kind === 'read'
-        ? { ...workload, totalBytes: Math.min(workload.totalBytes, quickReadBytesMax) }
-        : workload,
-    );
+  const chosen = workloads.filter(({ name }) => flags.only?.includes(name) ?? true);
+  await publish(await runContest(script, contenders, chosen, flags, signal), flags);
 }
 
 await runProgram(command, main);

@@ -5,7 +5,7 @@ import { format, resolveConfig } from 'prettier';
 import { repositoryRoot } from '../test/project/repository.js';
 import type { Contender, ContenderName } from './contender.js';
 import { contenderNames } from './contender.js';
-import { warmUpSecondsFor } from './driving.js';
+import { isLevel, ratioText } from './ratio.js';
 import type { Result, Summary, WorkloadResult } from './results.js';
 import { isLatency } from './workloads.js';
 
@@ -44,7 +44,8 @@ export interface ReportContext {
   /** A string after a round trip through JSON. */
   readonly date: Date | string;
   readonly rounds: number;
-  readonly seconds: number;
+  readonly turnSeconds: number;
+  readonly warmUpSeconds: number;
 }
 
 /** What `--json` writes and `bench:report` reads. */
@@ -70,13 +71,8 @@ export function reportOf(summary: Summary, context: ReportContext): string {
   return [
     ...introduction(context),
     '',
-    ...rateTable(summary, names),
-    '',
-    'Entries per second, or milliseconds from the call of an append to its arrival at a reader. Medians of the rounds, with their range in brackets. The last columns divide LogLog by the others; **bold** means that LogLog is behind.',
-    '',
-    ...latencyTable(summary, names),
-    '',
-    'Milliseconds from the call of an append to its acknowledgement (or its arrival at the reader): p50 / p99 / p99.9 / maximum, medians of the rounds.',
+    ...ratioTable(summary, names),
+    ...figureTable(summary, names),
     '',
     ...(doubts.length === 0 ? [] : ['Doubtful:', '', ...doubts.map((line) => `- ${line}`), '']),
     ...context.contenders.map(
@@ -121,10 +117,10 @@ function driverShare({ workloads }: Summary, name: ContenderName): string {
 }
 
 function introduction(context: ReportContext): string[] {
-  const { date, machine, command, rounds, seconds } = context;
+  const { date, machine, command, rounds, turnSeconds, warmUpSeconds } = context;
   const day = new Date(date).toISOString().slice(0, 10);
   return [
-    `${day}; ${machine}. Three nodes and the client on this machine, over loopback. ${rounds} rounds of ${seconds} s per measurement, after a warm-up of ${warmUpSecondsFor(seconds)} s, each on an empty cluster; the order changes from round to round.`,
+    `${day}; ${machine}. ${rounds} turns of ${turnSeconds} s each, after a warm-up of ${warmUpSeconds} s.`,
     '',
     '```sh',
     command,
@@ -132,33 +128,23 @@ function introduction(context: ReportContext): string[] {
   ];
 }
 
-function rateTable({ workloads }: Summary, names: readonly ContenderName[]): string[] {
+function ratioTable({ workloads }: Summary, names: readonly ContenderName[]): string[] {
   const others = names.filter((name) => name !== 'loglog');
-  const shownRatios = names.includes('loglog') ? others : [];
+  if (others.length === 0 || others.length === names.length) return [];
+  const rows = workloads.map((workload) => [
+    `\`${workload.name}\``,
+    ...others.map((name) => ratioOf(workload, name)),
+  ]);
+  return [...table([['LogLog ÷', ...others.map((name) => titles[name])], ...rows]), ''];
+}
+
+function figureTable({ workloads }: Summary, names: readonly ContenderName[]): string[] {
   return table([
-    ['workload', ...names.map((name) => titles[name]), ...shownRatios.map((n) => `÷ ${titles[n]}`)],
-    [
-      'acknowledged after',
-      ...names.map((name) => acknowledgedAfter[name]),
-      ...shownRatios.map(() => ''),
-    ],
+    ['entries per second; p50 / p99 in ms', ...names.map((name) => titles[name])],
+    ['acknowledged after', ...names.map((name) => acknowledgedAfter[name])],
     ...workloads.map((workload) => [
       `\`${workload.name}\``,
       ...names.map((name) => figureOf(workload.name, workload[name])),
-      ...shownRatios.map((name) => ratioOf(workload, name)),
-    ]),
-  ]);
-}
-
-function latencyTable({ workloads }: Summary, names: readonly ContenderName[]): string[] {
-  const timed = workloads.filter((workload) =>
-    names.some((name) => (workload[name]?.latencyMs ?? null) !== null),
-  );
-  return table([
-    ['workload', ...names.map((name) => titles[name])],
-    ...timed.map((workload) => [
-      `\`${workload.name}\``,
-      ...names.map((name) => latencyOf(workload[name])),
     ]),
   ]);
 }
@@ -169,25 +155,16 @@ export function table([head = [], ...rows]: readonly (readonly string[])[]): str
 
 function figureOf(workload: string, result: Result | undefined): string {
   if (result === undefined) return '–';
-  if (isLatency(workload)) {
-    const { latencyMs, p50MsSpread } = result;
-    if (latencyMs === null || p50MsSpread === null) return '–';
-    return `${milliseconds(latencyMs.p50)} ms (${p50MsSpread.map(milliseconds).join('–')})`;
-  }
-  return `${rate(result.entriesPerSecond)} (${result.entriesPerSecondSpread.map(rate).join('–')})`;
-}
-
-function latencyOf(result: Result | undefined): string {
-  if (result === undefined || result.latencyMs === null) return '–';
-  const { p50, p99, p999, max } = result.latencyMs;
-  return [p50, p99, p999, max].map(milliseconds).join(' / ');
+  const { entriesPerSecond, latencyMs } = result;
+  const latency = latencyMs && [latencyMs.p50, latencyMs.p99].map(milliseconds).join('/');
+  if (latency === null) return rate(entriesPerSecond);
+  return isLatency(workload) ? latency : `${rate(entriesPerSecond)}; ${latency}`;
 }
 
 function ratioOf(workload: WorkloadResult, name: Exclude<ContenderName, 'loglog'>): string {
   const ratio = workload.ratios[name];
-  if (ratio === undefined) return '–';
-  const text = ratio >= 10 ? ratio.toFixed(0) : ratio.toFixed(2);
-  return isBehind(workload.name, ratio) ? `**${text}**` : text;
+  const isBold = ratio !== undefined && !isLevel(ratio) && isBehind(workload.name, ratio.median);
+  return isBold ? `**${ratioText(ratio)}**` : ratioText(ratio);
 }
 
 function isBehind(workload: string, ratio: number): boolean {

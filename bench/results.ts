@@ -2,6 +2,8 @@
 import type { LatencyMs } from '../cli/commands/bench/measurement.js';
 import type { ContenderName } from './contender.js';
 import { contenderNames } from './contender.js';
+import type { Ratio } from './ratio.js';
+import { median, pairedRatio } from './ratio.js';
 import type { Sample } from './run.js';
 import type { Workload } from './workloads.js';
 
@@ -11,12 +13,10 @@ export interface Result {
   readonly entriesPerSecond: number;
   /** Of 10^6 bytes of entries. */
   readonly megabytesPerSecond: number;
-  /** The slowest and the fastest round. */
-  readonly entriesPerSecondSpread: readonly [number, number];
+  /** In the first turn of the new cluster. */
+  readonly coldEntriesPerSecond: number | null;
   /** Each a median over the rounds, the largest maximum too; null where entries are not timed. */
   readonly latencyMs: LatencyMs | null;
-  /** The smallest and the largest median of a round. */
-  readonly p50MsSpread: readonly [number, number] | null;
   readonly driverCores: number;
   readonly idleCores: number;
 }
@@ -27,7 +27,7 @@ type Results = { readonly [name in ContenderName]?: Result };
  * LogLog ÷ the other: in entries a second; in `tail` its milliseconds at the median, of which
  * fewer are better. Of those that were measured beside LogLog.
  */
-export type Ratios = { readonly [name in Exclude<ContenderName, 'loglog'>]?: number };
+export type Ratios = { readonly [name in Exclude<ContenderName, 'loglog'>]?: Ratio };
 
 export type WorkloadResult = Results & { readonly name: string; readonly ratios: Ratios };
 
@@ -46,13 +46,15 @@ export function summarize(workloads: readonly Workload[], samples: readonly Samp
           .filter(([, own]) => own.length > 0)
           .map(([name, own]) => [name, resultOf(workload, own)]),
       );
-      return { name: workload.name, ...results, ratios: ratiosOf(workload, results) };
+      return { name: workload.name, ...results, ratios: ratiosOf(workload, of) };
     }),
   };
 }
 
-function resultOf({ entryBytes }: Workload, samples: readonly Sample[]): Result {
-  const rates = samples.map(({ measured }) => measured.entries / measured.seconds);
+function resultOf({ entryBytes }: Workload, all: readonly Sample[]): Result {
+  const samples = all.filter(({ isCold }) => !isCold);
+  const cold = all.find(({ isCold }) => isCold);
+  const rates = samples.map(rateOf);
   const latencies = samples
     .map(({ measured }) => measured.latencyMs)
     .filter((latencyMs) => latencyMs !== null);
@@ -61,9 +63,8 @@ function resultOf({ entryBytes }: Workload, samples: readonly Sample[]): Result 
     rounds: samples.length,
     entriesPerSecond,
     megabytesPerSecond: (entriesPerSecond * entryBytes) / 1e6,
-    entriesPerSecondSpread: spread(rates),
+    coldEntriesPerSecond: cold === undefined ? null : rateOf(cold),
     latencyMs: latencies.length === 0 ? null : medians(latencies),
-    p50MsSpread: latencies.length === 0 ? null : spread(latencies.map(({ p50 }) => p50)),
     driverCores: median(samples.map(({ driverCores }) => driverCores)),
     idleCores: median(samples.map(({ idleCores }) => idleCores)),
   };
@@ -74,34 +75,18 @@ function medians(latencies: readonly LatencyMs[]): LatencyMs {
   return { p50: of('p50'), p90: of('p90'), p99: of('p99'), p999: of('p999'), max: of('max') };
 }
 
-/** An entry that is seen before its acknowledgement counts as the least that is recorded: 1 µs. */
-function noticeableMs(kind: Workload['kind']): number {
-  return kind === 'tail' ? 0.001 : 0;
+function rateOf({ measured }: Sample): number {
+  return measured.entries / measured.seconds;
 }
 
-function ratiosOf({ kind }: Workload, { loglog, ...others }: Results): Ratios {
-  if (loglog === undefined) return {};
-  const figure = (result: Result) =>
-    kind === 'tail' ? result.latencyMs?.p50 : result.entriesPerSecond;
-  const ours = figure(loglog);
-  const ratios = Object.entries(others).flatMap(([name, result]) => {
-    const theirs = figure(result);
-    if (ours === undefined || theirs === undefined || theirs <= noticeableMs(kind)) return [];
-    return [[name, ours / theirs] as const];
+function ratiosOf({ kind }: Workload, samplesOf: (name: ContenderName) => Sample[]): Ratios {
+  const figuresOf = (name: ContenderName): number[] =>
+    samplesOf(name)
+      .filter(({ isCold }) => !isCold)
+      .map((sample) => (kind === 'tail' ? Number(sample.measured.latencyMs?.p50) : rateOf(sample)));
+  const ratios = contenderNames.flatMap((name) => {
+    const ratio = name === 'loglog' ? undefined : pairedRatio(figuresOf('loglog'), figuresOf(name));
+    return ratio === undefined ? [] : [[name, ratio] as const];
   });
   return Object.fromEntries(ratios);
-}
-
-/** Of an even number the mean of the two in the middle. */
-export function median(values: readonly number[]): number {
-  const sorted = values.toSorted((one, other) => one - other);
-  const middle = (sorted.length - 1) / 2;
-  const below = sorted[Math.floor(middle)];
-  const above = sorted[Math.ceil(middle)];
-  if (below === undefined || above === undefined) throw new Error('nothing has no median');
-  return (below + above) / 2;
-}
-
-function spread(values: readonly number[]): readonly [number, number] {
-  return [Math.min(...values), Math.max(...values)];
 }

@@ -1,22 +1,30 @@
-/** Rounds of measurements, each on a cluster that is started empty and stopped. */
+/**
+ * Paired measurements. For each workload, all contenders start empty, stay up and take short turns, because the speed of
+ * a shared host drifts within seconds.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { cpus } from 'node:os';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { orDeadline } from '../cli/shared/command-options.js';
-import type { Cluster, Contender, ContenderName, Measured } from './contender.js';
+import type { Cluster, Contender, ContenderName, Load, Measured } from './contender.js';
+import { HostLoad, untilIdle } from './host-load.js';
 import type { Workload } from './workloads.js';
 
-const preparationSecondsMax = 300;
+/** For any one step, such as filling a log to read. */
+const stepMsMax = 300_000;
+
+/** The beginning of the warm-up, which is reported separately. */
+export const coldSeconds = 2;
 
 export interface Sample {
   readonly workload: string;
   readonly contender: ContenderName;
+  /** Whether this is the first turn of a new cluster, which belongs to no round. */
+  readonly isCold?: boolean;
   readonly measured: Measured;
-  /** Of the process that drives, unless a tool of the peer's does: 1 is a whole core. */
+  /** The CPU time of this process, in cores. It excludes a load generator that the peer supplies. */
   readonly driverCores: number;
-  /** Of the machine, meanwhile. */
   readonly idleCores: number;
 }
 
@@ -24,31 +32,73 @@ export interface RunOptions {
   readonly contenders: readonly Contender[];
   readonly workloads: readonly Workload[];
   readonly rounds: number;
-  readonly seconds: number;
+  readonly turnSeconds: number;
+  readonly warmUpSeconds: number;
   /** Temporary directories are made below, and removed. */
   readonly directory: string;
   readonly signal: AbortSignal;
-  readonly onSample: (sample: Sample, done: number, total: number) => void;
+  readonly onWorkload: (workload: Workload, samples: readonly Sample[]) => void;
 }
 
-/** Every workload for every contender in each round; who comes first changes from round to round. */
 export async function run(options: RunOptions): Promise<Sample[]> {
-  const { contenders, workloads, rounds, signal } = options;
-  const total = contenders.length * workloads.length * rounds;
   const samples: Sample[] = [];
-  for (let round = 0; round < rounds; round++) {
-    for (const workload of workloads) {
-      for (const contender of rotated(contenders, round)) {
-        signal.throwIfAborted();
-        const sample = await inDirectory(options.directory, contender.name, (own) =>
-          measureOne(contender, workload, own, options),
-        );
-        samples.push(sample);
-        options.onSample(sample, samples.length, total);
-      }
-    }
+  for (const workload of options.workloads) {
+    const own = await inDirectory(options.directory, 'contest', (directory) =>
+      runWorkload(workload, directory, options),
+    );
+    options.onWorkload(workload, own);
+    samples.push(...own);
   }
   return samples;
+}
+
+async function runWorkload(
+  workload: Workload,
+  directory: string,
+  { contenders, rounds, turnSeconds, warmUpSeconds, signal }: RunOptions,
+): Promise<Sample[]> {
+  const clusters: Cluster[] = [];
+  const loads: [ContenderName, Load][] = [];
+  const samples: Sample[] = [];
+  const step = <T>(name: ContenderName, work: Promise<T>): Promise<T> =>
+    unlessAborted(orDeadline(stepMsMax, `${name}, ${workload.name}`, work), signal).catch(
+      (cause) => {
+        throw signal.aborted ? signal.reason : new Error(`${name}, ${workload.name}`, { cause });
+      },
+    );
+  const turn = async (contender: ContenderName, load: Load, seconds: number): Promise<Sample> => {
+    await settle();
+    const [host, startMs, before] = [new HostLoad(), performance.now(), process.cpuUsage()];
+    const measured = await step(contender, load.turn(seconds));
+    const { user, system } = process.cpuUsage(before);
+    const driverCores = (user + system) / 1000 / (performance.now() - startMs);
+    return { workload: workload.name, contender, measured, driverCores, idleCores: host.idleCores };
+  };
+  try {
+    for (const contender of contenders) {
+      const { name } = contender;
+      await mkdir(join(directory, name));
+      const cluster = await contender.start(join(directory, name));
+      clusters.push(cluster);
+      const load = await step(name, cluster.prepare(workload));
+      loads.push([name, load]);
+      samples.push({ ...(await turn(name, load, coldSeconds)), isCold: true });
+      if (warmUpSeconds > coldSeconds) await turn(name, load, warmUpSeconds - coldSeconds);
+    }
+    for (let round = 0; round < rounds; round++)
+      for (const [name, load] of rotated(loads, round))
+        samples.push(await turn(name, load, turnSeconds));
+    for (const [name, load] of loads) if (load.finish) await step(name, load.finish());
+    return samples;
+  } finally {
+    await Promise.all(clusters.map((cluster) => cluster.stop()));
+  }
+}
+
+/** Lets the previous turn's background work end, such as compaction or writing the page cache. */
+export async function settle(): Promise<void> {
+  await sync();
+  await untilIdle(100, 2000);
 }
 
 export function rotated<T>(items: readonly T[], by: number): T[] {
@@ -70,48 +120,8 @@ export async function inDirectory<T>(
   }
 }
 
-async function measureOne(
-  contender: Contender,
-  workload: Workload,
-  directory: string,
-  { seconds, signal }: RunOptions,
-): Promise<Sample> {
-  try {
-    const cluster = await contender.start(directory);
-    try {
-      await sync();
-      const usage = new Usage();
-      const measured = await unlessAborted(
-        withinReason(cluster.measure(workload, seconds), seconds),
-        signal,
-      );
-      const { driverCores, idleCores } = { ...usage.sinceThen, ...measured };
-      return {
-        workload: workload.name,
-        contender: contender.name,
-        measured,
-        driverCores,
-        idleCores,
-      };
-    } finally {
-      await cluster.stop();
-    }
-  } catch (error) {
-    if (signal.aborted) throw signal.reason;
-    throw new Error(`${contender.name}, ${workload.name}`, { cause: error });
-  }
-}
-
-/** Filling a log to be read takes longer than what is measured; nothing takes for ever. */
-function withinReason(work: Promise<Measured>, seconds: number): Promise<Measured> {
-  return orDeadline(1000 * (2 * seconds + preparationSecondsMax), 'the measurement', work);
-}
-
 /** What is left of the work ends when the cluster is stopped under it. */
-async function unlessAborted(
-  work: ReturnType<Cluster['measure']>,
-  signal: AbortSignal,
-): Promise<Measured> {
+async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   work.catch(() => {});
   const done = new AbortController();
   try {
@@ -130,25 +140,4 @@ async function unlessAborted(
 export async function sync(): Promise<void> {
   const [status] = (await once(spawn('sync', { stdio: 'ignore' }), 'exit')) as [number | null];
   if (status !== 0) throw new Error('sync has failed');
-}
-
-/** Processor time since it was made, preparations and warm-up included. */
-class Usage {
-  readonly #atMs = performance.now();
-  readonly #driver = process.cpuUsage();
-  readonly #idleMs = idleMs();
-
-  get sinceThen(): Pick<Sample, 'driverCores' | 'idleCores'> {
-    const elapsedMs = performance.now() - this.#atMs;
-    const { user, system } = process.cpuUsage(this.#driver);
-    return {
-      driverCores: (user + system) / 1000 / elapsedMs,
-      idleCores: (idleMs() - this.#idleMs) / elapsedMs,
-    };
-  }
-}
-
-/** Of all cores together. */
-function idleMs(): number {
-  return cpus().reduce((sum, { times }) => sum + times.idle, 0);
 }

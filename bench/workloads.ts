@@ -40,7 +40,7 @@ export const workloads: readonly Workload[] = [
   { name: '1KiB-bulk', kind: 'bulk', entryBytes: kib },
   { name: '16KiB-64', kind: 'append', entryBytes: 16 * kib, inFlight: 64 },
   { name: '1MiB', kind: 'append', entryBytes: mib, inFlight: 8 },
-  { name: 'read-1KiB', kind: 'read', entryBytes: kib, totalBytes: 256 * mib },
+  { name: 'read-1KiB', kind: 'read', entryBytes: kib, totalBytes: 64 * mib },
   { name: 'tail', kind: 'tail', entryBytes: 100 },
 ];
 

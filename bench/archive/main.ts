@@ -5,7 +5,7 @@ import { resolve } from 'node:path';
 import { countRange, number, secondsRange } from '../../test/harness/command-line.js';
 import { withoutSeaweed } from '../../test/harness/seaweed.js';
 import { names, runProgram } from '../command.js';
-import { checkDisk, describeMachine } from '../machine.js';
+import { checkDisk, idleMachine } from '../machine.js';
 import { measureHistory } from './history.js';
 import { measureLatency } from './latency.js';
 import type { ArchiveBenchOptions } from './setup.js';
@@ -48,7 +48,7 @@ await runProgram(command, async ({ only = parts, directory, ...flags }: Flags, s
   if (withoutSeaweed) throw new Error(`this benchmark ${withoutSeaweed}`);
   await checkDisk(directory);
   process.env['TMPDIR'] = resolve(directory);
-  console.log(`${await describeMachine(directory)}.`);
+  const machine = await idleMachine(directory);
   const options = { ...flags, signal };
   for (const part of only) {
     const lines = await (part === 'latency'
@@ -56,4 +56,5 @@ await runProgram(command, async ({ only = parts, directory, ...flags }: Flags, s
       : scoped((scope) => measureHistory(scope, options)));
     console.log(['', ...lines].join('\n'));
   }
+  console.log(`\n${machine()}.`);
 });

@@ -4,7 +4,7 @@ import { Command } from 'commander';
 import { countRange, number, secondsRange } from '../../test/harness/command-line.js';
 import { repositoryRoot } from '../../test/project/repository.js';
 import { invocation, names, runProgram, tell } from '../command.js';
-import { checkDisk, describeMachine } from '../machine.js';
+import { checkDisk, idleMachine } from '../machine.js';
 import { rotated } from '../run.js';
 import { versionOf } from '../servers.js';
 import { workloads } from '../workloads.js';
@@ -41,7 +41,7 @@ async function main(flags: Flags, signal: AbortSignal): Promise<void> {
   if (rows.some((row) => wrkLayers.includes(row))) await checkWrk();
   const baseline = { ...(await findBaseline(command.args[0] ?? '')), figures: {} as Figures };
   const current = { name: 'this checkout', path: repositoryRoot, figures: {} as Figures };
-  const machine = await describeMachine(flags.directory);
+  const machine = await idleMachine(flags.directory);
   for (let round = 0; round < flags.rounds; round++) {
     for (const row of rows) {
       const sides = rotated([current, baseline], round);
@@ -56,7 +56,7 @@ async function main(flags: Flags, signal: AbortSignal): Promise<void> {
   }
   const day = new Date().toISOString().slice(0, 10);
   const report = [
-    `${day}; ${machine}. ${flags.rounds} rounds of ${flags.seconds} s per checkout, taken in turns of at most 1 s.`,
+    `${day}; ${machine()}. ${flags.rounds} rounds of ${flags.seconds} s per checkout, taken in turns of at most 1 s.`,
     ['```sh', invocation(script), '```'].join('\n'),
     ratioTable(current.figures, baseline.figures, baseline.name).join('\n'),
     'Operations per second, or median latency. Medians of the rounds, with their range in parentheses. Ratios are formed within each round; the last column is their geometric mean, with its 95 % confidence interval. **Bold** means that this checkout is significantly behind.\n',

@@ -1,6 +1,6 @@
 /** The table of `bench:compare`. Ratios are formed within each round, which cancels slow drift. */
 import { milliseconds, rate, table } from '../report.js';
-import { median } from '../results.js';
+import { median } from '../ratio.js';
 import { isLatency } from '../workloads.js';
 import { intervalOf } from './interval.js';
 

@@ -11,14 +11,10 @@ import { pathToFileURL } from 'node:url';
 import type * as Launcher from '../../cli/serve/local-cluster.js';
 import { tuneV8 } from '../../cli/shared/v8.js';
 import type * as Library from '../../index.js';
-import { measurePrepared, prepare } from '../client-driving.js';
 import { startLogLog } from '../loglog.js';
 import { workloads } from '../workloads.js';
 import type { Load } from './layers.js';
 import { layers, startLayer } from './layers.js';
-
-/** Not counted at the start of each turn, while the requests in flight build up. */
-const rampSeconds = 0.05;
 
 const [checkout = '', row = '', directory = ''] = process.argv.slice(2);
 
@@ -41,10 +37,9 @@ async function start(): Promise<Load | null> {
   const { LocalCluster } = (await load(`${launcher}/local-cluster.js`)) as typeof Launcher;
   const cluster = await startLogLog(directory, { LocalCluster, connect: library.connect });
   stop = () => cluster.stop();
-  await prepare(cluster.client, workload);
+  const prepared = await cluster.prepare(workload);
   return async (seconds) => {
-    const span = { seconds, warmUpSeconds: rampSeconds };
-    const measured = await measurePrepared(cluster.client, workload, span);
+    const measured = await prepared.turn(seconds);
     if (workload.kind === 'tail') return measured.latencyMs?.p50 ?? Number.NaN;
     return measured.entries / measured.seconds;
   };

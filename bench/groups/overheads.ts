@@ -4,7 +4,7 @@ import { connect, Streams } from '../../index.js';
 import { withRange } from '../compare/ratios.js';
 import { repeat } from '../driving.js';
 import { table } from '../report.js';
-import { median } from '../results.js';
+import { median } from '../ratio.js';
 import { StreamsCluster } from '../streams/loglog-streams.js';
 import { createStreams } from './loglog-queue.js';
 import { concurrency, countdown, job } from './queue.js';

@@ -5,11 +5,10 @@ import { join } from 'node:path';
 import { Command } from 'commander';
 import { countRange, number } from '../../test/harness/command-line.js';
 import { invocation, names, runProgram, tell } from '../command.js';
-import { intervalOf } from '../compare/interval.js';
-import { checkDisk, describeMachine } from '../machine.js';
+import { checkDisk, idleMachine } from '../machine.js';
 import { rate, table } from '../report.js';
-import { median } from '../results.js';
-import { inDirectory, rotated } from '../run.js';
+import { median, pairedRatio, ratioText } from '../ratio.js';
+import { inDirectory, rotated, settle } from '../run.js';
 import type { Backend, Defer, SystemName } from './backends.js';
 import { systems } from './backends.js';
 import { measureBacklogs } from './backlog.js';
@@ -62,6 +61,7 @@ async function measure(
   for (let round = 0; round <= rounds; round += 1) {
     for (const [name, backend] of rotated([...backends], round)) {
       signal.throwIfAborted();
+      await settle();
       const rates = await takeTurn(backend, concurrency, round === 0 ? warmUpMs : turnMs);
       if (round > 0) samples.get(name)?.push(rates);
     }
@@ -75,11 +75,9 @@ function ratioOf(
   [one, other]: readonly [SystemName, SystemName],
   kind: keyof Rates,
 ): string {
-  const ratios = (samples.get(one) ?? []).map(
-    (rates, round) => rates[kind] / Number(samples.get(other)?.[round]?.[kind]),
-  );
-  const { min, max } = intervalOf(ratios) ?? { min: Number.NaN, max: Number.NaN };
-  return `${median(ratios).toFixed(2)} (${min.toFixed(2)}–${max.toFixed(2)})`;
+  const figuresOf = (name: SystemName): number[] =>
+    (samples.get(name) ?? []).map((rates) => rates[kind]);
+  return ratioText(pairedRatio(figuresOf(one), figuresOf(other)));
 }
 
 function tablesOf(
@@ -138,7 +136,7 @@ await runProgram(
   command,
   async (flags: Flags, signal) => {
     await checkDisk(flags.directory);
-    const machine = await describeMachine(flags.directory);
+    const machine = await idleMachine(flags.directory);
     const tables = await inDirectory(flags.directory, 'jobs', async (directory) => {
       const stops: Parameters<Defer>[0][] = [];
       try {
@@ -147,7 +145,7 @@ await runProgram(
         for (const stop of stops) await stop();
       }
     });
-    const sections = [[`${machine}.`], ['```sh', invocation(script), '```'], ...tables];
+    const sections = [[`${machine()}.`], ['```sh', invocation(script), '```'], ...tables];
     process.stdout.write(`${sections.map((lines) => lines.join('\n')).join('\n\n')}\n`);
   },
   { tunesV8: false },

@@ -6,7 +6,7 @@ import { Command, InvalidArgumentError } from 'commander';
 import { countRange, number, secondsRange } from '../../test/harness/command-line.js';
 import { repositoryRoot } from '../../test/project/repository.js';
 import { invocation, names, runProgram, tell } from '../command.js';
-import { checkDisk, describeMachine } from '../machine.js';
+import { checkDisk, idleMachine } from '../machine.js';
 import { writeReport } from '../report.js';
 import { versionOf } from '../servers.js';
 import type { Results, Row, Scenario } from './results.js';
@@ -73,7 +73,7 @@ async function measure(flags: Flags, signal: AbortSignal): Promise<Results> {
   await checkDisk(directory);
   const { present, versions } = await findInstalled(flags.peers ?? systemNames);
   const settings = { mbit, clientMbit, clients, warmUpSeconds, seconds, versions };
-  const machine = await describeMachine(directory);
+  const machine = await idleMachine(directory);
   const shared = {
     ...settings,
     // Large entries need the least CPU time, so they run while the nodes' code is being compiled.
@@ -101,7 +101,7 @@ async function measure(flags: Flags, signal: AbortSignal): Promise<Results> {
     }
   }
   const day = new Date().toISOString().slice(0, 10);
-  return { day, machine, commands: [invocation(script)], settings, rows };
+  return { day, machine: machine(), commands: [invocation(script)], settings, rows };
 }
 
 async function findInstalled(

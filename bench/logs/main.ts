@@ -5,7 +5,7 @@ import { resolve } from 'node:path';
 import { countRange, number, secondsRange } from '../../test/harness/command-line.js';
 import { scoped } from '../archive/setup.js';
 import { invocation, names, runProgram } from '../command.js';
-import { checkDisk, describeMachine } from '../machine.js';
+import { checkDisk, idleMachine } from '../machine.js';
 import { writeReport } from '../report.js';
 import { measureCores } from './cores.js';
 import { measureDensity } from './density.js';
@@ -37,8 +37,8 @@ const command = new Command('bench:logs')
 await runProgram(command, async ({ only = parts, directory, report, ...flags }: Flags, signal) => {
   await checkDisk(directory);
   process.env['TMPDIR'] = resolve(directory);
-  const machine = await describeMachine(directory);
-  console.log(`${machine}.`);
+  const machine = await idleMachine(directory);
+  console.log(`${machine()}.`);
   for (const part of only) {
     const lines = await measure(part, { ...flags, signal });
     console.log(['', ...lines].join('\n'));
@@ -47,7 +47,7 @@ await runProgram(command, async ({ only = parts, directory, report, ...flags }: 
     const run = ['```sh', invocation('bench:logs'), '```'];
     await writeReport(
       'bench:logs',
-      [`${day}; ${machine}.`, '', ...run, '', ...lines, ''].join('\n'),
+      [`${day}; ${machine()}.`, '', ...run, '', ...lines, ''].join('\n'),
     );
   }
 });

@@ -2,8 +2,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { localHost } from '../../cli/serve/local-cluster.js';
-import type { Measured } from '../contender.js';
-import { warmUpSecondsFor } from '../driving.js';
+import type { Load, Measured } from '../contender.js';
 import { versionOf } from '../servers.js';
 
 /** One that is called `benchmark` on PATH, or where ETCD_BENCHMARK says. */
@@ -11,9 +10,8 @@ const program = process.env['ETCD_BENCHMARK'] ?? 'benchmark';
 
 const clientsPerConnection = 32;
 const keyBytes = 16;
-const trialPutsPerClient = 20;
-/** A pace that falls while it is measured must not make it too short. */
-const margin = 1.2;
+/** With fewer, the start and the end of a run would weigh too much. */
+const putsPerClientMin = 4;
 
 export interface Puts {
   readonly ports: readonly number[];
@@ -30,15 +28,16 @@ export async function isToolInstalled(): Promise<boolean> {
   return (await versionOf(program, ['--help']))?.includes('etcd') ?? false;
 }
 
-/**
- * Puts to the leader. The tool wants a number of requests, not a duration: two trials, together as
- * long as a warm-up, tell how many last as long as they should.
- */
-export async function putFor(puts: Puts, seconds: number): Promise<Measured> {
-  const warmUpSeconds = warmUpSecondsFor(seconds);
-  const first = await put(puts, puts.inFlight * trialPutsPerClient);
-  const warm = await put(puts, totalFor(puts, first, warmUpSeconds));
-  return put(puts, totalFor(puts, warm, seconds * margin));
+/** Puts to the leader. The tool takes a number of requests and no duration, so each turn is sized by the one before it. */
+export async function putLoad(puts: Puts): Promise<Load> {
+  const totalMin = puts.inFlight * putsPerClientMin;
+  let last = await put(puts, totalMin);
+  return {
+    async turn(seconds) {
+      last = await put(puts, Math.max(totalMin, totalFor(puts, last, seconds)));
+      return puts.putsPerTransaction === 1 ? last : { ...last, latencyMs: null };
+    },
+  };
 }
 
 /** Requests that last for `seconds` at the measured rate. */

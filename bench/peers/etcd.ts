@@ -1,9 +1,9 @@
 /** etcd: three nodes, an entry a key. */
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { Client, credentials } from '@grpc/grpc-js';
-import type { Cluster, Contender, Measured } from '../contender.js';
+import type { Cluster, Contender, Load } from '../contender.js';
 import type { PeerLog } from '../driving.js';
-import { measurePeer, repeat } from '../driving.js';
+import { peerLoad, repeat } from '../driving.js';
 import type { Put } from './etcd-messages.js';
 import {
   decodeRange,
@@ -15,7 +15,7 @@ import {
   isStatusOfLeader,
 } from './etcd-messages.js';
 import type { Puts } from './etcd-tool.js';
-import { isToolInstalled, putFor } from './etcd-tool.js';
+import { isToolInstalled, putLoad } from './etcd-tool.js';
 import type { ServerPlan } from '../servers.js';
 import {
   eventually,
@@ -59,10 +59,7 @@ export const etcd: Contender = {
       const ports = plans.map(({ port }) => port);
       const stopping = new AbortController();
       return {
-        measure: (workload, seconds) => {
-          const { signal } = stopping;
-          return measure(log, { ports, signal }, workload, seconds);
-        },
+        prepare: (workload) => prepare(log, { ports, signal: stopping.signal }, workload),
         stop: async () => {
           stopping.abort();
           log.close();
@@ -89,21 +86,17 @@ export function argumentsOf(plan: ServerPlan, plans: readonly ServerPlan[]): str
   ];
 }
 
-async function measure(
+function prepare(
   log: EtcdLog,
   tool: Pick<Puts, 'ports' | 'signal'>,
   workload: Workload,
-  seconds: number,
-): Promise<Measured> {
+): Promise<Load> {
   const { entryBytes } = workload;
   if (!isDrivenByTool || workload.kind === 'read' || workload.kind === 'tail')
-    return measurePeer(log, workload, seconds);
-  if (workload.kind === 'append') {
-    const { inFlight } = workload;
-    return putFor({ ...tool, entryBytes, inFlight, putsPerTransaction: 1 }, seconds);
-  }
-  const bulk = { entryBytes, inFlight: transactionsInFlight, putsPerTransaction };
-  return { ...(await putFor({ ...tool, ...bulk }, seconds)), latencyMs: null };
+    return peerLoad(log, workload);
+  if (workload.kind === 'append')
+    return putLoad({ ...tool, entryBytes, inFlight: workload.inFlight, putsPerTransaction: 1 });
+  return putLoad({ ...tool, entryBytes, inFlight: transactionsInFlight, putsPerTransaction });
 }
 
 export class EtcdLog implements PeerLog {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { orDeadline } from '../../cli/shared/command-options.js';
 import type { Cluster, Contender, ContenderName } from '../contender.js';
 import type { PeerLog } from '../driving.js';
-import { measurePeer, repeat } from '../driving.js';
+import { peerLoad, repeat } from '../driving.js';
 import { FastBatch } from './fast-batch.js';
 import { NatsConnection } from './nats-connection.js';
 import type { ServerPlan } from '../servers.js';
@@ -57,7 +57,7 @@ async function start(directory: string, syncInterval: SyncInterval): Promise<Clu
   return startServers(servers, async () => {
     const log = await eventually(servers, () => JetStreamLog.open(plans));
     return {
-      measure: (workload, seconds) => measurePeer(log, workload, seconds),
+      prepare: (workload) => peerLoad(log, workload),
       stop: async () => {
         log.close();
         await killServers(servers);

@@ -2,7 +2,7 @@
 import { localHost } from '../../cli/serve/local-cluster.js';
 import type { Cluster, Contender } from '../contender.js';
 import type { PeerLog } from '../driving.js';
-import { measurePeer, repeat } from '../driving.js';
+import { peerLoad, repeat } from '../driving.js';
 import { RedisConnection } from './redis-connection.js';
 import type { RespValue } from './resp.js';
 import { request } from './resp.js';
@@ -47,7 +47,7 @@ export const redis: Contender = {
       await eventually(servers, () => checkReplicas(primary.port));
       const log = await RedisLog.open(primary.port, replica.port);
       return {
-        measure: (workload, seconds) => measurePeer(log, workload, seconds),
+        prepare: (workload) => peerLoad(log, workload),
         stop: async () => {
           log.close();
           await killServers(servers);

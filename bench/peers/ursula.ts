@@ -13,7 +13,7 @@ import {
   urlOf,
   versionOf,
 } from '../servers.js';
-import { measureStreams } from '../streams/stream-load.js';
+import { streamsLoad } from '../streams/stream-load.js';
 import { create, send } from '../streams/stream-requests.js';
 
 const program = 'ursula';
@@ -39,7 +39,7 @@ export const ursula: Contender = {
       }
       await eventually(servers, () => create(new URL(roots[0] ?? '')));
       return {
-        measure: (workload, seconds) => measureStreams(roots, workload, seconds),
+        prepare: (workload) => streamsLoad(roots, workload),
         stop: () => killServers(servers),
       };
     });

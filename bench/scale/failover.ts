@@ -1,6 +1,6 @@
 /** How long appends stall when the leader of three nodes is killed. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { median } from '../results.js';
+import { median } from '../ratio.js';
 import type { Row, ScaleOptions } from './row.js';
 import { ScaleCluster } from './scale-cluster.js';
 

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { tuneV8 } from '../../cli/shared/v8.js';
 import { number, secondsRange } from '../../test/harness/command-line.js';
-import { checkDisk, describeMachine } from '../machine.js';
+import { checkDisk, idleMachine } from '../machine.js';
 import { table, writeReport } from '../report.js';
 import { measureFailover } from './failover.js';
 import { measureMemory } from './memory.js';
@@ -66,7 +66,7 @@ const command = new Command('bench:scale')
 async function main(flags: Flags): Promise<void> {
   const directory = resolve(flags.directory);
   await checkDisk(directory);
-  const machine = await describeMachine(directory);
+  const machine = await idleMachine(directory);
   const size = flags.quick ? quick : whole;
   const seconds = flags.seconds ?? size.seconds;
   const rows: Row[] = [];
@@ -84,7 +84,7 @@ async function main(flags: Flags): Promise<void> {
   }
   const day = new Date().toISOString().slice(0, 10);
   const report = [
-    `${day}; ${machine}. ${seconds} s per measurement.`,
+    `${day}; ${machine()}. ${seconds} s per measurement.`,
     '',
     ...table([['what', 'measured'], ...rows]),
     '',

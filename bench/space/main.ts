@@ -10,9 +10,9 @@ import { runProgram, tell } from '../command.js';
 import { findBaseline } from '../compare/baseline.js';
 import { intervalOf } from '../compare/interval.js';
 import { withRange } from '../compare/ratios.js';
-import { checkDisk, describeMachine } from '../machine.js';
+import { checkDisk, idleMachine } from '../machine.js';
 import { table } from '../report.js';
-import { median } from '../results.js';
+import { median } from '../ratio.js';
 import { inDirectory, rotated, sync } from '../run.js';
 import { curvesOf } from './curves.js';
 import type { Plan } from './measure.js';
@@ -82,11 +82,11 @@ async function main(flags: Flags, signal: AbortSignal): Promise<void> {
     return;
   }
   if (flags.inNamespace) process.on('disconnect', () => process.exit(1));
-  const machine = await describeMachine(plan.directory);
+  const machine = await idleMachine(plan.directory);
   const run = await measureSpace(plan, signal);
   const volumes = `each node on a tmpfs of ${mib(plan.volume)}`;
   print(
-    plan.volume > 0 ? machine.replace(/data on [^,]+/, volumes) : machine,
+    plan.volume > 0 ? machine().replace(/data on [^,]+/, volumes) : machine(),
     verdictsOf(plan, run),
   );
   for (const [code, { count, message }] of run.churn.failures)
@@ -107,7 +107,7 @@ async function compare(
   await checkDisk(plan.directory);
   const ours = { name: 'this checkout', path: plan.checkout, rates: [] as number[] };
   const theirs = { ...(await findBaseline(target)), rates: [] as number[] };
-  const machine = await describeMachine(plan.directory);
+  const machine = await idleMachine(plan.directory);
   for (let round = 0; round < rounds; round++) {
     for (const { name, path, rates } of rotated([ours, theirs], round)) {
       await sync();
@@ -121,7 +121,7 @@ async function compare(
   const [mean, min, max] = [interval?.mean, interval?.min, interval?.max].map(
     (v) => v?.toFixed(2) ?? '–',
   );
-  print(machine, [
+  print(machine(), [
     ...[ours, theirs].map(({ name, rates }) => ({
       name: `${name}, MB/s: median (range)`,
       result: withRange(rates, 'ratio'),

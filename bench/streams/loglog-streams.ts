@@ -10,7 +10,7 @@ import {
 import { connect } from '../../index.js';
 import type { Contender } from '../contender.js';
 import { eventually } from '../servers.js';
-import { measureStreams } from './stream-load.js';
+import { streamsLoad } from './stream-load.js';
 import { create } from './stream-requests.js';
 
 export class StreamsCluster extends LocalCluster {
@@ -71,7 +71,7 @@ export const loglogStreams: Contender = {
   async start(directory) {
     const cluster = await StreamsCluster.start(directory, 3);
     return {
-      measure: (workload, seconds) => measureStreams(cluster.roots, workload, seconds),
+      prepare: (workload) => streamsLoad(cluster.roots, workload),
       stop: () => cluster.stop(),
     };
   },

@@ -1,8 +1,8 @@
 /** Runs a workload against any Durable Streams server, and verifies the streams afterwards. */
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
-import type { Measured } from '../contender.js';
-import { appendFor, tailFor } from '../driving.js';
+import type { Load } from '../contender.js';
+import { appendFor, tailLoad } from '../driving.js';
 import type { TailWorkload, Workload } from '../workloads.js';
 import { HttpAppender, labelOf } from './http-appender.js';
 import { create, subscribe, verify } from './stream-requests.js';
@@ -22,37 +22,30 @@ export async function openAppenders(
   return urls.map((url) => new HttpAppender(url, entryBytes));
 }
 
-export async function measureStreams(
-  roots: readonly string[],
-  workload: Workload,
-  seconds: number,
-): Promise<Measured> {
+export async function streamsLoad(roots: readonly string[], workload: Workload): Promise<Load> {
   const count = workload.kind === 'append' ? workload.inFlight : 1;
   const appenders = await openAppenders(roots, count, workload.entryBytes);
   const [first] = appenders;
-  try {
-    const beganMs = performance.now();
-    const before = process.cpuUsage();
-    const appends = appenders.map((appender) => () => appender.append());
-    const measured =
-      workload.kind === 'tail' && first !== undefined
-        ? await measureTail(roots, first, workload, seconds)
-        : await appendFor(appends, workload.entryBytes, seconds);
-    const { user, system } = process.cpuUsage(before);
-    const driverCores = (user + system) / 1000 / (performance.now() - beganMs);
-    await Promise.all(appenders.map(verify));
-    return { ...measured, driverCores };
-  } finally {
-    for (const appender of appenders) appender.close();
-  }
+  const appends = appenders.map((appender) => () => appender.append());
+  const load: Load =
+    workload.kind === 'tail' && first !== undefined
+      ? await sseLoad(roots, first, workload)
+      : { turn: (seconds) => appendFor(appends, workload.entryBytes, seconds) };
+  return {
+    turn: (seconds) => load.turn(seconds),
+    async finish() {
+      await load.finish?.();
+      for (const appender of appenders) appender.close();
+      await Promise.all(appenders.map(verify));
+    },
+  };
 }
 
-async function measureTail(
+async function sseLoad(
   roots: readonly string[],
   appender: HttpAppender,
   workload: TailWorkload,
-  seconds: number,
-): Promise<Measured> {
+): Promise<Load> {
   // This append follows any redirect, so that the reader can choose a different node.
   await appender.append();
   const other = roots.find((root) => new URL(root).host !== appender.url.host);
@@ -67,9 +60,6 @@ async function measureTail(
       onEntry(entry.length);
     });
   };
-  try {
-    return await tailFor({ append: () => appender.append(), tail }, workload, seconds);
-  } finally {
-    response?.destroy();
-  }
+  const load = await tailLoad({ append: () => appender.append(), tail }, workload);
+  return { ...load, finish: async () => void response?.destroy() };
 }

@@ -6,7 +6,8 @@ import { ratioTable } from '../../bench/compare/ratios.js';
 import type { ContenderName } from '../../bench/contender.js';
 import { parseSummary } from '../../bench/peers/etcd-tool.js';
 import { doubtsAbout, reportOf } from '../../bench/report.js';
-import { median, summarize } from '../../bench/results.js';
+import { median, pairedRatio, ratioText } from '../../bench/ratio.js';
+import { summarize } from '../../bench/results.js';
 import type { Sample } from '../../bench/run.js';
 import { rotated } from '../../bench/run.js';
 import { workloads } from '../../bench/workloads.js';
@@ -32,7 +33,7 @@ const samples = [
   sample('100B-1', 'etcd', 100, 3),
   sample('tail', 'loglog', 10, 0.4),
   sample('tail', 'jetstream', 10, 0.2),
-  sample('tail', 'redis', 10, 0.001),
+  { ...sample('100B-1', 'loglog', 20, 50), isCold: true },
 ];
 
 t.test('a median is the value in the middle, or between the two there', async (t) => {
@@ -46,24 +47,23 @@ t.test('who comes first changes from round to round', async (t) => {
   t.same(orders, ['abc', 'bca', 'cab', 'abc']);
 });
 
-t.test('results are medians of rounds, with their spread', async (t) => {
+t.test('results are medians of rounds, without the cold turn', async (t) => {
   const [appends] = summarize(chosen, samples).workloads;
   t.match(appends?.loglog, {
     rounds: 3,
     entriesPerSecond: 2000,
     megabytesPerSecond: 0.2,
-    entriesPerSecondSpread: [1000, 3000],
+    coldEntriesPerSecond: 10,
     latencyMs: latency(2),
-    p50MsSpread: [1, 3],
   });
   t.equal(appends?.etcd?.entriesPerSecond, 250);
   t.notOk(appends !== undefined && 'redis' in appends, 'who was not measured is not there');
 });
 
-t.test('ratios are of rates, those of the tail of its medians', async (t) => {
+t.test('ratios pair the rates of a round, or the median latencies of the tail', async (t) => {
   const [appends, tail] = summarize(chosen, samples).workloads;
-  t.same(appends?.ratios, { etcd: 8 });
-  t.same(tail?.ratios, { jetstream: 2 }, 'nothing is divided by next to no time');
+  t.same(appends?.ratios, { etcd: { median: 6000 / 700, min: 4, max: 40 } });
+  t.same(tail?.ratios, { jetstream: { median: 2, min: 2, max: 2 } });
 });
 
 t.test('the report names a contender that was limited by its driver', async (t) => {
@@ -90,13 +90,14 @@ t.test('the report shows where LogLog is behind, and who is missing', async (t) 
     command: 'a command',
     date: new Date(0),
     rounds: 3,
-    seconds: 2,
+    turnSeconds: 2,
+    warmUpSeconds: 4,
   });
   const lines = report.split('\n');
-  t.ok(lines.includes('| workload | LogLog | etcd | JetStream | ÷ etcd | ÷ JetStream |'));
-  t.ok(lines.includes('| `100B-1` | 2,000 (1,000–3,000) | 250 (50–350) | – | 8.00 | – |'), report);
-  t.ok(lines.includes('| `tail` | 0.40 ms (0.40–0.40) | – | 0.20 ms (0.20–0.20) | – | **2.00** |'));
-  t.match(report, '| `100B-1` | 2.00 / 6.00 / 8.00 / 10 |');
+  t.ok(lines.includes('| LogLog ÷ | etcd | JetStream |'));
+  t.ok(lines.includes('| `100B-1` | 8.57 (4.00–40) | – |'), report);
+  t.ok(lines.includes('| `tail` | – | **2.00 (2.00–2.00)** |'));
+  t.ok(lines.includes('| `100B-1` | 2,000; 2.00/6.00 | 250; 4.00/12 | – |'));
   t.match(report, '- **Redis** was not installed.');
   t.match(report, '- **etcd** (1): notes on etcd');
 });
@@ -146,11 +147,30 @@ t.test('the confidence interval contains the true ratio in 95 % of all runs', as
   t.equal(intervalOf([1.2]), undefined);
 });
 
+t.test(
+  'the interval of a median holds in at least 95 % of all runs, despite outliers',
+  async (t) => {
+    const random = seededRandom(1);
+    const figure = () => 1.2 * Math.exp(Math.tan(3 * (random.fraction() - 0.5)));
+    for (const rounds of [6, 9, 31]) {
+      const ones = new Array<number>(rounds).fill(1);
+      const runs = Array.from({ length: 2000 }, () => pairedRatio(ones.map(figure), ones));
+      const share =
+        runs.filter((run) => run && run.min < 1.2 && 1.2 < run.max).length / runs.length;
+      t.ok(share > 0.945 && share < 0.985, `${rounds} rounds: ${share}`);
+    }
+    t.equal(ratioText(pairedRatio([0.9, 1.1, 1.2], [1, 1, 1])), 'level (0.90–1.20)');
+    t.equal(pairedRatio([1, 2], [1]), undefined);
+  },
+);
+
 t.test('the chart shows higher latency as a loss, and omits peers that do not sync', async (t) => {
+  const near = (value: number) => ({ median: value, min: value - 0.5, max: value + 0.5 });
   const chart = chartOf([
-    { name: '100B-1', ratios: { etcd: 4, jetstream: 3 } },
-    { name: 'http-sse', ratios: { ursula: 2 } },
+    { name: '100B-1', ratios: { etcd: near(4), jetstream: near(3), jetstreamSynced: near(1.1) } },
+    { name: 'http-sse', ratios: { ursula: near(2) } },
   ]);
+  t.match(chart, /synced<.text>\n<rect class="muted".*\n.*>level</);
   const bars = [...chart.matchAll(/>(\w+)<.text>\n<rect class="(\w+)".*\n.*>(.+)×/g)];
   t.same(
     bars.map((bar) => bar.slice(1).join(' ')),

@@ -1,0 +1,52 @@
+/** The median of paired ratios. Its interval assumes no distribution, because one disturbed turn can be far off. */
+
+export interface Ratio {
+  readonly median: number;
+  /** The 95 % confidence interval of the median. With fewer than six pairs, it is their range. */
+  readonly min: number;
+  readonly max: number;
+}
+
+/** Of an even number the mean of the two in the middle. */
+export function median(values: readonly number[]): number {
+  const sorted = values.toSorted((one, other) => one - other);
+  const middle = (sorted.length - 1) / 2;
+  const below = sorted[Math.floor(middle)];
+  const above = sorted[Math.ceil(middle)];
+  if (below === undefined || above === undefined) throw new Error('nothing has no median');
+  return (below + above) / 2;
+}
+
+/** Divides the figures of the same round. Undefined unless both have the same rounds. */
+export function pairedRatio(ours: readonly number[], theirs: readonly number[]): Ratio | undefined {
+  if (ours.length === 0 || ours.length !== theirs.length) return undefined;
+  const ratios = ours.map((value, round) => value / Number(theirs[round]));
+  const sorted = ratios.toSorted((one, other) => one - other);
+  const outside = countOutside(sorted.length);
+  return {
+    median: median(sorted),
+    min: Number(sorted[outside]),
+    max: Number(sorted.at(-1 - outside)),
+  };
+}
+
+/** The sign test: how many of the smallest values, and of the largest, lie outside the interval. */
+function countOutside(count: number): number {
+  let exactly = 2 ** -count;
+  let atMost = exactly;
+  for (let below = 1; ; below += 1) {
+    exactly *= (count - below + 1) / below;
+    atMost += exactly;
+    if (atMost > 0.025) return below - 1;
+  }
+}
+
+export function isLevel({ min, max }: Ratio): boolean {
+  return min <= 1 && max >= 1;
+}
+
+export function ratioText(ratio: Ratio | undefined): string {
+  if (ratio === undefined) return '–';
+  const text = (value: number): string => value.toFixed(value >= 10 ? 0 : 2);
+  return `${isLevel(ratio) ? 'level' : text(ratio.median)} (${text(ratio.min)}–${text(ratio.max)})`;
+}
