@@ -31,6 +31,9 @@ const pieceBytes = 256 * recordBytes;
 /** The number of hash chains. Keys that begin with the same two bytes share one. */
 const chainsMax = 2 ** 16;
 
+/** For the record or key at hand. Allocating one costs more than the lookup. */
+const scratch = Buffer.alloc(recordBytes);
+
 interface Ring {
   /** Record n, counted from 1, lies in slot n % keysMax. */
   readonly records: Buffer;
@@ -54,7 +57,7 @@ export class AppendKeys {
   /** Applies the next batch of the log. */
   apply(header: BatchHeader): void {
     if (header.key === noKey) return;
-    const record = Buffer.alloc(recordBytes);
+    const record = scratch;
     record.write(header.key, 0, keyBytes, 'hex');
     record.write(header.digest, keyBytes, digestBytes, 'hex');
     record.writeDoubleLE(header.offset, offsetAt);
@@ -84,7 +87,8 @@ export class AppendKeys {
   /** Decides whether an append is new, a retry or a reuse of its key, given the batches applied so far. */
   decide(key: KeyHash, digest: Digest): Verdict {
     if (key === noKey) return { type: 'order' };
-    const record = this.#find(Buffer.from(key, 'hex'));
+    scratch.write(key, 0, keyBytes, 'hex');
+    const record = this.#find(scratch);
     if (record === undefined) return { type: 'order' };
     if (!digest.startsWith(record.toString('hex', keyBytes, offsetAt))) {
       const error = new LogLogError(
@@ -149,7 +153,7 @@ export class AppendKeys {
     this.#count += 1;
     const slot = this.#count % keysMax;
     const chain = record.readUInt16LE(0);
-    record.copy(records, slot * recordBytes);
+    records.set(record, slot * recordBytes);
     distances[slot] = Math.min(this.#count - (newest[chain] ?? 0), keysMax);
     newest[chain] = this.#count;
   }
@@ -162,8 +166,10 @@ export class AppendKeys {
     let number = newest[key.readUInt16LE(0)] ?? 0;
     while (number >= oldest) {
       const slot = number % keysMax;
-      const record = records.subarray(slot * recordBytes, (slot + 1) * recordBytes);
-      if (key.equals(record.subarray(0, keyBytes))) return record;
+      const at = slot * recordBytes;
+      let same = 0;
+      while (same < keyBytes && records[at + same] === key[same]) same += 1;
+      if (same === keyBytes) return records.subarray(at, at + recordBytes);
       number -= distances[slot] ?? keysMax;
     }
     return undefined;
