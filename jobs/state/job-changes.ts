@@ -54,6 +54,7 @@ export const addLog = queueOperation(
   (queue, { id, row, keep = logRowsMax }): number => {
     const { transaction } = queue;
     const job = queue.job(id);
+    queue.checkCapacity();
     const prefix = queue.attachmentKey(job, 'logs');
     const last = transaction.previousKey(prefix);
     const number = last === undefined ? 0 : numberAt(last, prefix.length).value + 1;

@@ -6,7 +6,7 @@ import { callOf, resultOf } from '../../jobs/service/job-client.js';
 import { applyCommand, perform, sessionMs } from '../../jobs/state/apply.js';
 import type { Claim } from '../../jobs/state/claiming.js';
 import { prefixes } from '../../jobs/state/keys.js';
-import { stepsMax } from '../../jobs/state/limits.js';
+import { keysMax, stepsMax } from '../../jobs/state/limits.js';
 import type { OperationName, RequestOf, ResultOf } from '../../jobs/state/operations.js';
 import type { Outcome } from '../../jobs/state/refusal.js';
 import { Refusal } from '../../jobs/state/refusal.js';
@@ -295,4 +295,17 @@ t.test('a command cannot store copies of a large job as its outcomes', async (t)
   const calls = Array.from({ length: 20 }, () => callOf('job', { queue, id: 'x' }));
   const outcomes = replica.apply(replica.commandOf(calls));
   t.same([...new Set(outcomes.map(({ refused }) => refused))], ['invalid']);
+});
+
+t.test('a full store refuses jobs and log rows, and still hands out jobs', async (t) => {
+  const replica = await Replica.open();
+  replica.add({});
+  Object.defineProperty(replica.store, 'size', { value: keysMax });
+  const full = { code: 'RESOURCE_EXHAUSTED' };
+  t.throws(() => replica.add({}), full);
+  t.throws(() => replica.do('addLog', { queue, id: '1', row: 'row' }), full);
+  t.equal(
+    replica.do('claim', { queue, worker: { token: 't', lockMs: 1 }, nowMs: 0 }).claimed?.id,
+    '1',
+  );
 });
