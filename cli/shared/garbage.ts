@@ -24,8 +24,9 @@ export function limitGarbage(): void {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as Collect;
   const checks = [garbageCheck(collect)];
-  const isYoungSizeGiven = /semi.space/.test(`${process.execArgv} ${process.env.NODE_OPTIONS}`);
-  if (!isYoungSizeGiven) checks.push(youngGenerationCheck(collect));
+  const options = [...process.execArgv, process.env.NODE_OPTIONS ?? ''];
+  if (!options.some((option) => /semi.space/.test(option)))
+    checks.push(youngGenerationCheck(collect));
   setInterval(() => checks.forEach((check) => check()), intervalMs).unref();
 }
 

@@ -153,7 +153,7 @@ t.test(
     const random = seededRandom(1);
     const figure = () => 1.2 * Math.exp(Math.tan(3 * (random.fraction() - 0.5)));
     for (const rounds of [6, 9, 31]) {
-      const ones = new Array<number>(rounds).fill(1);
+      const ones = Array.from({ length: rounds }, () => 1);
       const runs = Array.from({ length: 2000 }, () => pairedRatio(ones.map(figure), ones));
       const share =
         runs.filter((run) => run && run.min < 1.2 && 1.2 < run.max).length / runs.length;

@@ -192,8 +192,8 @@ t.test('concurrent appends with keys fall back to single calls at an older leade
   const client = clientOf(fake);
   await fake.clock.run(client.ready());
   for (const keys of ['abc', 'def'])
-    await fake.clock.run(Promise.all([...keys].map((key) => client.append(key, { key }))));
-  t.strictSame(entriesIn(fake), [...'abcdef']);
+    await fake.clock.run(Promise.all(keys.split('').map((key) => client.append(key, { key }))));
+  t.strictSame(entriesIn(fake), 'abcdef'.split(''));
   t.equal(fake.node('n1').unimplementedCalls, 1);
   await fake.clock.run(client.close());
 });

@@ -32,7 +32,7 @@ function replace(service: NodeApi, methods: Partial<NodeApi>): void {
 
 t.test('they share calls, and each has its own result', async (t) => {
   const { leader, client, run, stored } = await started(t);
-  const { appendMany } = leader.service;
+  const appendMany = leader.service.appendMany.bind(leader.service);
   const sizes: number[] = [];
   replace(leader.service, {
     appendMany: (request, given) => (
@@ -86,7 +86,7 @@ t.test('giving one up concerns no other, and its outcome says whether it was sen
 
 t.test('a refused retry does not hide that the first attempt may have committed', async (t) => {
   const { leader, client, run, stored } = await started(t);
-  const { appendMany } = leader.service;
+  const appendMany = leader.service.appendMany.bind(leader.service);
   replace(leader.service, {
     async appendMany(request, given) {
       await appendMany(request, given);
@@ -127,7 +127,10 @@ t.test('a node refuses a malformed call as a whole', async (t) => {
   await refuses([valid, { ...valid, key: '' }], 'INVALID_ARGUMENT');
   await refuses([valid, { ...valid, key: 'k'.repeat(257) }], 'INVALID_ARGUMENT');
   await refuses([valid, { ...valid, entries: [] }], 'EMPTY_APPEND');
-  await refuses(new Array<typeof valid>(appendsPerCallMax + 1).fill(valid), 'INVALID_ARGUMENT');
+  await refuses(
+    Array.from({ length: appendsPerCallMax + 1 }, () => valid),
+    'INVALID_ARGUMENT',
+  );
   await refuses([valid], 'NOT_LEADER', cluster.others(leader)[0]);
   t.same(await run(leader.service.appendMany({ appends: [] }, signal)), { results: [] });
   t.equal((await stored()).size, 0);

@@ -62,7 +62,7 @@ export class UnaryAppends {
   /** Resolves when all have a result, or with none when the call is cancelled. */
   #order(appends: readonly Framed[], signal: AbortSignal): Promise<readonly AppendResult[]> {
     return new Promise((resolve) => {
-      const results = new Array<AppendResult>(appends.length);
+      const results: AppendResult[] = [];
       let left = appends.length;
       if (left === 0) return resolve(results);
       const cancel = (): void => resolve([]);
