@@ -9,9 +9,10 @@ import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import type { Dice } from '../../testing/seeded-random.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
-import { EntryLedger } from '../soak/entry-ledger.js';
-import type { OperatedCluster, StatusReport } from '../soak/operated-cluster.js';
-import { isDrained, timeoutMs } from '../soak/operated-cluster.js';
+import { Ledger, timeoutMs } from '../harness/ledger.js';
+import type { StatusReport } from '../harness/status-report.js';
+import { isDrained } from '../harness/status-report.js';
+import type { OperatedCluster } from '../soak/operated-cluster.js';
 import type { ServeFlags } from './careless-site.js';
 import {
   CarelessSite,
@@ -72,7 +73,7 @@ export interface CarelessResult {
 export async function runCareless(options: CarelessOptions): Promise<CarelessResult> {
   const dice = diceOf(seededRandom(options.seed));
   const site = new CarelessSite(options.directory, dice, options.signal);
-  const ledger = new EntryLedger({ entryBytes: 20_000, messageBytes: 40_000 });
+  const ledger = new Ledger({ entryBytes: 20_000, messageBytes: 40_000 });
   const problems: string[] = [];
   let evictedLogs: string[] = [];
   try {
@@ -93,7 +94,7 @@ interface OperatorParts {
   readonly options: CarelessOptions;
   readonly dice: Dice;
   readonly site: CarelessSite;
-  readonly ledger: EntryLedger;
+  readonly ledger: Ledger;
   readonly cluster: OperatedCluster;
   readonly url: string;
 }
@@ -109,7 +110,7 @@ class Operator {
   readonly #options: CarelessOptions;
   readonly #dice: Dice;
   readonly #site: CarelessSite;
-  readonly #ledger: EntryLedger;
+  readonly #ledger: Ledger;
   #cluster: OperatedCluster;
   /** The archive that every node is supposed to name. */
   #url: string;

@@ -8,15 +8,22 @@ import { uniform } from '../../testing/delays.js';
 import type { DiskSnapshot } from '../../testing/memory-disk.js';
 import type { Dice } from '../../testing/seeded-random.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
-import { Ledger, shardedPrefix } from './ledger.js';
+import type { Receipts } from '../harness/ledger.js';
+import { Ledger } from '../harness/ledger.js';
+import type { StatusReport } from '../harness/status-report.js';
+import { isDrained } from '../harness/status-report.js';
 import { regrow, restoreFirstNode } from './restoring.js';
-import type { Flags, Report } from './site.js';
+import type { Flags } from './site.js';
 import { learner, retainBytes, Site, voters } from './site.js';
 
 const firstUrl = 's3://bucket/0';
 
 /** Another cluster archives here, with logs of the same names. */
 const sharedUrl = 's3://bucket/shared';
+
+const shardedPrefix = 'chats/';
+const paths = ['plain', 'chats/1', 'chats/2', 'chats/3'];
+const retention = { retainBytes };
 
 const wrongFlags: readonly Flags[] = [
   { archive: 'off' },
@@ -27,7 +34,7 @@ const wrongFlags: readonly Flags[] = [
 
 interface ColdCopy {
   readonly disks: readonly DiskSnapshot[];
-  readonly acknowledged: Ledger['acknowledged'];
+  readonly receipts: Receipts;
 }
 
 export class CarelessOperator {
@@ -35,7 +42,7 @@ export class CarelessOperator {
   readonly #seed: number;
   readonly #dice: Dice;
   readonly #site: Site;
-  readonly #ledger = new Ledger();
+  readonly #ledger = new Ledger({ entryBytes: 20_000, messageBytes: 8000 });
   /** The locations that the cluster has used. */
   readonly #urls = [firstUrl];
 
@@ -65,7 +72,7 @@ export class CarelessOperator {
     while (mistakes.length > 0) {
       const [mistake] = mistakes.splice(this.#dice.below(mistakes.length), 1);
       await clock.run(mistake?.() ?? Promise.resolve());
-      await clock.run(this.#ledger.checkAll(site));
+      await clock.run(this.#ledger.checkAll(site.application));
       if (this.#dice.below(3) === 0) await this.#drill();
     }
     await this.#drill();
@@ -96,21 +103,27 @@ export class CarelessOperator {
     const site = this.#site;
     await site.startAll();
     const { peerAddress: address } = site.cluster.node(learner);
+    await site.insist((client) => client.changeMembers({ type: 'add', id: learner, address }));
+    await this.#ledger.createLog(site.application, 'replicated', { retention });
+    await this.#ledger.createLog(site.application, 'single', { replicaCount: 1, retention });
     await site.insist(async (client) => {
-      await client.changeMembers({ type: 'add', id: learner, address });
-      await client.logs.create('replicated', { retention: { retainBytes } });
-      await client.logs.create('single', { replicaCount: 1, retention: { retainBytes } });
       await Streams.enableTiering(client);
       const streams = await Streams.open(client, { replica: false });
       for (const name of await streams.shard(shardedPrefix, { logs: 2 }))
         await client.logs.retain(name, { retainBytes });
     });
-    await this.#ledger.createStreams(site);
+    for (const path of paths) await this.#ledger.createStream(site.application, path);
     await this.#write(9);
   }
 
-  #write(count = 6): Promise<void> {
-    return this.#ledger.write(this.#site, count);
+  /** Appends `count` entries to each log, and one message to each stream. */
+  async #write(count = 6): Promise<void> {
+    const { application } = this.#site;
+    const toLogs = this.#ledger.logAppenders(application).map(async (append) => {
+      for (let i = 0; i < count; i += 1) await append();
+    });
+    const toStreams = this.#ledger.streamAppenders(application).map((append) => append());
+    await Promise.all([...toLogs, ...toStreams]);
   }
 
   #freshUrl(): string {
@@ -124,8 +137,7 @@ export class CarelessOperator {
     const name = `on-${id}`;
     this.#tell(`omit --archive on ${id}`);
     await site.restart(id, { archiveIntervalMs: 1000, retainBytes });
-    await site.insist(({ logs }) => logs.create(name, { nodes: [id], retention: { retainBytes } }));
-    this.#ledger.acknowledged.logs[name] = [];
+    await this.#ledger.createLog(site.application, name, { nodes: [id], retention });
     await this.#lead(id);
     await this.#write(9);
     await site.statusWith(({ isClean }) => isClean);
@@ -158,7 +170,7 @@ export class CarelessOperator {
     await site.stopAll();
     const copy: ColdCopy = {
       disks: nodes.map(({ disk }) => disk.snapshot()),
-      acknowledged: structuredClone(this.#ledger.acknowledged),
+      receipts: structuredClone(this.#ledger.receipts),
     };
     await site.startAll();
     await this.#write(9);
@@ -166,13 +178,13 @@ export class CarelessOperator {
     const hasOutage = this.#dice.below(2) === 0;
     this.#tell(`revert to cold copies${hasOutage ? ' during an outage' : ''}`);
     copy.disks.forEach((snapshot, i) => nodes[i]?.disk.restore(snapshot));
-    this.#ledger.acknowledged = copy.acknowledged;
+    this.#ledger.receipts = copy.receipts;
     for (const store of site.storesAt(site.url)) store.faults = { outage: Number(hasOutage) };
     await site.startAll();
     await this.#write(15);
     for (const store of site.storesAt(site.url)) store.faults = {};
     await site.cluster.sleep(15_000);
-    await this.#ledger.checkAll(site);
+    await this.#ledger.checkAll(site.application);
     await this.#settle();
   }
 
@@ -204,9 +216,9 @@ export class CarelessOperator {
   }
 
   /** Waits for a clean status, and follows its advice if the location holds another history. */
-  async #settle(): Promise<Report> {
+  async #settle(): Promise<StatusReport> {
     const site = this.#site;
-    const isConflict = ({ text }: Report) => text.includes('belongs to another history');
+    const isConflict = ({ text }: StatusReport) => text.includes('belongs to another history');
     const report = await site.statusWith(
       (each) => (each.isClean && each.url === site.url) || isConflict(each),
     );
@@ -247,7 +259,6 @@ export class CarelessOperator {
 
   async #restoreTwice(): Promise<void> {
     const site = this.#site;
-    const isDrained = ({ isClean, text }: Report) => isClean && text.includes('lag 0 bytes');
     for (const round of [1, 2]) {
       const { lineage = 0 } = await site.statusWith(isDrained);
       const forgets = this.#dice.below(2) === 0;
@@ -272,12 +283,12 @@ export class CarelessOperator {
     this.#tell('restore drill');
     await site.cluster.clock.run(this.#write(1));
     const report = await site.cluster.clock.run(site.statusWith(({ isClean }) => isClean));
-    const { url = '', lineage = 0, archivedOffsets } = report;
+    const { url = '', lineage = 0 } = report;
     const drill = new Site(this.#seed + 2, url);
     for (const store of site.storesAt(url))
       for (const [name, bytes] of store.objects)
         drill.cluster.objectStore(store.url).objects.set(name, bytes);
     await drill.cluster.clock.run(restoreFirstNode(drill, { url, lineage }, {}, this.#dice));
-    await drill.cluster.clock.run(this.#ledger.checkRestored(drill, archivedOffsets));
+    await drill.cluster.clock.run(this.#ledger.checkRestored(drill.application, report));
   }
 }

@@ -1,15 +1,16 @@
 /** A simulated cluster as its operator sees it: nodes with flags and streams, archive locations, and `loglog status`. */
-import { checkLogs } from '../../cli/commands/status/cluster-check.js';
-import { problemIn, statusLines } from '../../cli/commands/status/status-report.js';
+import { AssertionError } from 'node:assert';
 import type { Client } from '../../client/client.js';
 import { createClient } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
-import { archiveIn } from '../../console/backend/checks/log-checks.js';
 import type { NodeOptions } from '../../index.js';
 import { Machine, Streams } from '../../index.js';
 import type { MemoryObjectStore } from '../../testing/memory-object-store.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
+import type { LedgerCluster } from '../harness/ledger.js';
+import type { StatusReport } from '../harness/status-report.js';
+import { statusReport } from '../harness/status-report.js';
 
 export const retainBytes = 64 * 1024;
 
@@ -22,20 +23,17 @@ export type Flags = Partial<NodeOptions>;
 const openMachine = Machine.open.bind(Machine);
 Machine.open = (log, options) => openMachine(log, { ...options, snapshotBytes: retainBytes });
 
-export interface Report {
-  /** The exit status of `loglog status` is 0. */
-  readonly isClean: boolean;
-  readonly text: string;
-  readonly lineage: number | undefined;
-  readonly url: string | undefined;
-  /** By log; the default log has an empty name. */
-  readonly archivedOffsets: ReadonlyMap<string, number>;
-}
-
 export class Site {
   readonly cluster: SimulatedCluster;
   /** What the configuration of every node is supposed to be. */
   flags: Flags;
+  /** The cluster as the ledger uses it. Each request comes from a new process. */
+  readonly application: LedgerCluster = {
+    insist: (work) =>
+      this.insist(async (client) =>
+        work({ client, streams: await Streams.open(client, { replica: false }) }),
+      ),
+  };
   readonly #gateways = new Map<string, Promise<Streams>>();
   #processCount = 0;
 
@@ -114,38 +112,25 @@ export class Site {
     }
   }
 
-  /** Repeats a command until it succeeds. */
+  /** Retries a command until it succeeds. A failed assertion is final. */
   async insist<Value>(work: (client: Client) => Promise<Value>): Promise<Value> {
     for (let attempt = 1; attempt < 20; attempt += 1) {
       try {
         return await this.command(work);
-      } catch {
+      } catch (error) {
+        if (error instanceof AssertionError) throw error;
         await this.cluster.sleep(2000);
       }
     }
     return this.command(work);
   }
 
-  status(): Promise<Report> {
-    return this.insist(async (client) => {
-      const status = await client.status({ timeoutMs: 3000 });
-      const logs = await checkLogs(client, status, 3000);
-      const archives = [
-        ['', archiveIn(status)] as const,
-        ...logs.logs.map(({ log, archive }) => [log.name, archive] as const),
-      ];
-      return {
-        isClean: problemIn(status, logs) === undefined,
-        text: statusLines(status, logs).join('\n'),
-        lineage: status.nodes.find((node) => node.reachable)?.lineage,
-        url: archiveIn(status)?.url,
-        archivedOffsets: new Map(archives.map(([name, each]) => [name, each?.archivedOffset ?? 0])),
-      };
-    });
+  status(): Promise<StatusReport> {
+    return this.insist((client) => statusReport(client, 3000));
   }
 
   /** Throws with the last status if none is accepted within three minutes. */
-  async statusWith(isWanted: (report: Report) => boolean): Promise<Report> {
+  async statusWith(isWanted: (report: StatusReport) => boolean): Promise<StatusReport> {
     const endMs = this.cluster.clock.monotonicMs() + 180_000;
     for (;;) {
       const report = await this.status();

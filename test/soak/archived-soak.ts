@@ -5,10 +5,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Dice } from '../../testing/seeded-random.js';
 import { diceOf } from '../../testing/seeded-random.js';
 import { archiveUrl, startSeaweed, withoutSeaweed } from '../harness/seaweed.js';
-import { EntryLedger } from './entry-ledger.js';
+import { Ledger } from '../harness/ledger.js';
+import { isDrained } from '../harness/status-report.js';
 import type { Usage } from './fleet.js';
 import { Fleet } from './fleet.js';
-import { isDrained, OperatedCluster } from './operated-cluster.js';
+import { OperatedCluster } from './operated-cluster.js';
 import type { SoakOptions } from './run-soak.js';
 
 const mebibyte = 2 ** 20;
@@ -78,7 +79,7 @@ class ArchivedSoak {
   readonly #options: ArchivedSoakOptions;
   readonly #dice: Dice;
   readonly #cluster: OperatedCluster;
-  readonly #ledger = new EntryLedger(sizes);
+  readonly #ledger = new Ledger(sizes);
   /** Ends the load; operations in progress complete. */
   readonly #stopped = new AbortController();
   readonly #result: ArchivedSoakResult = {

@@ -1,45 +1,20 @@
 /** A fleet with an archive, as its operator and its application see it: commands, `loglog status` and a client. */
 import { AssertionError } from 'node:assert';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { checkLogs } from '../../cli/commands/status/cluster-check.js';
-import { problemIn, statusLines } from '../../cli/commands/status/status-report.js';
-import { archiveIn } from '../../console/backend/checks/log-checks.js';
 import type { Client } from '../../index.js';
 import { connect, Streams } from '../../index.js';
-import type { ArchiveStatus } from '../../proto/service.js';
 import { Shell } from '../cli/shell.js';
+import type { Connection, LedgerCluster } from '../harness/ledger.js';
+import { timeoutMs } from '../harness/ledger.js';
+import type { StatusReport } from '../harness/status-report.js';
+import { statusReport } from '../harness/status-report.js';
 import type { Fleet } from './fleet.js';
-
-/** For one request. It is generous, because the machine may be busy. */
-export const timeoutMs = 30_000;
 
 /** For a condition, or for an operation with all its retries. */
 const waitMsMax = 240_000;
 const retryMs = 250;
 
-export interface Connection {
-  readonly client: Client;
-  /** A stateless gateway. */
-  readonly streams: Streams;
-}
-
-export interface StatusReport {
-  /** The exit status of `loglog status` is 0. */
-  readonly isClean: boolean;
-  readonly text: string;
-  readonly url: string | undefined;
-  readonly lineage: number | undefined;
-  /** The wall-clock time before the first request. */
-  readonly askedAtMs: number;
-  /** By log; the default log has an empty name. */
-  readonly archives: ReadonlyMap<string, ArchiveStatus | undefined>;
-}
-
-export function isDrained({ isClean, text }: StatusReport): boolean {
-  return isClean && text.includes('lag 0 bytes');
-}
-
-export class OperatedCluster {
+export class OperatedCluster implements LedgerCluster {
   readonly fleet: Fleet;
   readonly #signal: AbortSignal;
   #connection: Promise<Connection> | undefined;
@@ -81,24 +56,8 @@ export class OperatedCluster {
     await this.fleet.close();
   }
 
-  /** Evaluates what the command evaluates, without starting a process. */
   status(): Promise<StatusReport> {
-    return this.insist(async ({ client }) => {
-      const askedAtMs = Date.now();
-      const status = await client.status({ timeoutMs: 5000 });
-      const logs = await checkLogs(client, status, 5000);
-      return {
-        isClean: problemIn(status, logs) === undefined,
-        text: statusLines(status, logs).join('\n'),
-        url: archiveIn(status)?.url,
-        lineage: status.nodes.find((node) => node.reachable)?.lineage,
-        askedAtMs,
-        archives: new Map([
-          ['', archiveIn(status)],
-          ...logs.logs.map(({ log, archive }) => [log.name, archive] as const),
-        ]),
-      };
-    });
+    return this.insist(({ client }) => statusReport(client, 5000));
   }
 
   /** Throws with the last status if none is accepted in time. */

@@ -1,12 +1,26 @@
 /** An application that appends to logs and streams, and compares every read with what was acknowledged. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import type { Client } from '../../index.js';
+import type { Client, Streams } from '../../index.js';
 import type { Dice } from '../../testing/seeded-random.js';
-import type { OperatedCluster, StatusReport } from './operated-cluster.js';
-import { timeoutMs } from './operated-cluster.js';
+import type { StatusReport } from './status-report.js';
 
-/** Tells the ledger's entries from those of streams, which share the default log. */
+/** For one request. It is generous, because the machine may be busy. */
+export const timeoutMs = 30_000;
+
+export interface Connection {
+  readonly client: Client;
+  /** A stateless gateway. */
+  readonly streams: Streams;
+}
+
+/** A real or a simulated cluster. */
+export interface LedgerCluster {
+  /** Retries until `work` succeeds. A failed assertion is final. */
+  insist<Value>(work: (connection: Connection) => Promise<Value>): Promise<Value>;
+}
+
+/** Distinguishes the ledger's entries from those of streams, which share the default log. */
 const marker = 'entry ';
 
 /** The length of a spot check, in entries or messages. */
@@ -14,7 +28,7 @@ const sampleCount = 8;
 
 interface Receipt<Offset> {
   readonly id: number;
-  /** Of an entry, its offset. Of a message, the offset after it. */
+  /** The offset of an entry, or the offset after a message. */
   readonly offset: Offset;
   readonly acknowledgedAtMs: number;
 }
@@ -30,7 +44,7 @@ export interface Sizes {
   readonly messageBytes: number;
 }
 
-export class EntryLedger {
+export class Ledger {
   receipts: Receipts = { logs: new Map([['', []]]), streams: new Map() };
   readonly #sizes: Sizes;
   #lastId = 0;
@@ -49,7 +63,7 @@ export class EntryLedger {
   }
 
   async createLog(
-    cluster: OperatedCluster,
+    cluster: LedgerCluster,
     name: string,
     options: Parameters<Client['logs']['create']>[1],
   ): Promise<void> {
@@ -57,7 +71,7 @@ export class EntryLedger {
     this.receipts.logs.set(name, []);
   }
 
-  async createStream(cluster: OperatedCluster, path: string): Promise<void> {
+  async createStream(cluster: LedgerCluster, path: string): Promise<void> {
     await cluster.insist(({ streams }) =>
       streams.create(path, { contentType: 'application/json' }),
     );
@@ -65,30 +79,32 @@ export class EntryLedger {
   }
 
   /** One function for each log. It appends an entry exactly once, and must not be called concurrently. */
-  logAppenders(cluster: OperatedCluster): (() => Promise<void>)[] {
+  logAppenders(cluster: LedgerCluster): (() => Promise<void>)[] {
     return [...this.receipts.logs].map(([name, receipts]) => async () => {
       const id = (this.#lastId += 1);
-      const { offsets } = await cluster.insist(({ client }) =>
-        logOf(client, name).append(textOf(id, this.#sizes.entryBytes), { key: `${id}`, timeoutMs }),
-      );
-      receipts.push({ id, offset: offsets[0] ?? NaN, acknowledgedAtMs: Date.now() });
+      const text = textOf(id, this.#sizes.entryBytes);
+      await cluster.insist(async ({ client }) => {
+        const { offsets } = await logOf(client, name).append(text, { key: `${id}`, timeoutMs });
+        receipts.push(receiptOf(client, id, offsets[0] ?? NaN));
+      });
     });
   }
 
-  /** The same for each stream. */
-  streamAppenders(cluster: OperatedCluster): (() => Promise<void>)[] {
+  /** One function for each stream. It appends a message exactly once, and must not be called concurrently. */
+  streamAppenders(cluster: LedgerCluster): (() => Promise<void>)[] {
     return [...this.receipts.streams].map(([path, receipts]) => async () => {
       const id = (this.#lastId += 1);
       const producer = { id: 'ledger', epoch: 0, sequence: receipts.length };
-      const { nextOffset } = await cluster.insist(({ streams }) =>
-        streams.append(path, [textOf(id, this.#sizes.messageBytes)], { producer }),
-      );
-      receipts.push({ id, offset: nextOffset, acknowledgedAtMs: Date.now() });
+      const text = textOf(id, this.#sizes.messageBytes);
+      await cluster.insist(async ({ client, streams }) => {
+        const { nextOffset } = await streams.append(path, [text], { producer });
+        receipts.push(receiptOf(client, id, nextOffset));
+      });
     });
   }
 
   /** Reads a few entries and messages from random points of the past. Appends may be in progress. */
-  async checkSample(cluster: OperatedCluster, dice: Dice): Promise<void> {
+  async checkSample(cluster: LedgerCluster, dice: Dice): Promise<void> {
     const [name, entries] = dice.pick([...this.receipts.logs]);
     if (entries.length > sampleCount) {
       const first = dice.below(entries.length - sampleCount);
@@ -104,12 +120,12 @@ export class EntryLedger {
   }
 
   /** Every log and stream has exactly what was acknowledged. No append may be in progress. */
-  checkAll(cluster: OperatedCluster): Promise<void> {
+  checkAll(cluster: LedgerCluster): Promise<void> {
     return this.#checkPrefixes(cluster, () => true);
   }
 
   /** A cluster that was restored after a clean status has everything older than the lag in that status. */
-  checkRestored(cluster: OperatedCluster, { archives, askedAtMs }: StatusReport): Promise<void> {
+  checkRestored(cluster: LedgerCluster, { archives, askedAtMs }: StatusReport): Promise<void> {
     const lagMs = Math.max(...[...archives.values()].map((archive) => archive?.lagMs ?? 0));
     return this.#checkPrefixes(
       cluster,
@@ -120,7 +136,7 @@ export class EntryLedger {
   }
 
   async #checkPrefixes(
-    cluster: OperatedCluster,
+    cluster: LedgerCluster,
     isDue: (receipt: Receipt<number | string>, name: string) => boolean,
   ): Promise<void> {
     for (const [name, receipts] of this.receipts.logs) {
@@ -136,7 +152,7 @@ export class EntryLedger {
   }
 
   /** Returns how many entries were read. Each is compared on arrival, so a read that fails later is checked too. */
-  #readLog(cluster: OperatedCluster, name: string, first = 0, limit = Infinity): Promise<number> {
+  #readLog(cluster: LedgerCluster, name: string, first = 0, limit = Infinity): Promise<number> {
     const receipts = this.receipts.logs.get(name) ?? [];
     return cluster.insist(async ({ client }) => {
       const log = logOf(client, name);
@@ -155,12 +171,7 @@ export class EntryLedger {
     });
   }
 
-  #readStream(
-    cluster: OperatedCluster,
-    path: string,
-    first = 0,
-    limit = Infinity,
-  ): Promise<number> {
+  #readStream(cluster: LedgerCluster, path: string, first = 0, limit = Infinity): Promise<number> {
     const receipts = this.receipts.streams.get(path) ?? [];
     const from = receipts[first - 1]?.offset;
     return cluster.insist(async ({ streams }) => {
@@ -175,6 +186,10 @@ export class EntryLedger {
       return count;
     });
   }
+}
+
+function receiptOf<Offset>(client: Client, id: number, offset: Offset): Receipt<Offset> {
+  return { id, offset, acknowledgedAtMs: client.environment.clock.wallMs() };
 }
 
 function logOf(client: Client, name: string): Client {
