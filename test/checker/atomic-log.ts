@@ -15,7 +15,7 @@ interface Batch {
   readonly entries: FoundEntry[];
 }
 
-interface Page {
+interface AtomicPage {
   readonly from: number;
   readonly next: number;
   readonly entries: readonly FoundEntry[];
@@ -81,7 +81,7 @@ export class AtomicLog {
     this.#openMark = undefined;
   }
 
-  somePage(): Page {
+  somePage(): AtomicPage {
     const from = upTo(this.#batches.length, this.#random);
     const to = Math.min(this.#batches.length, from + upTo(pageBatchesMax, this.#random));
     const inside = this.#batches[from]?.entries.at(-1)?.offset;
@@ -90,7 +90,7 @@ export class AtomicLog {
     return this.#page(isInside ? inside : first, from, to);
   }
 
-  nextPage(reader: string): Page {
+  nextPage(reader: string): AtomicPage {
     const { offset, version } = this.#readers.get(reader) ?? { offset: 0, version: 0 };
     const to = Math.min(this.#batches.length, version + upTo(pageBatchesMax, this.#random));
     const page = this.#page(offset, version, to);
@@ -105,7 +105,7 @@ export class AtomicLog {
   }
 
   /** Of the batches with these indexes, `to` not included; sometimes as far as the next one. */
-  #page(offset: number, from: number, to: number): Page {
+  #page(offset: number, from: number, to: number): AtomicPage {
     const entries = this.#batches.slice(from, to).flatMap((batch) => batch.entries);
     const after = this.#batches[to]?.offset ?? this.#next;
     const end = Math.max(offset, this.#endOf(to));

@@ -58,7 +58,7 @@ export class TestAuthority {
   }
 }
 
-/** Of the certificate that a server shows to a new connection. */
+/** The serial number of the certificate that a server presents to a new connection. */
 export function serialNumberAt(
   address: string,
   { cert, key, ca }: CertificateFiles,

@@ -50,7 +50,7 @@ export class Site {
     return this.cluster.nodes.map(({ id }) => id);
   }
 
-  /** Of the default log and all named logs. */
+  /** The stores of the default log and of all named logs. */
   storesAt(url: string): MemoryObjectStore[] {
     return [...this.cluster.objectStores.values()].filter(
       (store) => store.url === url || store.url.startsWith(`${url}/`),

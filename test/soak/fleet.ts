@@ -27,7 +27,7 @@ export interface Usage {
 
 interface Member {
   readonly plan: NodePlan;
-  /** The same for every start. */
+  /** The arguments that every start of the node has. */
   readonly args: readonly string[];
   readonly process: NodeProcess;
 }
@@ -125,7 +125,7 @@ export class Fleet {
     return this.#member(id).plan.directory;
   }
 
-  /** Of a running node, as Linux reports it. */
+  /** The resource usage of a running node, as Linux reports it. */
   async usage(id: string): Promise<Usage> {
     const { plan, process } = this.#member(id);
     const status = await readFile(`/proc/${process.processId}/status`, 'utf8');

@@ -15,7 +15,7 @@ const diskCheckMs = 1000;
 export interface SoakOptions {
   readonly directory: string;
   readonly seconds: number;
-  /** Of log that the nodes keep. */
+  /** How much of the log the nodes keep. */
   readonly retainBytes: number;
   readonly writtenPerSecond: number;
   /** Nothing is done to the nodes. */

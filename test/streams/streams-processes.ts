@@ -32,7 +32,7 @@ export class StreamsProcesses extends ProcessCluster {
     return `http://${streamsAddress(this.process(id).plan)}/v1/stream/${stream}`;
   }
 
-  /** Of a node that does not run: nothing is left. */
+  /** Deletes the data directory of a stopped node. */
   async wipe(id: string): Promise<void> {
     await rm(this.process(id).plan.directory, { recursive: true });
   }
