@@ -30,7 +30,7 @@ export interface DecodedOperation {
 type Action = Omit<DecodedOperation, 'machine'>;
 type StreamCommand = ReturnType<typeof decodeCommand>['command'];
 
-/** Of each string in a summary. The API accepts no longer path. */
+/** The longest string in a summary. The API accepts no longer path. */
 const fieldLengthMax = 1024;
 
 const noData: Buffer = Buffer.alloc(0);

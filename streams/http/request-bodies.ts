@@ -1,4 +1,4 @@
-/** Reads the bodies of requests, without more memory than there is for them. */
+/** Reads request bodies within the memory budget. */
 import type { IncomingMessage } from 'node:http';
 import { Rejected } from '../state/rejected.js';
 import { appendBytesMax } from '../state/stream-limits.js';

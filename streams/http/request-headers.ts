@@ -98,7 +98,7 @@ export function appendCommand(
   };
 }
 
-/** Undefined if there is none. */
+/** Returns undefined if the header is absent. */
 export function header(request: IncomingMessage, name: string): string | undefined {
   const value = request.headers[name];
   const text = Array.isArray(value) ? value.join(', ') : value;

@@ -136,7 +136,7 @@ export function answerOf(reply: Reply): Answer {
     stream === undefined
       ? {}
       : positionHeaders({ stream, position: stream.tail, offset: tailOffset(reply) });
-  // The protocol's pull request 243: so the next If-Match needs no request in between.
+  // The ETag lets the client send its next If-Match without another request (pull request 243 of the protocol).
   if (stream !== undefined) headers['etag'] = `"${headers['stream-next-offset']}"`;
   if (producer !== undefined) {
     for (const [field, name] of producerHeaders) {
@@ -150,7 +150,7 @@ export function answerOf(reply: Reply): Answer {
   return { status, headers, body: `${message}\n` };
 }
 
-/** Of a response that ends at this position. */
+/** The headers of a response that ends at this position. */
 export function positionHeaders({ stream, position, offset }: ResolvedOffset): Headers {
   const headers: Headers = { 'stream-next-offset': offset };
   if (position !== stream.tail || !stream.isClosed) return headers;
@@ -159,10 +159,10 @@ export function positionHeaders({ stream, position, offset }: ResolvedOffset): H
   return headers;
 }
 
-/** Numbers of intervals since the first version of the protocol. */
+/** A cursor is the number of intervals since the first version of the protocol. */
 const cursorStartMs = Date.UTC(2024, 9, 9);
 const cursorIntervalMs = 20_000;
-/** An hour. */
+/** The largest random step of a cursor, in intervals: one hour. */
 const cursorJumpMax = 180;
 
 /**

@@ -1,6 +1,6 @@
 /**
- * Live reading with Server-Sent Events. A reader has a position and no queue: whoever is slow is skipped, and reads on
- * from there later.
+ * Live reading with Server-Sent Events. A reader has a position and no queue: a slow one is skipped, and resumes
+ * from its position later.
  */
 import type { Timer } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -20,10 +20,10 @@ import { closeConnection, isAbandoned, nextCursor, writeHead } from './responses
 /** An event is longer only if a single append is. A slow reader keeps one in memory, or a piece of a longer one. */
 const eventBytesMax = 64 * 2 ** 10;
 
-/** Then the client connects again. So caches can share the connections of new clients. */
+/** The client reconnects after this time, which lets caches collapse its connection with those of new clients. */
 const connectionMsMax = 60_000;
 
-/** So long a reader goes on whose permission has gone. */
+/** Live connections are reauthorized at this interval. */
 const checkIntervalMs = 4000;
 
 /** Proxies drop connections that are silent for a minute. */
@@ -59,7 +59,7 @@ export class SseReader {
   #unsent: Transfer | undefined;
   /** The rest of an event that is sent in pieces. */
   #rest: AsyncGenerator<string, void> | undefined;
-  /** Whether the last control event said so. */
+  /** Whether the last control event reported that the reader is up to date. */
   #isUpToDate = false;
   #hasBegun = false;
   /** The response ends after `#rest`. */

@@ -23,7 +23,7 @@ export interface ReadRequest {
   readonly permission: Permission;
 }
 
-/** Undefined if the response is a stream of events, which goes on. */
+/** Returns undefined if the response is an event stream, which stays open. */
 export async function read(given: ReadRequest): Promise<Answer | undefined> {
   if (given.query.get('view') === 'state') return state(given);
   try {
@@ -215,7 +215,7 @@ function rangeHeaders(end: ResolvedOffset, isUpToDate: boolean): Headers {
   };
 }
 
-/** Undefined if there is none. */
+/** Returns undefined if the query has no offset. */
 function offsetIn(query: URLSearchParams): string | undefined {
   const [offset, ...others] = query.getAll('offset');
   if (others.length > 0)

@@ -17,7 +17,7 @@ import { padded } from '../state/stream-record.js';
 import type { Gateway } from './gateway.js';
 import { shuttingDown } from './watchers.js';
 
-/** Below the timeout of a forwarded call. */
+/** How long a call waits for work. It is below the timeout of a forwarded call. */
 const waitMs = 4000;
 
 /** A worker that cannot take a suspect now asks again after this time. */

@@ -130,7 +130,7 @@ export async function layout(
   return { routes: routesIn(gateway.store), isTiered: isTiered(gateway.store) };
 }
 
-/** Of the log that has the path, or would have it. Gateways from before version 3 do not have this operation. */
+/** The machine version of the log that has the path, or would have it. Gateways from before version 3 lack this operation. */
 export async function version(
   gateway: Gateway,
   { path }: Partial<AtPath>,

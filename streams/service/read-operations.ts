@@ -26,13 +26,13 @@ import { characterBytesMax, incompleteBytes, isText, readLivePage } from './live
 /** How long one `page` waits for data. */
 const waitMs = 15_000;
 
-/** The same if the wait cannot be cancelled, or if the stream must be checked for expiry. */
+/** How long `page` waits if the wait cannot be cancelled, or if the stream must be checked for expiry. */
 const shortWaitMs = 4000;
 
-/** Before a writer's lease is checked, in case this clock is ahead of the leader's. */
+/** The shortest wait before a writer's lease is checked, in case this clock is ahead of the leader's. */
 const leaseWaitMsMin = 500;
 
-/** Of a page that lists its appends. */
+/** The most appends in a page that lists them. */
 const pageAppendsMax = 4096;
 
 const carriageReturn = 0x0d;
@@ -119,7 +119,7 @@ export interface PageRequest extends Continued, Pick<ResolvedOffset, 'isAtStart'
   readonly mode: 'now' | 'wait' | 'last';
   /** Asks for `appends`. Release 0.2.0 ignores it. */
   readonly perAppend?: boolean;
-  /** Of a longer page, only the start is returned, and the reader fetches the rest with `slice`. Release 0.3.0 ignores it. */
+  /** If the page is longer, only its start is returned, and the reader fetches the rest with `slice`. Release 0.3.0 ignores it. */
   readonly firstBytesMax?: number;
 }
 

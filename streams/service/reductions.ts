@@ -16,7 +16,7 @@ import { encodeState, loadState, saveState } from './reducer.js';
 
 const cacheBytesMax = 16 * 2 ** 20;
 
-/** Reduced in one turn of the event loop, unless a single append is longer. */
+/** The most bytes that are reduced in one turn of the event loop, unless a single append is longer. */
 const turnBytesMax = 128 * 2 ** 10;
 
 /** A reduction starts over when a concurrent trim overtakes it. */

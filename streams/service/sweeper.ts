@@ -156,7 +156,7 @@ export class Sweeper {
       const [sweeps, keys] = [this.#sweeps, machine.store.size];
       await Promise.all(Array.from({ length: count }, () => this.#submit(sweepCommand)));
       untilMs = Math.min(untilMs, this.#sweptMs);
-      // Of gateways that have begun together, one remains.
+      // Gateways that sweep concurrently drop out at random, until one remains.
       if (this.#sweeps - sweeps > count && random.fraction() < 0.5) break;
       const isLight =
         machine.version < limitsVersion && keys - machine.store.size < count * fewKeys;

@@ -1,9 +1,9 @@
-/** Who waits for something new in a stream. */
+/** Wakes the readers and workers that wait for a change in a stream or a group. */
 import { deferred } from '../../common/call-scope.js';
 import type { Clock } from '../../common/clock.js';
 import { Rejected } from '../state/rejected.js';
 
-/** Live readers on this node. */
+/** The most live readers on this node. */
 export const watchersMax = 20_000;
 
 export function tooManyReaders(): Rejected {
@@ -29,7 +29,7 @@ export class Watchers {
     this.#clock = clock;
   }
 
-  /** `onChange` is called after changes until the returned function is. */
+  /** Calls `onChange` after each change, until the returned function is called. */
   add(path: string, onChange: () => void): () => void {
     if (this.#isClosed) throw shuttingDown();
     if (this.#count >= watchersMax) throw tooManyReaders();
@@ -48,7 +48,7 @@ export class Watchers {
     return this.#isClosed;
   }
 
-  /** Nobody waits any more. */
+  /** Ends all waits, and rejects new ones. */
   close(): void {
     this.#isClosed = true;
     for (const watchers of [...this.#byPath.values()]) {
@@ -56,7 +56,7 @@ export class Watchers {
     }
   }
 
-  /** Resolves after the next change, after the time, or when the signal is aborted. */
+  /** Resolves after the next change, after the timeout, or when the signal is aborted. */
   async wait(path: string, timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const over = deferred<void>();
     const end = () => over.resolve();
@@ -70,7 +70,7 @@ export class Watchers {
     if (this.#isClosed) throw shuttingDown();
   }
 
-  /** Watchers hear of it later: at the moment, the change is being made. Many changes in one turn are one for them. */
+  /** Watchers are called later, because the change is still being applied. The changes of one turn are coalesced. */
   notify(paths: readonly string[]): void {
     if (this.#count === 0) return;
     const watched = paths.filter((path) => this.#byPath.has(path));

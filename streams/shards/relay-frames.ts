@@ -20,7 +20,7 @@ import { accepted, Rejected } from '../state/rejected.js';
 /** The name of the relay service, and the owner of shard logs. */
 export const streamsService = 'streams';
 
-/** Appends in one call. Other operations are sent alone, because they may wait or have large results. */
+/** The most appends in one call. Other operations are sent alone, because they may wait or have large results. */
 export const framesMax = 256;
 
 const headBytes = 8;

@@ -12,7 +12,7 @@ import { pageBytesMax } from '../state/stream-page.js';
 import type { Frame } from './relay-frames.js';
 import { decodeFrames, encodeFrame, failureFrame, resultFrame } from './relay-frames.js';
 
-/** Calls that wait for new data. The rest of the node's limit remains for writes; further readers poll. */
+/** The most calls that wait for new data. The rest of the node's limit remains for writes; further readers poll. */
 const waitingMax = 3000;
 
 /** `hosted` returns undefined for a log whose streams this node does not have. */

@@ -34,14 +34,14 @@ export interface Applied {
   readonly replies?: readonly Reply[];
   /** Paths of the streams that have changed, and a `groupChange` for each group that may have new work. */
   readonly changed: readonly string[];
-  /** At most so many stream bytes have entered the store; negative if they have left it. */
+  /** An upper bound on the stream bytes that the command added to the store; negative if it removed some. */
   readonly addedBytes: number;
   /** For a pack, the gateway that wrote it. */
   readonly packer?: number;
   /** Set for the command of a sweeper. */
   readonly isSweep?: true;
   readonly work?: WorkResult;
-  /** For `work`: who has claimed, and whether it asked for more than it received. */
+  /** For `work`: the worker that claimed, and whether it asked for more leases than it received. */
   readonly turn?: {
     readonly group: string;
     readonly worker: number;

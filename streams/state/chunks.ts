@@ -51,7 +51,7 @@ export function appendBytes(store: KeyValues, id: number, tail: number, bytes: B
   }
 }
 
-/** Those with bytes from `from` up to `to`. */
+/** Yields the chunks that have bytes from `from` up to `to`. */
 export function* chunksBetween(
   store: StreamData,
   id: number,

@@ -4,7 +4,7 @@ import { Rejected } from './rejected.js';
 import type { ConsumerCommand } from './stream-command.js';
 import { dataPrefix } from './stream-record.js';
 
-/** Per stream. */
+/** The most consumers that one stream can have. */
 export const consumersMax = 1000;
 
 const consumerPrefix = (id: number): string => `${dataPrefix(id)}#`;

@@ -19,7 +19,7 @@ import { rawOf } from '../../machine/key-value-store.js';
 import { Rejected } from './rejected.js';
 import { padded } from './stream-record.js';
 
-/** Every append is compared with each prefix. */
+/** The number of groups is limited because every append is compared with each group's prefix. */
 export const groupsMax = 256;
 
 /** The streams of schedules. A group with a shorter prefix does not receive them. */

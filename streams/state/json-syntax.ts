@@ -29,7 +29,7 @@ const exponents = byteSet('eE');
 const signs = byteSet('+-');
 const keywords = new Map(['true', 'false', 'null'].map((word) => [code(word), word]));
 
-/** Throws 400 unless `text` is one JSON value with at most `depthMax` levels of arrays and objects. */
+/** Throws INVALID_ARGUMENT unless `text` is one JSON value with at most `depthMax` levels of arrays and objects. */
 export function checkJson(text: Buffer, depthMax: number): void {
   if (!isUtf8(text))
     throw new Rejected('INVALID_ARGUMENT', 'the body is not valid JSON: it is not UTF-8');

@@ -24,7 +24,7 @@ export function lastRemoval(store: KeyValues): number | undefined {
   return typeof value === 'number' ? value : undefined;
 }
 
-/** From machine version 4 on. */
+/** Records the offset for `lastRemoval`. It is called from machine version 4 on. */
 export function noteRemoved(store: KeyValues, offset: number): void {
   if (isTiered(store)) store.set(tieringKey, offset);
 }

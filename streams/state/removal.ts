@@ -26,7 +26,7 @@ export interface Removal {
   readonly isLimitsVersion: boolean;
 }
 
-/** Removes the stream, or hides it while it has forks. Then the last of them takes it along. */
+/** Removes the stream, or hides it while it has forks. A hidden stream is removed with its last fork. */
 export function removeStream(step: Removal, path: string, stream: StreamRecord): void {
   const { store, isLimitsVersion } = step;
   noteRemoval(step, path, stream);
@@ -109,7 +109,7 @@ export function enforceLimits(
   return scheduled(step.store, path, limited);
 }
 
-/** Before version 4: the stream has to be looked at when its time has come. */
+/** Before version 4: schedules a check of the stream at its deadline. */
 export function scheduleExpiry(store: KeyValues, path: string, stream: StreamRecord): void {
   const deadline = deadlineMs(stream);
   if (deadline < Infinity) store.set(dueKey(deadline, stream.id), path);
@@ -124,7 +124,7 @@ export function scheduled(store: KeyValues, path: string, stream: StreamRecord):
   return { ...stream, dueMs };
 }
 
-/** True if the stream has expired. Whoever comes after the deadline finds nothing, also before the sweep. */
+/** True if the stream has expired. A command after the deadline finds no stream, even before the sweep. */
 export function expireStream(
   step: Removal,
   path: string,

@@ -15,7 +15,7 @@ const sharedPrefix = (source: number): string => `${dataPrefix(source)}>`;
 export const sharedKey = (source: number, fork: number): string =>
   sharedPrefix(source) + padded(fork);
 
-/** Those of the oldest forks. */
+/** Returns the ranges of the oldest forks, up to `sharedRangesMax`. */
 function rangesOf(store: KeyValues, id: number): Range[] {
   const entries = store.entries<Range>({ prefix: sharedPrefix(id), limit: sharedRangesMax });
   return [...entries].map(([, range]) => range);

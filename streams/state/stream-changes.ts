@@ -44,7 +44,7 @@ import {
   writeActiveStream,
 } from './stream-record.js';
 
-/** A read walks up to the first source. */
+/** The depth of forks is limited because a read walks the whole chain of sources. */
 const forksNestedMax = 64;
 
 const contentTypeDefault = 'application/octet-stream';
@@ -205,7 +205,7 @@ function create(step: Step, command: CreateCommand): Reply {
   return { code: 'CREATED', stream: write(store, path, stream) };
 }
 
-/** Fine if the same is asked for as then. The state of the stream since then does not matter, except for its end. */
+/** Succeeds if the request matches the one that created the stream. Later changes do not matter, except for closing. */
 function createAgain(
   stream: StreamRecord,
   command: CreateCommand,
@@ -278,7 +278,7 @@ function addData(step: Step, path: string, id: number, tail: number, bytes: Buff
 function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply {
   const { store, timeMs, bytes } = step;
   const { path, contentType = '', closes, producer, ifMatch, sequence, leaseMs, error } = command;
-  // Trimming changes nothing for those who read on, so it also works after the end.
+  // A trim does not affect readers at the tail, so a closed stream accepts it.
   if (stream.isClosed && (closes || bytes.length > 0 || leaseMs !== undefined)) {
     return appendToClosed(store, stream, command, bytes);
   }
@@ -329,7 +329,7 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
   return { code: bytes.length > 0 ? 'PRODUCED' : 'DONE', stream: limited, producer };
 }
 
-/** The request that closed the stream may come again, because its response was lost. */
+/** The request that closed the stream may be retried, because its response was lost. */
 function appendToClosed(
   store: KeyValues,
   stream: StreamRecord,

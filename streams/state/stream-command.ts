@@ -1,4 +1,4 @@
-/** What gateways write into the log, in the words of the protocol: a line of JSON, and the bytes after it. */
+/** The commands that gateways write to the log: a line of JSON in the terms of the protocol, followed by the payload. */
 import { LogLogError } from '../../proto/errors.js';
 import type { GroupCommand } from './group-commands.js';
 import type { WorkCommand } from './leases.js';
@@ -16,7 +16,7 @@ export interface ResolvedPosition {
 export interface CreateCommand extends CreateRequest {
   readonly op: 'create';
   readonly path: string;
-  /** A fork has that of its source if there is none. */
+  /** If it is absent, a fork inherits the content type of its source. */
   readonly contentType?: string | undefined;
   readonly isClosed: boolean;
   /** Machine version 3: starts a writer's lease. */
@@ -35,7 +35,7 @@ export interface AppendCommand {
   readonly sequence?: string | undefined;
   /** The offset at which the stream must end. */
   readonly ifMatch?: string | undefined;
-  /** Forget everything before this offset. */
+  /** Trims everything before this offset. */
   readonly trimBefore?: string | undefined;
   /** Machine version 3: starts or renews a writer's lease, or ends it if 0. */
   readonly leaseMs?: number | undefined;

@@ -1,12 +1,12 @@
 /** Limits that HTTP requests and direct calls share. */
 
-/** Of a path, a content type and a `Stream-Seq`. */
+/** The longest path, content type or `Stream-Seq`. */
 export const textBytesMax = 1024;
 
-/** Of a producer id and a consumer name. */
+/** The longest producer id or consumer name. */
 export const nameBytesMax = 256;
 
-/** About 317 years. */
+/** The longest TTL, about 317 years. */
 export const ttlSecondsMax = 9_999_999_999;
 
 /** The highest values of a stream's size and age limits. */
@@ -22,5 +22,5 @@ export function isLimit(name: keyof typeof limitsMax, value: unknown): boolean {
 /** An append must fit into one entry of the log. */
 export const appendBytesMax = 15 * 2 ** 20;
 
-/** Streams in one page of a listing. */
+/** The most streams in one page of a listing. */
 export const listedMax = 1000;

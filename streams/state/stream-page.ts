@@ -14,7 +14,7 @@ export interface DataPage {
   readonly next: number;
 }
 
-/** Bytes of one stream that are a part of another, or of itself. */
+/** A range of bytes that a stream reads from its own data, or from that of a source. */
 interface Part {
   readonly id: number;
   readonly from: number;
@@ -137,7 +137,7 @@ export function trimmed(stream: StreamRecord, token: string): Rejected {
   );
 }
 
-/** Its sources first, and itself last. */
+/** Returns the parts of a stream in order: those of its sources first, and its own last. */
 function partsOf(store: StreamData, stream: StreamRecord): Part[] {
   const parts: Part[] = [];
   let to = stream.tail;
@@ -150,7 +150,7 @@ function partsOf(store: StreamData, stream: StreamRecord): Part[] {
   return parts;
 }
 
-/** Chunks, without what comes after the cut of a fork. There the fork begins, so an append ends. */
+/** Yields chunks, truncated at the cut of a fork. The fork begins there, so the cut counts as the end of an append. */
 function* piecesFrom(
   store: StreamData,
   stream: StreamRecord,

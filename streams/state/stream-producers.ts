@@ -1,16 +1,16 @@
-/** Producers number their appends, so that a repeated one is recognized. What they appended last is in the store. */
+/** Producers number their appends, so that a retry is recognized. The store has the last sequence of each. */
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { Rejected } from './rejected.js';
 import type { ProducerRequest, StreamRecord } from './stream-record.js';
 import { dataPrefix } from './stream-record.js';
 
-/** Of one stream. Beyond it, those are forgotten that have appended least recently. */
+/** The most producers that a stream remembers. Beyond it, those that appended least recently are evicted. */
 export const producersMax = 1000;
 
-/** So many are forgotten at a time: finding them takes a look at all. */
+/** Producers are evicted in batches of this size, because finding the oldest requires a scan of all. */
 const forgottenAtOnce = producersMax / 10;
 
-/** A producer that was silent for longer is new. */
+/** A producer that has been idle for longer is treated as new. */
 const silenceMsMax = 7 * 24 * 60 * 60 * 1000;
 
 interface Last {
@@ -32,7 +32,7 @@ function lastOf(
   return last !== undefined && timeMs - last.timeMs < silenceMsMax ? last : undefined;
 }
 
-/** The sequence that has to come next in this epoch; undefined if the epoch is an older one. */
+/** The next expected sequence in this epoch; undefined if the epoch is stale. */
 export function expectedSequence(
   store: KeyValues,
   stream: StreamRecord,
@@ -44,7 +44,7 @@ export function expectedSequence(
   return epoch === last.epoch ? last.sequence + 1 : undefined;
 }
 
-/** True if the request has been carried out before. Throws if it must not be. */
+/** True if the request is a duplicate. Throws if its epoch is stale or its sequence is out of order. */
 export function isRepeated(
   store: KeyValues,
   stream: StreamRecord,
@@ -70,7 +70,7 @@ export function isRepeated(
   throw new Rejected('STREAM_CONFLICT', message, { producer: { expected, received: sequence } });
 }
 
-/** The highest sequence that was carried out. */
+/** The highest sequence of the producer that was applied. */
 export function lastSequence(store: KeyValues, stream: StreamRecord, producer: string): number {
   return store.get<Last>(producerKey(stream.id, producer))?.sequence ?? 0;
 }

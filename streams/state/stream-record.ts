@@ -37,27 +37,27 @@ export interface Limits {
 /** The end of an append, and its log time. */
 export type Mark = readonly [end: number, timeMs: number];
 
-/** What creating a stream asked for. Asking for the same again is no error. */
+/** The settings with which a stream was created. Creating it again with the same settings succeeds. */
 export interface CreateRequest extends Limits {
   readonly ttlSeconds?: number | undefined;
   readonly expiresMs?: number | undefined;
-  /** The path of the stream that this one continues, as another version of it. */
+  /** For a fork, the path of its source. */
   readonly source?: string | undefined;
-  /** The offset in the source up to which the two are the same; its end if absent. */
+  /** The offset in the source up to which the fork shares its data; the tail if absent. */
   readonly anchor?: string | undefined;
-  /** So many bytes, or messages of JSON, after the anchor. */
+  /** The number of bytes, or of JSON messages, that the fork also shares after the anchor. */
   readonly skip?: number | undefined;
 }
 
-/** Why a stream was closed before it was complete. It is no message, which could disclose details to every reader. */
+/** Why a stream was closed before it was complete. It is a code, because a message could disclose details to readers. */
 export type StreamError = 'writer-failed' | 'lease-expired';
 
 export interface StreamRecord extends Limits {
-  /** One more than the log offset where it was created. So it is new when the path is used again. */
+  /** One more than the log offset at which the stream was created, so a reused path gets a new id. */
   readonly id: number;
   readonly contentType: string;
   readonly wish: CreateRequest;
-  /** Those of the wish, or of the source. */
+  /** The expiry settings come from the create request, or from the source of a fork. */
   readonly ttlSeconds?: number | undefined;
   readonly expiresMs?: number | undefined;
   /** When it was last read or written: its time to live counts from there. */
@@ -121,10 +121,10 @@ export function writeActiveStream(store: KeyValues, path: string, stream: Stream
   rawOf(store).adopt(streamKey(path.toWellFormed()), new DecodedJson(stream, length));
 }
 
-/** Reads renew the time to live when so much of it has passed, because each renewal is an entry in the log. */
+/** A read renews the TTL only after this fraction of it has passed, because each renewal is an entry in the log. */
 export const renewalFraction = 1 / 8;
 
-/** When the stream expires if nobody uses it before. Not too early, if the last read did not renew its time. */
+/** When the stream expires unless it is used again. It includes slack for a read that did not renew the TTL. */
 export function deadlineMs({ ttlSeconds, expiresMs, usedMs }: StreamRecord): number {
   if (expiresMs !== undefined) return expiresMs;
   return ttlSeconds === undefined ? Infinity : usedMs + ttlSeconds * 1000 * (1 + renewalFraction);
@@ -149,7 +149,7 @@ export function isOffsetOf({ id }: StreamRecord, token: string): boolean {
   return token.startsWith(padded(id));
 }
 
-/** `application/json` of `Application/JSON; charset=utf-8`. */
+/** Returns `application/json` for `Application/JSON; charset=utf-8`. */
 export function mediaType(contentType: string): string {
   const end = contentType.indexOf(';');
   return (end < 0 ? contentType : contentType.slice(0, end)).trim().toLowerCase();

@@ -26,16 +26,16 @@ import { dataPrefix, padded, streamAt, streamKey } from './stream-record.js';
 /** No stream has the empty path, so this command only sweeps, at every machine version. */
 export const sweepCommand: TouchCommand = { op: 'touch', path: '', isRead: false };
 
-/** Keys that one command removes: more than the longest append makes. */
+/** The most keys that one command removes. It exceeds the number of keys that the longest append creates. */
 const removedMax = 512;
 
-/** From version 4 on, one command removes about so many bytes, and twice what it adds. The store reads them all. */
+/** From version 4 on, one command removes about this many bytes, and twice what it adds. The store reads them all. */
 const removedBytesMax = 4 * 2 ** 20;
 
-/** Streams whose time one command checks. */
+/** The most streams that one command checks for expiry. */
 const checkedMax = 16;
 
-/** From version 4 on, for `sweepCommand`. */
+/** From version 4 on, the most streams that `sweepCommand` checks. */
 const checkedBySweepMax = 128;
 
 interface SweepStep extends Removal {
@@ -96,7 +96,7 @@ function removeKey(store: KeyValues, key: string, budget: Budget): void {
   removeData(store, key);
 }
 
-/** Of a stream or a group. False if keys remain. */
+/** Removes the keys of a stream or a group, within the budget. False if keys remain. */
 function removeEverything(step: SweepStep, id: number, budget: Budget): boolean {
   const { store } = step;
   const [prefix, items] = [dataPrefix(id), itemPrefix({ id })];
@@ -113,7 +113,7 @@ function removeEverything(step: SweepStep, id: number, budget: Budget): boolean 
   }
 }
 
-/** The chunks before `end` of which no fork reads a byte. False if some remain. */
+/** Removes the chunks before `end` that no fork reads. False if some remain. */
 function removeTrimmed(store: KeyValues, id: number, end: number, budget: Budget): boolean {
   for (const [from, to] of unsharedBefore(store, id, end)) {
     const first = chunkKey(id, from);
@@ -149,7 +149,7 @@ function checkTimes(step: SweepStep, path: string, id: number): void {
   store.set(streamKey(path), scheduled(store, path, stream));
 }
 
-/** Before version 4. */
+/** Expires the streams that are due, as versions before 4 do. */
 function expireDue(step: SweepStep): void {
   const { store, timeMs } = step;
   const due = takeDue(step, checkedMax);

@@ -1,7 +1,7 @@
 /** The texts that are stored and logged for a value that a handler has thrown. None of these functions throws. */
 import { inspect, types } from 'node:util';
 
-/** In characters. */
+/** Limits on the stored texts, in characters. */
 const storedLengthMax = 1024;
 const storedStackLengthMax = 2048;
 export const loggedLengthMax = 8192;
@@ -79,7 +79,7 @@ function partsOf(error: unknown): Part[] {
   return parts;
 }
 
-/** Of an object with a message, only `code` and `status` are added: the others can hold a request with its credentials. */
+/** For an object with a message, only `code` and `status` are added: other fields can hold a request with its credentials. */
 function textOf(value: unknown): string {
   if (Object(value) !== value) return String(value);
   const text = guarded(() => {

@@ -35,7 +35,7 @@ export interface GroupFailure {
   readonly path: string;
   readonly offset: string;
   readonly attempts: number;
-  /** Of the last attempt. */
+  /** The error of the last attempt. */
   readonly error: string;
   /** The stack traces of that error and its causes, if it had any. */
   readonly stack?: string;

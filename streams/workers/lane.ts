@@ -75,7 +75,7 @@ export class Lane {
   readonly #context: LaneContext;
   readonly #log: string | undefined;
   readonly #perform: Perform;
-  /** Until the log has recorded their end. */
+  /** A lease stays here until the log has recorded its end. */
   readonly #leases = new Set<Lease>();
   readonly #backoff: Backoff;
   #state: 'idle' | 'sending' | 'recovering' = 'idle';

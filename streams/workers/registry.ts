@@ -11,7 +11,7 @@ import { logsUnder, shardOf } from '../state/routes.js';
 import type { Route } from '../state/stream-command.js';
 import { groupsVersion } from '../state/stream-command.js';
 
-/** A group as the default log has it. */
+/** A group as it is recorded in the default log. */
 export interface Registered {
   readonly group: Group;
   /** The logs that have its streams. Undefined is the default log. */
