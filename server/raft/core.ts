@@ -189,7 +189,10 @@ export function isNamedByLog({ state, options }: Core): boolean {
   return isCurrent(membershipOf(state.log), options.id, state.incarnation);
 }
 
-/** The disk has had something to sync for an election timeout, and has made no progress. */
+/**
+ * The disk has had something to sync for an election timeout, and has made no progress. A leader then steps down, and
+ * a follower does not campaign. Unrelated to `stalled` in a node's status, which reports a lack of disk space.
+ */
 export function isDiskStalled(core: Core): boolean {
   const { log, tick } = core.state;
   return log.durableOffset < log.endOffset && tick - log.syncTick >= core.options.electionTicks;
