@@ -178,7 +178,8 @@ async function create(
   if (loss !== undefined && isAlone(settings)) {
     throw new LogLogError(
       'DATA_CORRUPT',
-      `data directory ${directory}: ${loss}; restore the file "identity" from a backup`,
+      `data directory ${directory}: ${loss}; if this is a backup, use loglog restore, ` +
+        'and otherwise restore the file "identity" from a copy of the directory',
     );
   }
   if (loss === undefined) await checkEmpty(disk, directory, leftovers);
