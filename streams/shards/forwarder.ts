@@ -4,8 +4,7 @@ import type { Client } from '../../client/client.js';
 import type { ErrorCode } from '../../proto/errors.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
 import type { ListLogsReply } from '../../proto/logs.js';
-import type { Reply } from '../state/rejected.js';
-import { accepted, Rejected } from '../state/rejected.js';
+import { Rejected } from '../state/rejected.js';
 import { holdMs } from '../service/gateway.js';
 import type { Operation, Perform, RequestOf, ResultOf } from '../service/operations.js';
 import { isWrite } from '../service/operations.js';
@@ -67,8 +66,7 @@ export class Forwarder {
         if (local !== undefined) return await local(name, request, signal);
         node = await this.#choose(log, node);
         const target = { log, node, timeoutMs: canRepeat ? attemptMs : holdMs };
-        const result = await this.#relay.send(target, name, request);
-        return (isUncertain ? accepted(result as Reply) : result) as ResultOf<Name>;
+        return (await this.#relay.send(target, name, request)) as ResultOf<Name>;
       } catch (error) {
         const failure = replicaFailure(error, isUncertain);
         isUncertain ||= isWrite(name) && failure.outcome === 'unknown';
