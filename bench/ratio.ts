@@ -7,7 +7,7 @@ export interface Ratio {
   readonly max: number;
 }
 
-/** Of an even number the mean of the two in the middle. */
+/** For an even count, the mean of the two in the middle. */
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((one, other) => one - other);
   const middle = (sorted.length - 1) / 2;

@@ -7,11 +7,11 @@ import { median, pairedRatio } from './ratio.js';
 import type { Sample } from './run.js';
 import type { Workload } from './workloads.js';
 
-/** Of one contender in one workload: medians over the rounds. */
+/** The medians over all rounds of one contender in one workload. */
 export interface Result {
   readonly rounds: number;
   readonly entriesPerSecond: number;
-  /** Of 10^6 bytes of entries. */
+  /** Counts entry bytes, in units of 10^6. */
   readonly megabytesPerSecond: number;
   /** In the first turn of the new cluster. */
   readonly coldEntriesPerSecond: number | null;

@@ -9,7 +9,7 @@ export type TraceHeaders = Readonly<Record<string, string | string[] | undefined
 
 interface SpanOptions<Result> {
   readonly name: string;
-  /** Of the caller, where it is another process. */
+  /** The trace context of a caller in another process. */
   readonly headers?: TraceHeaders;
   readonly attributesOf?: (result: Result) => OpenTelemetry.Attributes;
 }

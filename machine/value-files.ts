@@ -48,7 +48,7 @@ export class ValueFiles {
   readonly #directory: string;
   readonly #files = new Map<number, ValueFile>();
   readonly #locations = new Map<string, ValueLocation>();
-  /** Of the newest file, while it is being continued. */
+  /** The newest file, while it is open for appending. */
   #handle: FileHandle | undefined;
 
   constructor(directory: string) {

@@ -42,12 +42,12 @@ export type Digest = string;
 
 /** 32 hexadecimal digits: the first half of SHA-256 of an append's idempotency key. */
 export type KeyHash = string;
-/** Of batches that were appended without a key. */
+/** The key hash of batches that were appended without a key. */
 export const noKey: KeyHash = '0'.repeat(32);
 
 export interface BatchHeader {
   readonly kind: BatchKind;
-  /** Of the header's first byte in the log. */
+  /** The log offset of the header's first byte. */
   readonly offset: number;
   readonly term: number;
   /** The leader's clock when it ordered the batch; never less than its predecessor's. */
@@ -91,7 +91,7 @@ const checksumAt = headerBytes - 4;
 /** Four bytes each, for later versions. */
 const reservedAt = [68, chainEnd] as const;
 
-/** Of a chain value, in a header and wherever else it is sent or stored. */
+/** The size of a chain value, in a header and wherever else it is sent or stored. */
 export const chainBytes = chainEnd - chainAt;
 
 const chainInput = Buffer.alloc(chainBytes + chainAt);

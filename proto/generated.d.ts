@@ -9,5 +9,5 @@ export const peerSchema: INamespace;
 export const healthSchema: INamespace;
 /** grpc/reflection/v1/reflection.proto */
 export const reflectionSchema: INamespace;
-/** Of package.json. */
+/** The version in package.json. */
 export const packageVersion: string;

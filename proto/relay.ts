@@ -7,7 +7,7 @@ import type { Outcome } from './errors.js';
 import { batchBytesMax } from './limits.js';
 import type { WaitForCapacity } from './service.js';
 
-/** Of a request or a reply: the largest batch, and space for what describes it. */
+/** Limits a request or a reply to the largest batch, and space for what describes it. */
 export const relayBytesMax = batchBytesMax + 2 ** 19;
 
 export type RelayRight = 'read' | 'append';

@@ -85,7 +85,7 @@ export class Schema {
     };
   }
 
-  /** The same for a message whose last field is bytes, which are its tail. */
+  /** Like `message`, for a message whose last field is bytes, which are its tail. */
   messageInParts<Shape extends object>(name: string): WireMessageInParts<Shape> {
     const type = this.#root.lookupType(`${this.#package}.${name}`);
     const integers = integersOf(type, name);

@@ -6,7 +6,7 @@ export class FoundingNetwork {
   readonly #answers = new Map<string, { answer: ClusterAnswer; clock: ProcessClock }>();
   #clusterId: string | null = null;
 
-  /** Of the cluster that the nodes have founded. */
+  /** The ID of the cluster that the nodes have bootstrapped. */
   get clusterId(): string {
     if (this.#clusterId === null) throw new Error('no node is a member yet');
     return this.#clusterId;

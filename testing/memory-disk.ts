@@ -26,7 +26,7 @@ export interface MemoryDiskOptions {
   readonly seed?: number;
   /** How long each operation takes; by default no time passes. */
   readonly delay?: (operation: DiskOperation) => Promise<void> | undefined;
-  /** Of all files; without it there is no end to the disk. */
+  /** The capacity of the disk; unlimited by default. */
   readonly roomBytes?: number;
 }
 

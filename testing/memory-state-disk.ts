@@ -12,7 +12,7 @@ export class MemoryStateDisk implements StateDisk {
   metadata: StateMetadata;
   bytes: number;
   damage: StoreDamaged | undefined;
-  /** Of the process that uses it: when that has ended, nothing is written any more. */
+  /** The clock of the process that uses the disk. Nothing is written after that process has ended. */
   readonly #clock: Clock;
   readonly #values: Map<string, StoredValue>;
   #isCorrupt: boolean;

@@ -14,7 +14,7 @@ import type { Witness } from './witness.js';
 const timeoutMs = 120_000;
 
 interface Process<Result> {
-  /** Of its client. */
+  /** The name of its client. */
   readonly name: string;
   readonly clock: ProcessClock;
   readonly machine: Promise<Machine<Result>>;
@@ -30,7 +30,7 @@ export class Replica<Result> {
   readonly #snapshotBytes: number;
   #process: Process<Result> | null = null;
   #processes = 0;
-  /** Of a machine with a directory. */
+  /** Set if the machine has a directory. */
   #disk: MemoryStateDisk | undefined;
 
   constructor(

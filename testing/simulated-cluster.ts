@@ -120,7 +120,7 @@ export class SimulatedNode {
     return this.#process?.failure ?? null;
   }
 
-  /** Of a node that serves; undefined while it starts, and once it is gone. */
+  /** The service of the node; undefined while it starts, and after it has ended. */
   get reachable(): LogRouter | undefined {
     return this.#process?.serving?.router;
   }
@@ -132,7 +132,7 @@ export class SimulatedNode {
     return clock && service && { service, clock };
   }
 
-  /** Of the process that runs: it can be made to jump and to drift. */
+  /** The clock of the running process, which can be made to jump and to drift. */
   get clock(): ProcessClock {
     if (this.#process === null) throw new Error(`${this.id} does not run`);
     return this.#process.clock;

@@ -19,7 +19,7 @@ export class TraceHash {
     }
   }
 
-  /** Of everything so far, in hexadecimal; more may be added. */
+  /** The hash of everything so far, in hexadecimal; more may be added. */
   digest(): string {
     this.#flush();
     return this.#hash.copy().digest('hex');

@@ -135,7 +135,7 @@ export class Witness {
   }
 }
 
-/** Of nothing, too. */
+/** Also accepts undefined. */
 function jsonOf(value: unknown): string {
   return String(JSON.stringify(value));
 }

@@ -23,7 +23,7 @@ export interface Scenario {
 
 export interface Sample {
   readonly workload: string;
-  /** Of acknowledged entries. */
+  /** Counts acknowledged entries. */
   readonly bytesPerSecond: number;
   /** Bytes that the client's host sent, with all headers, per acknowledged byte. */
   readonly copies: number;
@@ -41,7 +41,7 @@ export interface Settings {
   readonly clients: number;
   readonly warmUpSeconds: number;
   readonly seconds: number;
-  /** Of the other systems. */
+  /** The versions of the other systems. */
   readonly versions: readonly string[];
 }
 

@@ -66,7 +66,7 @@ async function put(puts: Puts, total: number): Promise<Measured> {
   return { entries: total * putsPerTransaction, ...parseSummary(stdout) };
 }
 
-/** Of what it prints at its end: seconds in all, and how many at which percentile. */
+/** Parses the total duration and the latency percentiles from the tool's output. */
 export function parseSummary(text: string): Omit<Measured, 'entries'> {
   if (/^Error distribution:/m.test(text)) throw new Error(`puts have failed: ${text}`);
   const max = secondsIn(text, /^\s*Slowest:\s+([\d.e+-]+) secs/m);

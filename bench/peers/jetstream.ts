@@ -210,7 +210,7 @@ async function createStream(plans: readonly ServerPlan[]): Promise<string> {
   }
 }
 
-/** Of the many answers of its interface, what is looked at. */
+/** The fields of JetStream's API replies that are used here. */
 interface Answer {
   readonly error?: { readonly description: string };
   readonly name?: string;

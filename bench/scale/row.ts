@@ -4,7 +4,7 @@ export type Row = readonly [what: string, result: string];
 export interface ScaleOptions {
   /** Empty. */
   readonly directory: string;
-  /** Of each measurement. */
+  /** The duration of each measurement. */
   readonly seconds: number;
   /** That the log is made to have. */
   readonly segments: number;
@@ -12,7 +12,7 @@ export interface ScaleOptions {
   readonly counts: readonly number[];
   /** Readers that wait for nothing. */
   readonly waiters: number;
-  /** Of the leader. */
+  /** How often the leader is killed. */
   readonly kills: number;
   /** Appended to measure memory. */
   readonly totalBytes: number;

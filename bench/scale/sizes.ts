@@ -11,7 +11,7 @@ const entryBytes = 16 * 1024;
 
 interface Size {
   readonly count: number;
-  /** Of 16 KiB entries, 64 at a time. */
+  /** With 16 KiB entries and a concurrency of 64. */
   readonly entriesPerSecond: number;
   /** What the leader sent to its peers, of what was appended. */
   readonly leaderShare: number;

@@ -103,7 +103,7 @@ export class FanOut {
   #sample: Sample | undefined;
   #acknowledgedMs = 0;
   #trial: Trial | undefined;
-  /** Of the previous sample in this phase. */
+  /** The rate of the previous sample in this phase. */
   #rateBefore = 0;
   readonly #pauses = { all: noPause(), shared: noPause(), leader: noPause() };
   /** The fraction of a copy that earlier batches have left over. */

@@ -173,7 +173,7 @@ export class OutgoingBatch {
   readonly #onFailed: (error: LogLogError) => void;
   /** The submissions that are told how the batch ends. */
   readonly #attached = new Set<Submission>();
-  /** Of the first submission. */
+  /** The conditions of the first submission. */
   #conditions = noConditions;
   #isAlone = false;
   #submissionCount = 0;

@@ -114,7 +114,7 @@ export interface NodeRow {
 export interface LogRow {
   readonly name: string;
   readonly state: LogCondition;
-  /** Of the streams that a shard serves. Absent unless this process serves streams. */
+  /** The prefix of the streams that a shard serves. Absent unless this process serves streams. */
   readonly prefix?: string | undefined;
   readonly leader?: string | undefined;
   readonly commitOffset: number;

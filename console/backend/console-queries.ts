@@ -20,7 +20,7 @@ const refreshMs = 1000;
 export interface Sources {
   /** Has every permission. */
   readonly client: Client;
-  /** Of the default log. */
+  /** The retention of the default log. */
   readonly retention: Retention;
   /** Absent without `--streams`. Returns undefined until the streams are open. */
   readonly streams?: (() => Streams | undefined) | undefined;

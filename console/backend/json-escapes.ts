@@ -3,7 +3,7 @@
 const backslash = 0x5c;
 const letterU = 0x75;
 
-/** Of `\uXXXX`, which stands for one UTF-16 code unit. */
+/** The length of `\uXXXX`, which stands for one UTF-16 code unit. */
 export const escapeBytesMax = 6;
 
 const shortEscapes = new Map(

@@ -13,7 +13,7 @@ import type { SessionParts } from './console-session.js';
 import type { TrustedNames } from './request-checks.js';
 import { hostProblem, originProblem } from './request-checks.js';
 
-/** Of a message from the page. The largest contains a token. */
+/** Limits a message from the page. The largest contains a token. */
 const requestBytesMax = 32 * 1024;
 
 const securityHeaders = {

@@ -1,6 +1,6 @@
 /** The limits of jobs and locks. Replicas must agree on them, so a change needs a new version of the machine. */
 
-/** Of a queue with its prefix, a job, a deduplication ID, a lock token or a lock. */
+/** Limits the name of a queue (with its prefix) or lock, the ID of a job, a deduplication ID and a lock token. */
 export const nameBytesMax = 1024;
 
 /** The IDs of its jobs are up to 24 bytes longer. */
@@ -9,7 +9,7 @@ export const schedulerIdBytesMax = 1000;
 export const dataBytesMax = 4 * 2 ** 20;
 export const resultBytesMax = 2 * 2 ** 20;
 
-/** Of a job's options, progress, failure reason and stack traces, of a log row, and of a custom event. */
+/** Limits a job's options, progress, failure reason and stack traces, a log row, and a custom event. */
 export const fieldBytesMax = 128 * 2 ** 10;
 
 /** Jobs that are added atomically: a flow, or one part of a bulk. */

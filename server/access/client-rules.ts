@@ -11,7 +11,7 @@ export interface ClientLimits {
   readonly connections?: number;
   /** Writers and readers that are open at a time. */
   readonly streams?: number;
-  /** Of entries, to and from the node. */
+  /** Counts entry bytes in both directions. */
   readonly bytesPerSecond?: number;
   readonly appendsPerSecond?: number;
 }

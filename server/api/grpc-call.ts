@@ -21,7 +21,7 @@ const responseHeaders = {
   'grpc-accept-encoding': 'identity',
 };
 
-/** Of `grpc-timeout`. */
+/** The units of `grpc-timeout`. */
 const unitsMs = new Map([
   ['H', 3_600_000],
   ['M', 60_000],
@@ -48,7 +48,7 @@ export class GrpcCall implements ServerCall {
   readonly #timeoutMs: number | undefined;
   readonly #onReply: () => void;
   #reader: MessageReader | undefined;
-  /** Of messages that have not left yet. */
+  /** Memory for messages that have not been sent yet. */
   readonly #outgoing = new Set<Lease>();
   /** For the page that the service reads. */
   readonly #pageRoom: Lease;

@@ -11,7 +11,7 @@
 import type { Clock, Timer } from '../../common/clock.js';
 
 export interface MemoryLimits {
-  /** Of all connections. */
+  /** The total for all connections. */
   readonly bytesMax: number;
   /** Room for the largest lease at least. */
   readonly connectionBytesMax: number;

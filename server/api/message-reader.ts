@@ -49,7 +49,7 @@ export class MessageReader {
   #prefixFilled = 0;
   #message: Buffer | undefined;
   #messageFilled = 0;
-  /** Of the message that arrives or is being handled. */
+  /** Memory for the message that is arriving or is being handled. */
   readonly #lease: Lease;
   #isPaused = false;
   #isWaiting = false;

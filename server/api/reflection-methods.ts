@@ -15,7 +15,7 @@ const alphaSchema = JSON.parse(
   JSON.stringify(reflectionSchema).replace('"v1":', '"v1alpha":'),
 ) as typeof reflectionSchema;
 
-/** Of every service on the port for clients, by the names of their files. */
+/** The schemas of all services on the client port, by file name. */
 const schemas = new Map([
   ['loglog/v1/loglog.proto', loglogSchema],
   ['grpc/health/v1/health.proto', healthSchema],

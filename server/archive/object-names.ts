@@ -9,7 +9,7 @@ export interface Extent {
 
 /** The chain values at both ends of a segment; see segment-chain.ts. */
 export interface SegmentLink extends Extent {
-  /** Of the object, if the link comes from a listing. */
+  /** The size of the object, if the link comes from a listing. */
   readonly size?: number;
   /** Where the last batch starts. */
   readonly lastOffset: number;

@@ -9,7 +9,7 @@ export const format1Identity: SlotFormat = { fileName: 'identity', magic: 'LLid'
 /** Written first by a migration, and replaced atomically by the real identity as its last step. */
 export const placeholderIdentity: SlotFormat = { ...format1Identity, version: 0 };
 
-/** The same for a restore. */
+/** Marks the identity of a directory whose restore is unfinished. */
 export const restoringIdentity: SlotFormat = { ...format1Identity, version: 0xffff };
 
 /** Whether the directory has a readable identity file of this version. */

@@ -5,12 +5,12 @@ import type { LogMetrics, Metric, Metrics, Reading } from '../../common/metrics.
 /** From 0.1 ms, a write to a good SSD, to 6.6 s. */
 const bucketSeconds = Array.from({ length: 17 }, (_, i) => 0.0001 * 2 ** i);
 
-/** Of the process or thread. They are measured all the time, and cannot be given up with a node. */
+/** Metrics of the process or thread. They are collected continuously, and outlive any node. */
 const surroundings = new Registry();
 collectDefaultMetrics({ register: surroundings });
 
 export class PrometheusMetrics implements Metrics {
-  /** Of this node alone: an application may have others, and a registry of its own. */
+  /** Metrics of this node alone: an application may have others, and a registry of its own. */
   readonly #registry = new Registry();
   /** Open replicas of named logs, oldest first. */
   readonly #logs = new Set<PrometheusMetrics>();

@@ -40,7 +40,7 @@ export interface Recovered {
   readonly committedOffset: number;
   /** When the last batch was ordered; null if the log is empty. */
   readonly lastTimeMs: number | null;
-  /** Of the last batch; 0 if the log is empty. */
+  /** The term of the last batch; 0 if the log is empty. */
   readonly lastTerm: number;
   /** The latest that the node has heard of; a leader of a later term than `lastTerm` may have appended. */
   readonly term: number;
@@ -50,7 +50,7 @@ export interface Recovered {
 
 type FoundingKind = 'membership' | 'archive';
 
-/** Of the identity, what stays. */
+/** The part of the identity that is kept. */
 type ClusterOfOne = Pick<Identity, 'clusterId' | 'clusterName' | 'nodeId' | 'segmentBytesMax'>;
 
 /**

@@ -47,7 +47,7 @@ export interface RestoreObserver {
 }
 
 export interface RestoreOutcome {
-  /** Of the default log. */
+  /** The result for the default log. */
   readonly restored: RestoreResult;
   /** The named logs that were not restored. */
   readonly omitted: readonly string[];

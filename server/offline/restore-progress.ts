@@ -15,7 +15,7 @@ export interface RestoreProgress {
   readonly command: string;
   /** What `--until` meant at first. An age would otherwise restore each attempt to another time. */
   readonly untilMs: number | null;
-  /** Of the unregistered replicas that the directory had before. Their origin is unknown. */
+  /** The keys of the unregistered replicas that the directory had before. Their origin is unknown. */
   readonly earlierKeys: readonly string[];
   /** The remaining fields describe the restored default log. */
   readonly restored: RestoreResult;

@@ -64,7 +64,7 @@ export interface VerifyReport {
   /** Changes when a lost majority is given up: nodes of different lineages never connect. */
   readonly lineage: number | null;
   readonly segments: number;
-  /** Of intact batches, as are the two counts that follow. */
+  /** This and the next two counts cover only intact batches. */
   readonly bytes: number;
   readonly batches: number;
   /** In data batches. */
@@ -72,7 +72,7 @@ export interface VerifyReport {
   /** The end of the last intact batch, and the chain value there; empty without an identity. */
   readonly endOffset: number;
   readonly chain: Chain;
-  /** Of the last intact batch; 0 if there is none. */
+  /** The term of the last intact batch; 0 if there is none. */
   readonly lastTerm: number;
   /** What is before this was committed. More may be: the node writes it down only now and then. */
   readonly committedOffset: number;
@@ -222,7 +222,7 @@ class Verification {
     );
   }
 
-  /** Of segments that the next start keeps. */
+  /** The base offsets of the segments that the next start keeps. */
   async #bases(truncation: Truncation | null, firstOffset: number): Promise<number[]> {
     for (const name of await this.#disk.list(this.#segmentDirectory)) {
       if (parseName(name) === undefined) this.#notes.push(`log/${name} does not belong to the log`);

@@ -84,12 +84,12 @@ export class PeerAcceptor {
     maxPayload: helloBytesMax,
   });
   readonly #connections = new Map<NodeId, WebSocket>();
-  /** Of the nodes in `#connections`. */
+  /** The hellos of the nodes in `#connections`. */
   readonly #hellos = new Map<NodeId, PeerHello>();
   readonly #timeout: HandshakeTimeout;
   /** The other ends of connections with a hello that was accepted. */
   readonly #peerEnds = new Set<string>();
-  /** Of all messages that were given to a connection. */
+  /** The total size of the messages that were given to a connection. */
   bytesSent = 0;
   #lastRejection = '';
 
@@ -251,7 +251,7 @@ export function unproven(
   return `it is not ${nodeId}, but has the certificate of ${certified.join(', ')}`;
 }
 
-/** The same for a TCP socket and the TLS on top of it. */
+/** Identifies a connection: a TCP socket and the TLS socket on top of it have the same value. */
 export function remoteEnd({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress} ${remotePort}`;
 }

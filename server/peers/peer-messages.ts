@@ -8,7 +8,7 @@ import type { HostReport } from './host-report.js';
 
 /** What a node asks for of another one's base (server/replica/base-transfer.ts). */
 export interface BasePart {
-  /** Of the base in the log. */
+  /** The log offset of the base. */
   readonly offset: number;
   /** In the base's file. */
   readonly position: number;

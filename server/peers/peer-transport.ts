@@ -174,7 +174,7 @@ export class WebSocketPeers implements PeerTransport {
     this.#diallers.delete(id);
   }
 
-  /** Of all messages to other nodes. */
+  /** The total size of the messages to other nodes. */
   get bytesSent(): number {
     return this.#acceptor?.bytesSent ?? 0;
   }

@@ -19,7 +19,7 @@ import type { Donor } from './proof.js';
 /** A peer that has not replied by then counts as unreachable. */
 const replyMsMax = 2000;
 
-/** Of batches in one reply; a single larger batch still goes. */
+/** Limits the batches in one reply. A single larger batch is still sent. */
 const replyBytesMax = 2 ** 20;
 
 interface PendingRequest {

@@ -22,7 +22,7 @@ import type { KnownPlace, RepairOptions, Unproven } from './segment-repair.js';
 import { SegmentRepairer } from './segment-repair.js';
 
 export interface RepairReport extends RepairCounters {
-  /** Of the segment where the repair began. */
+  /** The base of the segment where the repair began. */
   readonly baseOffset: number;
   /** Base offsets of segments that were missing. */
   readonly created: readonly number[];

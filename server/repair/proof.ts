@@ -33,7 +33,7 @@ export type ChainMatch = 'same' | 'different' | 'unknown';
 export interface Gap {
   /** The end of the last intact batch. */
   readonly from: Place;
-  /** Of the segment that `from` is in. */
+  /** The base of the segment that contains `from`. */
   readonly baseOffset: number;
   readonly segmentBytesMax: number;
   /** No batch in the gap ends after this offset. */

@@ -44,7 +44,7 @@ export interface RepairOptions extends SegmentFormat {
   readonly origin: Place;
   /** The repair stops here. Infinity while nobody else uses the log. */
   readonly endOffset: number;
-  /** Of a closed log that was left in appending mode. */
+  /** The durable end of a closed log that was left in appending mode. */
   readonly durableEnd?: number | undefined;
 }
 
@@ -79,7 +79,7 @@ export class SegmentRepairer {
   readonly #options: RepairOptions;
   readonly #baseOffset: number;
   readonly #nextBase: number | undefined;
-  /** Of the walk; Infinity in the last segment of a closed log, whose end is not known. */
+  /** Where the walk ends; Infinity in the last segment of a closed log, whose end is not known. */
   readonly #endOffset: number;
   readonly #known = new Map<number, Chain>();
   #headerIsCorrupt = false;

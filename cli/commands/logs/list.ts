@@ -15,7 +15,7 @@ import { printResult, subcommand } from './subcommand.js';
 const routesTimeoutMs = 3000;
 
 interface ListedLog extends LogInfo {
-  /** Of the streams that a shard serves. */
+  /** The prefix of the streams that a shard serves. */
   readonly prefix?: string | undefined;
 }
 

@@ -59,7 +59,7 @@ export class ClusterReports {
       .toSorted((a, b) => b.leading.term - a.leading.term)[0];
   }
 
-  /** Of every log that has a reported replica, sorted. */
+  /** The sorted keys of all logs that have a reported replica. */
   get keys(): readonly string[] {
     return [...this.#replicas.keys()].toSorted();
   }

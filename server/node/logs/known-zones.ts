@@ -10,7 +10,7 @@ export interface ZoneSources {
   readonly ownId: NodeId;
   readonly ownZone: string | undefined;
   readonly members: () => readonly NodeId[];
-  /** Of the connected peers. */
+  /** The reports of the connected peers. */
   readonly reports: ReadonlyMap<NodeId, NodeReport>;
 }
 

@@ -37,7 +37,7 @@ export class LogHost {
   readonly #context: HostContext;
   readonly #replicas = new Map<string, HostedReplica>();
   readonly #addresses = new Map<NodeId, string>();
-  /** Of the replicas that are open. */
+  /** The number of open replicas. */
   #replicaCount = 0;
   #clientAddress = '';
   #services: readonly string[] = [];

@@ -45,7 +45,7 @@ export interface TrimmerParts {
 
 export class Trimmer {
   readonly #parts: TrimmerParts;
-  /** Of the newest base that was computed. */
+  /** The newest base that was computed. */
   #computed: Computed | null = null;
   /** The newest trim that is committed, and a commit offset that includes its batch. */
   #committed: { readonly trim: Trim; readonly end: number } | null = null;
