@@ -21,9 +21,8 @@ function jobIn(queue: Queue, id: string, state: JobState): Job {
 
 export const updateData = queueOperation({ id: name, data: jobData }, (queue, { id, data }) => {
   const job = queue.job(id);
-  job.dataLength = data.length;
+  queue.setData(job, data);
   queue.save(job);
-  queue.transaction.putText(queue.key('data', id), data);
 });
 
 export const updateProgress = queueOperation(

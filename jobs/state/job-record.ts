@@ -1,5 +1,5 @@
 /**
- * The changing part of a job. Its data is stored apart, so that a retry does not rewrite it.
+ * The record of a job. Large data has a key of its own, so that a retry does not rewrite it.
  *
  * | state            | entered by                                  | left by                                     |
  * | ---------------- | ------------------------------------------- | ------------------------------------------- |
@@ -13,6 +13,8 @@
 import type { Checked } from './checks.js';
 import { name, oneOf, optional, shape } from './checks.js';
 import type { JobState } from './keys.js';
+
+export const inlineDataLengthMax = 512;
 
 export const parentReference = shape({
   queue: name,
@@ -31,7 +33,10 @@ export interface Job {
   name: string;
   /** JSON that the machine does not interpret, like `progress`, `returnValue` and `stacktrace`. */
   options: string;
-  dataLength: number;
+  /** JSON of up to `inlineDataLengthMax` characters, for which another key would cost more than rewriting it. */
+  inlineData: string | undefined;
+  /** The length of the data under its own key; undefined if it is inline. */
+  dataLength: number | undefined;
   timestamp: number;
   state: JobState;
   /** The end of its key in the index of its state. */
@@ -58,7 +63,7 @@ export interface Job {
   hasAttachments: boolean | undefined;
 }
 
-type Identity = 'id' | 'number' | 'name' | 'options' | 'dataLength' | 'timestamp';
+type Identity = 'id' | 'number' | 'name' | 'options' | 'timestamp';
 
 /** A modifiable copy. It lists every field, because their order is part of the stored bytes. */
 export function copyOfJob(job: Readonly<Pick<Job, Identity> & Partial<Job>>): Job {
@@ -67,6 +72,7 @@ export function copyOfJob(job: Readonly<Pick<Job, Identity> & Partial<Job>>): Jo
     number: job.number,
     name: job.name,
     options: job.options,
+    inlineData: job.inlineData,
     dataLength: job.dataLength,
     timestamp: job.timestamp,
     state: job.state ?? 'waiting',
@@ -92,9 +98,11 @@ export function copyOfJob(job: Readonly<Pick<Job, Identity> & Partial<Job>>): Jo
   };
 }
 
-/** The approximate size of the record, without the data. */
+/** The approximate size of the record, without data under its own key. */
 export function recordBytesOf(job: Readonly<Job>): number {
   const { progress = '', returnValue = '', failedReason = '', stacktrace = '' } = job;
   const outcome = progress.length + returnValue.length + failedReason.length + stacktrace.length;
-  return 200 + job.id.length + job.name.length + job.options.length + outcome;
+  const given =
+    job.id.length + job.name.length + job.options.length + (job.inlineData?.length ?? 0);
+  return 200 + given + outcome;
 }

@@ -49,7 +49,6 @@ export function createJob(queue: Queue, id: string, given: NewJob): Job {
     number: (queue.change().sequence += 1),
     name,
     options,
-    dataLength: data.length,
     timestamp,
     delay,
     priority,
@@ -57,7 +56,7 @@ export function createJob(queue: Queue, id: string, given: NewJob): Job {
     scheduler,
     deduplicationId: given.deduplication?.id,
   });
-  queue.transaction.putText(queue.key('data', id), data);
+  queue.setData(job, data);
   queue.emit('added', 'jobId', id, 'name', name);
   if (given.hasChildren) {
     queue.place(job, 'waiting-children', timestamp);

@@ -1,6 +1,6 @@
 /** One queue during one operation: its record, its jobs, and the index of each state. */
 import type { Job } from './job-record.js';
-import { copyOfJob, recordBytesOf } from './job-record.js';
+import { copyOfJob, inlineDataLengthMax, recordBytesOf } from './job-record.js';
 import type { Attachment, JobState } from './keys.js';
 import { attachments, numberAt, prefixes, sections, sortable } from './keys.js';
 import { keysMax, msMax, queuesMax } from './limits.js';
@@ -191,6 +191,15 @@ export class Queue {
     this.transaction.putRecord(this.key('job', job.id), job, recordBytesOf(job));
   }
 
+  /** The caller saves the job. */
+  setData(job: Job, data: string): void {
+    const isInline = data.length <= inlineDataLengthMax;
+    if (!isInline) this.transaction.putText(this.key('data', job.id), data);
+    else if (job.dataLength !== undefined) this.transaction.delete(this.key('data', job.id));
+    job.inlineData = isInline ? data : undefined;
+    job.dataLength = isInline ? undefined : data.length;
+  }
+
   /** Stores a value under an `attachmentKey`. It is removed with the job. */
   attach(job: Job, key: string, value: unknown): void {
     this.transaction.putText(key, JSON.stringify(value));
@@ -230,8 +239,8 @@ export class Queue {
     this.#unindex(job);
     this.#jobs.delete(job.id);
     this.transaction.delete(this.key('job', job.id));
-    this.transaction.delete(this.key('data', job.id));
-    this.transaction.spend(job.dataLength + recordBytesOf(job));
+    if (job.dataLength !== undefined) this.transaction.delete(this.key('data', job.id));
+    this.transaction.spend((job.dataLength ?? 0) + recordBytesOf(job));
   }
 
   #unindex({ state, position }: Job): void {

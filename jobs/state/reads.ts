@@ -18,8 +18,10 @@ export interface JobWithData {
 export function withData(queue: Queue, id: string): JobWithData | null {
   const job = queue.find(id);
   if (job === undefined) return null;
-  queue.transaction.spend(job.dataLength + recordBytesOf(job));
-  return { job, data: queue.transaction.text(queue.key('data', id)) ?? '{}' };
+  const { inlineData, dataLength = 0 } = job;
+  queue.transaction.spend(dataLength + recordBytesOf(job));
+  const data = inlineData ?? queue.transaction.text(queue.key('data', id)) ?? '{}';
+  return { job: { ...job, inlineData: undefined }, data };
 }
 
 export const job = queueOperation({ id: text() }, (queue, { id }) => withData(queue, id));

@@ -1,4 +1,5 @@
 /** Random operations on few queues, IDs and tokens, so that they collide, and damaged forms of them. */
+import { inlineDataLengthMax } from '../../jobs/state/job-record.js';
 import { jobStates } from '../../jobs/state/keys.js';
 import type { Call, OperationName, RequestOf } from '../../jobs/state/operations.js';
 import type { Dice } from '../../testing/seeded-random.js';
@@ -7,6 +8,8 @@ export const queueNames = ['bull:a', 'bull:\uffff😀'];
 
 const ids = ['1', '2', '3', 'x', 'y', '\0é'];
 const texts = ['', '{}', '"é😀"', '\ufeff1', '\ud800', 'a\udc00"\\'];
+/** The longest data that is stored in the record of a job, and the shortest that is not. */
+const data = [...texts, ...[0, 1].map((more) => '1'.repeat(inlineDataLengthMax + more))];
 const oddValues = [null, true, -1, -0, 0.5, 2 ** 50, 2 ** 53, '', '\ud800', '__proto__', [], {}];
 
 type Generators = { readonly [Name in OperationName]: () => RequestOf<Name> };
@@ -52,7 +55,7 @@ export class RandomCalls {
       queue: pick(queueNames),
       id: this.#maybe(pick(ids), 2),
       name: pick(texts),
-      data: pick(texts).toWellFormed(),
+      data: pick(data).toWellFormed(),
       options: pick(texts),
       timestamp: this.nowMs,
       delay: this.#maybe(below(20_000)),
@@ -115,7 +118,7 @@ export class RandomCalls {
       awaitChildren: () => ({ ...held, child: this.#maybe(`${queue}:${id}`) }),
       extendLocks: () => ({ queue: held.queue, locks: [held], lockMs: 20_000 }),
       recoverStalled: () => ({ queue, stallsMax: below(2) }),
-      updateData: () => ({ ...job, data: text }),
+      updateData: () => ({ ...job, data: pick(data) }),
       updateProgress: () => ({ ...held, progress: text }),
       addLog: () => ({ ...pick([job, held]), row: text, keep: this.#maybe(2) }),
       clearLogs: () => ({ ...job, keep: below(2) }),

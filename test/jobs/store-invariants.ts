@@ -42,7 +42,9 @@ export function checkStore(store: RawKeyValues): void {
     for (const [key, job] of store.entries<Job>({ prefix: at('job') })) {
       assert.equal(key, at('job') + job.id);
       assert.ok(jobStates.includes(job.state) && (job.state === 'active' || !job.lock));
-      [key, at('data') + job.id, at(job.state) + job.position].forEach(own);
+      [key, at(job.state) + job.position].forEach(own);
+      assert.notEqual(job.inlineData === undefined, job.dataLength === undefined);
+      if (job.dataLength !== undefined) own(at('data') + job.id);
       assert.equal(store.get(at(job.state) + job.position), job.id);
       assert.equal(store.cached(at('data') + job.id)?.length, job.dataLength);
       if (job.hasAttachments) ownAll(at('attachment') + sortable(job.number));
