@@ -8,7 +8,7 @@ import type { KeyValues } from './key-value-store.js';
 import { KeyValueStore } from './key-value-store.js';
 import { LevelDisk } from './level-disk.js';
 import type { StateStore } from './state-store.js';
-import { internal } from '../client/internal.js';
+import type { internal } from '../client/internal.js';
 import type { Neighbors } from './admission.js';
 
 /** One command, as every node sees it. */
@@ -86,8 +86,6 @@ export interface HostOptions {
     readonly onRebuilt?: () => void;
     /** Whether `apply` neither keeps nor modifies the bytes of a command, which then need no copy. */
     readonly borrowsCommands?: boolean;
-    /** The size of the cache of a store with a directory. */
-    readonly cacheBytes?: number;
   };
 }
 
@@ -115,14 +113,11 @@ export const machineOptionTypes: OptionTypes<MachineOptions<unknown, unknown>> =
 };
 
 export async function openStore<Result, State>(
-  options: MachineOptions<Result, State>,
+  { store, directory, version = 1 }: MachineOptions<Result, State>,
   owner: string,
 ): Promise<StateStore<State>> {
-  const { store, directory, version = 1 } = options;
   if (store === undefined) {
-    const disk = directory === undefined ? null : await LevelDisk.open(directory, owner);
-    const cacheBytes = (options as HostOptions)[internal]?.cacheBytes;
-    return (await KeyValueStore.open(disk, cacheBytes)) as StateStore<unknown> as StateStore<State>;
+    return (await openKeyValues(directory, owner)) as StateStore<unknown> as StateStore<State>;
   }
   const opened = await store(owner);
   if (version === 1 || opened.metadata !== undefined) return opened;
@@ -130,5 +125,11 @@ export async function openStore<Result, State>(
   throw new LogLogError(
     'CONFIG_INVALID',
     'the option version requires a store that saves metadata',
+  );
+}
+
+async function openKeyValues(directory: string | undefined, owner: string): Promise<KeyValueStore> {
+  return KeyValueStore.open(
+    directory === undefined ? null : await LevelDisk.open(directory, owner),
   );
 }

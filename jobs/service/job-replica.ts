@@ -29,9 +29,6 @@ import { Topics } from './topics.js';
 /** The caller repeats a call that takes longer, here or on another node. */
 const attempt = { timeoutMs: 10_000 };
 
-/** About 25,000 jobs. A longer backlog is read once, in order, and gains nothing from a cache. */
-const cacheBytes = 16 * 2 ** 20;
-
 const upkeepMs = 1000;
 
 /** Expired records wait this long for an ordinary command, and are then swept together. */
@@ -61,7 +58,7 @@ export class JobReplica {
     const onRebuilt = (): void => topics.notifyAll();
     const remedy = 'remove jobs with queue.clean() or queue.drain()';
     const host: HostOptions = {
-      [internal]: { neighbors, remedy, onRebuilt, borrowsCommands: true, cacheBytes },
+      [internal]: { neighbors, remedy, onRebuilt, borrowsCommands: true },
     };
     const machine = await Machine.open<Applied>(log, {
       ...options,
