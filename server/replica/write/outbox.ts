@@ -13,6 +13,7 @@ import { isTooLate } from '../../log/trim.js';
 import type { Members } from '../members.js';
 import type { Item, PeerTransport } from '../../peers/peer-messages.js';
 import type { Mark, Message, NodeId } from '../../raft/types.js';
+import { CommitNotices } from './commit-notices.js';
 
 /** The disk read rate for one peer that catches up. It is limited because appends need the disk as well. */
 const catchUpBytesPerSecondMax = 128 * 2 ** 20;
@@ -62,7 +63,7 @@ type Sender = Pick<PeerTransport, 'send'>;
 export class Outbox {
   readonly #log: Log;
   readonly #members: Pick<Members, 'ids'>;
-  readonly #transport: Sender;
+  readonly #transport: CommitNotices;
   readonly #clock: Clock;
   readonly #onFailed: (error: unknown) => void;
   /** By the batch's offset: the members that the client sent the body to. */
@@ -87,7 +88,7 @@ export class Outbox {
   ) {
     this.#log = log;
     this.#members = members;
-    this.#transport = transport;
+    this.#transport = new CommitNotices(transport, clock);
     this.#clock = clock;
     this.#onFailed = onFailed;
   }
@@ -113,6 +114,7 @@ export class Outbox {
   }
 
   link(peer: NodeId, up: boolean): void {
+    this.#transport.forget(peer);
     this.#loaded.delete(peer);
     this.#waiting.delete(peer);
     if (up) this.#linkedAt.set(peer, this.#log.endOffset);
