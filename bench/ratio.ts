@@ -48,5 +48,5 @@ export function isLevel({ min, max }: Ratio): boolean {
 export function ratioText(ratio: Ratio | undefined): string {
   if (ratio === undefined) return '–';
   const text = (value: number): string => value.toFixed(value >= 10 ? 0 : 2);
-  return `${isLevel(ratio) ? 'level' : text(ratio.median)} (${text(ratio.min)}–${text(ratio.max)})`;
+  return `${isLevel(ratio) ? 'level: ' : ''}${text(ratio.median)} (${text(ratio.min)}–${text(ratio.max)})`;
 }

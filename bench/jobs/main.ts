@@ -26,7 +26,8 @@ interface Flags {
 const script = 'bench:jobs';
 const concurrencies = ['1', '16', '256'];
 const turnMs = 400;
-const warmUpMs = 1500;
+/** Three nodes compile their code only after some thousand batches. */
+const warmUpMs = 4000;
 
 const comparisons: readonly (readonly [SystemName, SystemName])[] = [
   ['embedded', 'redis'],

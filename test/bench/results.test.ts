@@ -159,7 +159,7 @@ t.test(
         runs.filter((run) => run && run.min < 1.2 && 1.2 < run.max).length / runs.length;
       t.ok(share > 0.945 && share < 0.985, `${rounds} rounds: ${share}`);
     }
-    t.equal(ratioText(pairedRatio([0.9, 1.1, 1.2], [1, 1, 1])), 'level (0.90–1.20)');
+    t.equal(ratioText(pairedRatio([0.9, 1.1, 1.2], [1, 1, 1])), 'level: 1.10 (0.90–1.20)');
     t.equal(pairedRatio([1, 2], [1]), undefined);
   },
 );
