@@ -16,6 +16,8 @@ import type { Workload } from './workloads.js';
 
 const roundsDefault = 9;
 const turnMsDefault = 600;
+/** With one append at a time, LogLog's nodes need about this long to compile their code. */
+const warmUpSeconds = 10;
 
 export interface ContestFlags {
   readonly rounds: number;
@@ -28,7 +30,7 @@ export interface ContestFlags {
   readonly directory: string;
 }
 
-export function addContestOptions(command: Command, warmUpSeconds: number): Command {
+export function addContestOptions(command: Command): Command {
   return command
     .addOption(number('--rounds <count>', 'turns of each system', countRange, roundsDefault))
     .addOption(number('--turn-ms <count>', 'duration of a turn', countRange, turnMsDefault))

@@ -12,13 +12,11 @@ import { workloads } from './workloads.js';
 
 const contenders: readonly Contender[] = [loglog, etcd, jetstream, jetstreamSynced, redis];
 
-const warmUpSeconds = 4;
-
 const script = 'bench:peers';
 const workloadNames = workloads.map(({ name }) => name);
 const contenderNames = contenders.map(({ name }) => name);
 
-const command = addContestOptions(new Command(script), warmUpSeconds)
+const command = addContestOptions(new Command(script))
   .description('measures LogLog and other installed systems at the same workloads')
   .addOption(names('--only <name,...>', 'workloads', workloadNames))
   .addOption(names('--peers <name,...>', 'systems', contenderNames));

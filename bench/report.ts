@@ -7,6 +7,7 @@ import type { Contender, ContenderName } from './contender.js';
 import { contenderNames } from './contender.js';
 import { isLevel, ratioText } from './ratio.js';
 import type { Result, Summary, WorkloadResult } from './results.js';
+import { coldSeconds } from './run.js';
 import { isLatency } from './workloads.js';
 
 export const titles: Record<ContenderName, string> = {
@@ -74,6 +75,7 @@ export function reportOf(summary: Summary, context: ReportContext): string {
     ...ratioTable(summary, names),
     ...figureTable(summary, names),
     '',
+    ...coldRatios(summary, names),
     ...(doubts.length === 0 ? [] : ['Doubtful:', '', ...doubts.map((line) => `- ${line}`), '']),
     ...context.contenders.map(
       ({ contender, version }) =>
@@ -147,6 +149,19 @@ function figureTable({ workloads }: Summary, names: readonly ContenderName[]): s
       ...names.map((name) => figureOf(workload.name, workload[name])),
     ]),
   ]);
+}
+
+/** Against the peer that is closest in durability and design. */
+function coldRatios({ workloads }: Summary, names: readonly ContenderName[]): string[] {
+  const peer = names.find((name) => name === 'jetstreamSynced' || name === 'ursula');
+  if (peer === undefined) return [];
+  const ratios = workloads.flatMap(({ name, loglog, [peer]: other }) => {
+    const ratio = Number(loglog?.coldEntriesPerSecond) / Number(other?.coldEntriesPerSecond);
+    return isLatency(name) || !Number.isFinite(ratio) ? [] : `\`${name}\` ${ratio.toFixed(2)}`;
+  });
+  if (ratios.length === 0) return [];
+  const what = `In the first ${coldSeconds} s of a new cluster, LogLog ÷ ${titles[peer]} was`;
+  return [`${what}, in a single turn: ${ratios.join(', ')}.`, ''];
 }
 
 export function table([head = [], ...rows]: readonly (readonly string[])[]): string[] {

@@ -2,14 +2,11 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { names, runProgram } from '../command.js';
 import type { Contender, ContenderName } from '../contender.js';
-import { contenderNames } from '../contender.js';
 import type { ContestFlags } from '../contest.js';
 import { addContestOptions, publish, runContest } from '../contest.js';
 import { ursula } from '../peers/ursula.js';
-import { rate, titles } from '../report.js';
-import type { Summary } from '../results.js';
-import { coldSeconds, inDirectory } from '../run.js';
-import { isLatency, streamWorkloads } from '../workloads.js';
+import { inDirectory } from '../run.js';
+import { streamWorkloads } from '../workloads.js';
 import { loglogStreams } from './loglog-streams.js';
 import { measureMemory } from './memory.js';
 import { streamsLoad } from './stream-load.js';
@@ -17,9 +14,6 @@ import { streamsLoad } from './stream-load.js';
 interface Flags extends ContestFlags {
   readonly url?: string;
 }
-
-/** LogLog needs about this long to compile its HTTP path. */
-const warmUpSeconds = 10;
 
 const script = 'bench:streams';
 const rows = [...streamWorkloads.map(({ name }) => name), 'memory'];
@@ -39,24 +33,11 @@ async function main(flags: Flags, signal: AbortSignal): Promise<void> {
   const contenders = url === undefined ? [loglogStreams, ursula] : [serverAt(url)];
   const workloads = streamWorkloads.filter(({ name }) => only.includes(name));
   const results = await runContest(script, contenders, workloads, flags, signal);
-  const memory =
+  const appendix =
     url === undefined && only.includes('memory') && peers.includes('loglog')
       ? await inDirectory(flags.directory, 'memory', (own) => measureMemory(own, signal))
       : '';
-  const appendix = [coldRatesOf(results), memory].join('\n\n');
   await publish({ ...results, appendix }, { ...flags, report: flags.report && url === undefined });
-}
-
-function coldRatesOf({ workloads }: Summary): string {
-  const lines = workloads.flatMap((workload) => {
-    const rates = contenderNames.flatMap((name) => {
-      const cold = workload[name]?.coldEntriesPerSecond ?? undefined;
-      return cold === undefined ? [] : `${titles[name]} ${rate(cold)}`;
-    });
-    return isLatency(workload.name) ? [] : `\`${workload.name}\`: ${rates.join(', ')}`;
-  });
-  if (lines.length === 0) return '';
-  return `Entries per second in the first ${coldSeconds} s of a new cluster, from one run: ${lines.join('; ')}.`;
 }
 
 function serverAt(url: string): Contender {
@@ -76,4 +57,4 @@ function parseUrl(text: string): string {
   throw new InvalidArgumentError('Expected a URL that begins with http://.');
 }
 
-await runProgram(addContestOptions(command, warmUpSeconds), main);
+await runProgram(addContestOptions(command), main);
