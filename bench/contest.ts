@@ -15,14 +15,15 @@ import { run } from './run.js';
 import type { Workload } from './workloads.js';
 
 const roundsDefault = 9;
-const turnMsDefault = 600;
+const seconds = 5;
+const quickSeconds = 2;
 /** With one append at a time, LogLog's nodes need about this long to compile their code. */
 const warmUpSeconds = 10;
 
 export interface ContestFlags {
   readonly rounds: number;
-  readonly turnMs: number;
-  readonly warmUp: number;
+  readonly seconds?: number;
+  readonly quick?: true;
   readonly only?: readonly string[];
   readonly peers?: readonly ContenderName[];
   readonly json?: string;
@@ -32,9 +33,16 @@ export interface ContestFlags {
 
 export function addContestOptions(command: Command): Command {
   return command
+    .option(
+      '--quick',
+      `${quickSeconds} s of warm-up and of measurement, instead of ${warmUpSeconds} and ${seconds}`,
+    )
     .addOption(number('--rounds <count>', 'turns of each system', countRange, roundsDefault))
-    .addOption(number('--turn-ms <count>', 'duration of a turn', countRange, turnMsDefault))
-    .addOption(number('--warm-up <seconds>', 'load before the turns', countRange, warmUpSeconds))
+    .addOption(
+      number('--seconds <count>', 'seconds of all turns of a system', countRange).conflicts(
+        'quick',
+      ),
+    )
     .option('--json <file>', 'write the results to this file')
     .option('--no-report', 'do not update docs/BENCHMARKS.md; only complete runs do')
     .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
@@ -53,7 +61,12 @@ export async function runContest(
     contenders.filter(({ name }) => peers?.includes(name) ?? true),
   );
   const machine = await idleMachine(directory);
-  const timing = { rounds, turnSeconds: flags.turnMs / 1000, warmUpSeconds: flags.warmUp };
+  const measuredSeconds = flags.seconds ?? (flags.quick ? quickSeconds : seconds);
+  const timing = {
+    rounds,
+    turnSeconds: Math.ceil((10 * measuredSeconds) / rounds) / 10,
+    warmUpSeconds: flags.quick ? quickSeconds : warmUpSeconds,
+  };
   const samples = await run({
     contenders: present.map(({ contender }) => contender),
     workloads,
@@ -98,7 +111,8 @@ async function findInstalled(contenders: readonly Contender[]): Promise<{
 
 /** Only a complete run may update docs/BENCHMARKS.md. */
 function isWhole(flags: ContestFlags): boolean {
-  const isLong = flags.rounds >= roundsDefault && flags.turnMs >= turnMsDefault;
+  const isLong =
+    flags.quick !== true && (flags.seconds ?? seconds) >= seconds && flags.rounds >= roundsDefault;
   return flags.report && isLong && flags.only === undefined && flags.peers === undefined;
 }
 

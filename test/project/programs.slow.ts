@@ -23,7 +23,7 @@ const defaults: readonly (readonly [Program, RegExp])[] = [
   ['nemesis', /--nodes <count> .*default: "3"\) .*--faults <kind,\.\.\.> .* kill-leader, /],
   ['linearizability', /--histories <count> .*\(default: 10\) .*--stale-reads /],
   ['check', /Usage: check .*<file>/],
-  ['bench', /--quick .*--rounds <count> .*\(default: 3\) .*--peers <name,\.\.\.> /],
+  ['bench', /--quick .*--rounds <count> .*\(default: 9\) .*--peers <name,\.\.\.> /],
   [
     'scale',
     /--only <part,\.\.\.> .* segments, sizes, readers, failover, memory, thread .*--quick /,
