@@ -4,8 +4,8 @@ import { runInNewContext } from 'node:vm';
 
 /** An ordinary load stays below it. */
 const buffersBytesMax = 160 * 2 ** 20;
-/** If more buffers are in use, V8 may keep a quarter as much garbage. */
-const garbageShareMax = 0.25;
+/** If more buffers are in use, V8 may keep an eighth as much garbage. */
+const garbageShareMax = 0.125;
 /** After a burst of connections, a heap that may grow tenfold would keep hundreds of megabytes of garbage. */
 const heapBytesMax = 128 * 2 ** 20;
 /** Applies instead if much of the heap is in use. */
@@ -14,8 +14,12 @@ const heapGrowthMax = 2;
 const residentBytesMax = 320 * 2 ** 20;
 /** The default of Node.js 20 and 22. Later releases allow four times as much, and only a startup option lowers that. */
 const youngBytesMax = 32 * 2 ** 20;
-/** Compacting a larger heap would block the node for longer than an election timeout. */
-const compactedBytesMax = 192 * 2 ** 20;
+/** A node is busy if its heap changes by this much between two checks, so many times in a row. */
+const busy = { bytesMin: 32 * 2 ** 10, checksMin: 20 };
+/** Compaction is quick with so little in use. */
+const compactedBytesMax = 48 * 2 ** 20;
+/** An ordinary load also fills and empties the heap, and must not pay for a compaction each time. */
+const compactionIntervalMs = 10_000;
 const intervalMs = 25;
 
 type Collect = (options?: object) => void;
@@ -23,19 +27,14 @@ type Collect = (options?: object) => void;
 export function limitGarbage(): void {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as Collect;
-  const checks = [garbageCheck(collect)];
+  const checks = [garbageCheck(collect), freePagesCheck(collect)];
   const options = [...process.execArgv, process.env.NODE_OPTIONS ?? ''];
-  if (!options.some((option) => /semi.space/.test(option)))
-    checks.push(youngGenerationCheck(collect));
+  if (!options.some((option) => /semi.space/.test(option))) checks.push(youngGenerationCheck());
   setInterval(() => checks.forEach((check) => check()), intervalMs).unref();
 }
 
 export function youngGrowthFlag(grows: boolean): string {
   return `--semi-space-growth-factor=${grows ? 2 : 1}`;
-}
-
-function isLarge(): boolean {
-  return process.memoryUsage.rss() >= residentBytesMax;
 }
 
 /** V8 allows garbage in proportion to the heap. Without this, a node takes 845 MiB under greedy clients. */
@@ -49,27 +48,44 @@ function garbageCheck(collect: Collect): () => void {
     liveHeapBytes = Math.min(liveHeapBytes, heapBytes);
     const buffersFit = bytes < Math.max(buffersBytesMax, usedBytes * (1 + garbageShareMax));
     const heapFits = heapBytes < Math.max(heapBytesMax, liveHeapBytes * heapGrowthMax);
-    if (buffersFit && (heapFits || !isLarge())) return;
+    if (buffersFit && (heapFits || process.memoryUsage.rss() < residentBytesMax)) return;
     collect();
     usedBytes = bytes;
     liveHeapBytes = heapBytes;
   };
 }
 
-/** A burst of calls can double the young generation several times between two checks. Only compaction undoes that. */
-function youngGenerationCheck(collect: Collect): () => void {
-  let grows = true;
-  let canShrink = true;
+/** V8 keeps the pages that a burst of calls has left empty, and only a compacting collection returns them. */
+function freePagesCheck(collect: Collect): () => void {
+  let peakBytes = 0;
+  let nextMs = 0;
   return () => {
-    const bytes = youngBytes();
-    const isSmall = bytes < youngBytesMax;
-    if (grows !== isSmall) setFlagsFromString(youngGrowthFlag(isSmall));
-    grows = isSmall;
-    if (!canShrink || bytes < 2 * youngBytesMax || !isLarge()) return;
-    if (getHeapStatistics().used_heap_size > compactedBytesMax) return;
+    const { used_heap_size: bytes } = getHeapStatistics();
+    peakBytes = Math.max(peakBytes, bytes);
+    if (bytes > compactedBytesMax || peakBytes < bytes + compactedBytesMax) return;
+    if (performance.now() < nextMs) return;
+    peakBytes = 0;
+    if (process.memoryUsage.rss() < residentBytesMax) return;
     collect({ type: 'major', execution: 'sync', flavor: 'last-resort' });
-    // Older releases ignore the flavor.
-    canShrink = youngBytes() < bytes;
+    nextMs = performance.now() + compactionIntervalMs;
+  };
+}
+
+/**
+ * V8 shrinks the young generation of an idle process. A burst of calls would double it many times between two checks,
+ * so it may grow again only under a sustained load, and only up to its limit.
+ */
+function youngGenerationCheck(): () => void {
+  let grows = true;
+  let heapBytes = 0;
+  let busyChecks = 0;
+  return () => {
+    const before = heapBytes;
+    heapBytes = getHeapStatistics().used_heap_size;
+    busyChecks = Math.abs(heapBytes - before) < busy.bytesMin ? 0 : busyChecks + 1;
+    const mayGrow = busyChecks >= busy.checksMin && youngBytes() < youngBytesMax;
+    if (grows !== mayGrow) setFlagsFromString(youngGrowthFlag(mayGrow));
+    grows = mayGrow;
   };
 }
 

@@ -25,7 +25,7 @@ t.test('the young generation of a node stays at 32 MiB unless its size is given'
     import { limitGarbage } from '${module}';
     limitGarbage();
     const kept = [];
-    for (let round = 0; round < 30; round += 1) {
+    for (let round = 0; round < 45; round += 1) {
       kept[round % 8] = Array.from({ length: 100_000 }, (_, i) => JSON.parse('{"a":' + i + '}'));
       await sleep(26);
     }
