@@ -1,6 +1,6 @@
 /**
  * Checksums of bodies. @node-rs/crc32 is three times as fast as `node:zlib`, without which a reader of
- * 1 KiB entries needs a third more CPU time (docs/internals/design.md). It is native code;
+ * 1 KiB entries needs a third more CPU time. It is native code;
  * on platforms for which there is none, `node:zlib` computes the same values.
  */
 import { createRequire } from 'node:module';

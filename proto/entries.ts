@@ -39,7 +39,7 @@ export function checkEntries(body: Buffer): CheckedEntries {
 
 /**
  * Up to here an entry is copied out of its page. Otherwise 13 bytes that a program keeps would keep a mebibyte in
- * memory. Copying longer ones, too, would cost a tenth of the throughput: docs/internals/design.md.
+ * memory. Copying longer ones, too, would cost a tenth of the throughput.
  */
 const copiedEntryBytesMax = 128;
 

@@ -31,7 +31,7 @@ import { callOptionTypes, Scope } from '../../common/call-scope.js';
 
 /** Larger batches cost the nodes less, and readers take about as much at a time (docs/internals/design.md). */
 const batchBytesDefault = 2 ** 20;
-/** As much as may be in flight: more would only wait, and be no faster (docs/internals/design.md). */
+/** As much as may be in flight: more would only wait, and be no faster. */
 const bytesInFlightMaxDefault = batchesInFlightMax * batchBytesDefault;
 export const closeTimeoutMsDefault = 5000;
 const lastTimeoutMsDefault = 30_000;

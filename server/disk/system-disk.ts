@@ -140,7 +140,7 @@ async function openFile(
 
 /**
  * Opens a file with O_DIRECT; undefined if the file system has none. Most of the cost of a cached
- * write is copying into new pages of a growing cache (docs/internals/design.md). Half of these
+ * write is copying into new pages of a growing cache. Half of these
  * pages hold only preallocated space, which nobody reads.
  */
 async function openDirect(path: string): Promise<FileHandle | undefined> {

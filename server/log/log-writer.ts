@@ -23,7 +23,7 @@ import { WriteMode } from './write-mode.js';
 
 /**
  * The most bytes of one write, unless a single batch has more. Longer writes gain nothing, and later
- * batches wait for them (docs/internals/design.md). At most groupBytesMax: recovery searches that far
+ * batches wait for them. At most groupBytesMax: recovery searches that far
  * for the end of a torn write.
  */
 export const writeBytesMax = 4 * 2 ** 20;

@@ -160,7 +160,7 @@ const slabBytes = 256 * 1024;
 /**
  * The last bytes of the log, in reusable slabs. A batch that stayed in its own buffer would soon count as old
  * to V8, which collects old objects only by marking the whole heap: twice a second while the log grows
- * quickly (docs/internals/design.md).
+ * quickly.
  */
 export class RecentBytes {
   /** The limit of used and spare slabs together. Only slabs in use may exceed it. */
