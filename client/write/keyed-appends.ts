@@ -107,9 +107,13 @@ export class KeyedAppends {
   async #attempt(shared: readonly Pending[], bytes: number): Promise<readonly AppendReply[]> {
     const cluster = this.#cluster;
     const { id, term } = cluster.leader;
-    const isUsable = id !== undefined && term !== this.#olderTerm && cluster.broken === undefined;
-    const service = isUsable && cluster.isHealthy(id) ? cluster.findService(id) : undefined;
-    if (service === undefined) return [];
+    if (term === this.#olderTerm || cluster.broken !== undefined) return [];
+    const service = id !== undefined && cluster.isHealthy(id) ? cluster.findService(id) : undefined;
+    if (service === undefined) {
+      // The last status may predate the election, and single appends that succeed request no new one.
+      cluster.refresh();
+      return [];
+    }
     const limits = { timeoutMs: attemptMs + bytes / bodyBytesPerMsMin };
     const scope = new Scope(cluster.environment.clock, 'append', limits, cluster.closing);
     const request = { appends: shared.map((each) => each.request), ...cluster.identity() };

@@ -67,6 +67,27 @@ t.test('they share calls, and each has its own result', async (t) => {
   );
 });
 
+t.test('they share calls although the client connected before the election', async (t) => {
+  const cluster = await SimulatedCluster.start({ seed: firstSeed, size: 1 });
+  t.teardown(() => cluster.close());
+  const { service } = await cluster.leader();
+  const [status, appendMany] = [service.status.bind(service), service.appendMany.bind(service)];
+  const sizes: number[] = [];
+  replace(service, {
+    status: async (request, given) => ({ ...(await status(request, given)), leader: { term: 0 } }),
+    appendMany(request, given) {
+      sizes.push(request.appends.length);
+      return appendMany(request, given);
+    },
+  });
+  const client = cluster.client();
+  await cluster.clock.run(client.ready());
+  replace(service, { status });
+  for (const keys of ['a b', 'c d e'])
+    await cluster.clock.run(Promise.all(keys.split(' ').map((key) => client.append(key, { key }))));
+  t.same(sizes, [3]);
+});
+
 t.test('giving one up concerns no other, and its outcome says whether it was sent', async (t) => {
   const { client, run, stored } = await started(t);
   const early = new AbortController();
