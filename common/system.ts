@@ -1,5 +1,5 @@
 /** The real clock and random source. Only the files that put the program together import this. */
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomInt } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import timers from 'node:timers';
 import type { Clock, RandomSource } from './clock.js';
@@ -20,5 +20,6 @@ export const systemClock: Clock = {
 
 export const systemRandom: RandomSource = {
   bytes: (count) => randomBytes(count),
-  fraction: () => randomBytes(6).readUIntBE(0, 6) / 2 ** 48,
+  // Unlike randomBytes, randomInt draws from a cache.
+  fraction: () => randomInt(2 ** 47) / 2 ** 47,
 };

@@ -146,7 +146,8 @@ export function buildBatch(
   body: Buffer,
   previousChain: Chain,
 ): Batch {
-  const bytes = Buffer.alloc(headerBytes);
+  // From the pool, which is much cheaper than an allocation. The log copies the header.
+  const bytes = Buffer.allocUnsafe(headerBytes).fill(0);
   bytes.writeUInt32LE(magic, 0);
   bytes.writeUInt16LE(formatVersion, 4);
   bytes.writeUInt8(batchKinds[fields.kind], 6);
