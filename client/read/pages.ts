@@ -191,12 +191,22 @@ export async function readLastEntry(
 /** Pages requested ahead of the reader: enough to keep the connection busy. */
 const pageCreditsMax = 4;
 
+/**
+ * After a streak of small pages at the end of the log, credits are returned together, which saves two messages in three.
+ * A large page or a backlog ends the streak, because throughput needs the whole window.
+ */
+const smallPageBytesMax = 4096;
+const smallStreakMin = 32;
+const heldCreditsMax = pageCreditsMax - 2;
+
 /** A tail stream that can be awaited. */
 class TailPages {
   readonly #clock: Clock;
   readonly #stream: TailStream;
   /** At most pageCreditsMax. */
   readonly #pages: Page[] = [];
+  #heldCredits = 0;
+  #smallStreak = 0;
   #hasBegun = false;
   #ended: LogLogError | undefined;
   #wake = () => {};
@@ -224,7 +234,7 @@ class TailPages {
     if (signal.aborted) throw reasonOf(signal);
     const page = this.#pages.shift();
     if (page !== undefined) {
-      this.#stream.credit(1);
+      this.#returnCredit(page);
       return page;
     }
     if (this.#ended !== undefined) throw this.#ended;
@@ -233,6 +243,15 @@ class TailPages {
 
   close(): void {
     this.#stream.close();
+  }
+
+  #returnCredit({ batches, next, commitOffset }: Page): void {
+    const credits = this.#heldCredits + 1;
+    const isAtEnd = next >= commitOffset && this.#pages.length === 0;
+    this.#smallStreak = isAtEnd && batches.length < smallPageBytesMax ? this.#smallStreak + 1 : 0;
+    const holds = this.#smallStreak >= smallStreakMin && credits <= heldCreditsMax;
+    this.#heldCredits = holds ? credits : 0;
+    if (!holds) this.#stream.credit(credits);
   }
 
   #onPage(page: Page): void {
