@@ -279,6 +279,11 @@ export class OutgoingBatch {
     return { checksum: bodyChecksum(body), body, ...this.#conditions };
   }
 
+  /** Frees the body without a garbage collection. Nothing may read the sealed batch afterwards. */
+  releaseBody(): void {
+    release(this.#body);
+  }
+
   resolve(acknowledgement: Acknowledgement): void {
     this.#end(acknowledgement);
   }

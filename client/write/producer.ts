@@ -53,6 +53,8 @@ interface Flight {
   stagedAt: readonly string[];
   /** Set if the body could go to followers over the client's link. */
   upload: Upload | undefined;
+  /** Whether a connection may still read the body after the leader has acknowledged it. */
+  isBodyShared: boolean;
 }
 
 export interface ProducerOptions extends IntakeLimits {
@@ -199,6 +201,7 @@ export class Producer {
         const flight = this.#takeFlight(acknowledgement.sequence);
         if (flight?.upload !== undefined)
           this.#cluster.fanOut.acknowledged(flight.upload, acknowledgement.end);
+        if (flight?.isBodyShared === false) flight.batch.releaseBody();
         flight?.batch.resolve(acknowledgement);
       }
     } else {
@@ -289,6 +292,8 @@ export class Producer {
 
   #send(flight: Flight): void {
     const { sealed, sequence, stagedAt } = flight;
+    const isLocal = this.#leader.nodeId === this.#cluster.environment.localNode;
+    flight.isBodyShared ||= flight.attempts > 0 || !isLocal;
     flight.attempts += 1;
     this.#sentCount += 1;
     this.#leader.send({ sequence, stagedAt, ...sealed });
@@ -307,6 +312,7 @@ export class Producer {
       attempts: 0,
       stagedAt: [],
       upload: undefined,
+      isBodyShared: false,
     };
     this.#flights.push(flight);
     const { length } = sealed.body;
@@ -356,7 +362,9 @@ export class Producer {
     for (const link of before) if (!this.#stage.includes(link)) link.close();
   }
 
-  #offer({ sealed, sequence }: Flight, link: StageLink): void {
+  #offer(flight: Flight, link: StageLink): void {
+    const { sealed, sequence } = flight;
+    flight.isBodyShared = true;
     link.offer({ epoch: this.#epoch, sequence, body: sealed.body });
   }
 }

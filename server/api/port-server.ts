@@ -6,6 +6,7 @@ import { asBuffer, transferable } from '../../proto/port.js';
 import type { NodeApi } from '../../proto/methods.js';
 import type { CallHandlers, CallStatus, ServerCall } from './server-call.js';
 import { methodsOf } from './methods.js';
+import { markExclusive } from '../../proto/owned-bytes.js';
 
 type PortToClient = Port<readonly FromNode[], ToNode>;
 
@@ -122,7 +123,8 @@ class PortCall implements ServerCall {
     if (this.#isEnded) return;
     if (message.type === 'message') this.#countTaken(message.message.length);
     if (message.type === 'finish') this.#handlers?.onHalfClose();
-    else if (message.type !== 'cancel') this.#handlers?.onMessage(asBuffer(message.message));
+    else if (message.type !== 'cancel')
+      this.#handlers?.onMessage(asBuffer(markExclusive(message.message)));
   }
 
   #countTaken(bytes: number): void {
