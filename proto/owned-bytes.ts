@@ -12,6 +12,15 @@ export function ownedCopy(bytes: Uint8Array): Buffer {
 /** Below this size, a garbage collection is cheaper than a release. */
 const releasedBytesMin = 16 * 2 ** 10;
 
+/** A short-lived copy. A large one is not from the pool, so that `release` can free it. */
+export function releasableCopy(content: string | Uint8Array): Buffer {
+  if (content.length < releasedBytesMin) return Buffer.from(content);
+  if (typeof content !== 'string') return ownedCopy(content);
+  const copy = Buffer.allocUnsafeSlow(Buffer.byteLength(content));
+  copy.write(content);
+  return copy;
+}
+
 /**
  * Frees a large buffer at once, and leaves it and all views of it empty. The caller must have allocated it, and must know
  * that nothing reads it any more. Otherwise V8 marks the whole heap after every 25 MB or so of such buffers. Does nothing

@@ -14,6 +14,7 @@ import {
   ttlSecondsMax,
 } from '../state/stream-limits.js';
 import type { ProducerRequest, StreamError } from '../state/stream-record.js';
+import { releasableCopy } from '../../proto/owned-bytes.js';
 
 /** Text or bytes as in a request body, or an object to encode as JSON. In JSON, an array is a batch of messages. */
 export type StreamContent = string | Uint8Array | object;
@@ -271,7 +272,7 @@ export function isRaw(content: StreamContent): content is string | Uint8Array {
 /** A copy, so the caller may reuse its buffer. */
 export function bodyOf(content: StreamContent): Buffer {
   if (typeof content === 'string') checkWellFormed(content);
-  const body = Buffer.from(isRaw(content) ? content : jsonOf(content));
+  const body = releasableCopy(isRaw(content) ? content : jsonOf(content));
   if (body.length <= appendBytesMax) return body;
   const message = `the append has ${body.length} bytes, and the limit is ${appendBytesMax}; split it`;
   throw new LogLogError('ENTRY_TOO_LARGE', message, { limit: appendBytesMax });

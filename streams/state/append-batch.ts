@@ -19,8 +19,7 @@ export function encodeBatch(appends: readonly BatchedAppend[]): Buffer {
     previous = command;
     return [command.path, bytes.length, settings.length - 1] as const;
   });
-  const payload = Buffer.concat(appends.map(({ bytes }) => bytes));
-  return encodeCommand({ op: 'batch', settings, items }, payload);
+  return encodeCommand({ op: 'batch', settings, items }, ...appends.map(({ bytes }) => bytes));
 }
 
 export function appendsIn({ settings, items }: BatchCommand, payload: Buffer): BatchedAppend[] {

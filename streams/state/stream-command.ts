@@ -162,13 +162,17 @@ const version = 1;
 const lineStart = `{"version":${version},`;
 const lineEnd = 0x0a;
 
-export function encodeCommand(command: AnyCommand, bytes: Buffer): Buffer {
+export function encodeCommand(command: AnyCommand, ...payload: readonly Buffer[]): Buffer {
   const line = lineStart + JSON.stringify(command).slice(1);
   const end = Buffer.byteLength(line);
-  const entry = Buffer.allocUnsafe(end + 1 + bytes.length);
+  const entry = Buffer.allocUnsafe(payload.reduce((sum, { length }) => sum + length, end + 1));
   entry.write(line);
   entry[end] = lineEnd;
-  entry.set(bytes, end + 1);
+  let at = end + 1;
+  for (const bytes of payload) {
+    entry.set(bytes, at);
+    at += bytes.length;
+  }
   return entry;
 }
 

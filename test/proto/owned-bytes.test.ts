@@ -1,5 +1,11 @@
 import t from 'tap';
-import { markExclusive, ownedCopy, release, releaseExclusive } from '../../proto/owned-bytes.js';
+import {
+  markExclusive,
+  ownedCopy,
+  releasableCopy,
+  release,
+  releaseExclusive,
+} from '../../proto/owned-bytes.js';
 
 t.test('release frees only a large buffer that owns its memory', async (t) => {
   const large = ownedCopy(Buffer.alloc(100_000, 1));
@@ -10,6 +16,18 @@ t.test('release frees only a large buffer that owns its memory', async (t) => {
   release(large);
   release(large);
   t.equal(large.length, 'transfer' in ArrayBuffer.prototype ? 0 : 100_000);
+});
+
+t.test('a releasable copy has the content, and a large one owns its memory', async (t) => {
+  for (const length of [0, 100, 16_383, 16_384, 40_000]) {
+    for (const content of ['é'.repeat(length), new Uint8Array(length).fill(7)]) {
+      const copy = releasableCopy(content);
+      t.ok(copy.equals(Buffer.from(content)));
+      if (length >= 16_384) t.equal(copy.buffer.byteLength, copy.length);
+      release(copy);
+      t.equal(content.length, length);
+    }
+  }
 });
 
 t.test('releaseExclusive frees only what was marked as a whole', async (t) => {
