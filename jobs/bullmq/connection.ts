@@ -64,7 +64,8 @@ export class Connection extends EventEmitter {
       const outcome = await this.client.read(callOf(name, request));
       if (outcome.refused !== 'needsWrite') return resultOf<Name>(outcome);
     } catch (error) {
-      throw errorFor(error, { command: name });
+      // During an outage, a check for stalled jobs outlives its worker, which would emit the failure.
+      throw this.#isClosed ? closedConnection() : errorFor(error, { command: name });
     }
     return this.write(name, request);
   }

@@ -256,3 +256,18 @@ t.test(
     t.same(errors, []);
   },
 );
+
+t.test('reads that an outage has delayed emit no error on a closed worker or reader', async (t) => {
+  const listen = `${localHost}:${await freeBasePort(1)}`;
+  const node = await application(t, { temporary: true, listen });
+  const client = await application(t, { cluster: listen });
+  await node.close();
+  const errors: unknown[] = [];
+  client.worker(async () => {}).on('error', (error) => errors.push(error));
+  client.events().on('error', (error) => errors.push(error));
+  // The worker starts its first check for stalled jobs.
+  await sleep(100);
+  await client.close();
+  await sleep(100);
+  t.same(errors, []);
+});
