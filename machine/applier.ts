@@ -216,6 +216,9 @@ export class Applier<Result, State> {
         'its files are unchanged; call snapshot() on an intact replica, or restore a backup';
       return new LogLogError('DATA_CORRUPT', message, { cause: error });
     }
+    const { lostHistoryMessage } = this.#parts.options[internal] ?? {};
+    if (lostHistoryMessage !== undefined)
+      return new LogLogError('OFFSET_TRIMMED', lostHistoryMessage, error);
     if (!lineagesDiffer(this.#metadata.lineage, lineage)) return error;
     const message =
       `the store predates a restore or recovery and cannot be rebuilt: ${error.message}; ` +

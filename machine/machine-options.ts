@@ -86,6 +86,11 @@ export interface HostOptions {
     readonly onRebuilt?: () => void;
     /** Whether `apply` neither keeps nor modifies the bytes of a command, which then need no copy. */
     readonly borrowsCommands?: boolean;
+    /**
+     * Set for a machine whose users cannot call `snapshot`: the error message for a log that has lost its history. Such
+     * a machine repairs a removed or moved cursor automatically, and keeps a store that the log cannot replace.
+     */
+    readonly lostHistoryMessage?: string;
   };
 }
 

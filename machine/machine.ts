@@ -205,6 +205,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       name: options.name,
       session: this.#session,
       bytesMin: options.snapshotBytes,
+      keepsLastCopy: host.lostHistoryMessage !== undefined,
       neighborBytes: () => bytesInOtherLogs(neighbors, logId),
       signal,
       onFailed: (error) => this.#warnUnlessDamage(error),

@@ -51,6 +51,7 @@ export interface RestoreParts {
   readonly codec: CommandCodec;
   readonly store: StateStore<unknown>;
   readonly cursor: Cursor;
+  readonly keepsLastCopy: boolean;
 }
 
 export async function firstOffsetOf(client: Client, options: CallOptions): Promise<number> {
@@ -75,10 +76,13 @@ export class SnapshotRestore {
       try {
         const { found, skipped } = await this.#scan(from, reading);
         if (found === undefined && trimmed !== undefined) throw trimmed;
+        if (found === undefined && this.#isLastCopy(from, reading)) break;
         const { version = 1, bytes = 0 } = found?.ending ?? {};
         const pieces = found === undefined ? nothing() : this.#pieces(found.snapshot, reading);
         const snapshot = { offset: found?.snapshot.offset ?? from, bytes };
-        await store.restore(pieces, found?.snapshot.end ?? from, { lineage, version });
+        // After a crash, a store that does not name its snapshot would take the cursor for a moved one.
+        const metadata = { lineage, version, ...(this.#parts.keepsLastCopy && { snapshot }) };
+        await store.restore(pieces, found?.snapshot.end ?? from, metadata);
         return { version, skipped, snapshot };
       } catch (error) {
         const isTrimmed = error instanceof LogLogError && error.code === 'OFFSET_TRIMMED';
@@ -88,6 +92,15 @@ export class SnapshotRestore {
         from = error.firstOffset ?? from;
       }
     }
+    const message = `cursor ${JSON.stringify(cursor.name)} was moved to offset ${from}, and no snapshot follows`;
+    throw new LogLogError('OFFSET_TRIMMED', message, { firstOffset: from });
+  }
+
+  /** Whether the store has state from before this offset, which a replay from there would lose. */
+  #isLastCopy(from: number, { lineage }: Reading): boolean {
+    const { store, keepsLastCopy } = this.#parts;
+    if (!keepsLastCopy || lineagesDiffer(store.metadata?.lineage, lineage)) return false;
+    return store.applied > 0 && (store.metadata?.snapshot?.offset ?? store.applied) < from;
   }
 
   /** The skipped commands that a store at this offset has yet to pass. */

@@ -77,6 +77,8 @@ export interface SnapshotParts<State> {
   readonly store: StateStore<State>;
   /** The option `snapshotBytes`. */
   readonly bytesMin: number | undefined;
+  /** Whether to repair a removed or moved cursor, and keep a store that the log cannot replace. */
+  readonly keepsLastCopy?: boolean;
   /** The states of the machines in other logs that share the disks. */
   readonly neighborBytes?: () => number;
   /** Aborted when the machine is closed. */
@@ -105,7 +107,7 @@ export class Snapshots<State> {
   #isBeginning = false;
   /** The snapshots that this replica is writing: one, and any that has yet to notice that it was superseded. */
   #authoring = 0;
-  /** A manual trim has passed the cursor: neither a new replica nor a backup has the state until the next snapshot. */
+  /** The cursor was trimmed, removed or moved: a new replica or a backup may lack the state until the next snapshot. */
   #isLost = false;
   #pausedUntilMs = -Infinity;
   #lastNumber = 0;
@@ -117,11 +119,17 @@ export class Snapshots<State> {
   readonly #requests = new Map<number, Deferred<boolean>>();
 
   constructor(parts: SnapshotParts<State>) {
-    const { client, name, codec, store, signal, bytesMin } = parts;
+    const { client, name, codec, store, signal, bytesMin, keepsLastCopy = false } = parts;
     this.#parts = parts;
     this.#clock = client.environment.clock;
     this.#cursor = client.cursor(`machine/${name}`);
-    this.#restore = new SnapshotRestore({ client, codec, store, cursor: this.#cursor });
+    this.#restore = new SnapshotRestore({
+      client,
+      codec,
+      store,
+      cursor: this.#cursor,
+      keepsLastCopy,
+    });
     // An earlier release did not record whether the state has changed since.
     const last = { offset: 0, bytes: 0, changedMs: this.#clock.wallMs() };
     this.policy = new SnapshotPolicy({ ...last, ...store.metadata?.snapshot }, bytesMin);
@@ -213,6 +221,7 @@ export class Snapshots<State> {
     if (isFirst) void this.reports.refresh();
     this.#beginIfDue();
     if (this.#parts.signal.aborted) return;
+    if (isFirst && this.#parts.keepsLastCopy) this.#checkCursor().catch(() => undefined);
     this.#check ??= this.#clock.after(checkMs, () => {
       this.#check = undefined;
       // These fail without a leader. The next election moves the log, which repeats them.
@@ -313,10 +322,27 @@ export class Snapshots<State> {
       firstOffsetOf(this.#parts.client, {}),
     ]);
     // A newer snapshot may have let the log be reclaimed between the two answers.
-    if (position >= firstOffset || this.policy.last.offset !== offset) return;
-    if (((await this.#cursor.position()) ?? Infinity) >= firstOffset) return;
+    if (this.policy.last.offset !== offset) return;
+    if (this.#isDisplaced(position)) {
+      const message =
+        `cursor ${JSON.stringify(this.#cursor.name)} was removed or moved, but its state is in use; ` +
+        'writing a snapshot, which restores the cursor';
+      if (!this.#isLost) this.#parts.onFailed(new LogLogError('OFFSET_TRIMMED', message));
+    } else {
+      if (position >= firstOffset) return;
+      if (((await this.#cursor.position()) ?? Infinity) >= firstOffset) return;
+    }
     this.#isLost = true;
     this.#beginIfDue();
+  }
+
+  /** Whether the cursor is missing (Infinity), or at an offset that this replica has passed without finding a snapshot. */
+  #isDisplaced(position: number): boolean {
+    const { store, keepsLastCopy } = this.#parts;
+    if (!keepsLastCopy || this.#end === undefined) return false;
+    if (position === Infinity) return true;
+    const isPassed = position > this.policy.last.offset && position < store.applied;
+    return isPassed && this.#progress === undefined;
   }
 
   /** How much longer the snapshot in progress may be silent before another takes over. */

@@ -8,6 +8,7 @@ import type { Client } from '../../client/client.js';
 import { opening } from '../../machine/machine-options.js';
 import type { MachineLog } from '../../machine/machine.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { tombstoneOf } from '../../proto/protective-cursors.js';
 import type { RelayHost } from '../../proto/relay.js';
 import { machineName } from '../state/apply.js';
 import type { Call } from '../state/operations.js';
@@ -121,14 +122,22 @@ export class JobHost implements Endpoint {
     ]);
   }
 
+  /** After its cursor was removed, a replica must write a snapshot before the log is reclaimed, or report the loss once. */
+  async #hasMachine(): Promise<boolean> {
+    const { signal } = this.#scope;
+    const exists = async (name: string): Promise<boolean> =>
+      (await this.#parts.client.cursor(name).position({ signal })) !== undefined;
+    const name = `machine/${machineName}`;
+    if (await exists(name)) return true;
+    return this.#lastFailure !== 'OFFSET_TRIMMED' && exists(tombstoneOf(name));
+  }
+
   async #discover(): Promise<void> {
     const { client } = this.#parts;
     const { signal } = this.#scope;
-    const cursor = client.cursor(`machine/${machineName}`);
     while (!signal.aborted) {
       try {
-        if (this.#opening === undefined && (await cursor.position({ signal })) !== undefined)
-          await this.open();
+        if (this.#opening === undefined && (await this.#hasMachine())) await this.open();
       } catch {
         // There is no leader, or `#open` has reported the failure.
       }

@@ -36,6 +36,13 @@ const sweepDelayMs = 30_000;
 
 const sweepCommand = Buffer.from('{}');
 
+const lostHistoryMessage =
+  `the log no longer has the jobs, because the cursor machine/${machineName} was removed, moved or trimmed; ` +
+  'jobs/ in the data directory is unchanged, and may be the last copy; start any other node that has an up-to-date ' +
+  'jobs/, or restore a backup into a new data directory; to start again without the jobs, stop all nodes, move jobs/ ' +
+  'out of each data directory, start them, and call ' +
+  `client.cursor('machine/${machineName}').save((await client.end()).end)`;
+
 export interface ReplicaOptions
   extends Pick<MachineOptions<Applied>, 'directory' | 'store' | 'logger'>, OpeningLimits {
   readonly neighbors?: Neighbors | undefined;
@@ -58,7 +65,7 @@ export class JobReplica {
     const onRebuilt = (): void => topics.notifyAll();
     const remedy = 'remove jobs with queue.clean() or queue.drain()';
     const host: HostOptions = {
-      [internal]: { neighbors, remedy, onRebuilt, borrowsCommands: true },
+      [internal]: { neighbors, remedy, onRebuilt, borrowsCommands: true, lostHistoryMessage },
     };
     const machine = await Machine.open<Applied>(log, {
       ...options,
