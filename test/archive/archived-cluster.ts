@@ -30,7 +30,7 @@ export class ArchivedCluster {
     return site;
   }
 
-  private constructor(options: ClusterOptions) {
+  constructor(options: ClusterOptions) {
     this.cluster = new SimulatedCluster({ archiveDeleteDelayMs: deleteDelayMs, ...options });
     this.store = this.cluster.objectStore(url);
     this.client = this.cluster.client();
