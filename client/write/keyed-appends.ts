@@ -1,7 +1,8 @@
 /**
  * Appends with an idempotency key. The log deduplicates them, so they need no producer and can be sent any number of
  * times. The small, unconditional ones of one turn of the event loop share one attempt at the leader. Whatever that
- * attempt does not commit is retried alone, which also gives it its own error.
+ * attempt does not commit is retried alone, which also gives it its own error. Appends beyond `inFlightMax` wait in
+ * order, until their timeout.
  */
 import { Scope, untilAborted } from '../../common/call-scope.js';
 import type { ErrorCode, Outcome } from '../../proto/errors.js';
@@ -20,6 +21,16 @@ const bodyBytesPerMsMin = 1000;
 const sharedBytesMax = 16 * 1024;
 const callBytesMax = 2 ** 20;
 
+/**
+ * No call starts while one of these is reached. Otherwise the attempts of a burst time out behind each other, and their
+ * retries keep the client and the leader too busy to complete any.
+ */
+export const inFlightMax = {
+  calls: 64,
+  appends: 2 * appendsPerCallMax,
+  bytes: 8 * 2 ** 20,
+} as const;
+
 /** The leader gives these only for a key that has not brought these entries into the log. */
 const verdicts: ReadonlySet<ErrorCode> = new Set([
   'KEY_REUSED',
@@ -31,6 +42,7 @@ const verdicts: ReadonlySet<ErrorCode> = new Set([
 interface Pending {
   readonly request: AppendRequest & KeyedAppend;
   readonly bytes: number;
+  readonly canShare: boolean;
   readonly scope: Scope;
   /** `unknown` while or since an attempt may have taken effect. */
   outcome: Outcome;
@@ -41,7 +53,11 @@ interface Pending {
 export class KeyedAppends {
   readonly #cluster: ClusterView;
   readonly #pending = new Map<Pending, Promise<unknown>>();
-  #collected: Pending[] = [];
+  readonly #unsent = new Set<Pending>();
+  /** Appends that a shared attempt did not commit. They go before the unsent ones. */
+  readonly #retries = new Set<Pending>();
+  readonly #inFlight = { calls: 0, appends: 0, bytes: 0 };
+  #isScheduled = false;
   /** A term whose leader is of a release without AppendMany. */
   #olderTerm: number | undefined;
 
@@ -54,19 +70,16 @@ export class KeyedAppends {
     let pending!: Pending;
     const answer = new Promise<Appended>((resolve, reject) => {
       const bytes = request.entries.reduce((sum, { length }) => sum + length, 0);
-      pending = { request, bytes, scope, outcome: 'none', resolve, reject };
+      const isConditional = request.expect !== undefined || request.token !== undefined;
+      const canShare = !isConditional && bytes <= sharedBytesMax;
+      pending = { request, bytes, canShare, scope, outcome: 'none', resolve, reject };
     });
     this.#pending.set(pending, answer);
-    const isConditional = request.expect !== undefined || request.token !== undefined;
-    if (isConditional || pending.bytes > sharedBytesMax || scope.reason !== undefined) {
-      // After the earlier ones, as callers that do not await each append would expect.
-      this.#sendCollected();
-      void this.#sendAlone(pending);
-    } else {
-      scope.onAbort((reason) => this.#fail(pending, reason));
-      if (this.#collected.push(pending) === 1)
-        this.#cluster.environment.clock.soon(() => this.#sendCollected());
-    }
+    this.#unsent.add(pending);
+    if (scope.reason === undefined) scope.onAbort((reason) => this.#fail(pending, reason));
+    else this.#fail(pending, scope.reason);
+    if (pending.canShare) this.#sendSoon();
+    else this.#sendWaiting();
     return answer;
   }
 
@@ -79,27 +92,66 @@ export class KeyedAppends {
     for (const { scope } of this.#pending.keys()) scope.abort(error);
   }
 
-  #sendCollected(): void {
-    const collected = this.#collected;
-    this.#collected = [];
-    let shared: Pending[] = [];
-    let bytes = 0;
-    for (const pending of collected) {
-      if (!this.#pending.has(pending)) continue;
-      bytes += pending.bytes;
-      if (shared.push(pending) < appendsPerCallMax && bytes < callBytesMax) continue;
-      void this.#sendTogether(shared, bytes);
-      [shared, bytes] = [[], 0];
+  #sendSoon(): void {
+    if (this.#isScheduled || this.#unsent.size + this.#retries.size === 0) return;
+    this.#isScheduled = true;
+    this.#cluster.environment.clock.soon(() => {
+      this.#isScheduled = false;
+      this.#sendWaiting();
+    });
+  }
+
+  #sendWaiting(): void {
+    while (this.#unsent.size + this.#retries.size > 0 && !this.#isWindowFull())
+      void this.#send(this.#takeCall());
+  }
+
+  #isWindowFull(): boolean {
+    const { calls, appends, bytes } = this.#inFlight;
+    return (
+      calls >= inFlightMax.calls || appends >= inFlightMax.appends || bytes >= inFlightMax.bytes
+    );
+  }
+
+  /** Takes the appends of the next call in order, as callers that do not await each append would expect. */
+  #takeCall(): Pending[] {
+    const [retry] = this.#retries;
+    if (retry !== undefined) {
+      this.#retries.delete(retry);
+      return [retry];
     }
-    void this.#sendTogether(shared, bytes);
+    const call: Pending[] = [];
+    let bytes = 0;
+    for (const pending of this.#unsent) {
+      if (!pending.canShare && call.length > 0) break;
+      this.#unsent.delete(pending);
+      call.push(pending);
+      bytes += pending.bytes;
+      if (!pending.canShare || call.length === appendsPerCallMax || bytes >= callBytesMax) break;
+    }
+    return call;
+  }
+
+  async #send(call: readonly Pending[]): Promise<void> {
+    const [first] = call;
+    const bytes = call.reduce((sum, pending) => sum + pending.bytes, 0);
+    this.#inFlight.calls += 1;
+    this.#inFlight.appends += call.length;
+    this.#inFlight.bytes += bytes;
+    if (first !== undefined && call.length === 1) await this.#sendAlone(first);
+    else await this.#sendTogether(call, bytes);
+    this.#inFlight.calls -= 1;
+    this.#inFlight.appends -= call.length;
+    this.#inFlight.bytes -= bytes;
+    this.#sendSoon();
   }
 
   async #sendTogether(shared: readonly Pending[], bytes: number): Promise<void> {
-    const results = shared.length > 1 ? await this.#attempt(shared, bytes) : [];
+    const results = await this.#attempt(shared, bytes);
     for (const [index, pending] of shared.entries()) {
       const result = results[index];
       if (result !== undefined && result.end > 0) this.#succeed(pending, result);
-      else if (this.#pending.has(pending)) void this.#sendAlone(pending);
+      else if (this.#pending.has(pending)) this.#retries.add(pending);
     }
   }
 
@@ -177,6 +229,8 @@ export class KeyedAppends {
 
   #forget(pending: Pending): void {
     this.#pending.delete(pending);
+    this.#unsent.delete(pending);
+    this.#retries.delete(pending);
     pending.scope.end();
   }
 }

@@ -1,6 +1,7 @@
 /** Concurrent appends with keys, which share a call, against simulated nodes. */
 import type { Test } from 'tap';
 import t from 'tap';
+import { inFlightMax } from '../../client/write/keyed-appends.js';
 import { LogLogError } from '../../proto/errors.js';
 import { appendsPerCallMax } from '../../proto/limits.js';
 import type { NodeApi } from '../../proto/methods.js';
@@ -155,4 +156,50 @@ t.test('a node refuses a malformed call as a whole', async (t) => {
   await refuses([valid], 'NOT_LEADER', cluster.others(leader)[0]);
   t.same(await run(leader.service.appendMany({ appends: [] }, signal)), { results: [] });
   t.equal((await stored()).size, 0);
+});
+
+t.test('a burst waits for a stalled leader in the client', async (t) => {
+  const cases = [
+    { bytes: 1, sent: inFlightMax.appends },
+    { bytes: 17_000, sent: inFlightMax.calls },
+    { bytes: inFlightMax.bytes / 4, sent: 4 },
+  ];
+  for (const { bytes, sent } of cases) {
+    const { leader, client, run, stored } = await started(t);
+    const { service } = leader;
+    const [append, appendMany] = [service.append.bind(service), service.appendMany.bind(service)];
+    const stall = () => new Promise<never>(() => {});
+    replace(service, { append: stall, appendMany: stall });
+    const burst = Array.from({ length: sent + 3 }, (_, index) =>
+      client
+        .append(Buffer.alloc(bytes), { key: `key ${index}`, timeoutMs: index < sent ? 500 : 400 })
+        .catch(({ code, outcome }: LogLogError) => `${code} ${outcome}`),
+    );
+    t.same(
+      await run(Promise.all(burst)),
+      burst.map((_, index) => (index < sent ? 'DEADLINE unknown' : 'DEADLINE none')),
+    );
+    replace(service, { append, appendMany });
+    await run(client.append('later', { key: 'later' }));
+    t.same([...(await stored()).values()], ['later']);
+  }
+});
+
+t.test('the retries of a failed shared call are limited, and close waits for them', async (t) => {
+  const { leader, client, run } = await started(t);
+  const append = leader.service.append.bind(leader.service);
+  let [calls, peak] = [0, 0];
+  replace(leader.service, {
+    appendMany: () => Promise.reject(new LogLogError('UNAVAILABLE', 'the connection was lost')),
+    append(request, given) {
+      calls += 1;
+      peak = Math.max(peak, calls);
+      return append(request, given).finally(() => (calls -= 1));
+    },
+  });
+  const keys = Array.from({ length: 5 * inFlightMax.calls }, (_, index) => `key ${index}`);
+  const appended = Promise.all(keys.map((key) => client.append(key, { key })));
+  const [results] = await run(Promise.all([appended, client.close()]));
+  t.equal(new Set(results.map(({ offset }) => offset)).size, keys.length);
+  t.ok(peak <= inFlightMax.calls, `${peak} concurrent calls`);
 });
