@@ -11,7 +11,7 @@ import { writeReport } from '../report.js';
 import { versionOf } from '../servers.js';
 import type { Results, Row, Scenario } from './results.js';
 import { chartOf, clientLinks, combine, linkWorkloads, markdownOf } from './results.js';
-import { runCluster } from './run.js';
+import { runScenario } from './run.js';
 import type { SystemName } from './systems.js';
 import { systemNames } from './systems.js';
 
@@ -49,7 +49,7 @@ const command = new Command(script)
   .addOption(number('--client-mbit <rate>', 'Mbit/s of a limited client, if different', mbitRange))
   .addOption(number('--clients <count>', 'clients that each run the workload', countRange, 1))
   .addOption(number('--warm-up <seconds>', 'duration of a warm-up', secondsRange, 3))
-  .addOption(number('--seconds <count>', 'duration of a measurement', secondsRange, 4))
+  .addOption(number('--seconds <count>', 'seconds of all turns of a system', secondsRange, 6))
   .option('--client-checkout <directory>', "another build of LogLog's client", builtCheckout)
   .option('--node-checkout <directory>', "another build of LogLog's nodes", builtCheckout)
   .option('--json <file>', 'write the results to this file')
@@ -86,18 +86,17 @@ async function measure(flags: Flags, signal: AbortSignal): Promise<Results> {
   const rows: Row[] = [];
   for (const client of new Set(flags.client ?? clientLinks)) {
     for (const size of new Set(flags.nodes ?? sizes)) {
-      for (const system of present) {
-        const cluster = { nodes: Number(size), client, system };
-        await runCluster({
-          ...shared,
-          ...cluster,
-          onSample(sample) {
-            rows.push({ ...cluster, ...sample });
-            const rate = `${(sample.bytesPerSecond / 1e6).toFixed(2)} MB/s`;
-            tell(`${client} client, ${size} nodes, ${system}, ${sample.workload}: ${rate}`);
-          },
-        });
-      }
+      const scenario = { nodes: Number(size), client };
+      await runScenario({
+        ...shared,
+        ...scenario,
+        systems: present,
+        onSample(sample) {
+          rows.push({ ...scenario, ...sample });
+          const rate = `${(sample.bytesPerSecond / 1e6).toFixed(2)} MB/s`;
+          tell(`${client} client, ${size} nodes, ${sample.system}, ${sample.workload}: ${rate}`);
+        },
+      });
     }
   }
   const day = new Date().toISOString().slice(0, 10);

@@ -1,5 +1,7 @@
 /** What `bench:links` measures, and its tables and chart. */
 import { drawChart } from '../chart.js';
+import type { Ratio } from '../ratio.js';
+import { isLevel, pairedRatio, ratioText } from '../ratio.js';
 import { table, titles } from '../report.js';
 import type { AppendWorkload } from '../workloads.js';
 import { burstKiB } from './network.js';
@@ -21,8 +23,10 @@ export interface Scenario {
   readonly client: (typeof clientLinks)[number];
 }
 
-export interface Sample {
-  readonly workload: string;
+/** The fewest that give a 95 % interval. */
+export const rounds = 6;
+
+export interface Turn {
   /** Counts acknowledged entries. */
   readonly bytesPerSecond: number;
   /** Bytes that the client's host sent, with all headers, per acknowledged byte. */
@@ -30,9 +34,15 @@ export interface Sample {
   readonly driverCores: number;
 }
 
-export interface Row extends Scenario, Sample {
+/** The medians of a system's turns. */
+export interface Sample extends Turn {
   readonly system: SystemName;
+  readonly workload: string;
+  /** Bytes per second in each round. Absent in the files of earlier releases. */
+  readonly rates?: readonly number[];
 }
+
+export type Row = Scenario & Sample;
 
 /** Runs can be combined only if these are equal. */
 export interface Settings {
@@ -78,18 +88,15 @@ export function markdownOf({ day, machine, commands, settings, rows }: Results):
     const link = client === 'limited' ? `limited to ${clientMbit} Mbit/s` : 'unlimited';
     const head = [
       ...['nodes', 'workload', ...systemNames.map((name) => titles[name])],
-      ...[...others.map((name) => `÷ ${titles[name]}`), 'share of a link', 'copies sent'],
+      ...[...others.map((name) => `÷ ${titles[name]}`), 'copies sent'],
     ];
-    return [
-      `The client's link is ${link}:`,
-      table([head, ...lines.map((line) => cellsOf(line, mbit))]).join('\n'),
-    ];
+    return [`The client's link is ${link}:`, table([head, ...lines.map(cellsOf)]).join('\n')];
   });
   return `${[
-    `${day}; ${machine}. Each node's link is limited to ${mbit} Mbit/s in each direction, with bursts of ${burstKiB} KiB and no added delay. One measurement of ${seconds} s with ${clients === 1 ? 'a new client' : `${clients} new clients`}, after a warm-up of ${warmUpSeconds} s.`,
+    `${day}; ${machine}. Each node's link is limited to ${mbit} Mbit/s in each direction, with bursts of ${burstKiB} KiB and no added delay. ${rounds} turns of ${Number((seconds / rounds).toFixed(2))} s with ${clients === 1 ? 'a new client' : `${clients} new clients`}, after a warm-up of ${warmUpSeconds} s.`,
     ['```sh', ...commands, '```'].join('\n'),
     ...tables,
-    `MB/s of acknowledged entries; **bold** means that LogLog is behind. The last two columns describe LogLog: its throughput divided by a node's link rate, and the bytes that its client sent per appended byte. All systems are driven from Node.js, which used at most ${cores.toFixed(2)} cores. ${versions.join('; ')}`.trim(),
+    `MB/s of acknowledged entries. The last column has the bytes that LogLog's client sent per appended byte. All systems are driven from Node.js, which used at most ${cores.toFixed(2)} cores. ${versions.join('; ')}`.trim(),
   ].join('\n\n')}\n`;
 }
 
@@ -98,8 +105,10 @@ export function chartOf({ settings, rows }: Results): string {
     linesOf(rows.filter((row) => row.client === client)).map((line) => ({
       title: `${client} client, ${line.nodes} nodes, ${line.workload}`,
       bars: others.flatMap((name) => {
-        const speedup = ratioOf(line, name);
-        return speedup === undefined ? [] : [{ peer: titles[name], speedup }];
+        const ratio = ratioOf(line, name);
+        return ratio
+          ? [{ peer: titles[name], speedup: ratio.median, isLevel: isLevel(ratio) }]
+          : [];
       }),
     })),
   );
@@ -128,12 +137,13 @@ function linesOf(rows: readonly Row[]): Line[] {
   );
 }
 
-function ratioOf({ samples }: Line, name: SystemName): number | undefined {
+function ratioOf({ samples }: Line, name: SystemName): Ratio | undefined {
   const [ours, theirs] = [samples.get('loglog'), samples.get(name)];
-  return ours && theirs && ours.bytesPerSecond / theirs.bytesPerSecond;
+  const ratesOf = (sample: Sample): readonly number[] => sample.rates ?? [sample.bytesPerSecond];
+  return ours && theirs && pairedRatio(ratesOf(ours), ratesOf(theirs));
 }
 
-function cellsOf(line: Line, mbit: number): string[] {
+function cellsOf(line: Line): string[] {
   const ours = line.samples.get('loglog');
   const shown = (value: number | undefined): string => value?.toFixed(2) ?? '–';
   const rates = systemNames.map((name) => line.samples.get(name)?.bytesPerSecond);
@@ -142,8 +152,9 @@ function cellsOf(line: Line, mbit: number): string[] {
     String(line.nodes),
     `\`${line.workload}\``,
     ...rates.map((rate) => shown(rate && rate / 1e6)),
-    ...ratios.map((ratio) => ((ratio ?? 1) < 1 ? `**${shown(ratio)}**` : shown(ratio))),
-    shown(ours && (8 * ours.bytesPerSecond) / (mbit * 1e6)),
+    ...ratios.map((ratio) =>
+      ratio && ratio.max < 1 ? `**${ratioText(ratio)}**` : ratioText(ratio),
+    ),
     ours?.copies.toFixed(1) ?? '–',
   ];
 }

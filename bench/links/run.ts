@@ -1,4 +1,4 @@
-/** Runs the workloads against one cluster, on a network of its own. */
+/** Runs the workloads against one cluster of each system. All stay up, and each node has a host of its own. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
@@ -12,9 +12,11 @@ import type { Job } from './driver.js';
 import type { Host } from './network.js';
 import { Network } from './network.js';
 import type { Sample, Scenario } from './results.js';
+import type { SystemName } from './systems.js';
 import { systems } from './systems.js';
 
-export interface RunOptions extends Omit<Job, 'plans'>, Scenario {
+export interface RunOptions extends Omit<Job, 'clusters'>, Scenario {
+  readonly systems: readonly SystemName[];
   readonly mbit: number;
   readonly clientMbit: number;
   /** The checkout whose nodes run LogLog. */
@@ -26,24 +28,27 @@ export interface RunOptions extends Omit<Job, 'plans'>, Scenario {
 
 const driverPath = fileURLToPath(new URL('driver.js', import.meta.url));
 
-export async function runCluster(options: RunOptions): Promise<void> {
+export async function runScenario(options: RunOptions): Promise<void> {
   await sync();
   await Network.during((network) =>
     inDirectory(options.directory, 'links', async (directory) => {
-      const nodes = Array.from({ length: options.nodes }, (_, index) => {
-        const host = network.addHost(options.mbit);
-        return { host, plan: planOf(`n${index + 1}`, host, directory) };
-      });
       const client = network.addHost(options.client === 'limited' ? options.clientMbit : undefined);
-      const plans = nodes.map(({ plan }) => plan);
       const servers: ServerProcess[] = [];
       try {
-        for (const { host, plan } of nodes) {
-          const command = systems[options.system].serve(plan, plans, options.nodeCheckout);
-          servers.push(new ServerProcess('ip', [...host.exec, ...command], plan));
-        }
+        const clusters = options.systems.map((system) => {
+          const nodes = Array.from({ length: options.nodes }, (_, index) => {
+            const host = network.addHost(options.mbit);
+            return { host, plan: planOf(`n${index + 1}`, host, join(directory, system)) };
+          });
+          const plans = nodes.map(({ plan }) => plan);
+          for (const { host, plan } of nodes) {
+            const command = systems[system].serve(plan, plans, options.nodeCheckout);
+            servers.push(new ServerProcess('ip', [...host.exec, ...command], plan));
+          }
+          return { system, plans };
+        });
         // A server that has ended explains a failure of the driver, and invalidates its success.
-        await drive(client, plans, options).finally(() => {
+        await drive(client, clusters, options).finally(() => {
           for (const server of servers) server.check();
         });
       } finally {
@@ -55,13 +60,13 @@ export async function runCluster(options: RunOptions): Promise<void> {
 
 function planOf(id: string, { address }: Host, parent: string): ServerPlan {
   const directory = join(parent, id);
-  mkdirSync(directory);
+  mkdirSync(directory, { recursive: true });
   return { id, directory, host: address, port: 7600, peerPort: 7601 };
 }
 
-async function drive(host: Host, plans: readonly ServerPlan[], options: RunOptions): Promise<void> {
-  const { system, checkout, workloads, clients, warmUpSeconds, seconds, signal } = options;
-  const job: Job = { system, plans, checkout, workloads, clients, warmUpSeconds, seconds };
+async function drive(host: Host, clusters: Job['clusters'], options: RunOptions): Promise<void> {
+  const { checkout, workloads, clients, warmUpSeconds, seconds, signal } = options;
+  const job: Job = { clusters, checkout, workloads, clients, warmUpSeconds, seconds };
   const driver = spawn('ip', [...host.exec, process.execPath, driverPath, JSON.stringify(job)], {
     // Without proxy variables: the namespace reaches nothing but the servers.
     env: { PATH: process.env['PATH'] },
@@ -70,5 +75,5 @@ async function drive(host: Host, plans: readonly ServerPlan[], options: RunOptio
   });
   createInterface(driver.stdout).on('line', (line) => options.onSample(JSON.parse(line) as Sample));
   const [status] = (await once(driver, 'close')) as [number | null];
-  if (status !== 0) throw new Error(`the load generator for ${system} has failed`);
+  if (status !== 0) throw new Error('the load generator has failed');
 }

@@ -17,8 +17,13 @@ function resultsOf(client: Row['client'], ours: number, theirs: number): Results
       versions: [],
     },
     rows: [
-      { ...row, system: 'loglog', bytesPerSecond: ours },
-      { ...row, system: 'jetstreamSynced', bytesPerSecond: theirs },
+      { ...row, system: 'loglog', bytesPerSecond: ours, rates: [0.9 * ours, ours, 2 * ours] },
+      {
+        ...row,
+        system: 'jetstreamSynced',
+        bytesPerSecond: theirs,
+        rates: [theirs, theirs, 2 * theirs],
+      },
     ],
   };
 }
@@ -29,8 +34,8 @@ const limited = resultsOf('limited', 4e6, 5e6);
 t.test('the report shows both cases with their commands, and marks losses', async (t) => {
   const results = combine([limited, unlimited]);
   const report = markdownOf(results);
-  t.match(report, '| 3 | `16KiB-64` | 10.00 | 5.00 | – | 2.00 | – | 0.80 | 1.5 |');
-  t.match(report, '| 3 | `16KiB-64` | 4.00 | 5.00 | – | **0.80** | – | 0.32 | 1.5 |');
+  t.match(report, '| 3 | `16KiB-64` | 10.00 | 5.00 | – | 2.00 (1.80–2.00) | – | 1.5 |');
+  t.match(report, '| 3 | `16KiB-64` | 4.00 | 5.00 | – | **0.80 (0.72–0.80)** | – | 1.5 |');
   t.match(report, /--client limited\n.*--client unlimited/);
   t.match(chartOf(results), /class="faster".*2\.00×.*class="slower".*0\.80×/s);
 });
