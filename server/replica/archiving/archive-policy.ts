@@ -25,6 +25,9 @@ import type { Members } from '../members.js';
 import type { Store } from '../store.js';
 import type { HistoryPolicy } from '../space/history-policy.js';
 
+/** Routine for a log that is created right after its cluster. If it lasts, the default log warns of the cause. */
+export const awaitingDefaultLog = 'the log is waiting for the archive of the default log';
+
 export interface ArchivePolicy {
   /** The URL that is in force or proposed. While there is one, only archived entries are removed. */
   readonly expectedUrl: string | undefined;
@@ -156,8 +159,7 @@ export class InheritedPolicy implements ArchivePolicy {
     const { policy } = this.#source;
     if (!this.isKnown) return 'this node has not yet read the archive policy from the default log';
     if (policy.expectedUrl !== undefined) {
-      const waiting = 'the log is waiting for the archive of the default log';
-      return policy.dispute ?? (this.clusterArchive === undefined ? waiting : undefined);
+      return policy.dispute ?? (this.clusterArchive === undefined ? awaitingDefaultLog : undefined);
     }
     const { archive } = this.#parts.store.committed;
     if (archive === null || this.wanted === archiveOff) return undefined;

@@ -13,6 +13,7 @@ import { isLoss } from '../../log/corruption.js';
 import { archiveOff } from '../../settings/options.js';
 import type { LeaderContext } from './archive-context.js';
 import { pendingChange, reconcileLocation } from './archive-location.js';
+import { awaitingDefaultLog } from './archive-policy.js';
 
 /** The pause after a failure doubles between these limits. */
 const retryMsMin = 500;
@@ -153,7 +154,7 @@ export class UploadSession {
     if (reason === undefined) {
       if (this.#hasWarned) settings.logger.info({}, 'archiving resumed');
       this.#hasWarned = false;
-    } else if (this.#failures !== 1 && this.#isDue('warning')) {
+    } else if (reason !== awaitingDefaultLog && this.#failures !== 1 && this.#isDue('warning')) {
       this.#hasWarned = true;
       this.#dueMs.warning = clock.monotonicMs() + warningIntervalMs;
       settings.logger.warn({ reason }, 'archiving failed; retrying');
