@@ -196,7 +196,7 @@ function describe(hold: Hold, log: string | undefined): string {
     case 'cursor':
       return `cursor ${JSON.stringify(hold.name)} at offset ${offset} holds the log; let its consumer catch up, or remove it with client.cursor(name).remove()`;
     case 'machine':
-      return `cursor ${JSON.stringify(hold.name)} at offset ${offset} holds the log until its state machine writes a snapshot; run a replica that may append, make sure that the disk can hold a snapshot, or remove the cursor of an abandoned machine with client.cursor(name).remove()`;
+      return `cursor ${JSON.stringify(hold.name)} at offset ${offset} holds the log until its state machine writes a snapshot; run a replica that may append, make sure that the disk can hold a snapshot, or remove the cursor of an abandoned machine with client.cursor(name).remove(), which deletes its state`;
     case 'archive':
       return `the archive ends at offset ${offset}, and holds the rest of the log; fix the problem that 'loglog status' reports for it`;
   }
