@@ -8,7 +8,7 @@ import type { Machine } from '../../machine/machine.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { StreamData } from '../state/chunks.js';
 import { resolvePosition } from '../state/command-positions.js';
-import type { Accepted } from '../state/rejected.js';
+import type { Accepted, Reply } from '../state/rejected.js';
 import { accepted, Rejected, unlessRemoved } from '../state/rejected.js';
 import { checkUnrouted } from '../state/routes.js';
 import type { Applied } from '../state/apply.js';
@@ -89,10 +89,16 @@ export class Gateway {
   async submit(command: StreamCommand, bytes: Buffer = noBytes): Promise<Accepted> {
     const { cold, packer } = this.parts;
     if (bytes.length > 0 && packer.hot.isThrottled) await packer.hot.untilUnthrottled(holdMs);
-    let reply = await this.#batcher.submit(command, bytes).catch(asRejection);
-    if (reply.needsPosition && (command.op === 'create' || command.op === 'append')) {
-      const resolved = await cold.read((data) => resolvePosition(data, command));
-      reply = await this.#batcher.submit({ ...command, resolved }, bytes).catch(asRejection);
+    let reply: Reply;
+    try {
+      reply = await this.#batcher.submit(command, bytes);
+      if (reply.needsPosition && (command.op === 'create' || command.op === 'append')) {
+        const resolved = await cold.read((data) => resolvePosition(data, command));
+        reply = await this.#batcher.submit({ ...command, resolved }, bytes);
+      }
+    } catch (error) {
+      // A rejection is final: other gateways of the log would give the same answer.
+      throw error instanceof NoSpace ? new Rejected('RESOURCE_EXHAUSTED', error.message) : error;
     }
     const { stream } = reply;
     if (stream?.source === undefined) return accepted(reply);
@@ -245,9 +251,4 @@ export class Gateway {
     if (!isRead || ttlSeconds === undefined || expiresMs !== undefined) return false;
     return nowMs - usedMs >= ttlSeconds * 1000 * renewalFraction;
   }
-}
-
-/** A lack of disk space becomes a rejection, which is final: other gateways of the log would give the same answer. */
-function asRejection(error: unknown): never {
-  throw error instanceof NoSpace ? new Rejected('RESOURCE_EXHAUSTED', error.message) : error;
 }

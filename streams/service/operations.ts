@@ -12,6 +12,9 @@ import { StoreDamaged } from '../../machine/failures.js';
 
 const table = { ...groups, ...lookups, ...reads, ...writes };
 
+/** A lookup in the module's namespace would take several times as long. */
+const writeNames: ReadonlySet<string> = new Set(Object.keys(writes));
+
 export type Operation = keyof typeof table;
 export type RequestOf<Name extends Operation> = Parameters<(typeof table)[Name]>[1];
 export type ResultOf<Name extends Operation> = Awaited<ReturnType<(typeof table)[Name]>>;
@@ -51,5 +54,5 @@ export function isOperation(name: string): name is Operation {
 }
 
 export function isWrite(name: Operation): boolean {
-  return name in writes;
+  return writeNames.has(name);
 }

@@ -37,6 +37,23 @@ export interface Chunk {
   readonly ends: readonly number[];
 }
 
+interface FoundChunk {
+  readonly key: string;
+  readonly last: OpenChunk | Buffer;
+}
+
+interface Hint {
+  readonly key: string;
+  readonly start: number;
+}
+
+/**
+ * The chunk that each stream last appended to, by stream id, which saves a search of all keys. Hints are not state, and
+ * may be outdated: one is used only if its chunk ends at the tail, as no other chunk of the stream can.
+ */
+const hintsByStore = new WeakMap<KeyValues, Map<number, Hint>>();
+const hintsMax = 2 ** 13;
+
 export const chunkPrefix = (id: number) => `${dataPrefix(id)}@`;
 export const chunkKey = (id: number, position: number): string =>
   `${chunkPrefix(id)}${padded(position)}`;
@@ -131,24 +148,43 @@ export function chunkStartBefore(
 /** False if the stream has no chunk, or the append does not fit into the last one. */
 function joinLastChunk(store: RawKeyValues, id: number, tail: number, bytes: Buffer): boolean {
   if (bytes.length > joinedBytesMax) return false;
-  const prefix = chunkPrefix(id);
-  // A colon sorts after all digits.
-  const key = store.keyBefore(`${prefix}:`);
-  if (!key?.startsWith(prefix)) return false;
-  const value = store.cached(key);
-  const last =
-    value instanceof OpenChunk || (Buffer.isBuffer(value) && extentIn(value) === undefined)
-      ? value
-      : undefined;
-  if (last === undefined) return false;
+  const found = lastChunk(store, id, tail);
+  if (found === undefined) return false;
+  const { key, last } = found;
   if (last.length - 4 + bytes.length > joinedBytesMax) return false;
-  // The chunks after one that a fork needs may have been removed.
-  if (startIn(key) + lengthOf(last) !== tail) return false;
   const open = (last instanceof OpenChunk ? last : OpenChunk.of(last)).with(bytes, joinedBytesMax);
   // A chunk that cannot take another such append is kept in its smaller, encoded form.
   const isFull = open.length - 4 + bytes.length > joinedBytesMax;
   store.adopt(key, isFull ? open.encode() : open);
   return true;
+}
+
+/** The chunk that ends at the tail. It may be absent: tiered, or removed while a fork needs the one before it. */
+function lastChunk(store: RawKeyValues, id: number, tail: number): FoundChunk | undefined {
+  let hints = hintsByStore.get(store);
+  if (hints === undefined) hintsByStore.set(store, (hints = new Map()));
+  const hint = hints.get(id);
+  const hinted = hint && chunkEndingAt(store, hint, tail);
+  if (hinted !== undefined) return hinted;
+  const prefix = chunkPrefix(id);
+  // A colon sorts after all digits.
+  const key = store.keyBefore(`${prefix}:`);
+  if (!key?.startsWith(prefix)) return undefined;
+  const searched = { key, start: startIn(key) };
+  if (hints.size >= hintsMax) hints.clear();
+  hints.set(id, searched);
+  return chunkEndingAt(store, searched, tail);
+}
+
+function chunkEndingAt(
+  store: RawKeyValues,
+  { key, start }: Hint,
+  end: number,
+): FoundChunk | undefined {
+  const last = store.cached(key);
+  const isHot =
+    last instanceof OpenChunk || (Buffer.isBuffer(last) && extentIn(last) === undefined);
+  return isHot && start + lengthOf(last) === end ? { key, last } : undefined;
 }
 
 function newChunk(bytes: Buffer, endsAppend: boolean): Buffer {

@@ -42,9 +42,9 @@ export const streamSpaceMutations: readonly Mutation[] = [
     'removeTrimmed',
   ]),
   breaks(space, 'append-joins-across-gap', 'adds an append to a chunk that only a fork needs', [
-    'startIn(key) + lengthOf(last) !== tail',
-    'false',
-    'joinLastChunk',
+    'start + lengthOf(last) === end',
+    'true',
+    'chunkEndingAt',
   ]),
   breaks(space, 'due-key-stays', 'keeps the expiry key of a deleted stream', [
     'stream.dueMs ?? deadlineMs(stream)',
