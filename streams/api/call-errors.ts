@@ -5,7 +5,9 @@ import { Rejected } from '../state/rejected.js';
 
 export function callError(error: unknown, path?: string): unknown {
   if (!(error instanceof Rejected)) return error;
-  const { message, reply } = error;
+  const { reply } = error;
+  // The rejection's own text is for HTTP clients. Calls to another node that is shutting down are retried.
+  const message = reply.code === 'CLOSED' ? 'the streams are closed' : error.message;
   return new LogLogError(
     errorCodeOf(reply.code),
     path === undefined ? message : `${path}: ${message}`,

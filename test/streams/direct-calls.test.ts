@@ -164,7 +164,12 @@ t.test(
     await a.delete('deleted');
     abort.abort();
     await Promise.all(ends.slice(0, 2));
+    const closed = t.rejects(all(b.read('idle', { follow: true })), {
+      message: 'idle: the streams are closed',
+    });
+    await pause(1000);
     await b.close();
+    await closed;
     t.same(await Promise.all(ends), ['STREAM_NOT_FOUND', 'ok', 'CLOSED']);
   }),
 );
