@@ -10,6 +10,8 @@ export async function runProgram<Flags extends OptionValues>(
   { tunesV8 = true } = {},
 ): Promise<never> {
   if (tunesV8) tuneV8();
+  // Every server of every contender has an exit listener.
+  process.setMaxListeners(0);
   try {
     await main(command.parse().opts<Flags>(), interruption());
   } catch (error) {

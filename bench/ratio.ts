@@ -20,7 +20,11 @@ export function median(values: readonly number[]): number {
 /** Divides the figures of the same round. Undefined unless both have the same rounds. */
 export function pairedRatio(ours: readonly number[], theirs: readonly number[]): Ratio | undefined {
   if (ours.length === 0 || ours.length !== theirs.length) return undefined;
-  const ratios = ours.map((value, round) => value / Number(theirs[round]));
+  return medianRatio(ours.map((value, round) => value / Number(theirs[round])));
+}
+
+/** `ratios` has one value per round. */
+export function medianRatio(ratios: readonly number[]): Ratio {
   const sorted = ratios.toSorted((one, other) => one - other);
   const outside = countOutside(sorted.length);
   return {

@@ -95,6 +95,31 @@ async function runWorkload(
   }
 }
 
+export interface Schedule {
+  readonly rounds: number;
+  readonly warmUpRounds: number;
+  /** Precedes each turn after the warm-up. */
+  readonly pause?: () => Promise<void>;
+}
+
+/** Returns the results of each contender, by round. The order rotates, and the rounds of the warm-up are dropped. */
+export async function inTurns<Side, Result>(
+  sides: readonly Side[],
+  { rounds, warmUpRounds, pause = settle }: Schedule,
+  turn: (side: Side) => Promise<Result>,
+): Promise<Result[][]> {
+  const all = sides.map((side) => ({ side, results: [] as Result[] }));
+  for (let round = 0; round < warmUpRounds + rounds; round++) {
+    for (const { side, results } of rotated(all, round)) {
+      const isCounted = round >= warmUpRounds;
+      if (isCounted) await pause();
+      const result = await turn(side);
+      if (isCounted) results.push(result);
+    }
+  }
+  return all.map(({ results }) => results);
+}
+
 /** Lets the previous turn's background work end, such as compaction or writing the page cache. */
 export async function settle(): Promise<void> {
   await sync();

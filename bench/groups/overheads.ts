@@ -4,7 +4,7 @@ import { connect, Streams } from '../../index.js';
 import { withRange } from '../compare/ratios.js';
 import { repeat } from '../driving.js';
 import { table } from '../report.js';
-import { median } from '../ratio.js';
+import { median, medianRatio, ratioText } from '../ratio.js';
 import { StreamsCluster } from '../streams/loglog-streams.js';
 import { createStreams } from './loglog-queue.js';
 import { concurrency, countdown, job } from './queue.js';
@@ -63,10 +63,7 @@ function latencyRow(title: string, results: readonly Latency[]): string[] {
       results.map(({ handlerMs }) => handlerMs),
       'latency',
     ),
-    withRange(
-      results.map(({ appendMs, handlerMs }) => handlerMs / appendMs),
-      'ratio',
-    ),
+    ratioText(medianRatio(results.map(({ appendMs, handlerMs }) => handlerMs / appendMs))),
   ];
 }
 
@@ -124,7 +121,7 @@ export async function measureOverheads(directory: string, rounds: number): Promi
         ...rows,
       ]),
       '',
-      `With ten groups on other prefixes, appends run at ${withRange(ratios, 'ratio')} of their rate without groups.`,
+      `With ten groups on other prefixes, the append rate divided by that without groups is ${ratioText(medianRatio(ratios))}.`,
     ];
   } finally {
     await cluster.stop();

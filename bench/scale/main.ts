@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { tuneV8 } from '../../cli/shared/v8.js';
 import { number, secondsRange } from '../../test/harness/command-line.js';
+import { invocation } from '../command.js';
 import { checkDisk, idleMachine } from '../machine.js';
 import { table, writeReport } from '../report.js';
 import { measureFailover } from './failover.js';
@@ -28,6 +29,7 @@ const partNames = Object.keys(parts) as Part[];
 
 const whole = {
   seconds: 10,
+  turnSeconds: 0.5,
   segments: 10_000,
   counts: [3, 5, 7],
   waiters: 10_000,
@@ -55,7 +57,7 @@ const command = new Command('bench:scale')
   .addOption(
     number(
       '--seconds <count>',
-      `seconds per measurement, instead of ${whole.seconds}`,
+      `seconds of all turns of one side, instead of ${whole.seconds}`,
       secondsRange,
     ),
   )
@@ -84,7 +86,11 @@ async function main(flags: Flags): Promise<void> {
   }
   const day = new Date().toISOString().slice(0, 10);
   const report = [
-    `${day}; ${machine()}. ${seconds} s per measurement.`,
+    `${day}; ${machine()}. Each side of a ratio ran for ${seconds} s, in turns of ${size.turnSeconds} s.`,
+    '',
+    '```sh',
+    invocation('bench:scale'),
+    '```',
     '',
     ...table([['what', 'measured'], ...rows]),
     '',

@@ -4,8 +4,9 @@ export type Row = readonly [what: string, result: string];
 export interface ScaleOptions {
   /** Empty. */
   readonly directory: string;
-  /** The duration of each measurement. */
+  /** The duration of all turns of one side. */
   readonly seconds: number;
+  readonly turnSeconds: number;
   /** That the log is made to have. */
   readonly segments: number;
   /** Nodes of the clusters that are compared. */

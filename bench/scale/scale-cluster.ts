@@ -64,6 +64,20 @@ export class ScaleCluster {
     return nodes.filter((node) => node.reachable);
   }
 
+  get addresses(): readonly string[] {
+    return this.#cluster.addresses;
+  }
+
+  async follower(): Promise<string> {
+    const follower = (await this.status()).find(({ role }) => role === 'follower');
+    if (follower === undefined) throw new Error('the cluster has no follower');
+    return follower.id;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
   async stop(): Promise<void> {
     try {
       await this.client.close({ timeoutMs: 1 });

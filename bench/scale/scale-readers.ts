@@ -1,97 +1,88 @@
-/** Many who wait for entries at one node. */
-import { appendFor, tailFor } from '../../cli/commands/bench/client-load.js';
-import type { Client, Entry } from '../../index.js';
+/** What many readers at one follower cost, compared with a cluster without them. */
+import { join } from 'node:path';
+import { tailFor } from '../../cli/commands/bench/client-load.js';
+import type { Client } from '../../index.js';
 import { connect } from '../../index.js';
-import { warmUpSecondsFor } from '../driving.js';
-import { milliseconds, rate } from '../report.js';
 import type { Row, ScaleOptions } from './row.js';
 import { mebibytes } from './row.js';
 import { ScaleCluster } from './scale-cluster.js';
+import type { Figure } from './turns.js';
+import { appendRate, ratiosToFirst } from './turns.js';
 
 const tailsCount = 100;
 const waitMs = 60_000;
-const farBytes = 2 ** 40;
-/** A connection carries fewer calls than there are to be. */
-const waitersAtAClient = 5000;
+
+/** Far beyond what will be written, so these readers never receive an entry. */
+const farOffset = 2 ** 40;
+
+/** One connection cannot carry the calls of all readers. */
+const readersPerClient = 5000;
+
+const tailLatency: Figure = async (client, span) =>
+  (await tailFor(client, { ...span, entryBytes: 100 })).fromCallMs?.p50 ?? Number.NaN;
 
 export async function measureReaders(options: ScaleOptions): Promise<Row[]> {
-  const { directory, seconds, waiters } = options;
-  const cluster = await ScaleCluster.start(directory, 3);
+  const { directory, waiters } = options;
+  await using quiet = await ScaleCluster.start(join(directory, 'quiet'), 3);
+  await using busy = await ScaleCluster.start(join(directory, 'busy'), 3);
+  const clients = [quiet.client, busy.client];
+  const node = await busy.follower();
+  const waiting = await withReaders(busy, { node, count: waiters, read: wait }, async () => [
+    await ratiosToFirst(clients, options, appendRate(100, 256)),
+    `${await memoryOf(quiet, await quiet.follower())} / ${await memoryOf(busy, node)}`,
+  ]);
+  const tailing = await withReaders(busy, { node, count: tailsCount, read: follow }, () =>
+    ratiosToFirst(clients, options, tailLatency),
+  );
+  const readers = `${waiters.toLocaleString('en')} readers waiting at one follower`;
+  return [
+    [`100 B, concurrency 256: ${readers} ÷ none`, waiting[0] ?? ''],
+    ['resident memory of a follower: without / with them', waiting[1] ?? ''],
+    [`append-to-reader latency, p50: ${tailsCount} further tail readers ÷ none`, tailing],
+  ];
+}
+
+interface Readers {
+  readonly node: string;
+  readonly count: number;
+  /** Runs until its client is closed. */
+  readonly read: (client: Client, node: string) => Promise<void>;
+}
+
+/** Rejects if a reader fails meanwhile, which would flatter the result. */
+async function withReaders<Result>(
+  cluster: ScaleCluster,
+  { node, count, read }: Readers,
+  work: () => Promise<Result>,
+): Promise<Result> {
   const clients: Client[] = [];
-  const another = async (id: string) => {
-    const { address } = (await cluster.status()).find((node) => node.id === id) ?? {};
-    if (address === undefined) throw new Error(`${id} has no address`);
-    const client = await connect(address);
-    clients.push(client);
-    return client;
-  };
+  const readers: Promise<void>[] = [];
   try {
-    const follower = (await cluster.status()).find(({ role }) => role === 'follower');
-    const id = follower?.id ?? '';
-    const quiet = await look(cluster, id, seconds);
-    const idle: Promise<unknown>[] = [];
-    while (idle.length < waiters) {
-      const client = await another(id);
-      const { end } = await client.end();
-      // Far beyond what will be written: they wake for nothing and end with their client.
-      const offset = end + farBytes;
-      const count = Math.min(waitersAtAClient, waiters - idle.length);
-      const wait = () =>
-        client.readPage({ offset, limit: 1, waitMs, node: id }).catch(() => undefined);
-      idle.push(...Array.from({ length: count }, wait));
+    while (clients.length * readersPerClient < count)
+      clients.push(await connect(cluster.addresses));
+    for (const client of clients) {
+      const length = Math.min(readersPerClient, count - readers.length);
+      readers.push(...Array.from({ length }, () => read(client, node)));
     }
-    const waiting = await look(cluster, id, seconds);
-    for (const client of clients.splice(0)) await client.close({ timeoutMs: 1 });
-    await Promise.all(idle);
-    const tailing = await another(id);
-    const tails = Array.from({ length: tailsCount }, () => follow(tailing, id));
-    const followed = await tailFor(cluster.client, {
-      entryBytes: 100,
-      seconds,
-      warmUpSeconds: warmUpSecondsFor(seconds),
-    });
-    for (const tail of tails) await tail.return?.();
-    const alone = await tailFor(cluster.client, {
-      entryBytes: 100,
-      seconds,
-      warmUpSeconds: warmUpSecondsFor(seconds),
-    });
-    const p50 = [alone, followed].map(({ fromAcknowledgementMs }) =>
-      milliseconds(fromAcknowledgementMs?.p50 ?? Number.NaN),
+    const failed = Promise.race(readers).then(() =>
+      Promise.reject(new Error('a reader has ended')),
     );
-    return [
-      [
-        `100 B, concurrency 256, with 0 / ${waiters.toLocaleString('en')} readers waiting at one node`,
-        `${rate(quiet.rate)} / ${rate(waiting.rate)}/s`,
-      ],
-      ['resident memory of that node', `${quiet.memory} / ${waiting.memory}`],
-      [
-        `from the acknowledgement to a tail reader on a follower, 1 / ${tailsCount} readers, p50`,
-        `${p50.join(' / ')} ms`,
-      ],
-    ];
+    return await Promise.race([work(), failed]);
   } finally {
     for (const client of clients) await client.close({ timeoutMs: 1 });
-    await cluster.stop();
+    await Promise.allSettled(readers);
   }
 }
 
-function follow(client: Client, node: string): AsyncIterator<Entry> {
-  const tail = client.read({ from: 'end', follow: true, node })[Symbol.asyncIterator]();
-  const readOn = async () => {
-    while ((await tail.next()).done !== true);
-  };
-  readOn().catch(() => undefined);
-  return tail;
+async function wait(client: Client, node: string): Promise<void> {
+  for (;;) await client.readPage({ offset: farOffset, limit: 1, waitMs, node });
 }
 
-async function look(
-  cluster: ScaleCluster,
-  id: string,
-  seconds: number,
-): Promise<{ rate: number; memory: string }> {
-  const span = { seconds, warmUpSeconds: warmUpSecondsFor(seconds) };
-  const { entries } = await appendFor(cluster.client, { ...span, entryBytes: 100, inFlight: 256 });
+async function follow(client: Client, node: string): Promise<void> {
+  for await (const _ of client.read({ from: 'end', follow: true, node }));
+}
+
+async function memoryOf(cluster: ScaleCluster, id: string): Promise<string> {
   const node = (await cluster.status()).find((one) => one.id === id);
-  return { rate: entries / seconds, memory: mebibytes(node?.residentBytes ?? Number.NaN) };
+  return mebibytes(node?.residentBytes ?? Number.NaN);
 }

@@ -1,49 +1,36 @@
-/** Whether anything grows with the log but the log: the cost of an append, memory, a restart. */
-import { appendFor, fill } from '../../cli/commands/bench/client-load.js';
-import { warmUpSecondsFor } from '../driving.js';
-import { rate } from '../report.js';
+/** What the length of the log costs: throughput, memory and the time of a restart. */
+import { join } from 'node:path';
+import { fill } from '../../cli/commands/bench/client-load.js';
 import type { Row, ScaleOptions } from './row.js';
 import { mebibytes } from './row.js';
 import { ScaleCluster } from './scale-cluster.js';
+import { appendRate, ratiosToFirst } from './turns.js';
 
-/** The least that a segment may have. */
+/** The smallest size of a segment. */
 const segmentBytes = 64 * 1024;
+const flags = ['--segment-bytes', `${segmentBytes}`];
 
 export async function measureSegments(options: ScaleOptions): Promise<Row[]> {
-  const { directory, seconds, segments } = options;
-  const cluster = await ScaleCluster.start(directory, 3, ['--segment-bytes', `${segmentBytes}`]);
-  try {
-    const before = await look(cluster, seconds);
-    const entryBytes = 16 * 1024;
-    await fill(cluster.client, { entryBytes, totalBytes: segments * segmentBytes });
-    const after = await look(cluster, seconds);
-    const follower = (await cluster.status()).find(({ role }) => role === 'follower');
-    const id = follower?.id ?? '';
-    const stopped = await cluster.restart(id, 'stopped');
-    const killed = await cluster.restart(id, 'killed');
-    const times = `${segments.toLocaleString('en')} segments of 64 KiB`;
-    return [
-      [
-        `100 B, concurrency 256: empty log / ${times}`,
-        `${rate(before.rate)} / ${rate(after.rate)}/s`,
-      ],
-      ['resident memory of the largest node in those runs', `${before.memory} / ${after.memory}`],
-      [
-        `restart time of a follower with ${times}: after shutdown / kill`,
-        `${Math.round(stopped)} / ${Math.round(killed)} ms`,
-      ],
-    ];
-  } finally {
-    await cluster.stop();
-  }
+  const { directory, segments } = options;
+  await using short = await ScaleCluster.start(join(directory, 'short'), 3, flags);
+  await using long = await ScaleCluster.start(join(directory, 'long'), 3, flags);
+  await fill(long.client, { entryBytes: 16 * 1024, totalBytes: segments * segmentBytes });
+  const ratio = await ratiosToFirst([short.client, long.client], options, appendRate(100, 256));
+  const memory = await Promise.all([short, long].map(largestNode));
+  const id = await long.follower();
+  const stopped = await long.restart(id, 'stopped');
+  const killed = await long.restart(id, 'killed');
+  const length = `${segments.toLocaleString('en')} segments of 64 KiB`;
+  return [
+    [`100 B, concurrency 256: ${length} ÷ a new log`, ratio],
+    ['resident memory of the largest node: new log / long log', memory.join(' / ')],
+    [
+      'restart time of a follower of the long log: after shutdown / kill',
+      `${Math.round(stopped)} / ${Math.round(killed)} ms`,
+    ],
+  ];
 }
 
-async function look(
-  cluster: ScaleCluster,
-  seconds: number,
-): Promise<{ rate: number; memory: string }> {
-  const span = { seconds, warmUpSeconds: warmUpSecondsFor(seconds) };
-  const { entries } = await appendFor(cluster.client, { ...span, entryBytes: 100, inFlight: 256 });
-  const resident = (await cluster.status()).map(({ residentBytes }) => residentBytes);
-  return { rate: entries / seconds, memory: mebibytes(Math.max(...resident)) };
+async function largestNode(cluster: ScaleCluster): Promise<string> {
+  return mebibytes(Math.max(...(await cluster.status()).map(({ residentBytes }) => residentBytes)));
 }

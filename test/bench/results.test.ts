@@ -9,7 +9,7 @@ import { doubtsAbout, reportOf } from '../../bench/report.js';
 import { median, pairedRatio, ratioText } from '../../bench/ratio.js';
 import { summarize } from '../../bench/results.js';
 import type { Sample } from '../../bench/run.js';
-import { rotated } from '../../bench/run.js';
+import { inTurns, rotated } from '../../bench/run.js';
 import { workloads } from '../../bench/workloads.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 
@@ -45,6 +45,19 @@ t.test('a median is the value in the middle, or between the two there', async (t
 t.test('who comes first changes from round to round', async (t) => {
   const orders = [0, 1, 2, 3].map((round) => rotated(['a', 'b', 'c'], round).join(''));
   t.same(orders, ['abc', 'bca', 'cab', 'abc']);
+});
+
+t.test('turns alternate, and each side keeps its results without the warm-up', async (t) => {
+  let turns = 0;
+  const results = await inTurns(
+    ['a', 'b'],
+    { rounds: 2, warmUpRounds: 1, pause: async () => {} },
+    async (side) => `${side}${(turns += 1)}`,
+  );
+  t.same(results, [
+    ['a4', 'a5'],
+    ['b3', 'b6'],
+  ]);
 });
 
 t.test('results are medians of rounds, without the cold turn', async (t) => {

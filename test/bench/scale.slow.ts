@@ -10,7 +10,15 @@ import { measureSizes } from '../../bench/scale/sizes.js';
 import { measureThread } from '../../bench/scale/thread.js';
 
 /** Long enough for some entries, one after the other, on a disk that is busy with other tests. */
-const small = { seconds: 4, segments: 20, counts: [3], waiters: 10, kills: 1, totalBytes: 2 ** 20 };
+const small = {
+  seconds: 4,
+  turnSeconds: 4,
+  segments: 20,
+  counts: [3, 5],
+  waiters: 10,
+  kills: 1,
+  totalBytes: 2 ** 20,
+};
 
 for (const measure of [
   measureSegments,
