@@ -105,7 +105,10 @@ export class Months {
           for (const { job } of messages) this.#jobs.delete(job);
         },
       ),
-      await streams.schedule('daily', '0 3 * * *', ({ time }) => this.#ticks.add(time.getTime())),
+      await streams.schedule('daily', '0 3 * * *', ({ time }) => this.#ticks.add(time.getTime()), {
+        // A simulated day can be over before a ticker has looked at the clock.
+        missed: 'all',
+      }),
     ]);
   }
 
@@ -175,7 +178,7 @@ export class Months {
   async #deleteEverything(): Promise<void> {
     await this.#small.cluster.sleep(60_000);
     assert.deepEqual([...this.#jobs], [], 'every job has run');
-    assert.ok(this.#ticks.size > this.#day / 2, `${this.#ticks.size} ticks`);
+    assert.equal(this.#ticks.size, this.#day, 'every tick has run');
     await Promise.all([...this.#workers.values()].flat().map((worker) => worker.close()));
     const streams = this.#any;
     for (const [path, { length }] of this.#live)
