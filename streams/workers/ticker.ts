@@ -28,6 +28,12 @@ const keepMs = 60_000;
 /** How often the ticker checks whether a stream that it must replace has been drained. */
 const drainPollMs = 1000;
 
+/** All instances append as this producer. */
+const producerId = 'loglog/ticker';
+
+/** What an append is rejected with if another instance was faster. */
+const conflicts = ['CONDITION_FAILED', 'STREAM_CONFLICT', 'EPOCH_FENCED'] as const;
+
 const contentType = 'application/json';
 const noBytes: Buffer = Buffer.alloc(0);
 
@@ -43,7 +49,7 @@ export class Ticker {
   readonly #path: string;
   readonly #calendar: Calendar;
   readonly #runsAll: boolean;
-  /** As last seen. It outlasts a record that is overwritten by release 0.3.0 or a concurrent change. */
+  /** As last seen. It outlasts a record that an instance of an earlier release overwrites. */
   #progress: Progress | undefined;
 
   constructor(service: StreamService, group: GroupIdentity, calendar: Calendar, runsAll: boolean) {
@@ -235,10 +241,15 @@ export class Ticker {
       record?.progress.filter((each) => each !== stored) ?? [],
     );
     const bytes = tickMs === undefined ? noBytes : Buffer.from(JSON.stringify([new Date(tickMs)]));
+    // `ifMatch` misses a change without a tick. An epoch admits one write per record, and none based on an older one.
+    const epoch = record === undefined ? 0 : record.timeMs + 1;
+    const producer = { id: producerId, epoch, sequence: 0 };
+    const ifMatch = offsetToken(stream, stream.tail);
     try {
-      await this.#append({ sequence, ifMatch: offsetToken(stream, stream.tail) }, bytes);
+      const written = await this.#append({ sequence, ifMatch, producer }, bytes);
+      if (written.sequence !== sequence) return false;
     } catch (error) {
-      if (hasCode(error, 'CONDITION_FAILED') || hasCode(error, 'STREAM_CONFLICT')) return false;
+      if (conflicts.some((code) => hasCode(error, code))) return false;
       throw error;
     }
     this.#progress = progress;
@@ -261,7 +272,7 @@ export class Ticker {
   }
 
   async #append(
-    conditions: Pick<AppendCommand, 'sequence' | 'ifMatch'>,
+    conditions: Pick<AppendCommand, 'sequence' | 'ifMatch' | 'producer'>,
     bytes: Buffer,
   ): Promise<StreamRecord> {
     const path = this.#path;

@@ -26,6 +26,11 @@ export const scheduleMutations: readonly Mutation[] = [
     "lets one instance skip a tick that another's options require",
     ['&& !isKept', '', 'isSuperseded'],
   ),
+  breaks(once, 'reservation-overwritten', 'lets a tick overwrite a concurrent reservation', [
+    'this.#append({ sequence, ifMatch, producer }, bytes)',
+    'this.#append({ sequence, ifMatch }, bytes)',
+    'Ticker',
+  ]),
   breaks(
     'a stream has one worker at a time',
     'letters-overlap',

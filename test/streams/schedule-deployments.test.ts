@@ -44,8 +44,9 @@ const deployments = fc.array(
   { minLength: 10, maxLength: 10 },
 );
 
-// With the last seed, an expression catches up after another has skipped ticks.
-for (const seed of [...seeds(3, 30), 59_153_862])
+// With the first fixed seed, an expression catches up after another has skipped ticks. With the second, a tick is
+// appended concurrently with a reservation, just before an outage.
+for (const seed of [...seeds(3, 30), 59_153_862, 176_725_517])
   t.test(
     `instances with different expressions and options lose no tick, seed ${seed}`,
     simulated(async (t, { cluster, open, pause }) => {

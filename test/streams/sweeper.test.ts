@@ -137,7 +137,10 @@ t.test(
     await streams.schedule('s', '* * * * *', () => (ticks += 1), { onError() {} });
     while (ticks < 2) await pause(1000);
     await pause(1000);
-    t.same(keys(), ['groups', 'outages', 'stream/__schedules/s/ticks']);
+    t.same(
+      keys().map((key) => key.replace(/\d{16}/, 'ID')),
+      ['data/ID/=loglog/ticker', 'groups', 'outages', 'stream/__schedules/s/ticks'],
+    );
     await streams.groups.delete('s');
     await pause(75_000);
     t.same(keys(), ['groups-deleted', 'outages']);
