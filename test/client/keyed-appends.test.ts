@@ -90,7 +90,15 @@ t.test('they share calls although the client connected before the election', asy
 });
 
 t.test('giving one up concerns no other, and its outcome says whether it was sent', async (t) => {
-  const { client, run, stored } = await started(t);
+  const { cluster, leader, client, run, stored } = await started(t);
+  const appendMany = leader.service.appendMany.bind(leader.service);
+  replace(leader.service, {
+    // A simulated commit can take less than the shortest timeout.
+    async appendMany(request, given) {
+      await new Promise<void>((resolve) => cluster.clock.after(10, resolve));
+      return appendMany(request, given);
+    },
+  });
   const early = new AbortController();
   const appends = Promise.allSettled([
     client.append('a', { key: 'a', signal: early.signal }),
