@@ -73,6 +73,12 @@ const cacheBytesMax = 32 * 2 ** 20;
  */
 const bulkBytesMin = 256 * 2 ** 10;
 
+/**
+ * The largest binary value that is kept on the JavaScript heap. Without a disk, no cache bounds their total, so a value
+ * may take no more of the heap than the objects of a buffer would.
+ */
+const heapValueBytesMax = { cached: 4096, resident: 128 } as const;
+
 /** Stands for a value in the disk snapshot, so that deleting much data during a copy needs no memory. */
 const inSnapshot: unique symbol = Symbol('inSnapshot');
 
@@ -166,7 +172,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     const canonical = canonicalKey(key);
     const stored = canonical === undefined ? undefined : this.#stored(canonical);
     try {
-      return stored === undefined ? undefined : (valueOf(encoded(stored)) as Kind);
+      return stored === undefined ? undefined : (valueOf(stored) as Kind);
     } catch (cause) {
       // Only valid JSON was written.
       throw cause instanceof SyntaxError
@@ -177,7 +183,8 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
 
   set(key: string, value: Value): void {
     const canonical = checkedKey(key);
-    this.#change(canonical, storedOf(canonical, value));
+    const bytesMax = this.#disk === null ? heapValueBytesMax.resident : heapValueBytesMax.cached;
+    this.#change(canonical, storedOf(canonical, value, bytesMax));
   }
 
   delete(key: string): void {

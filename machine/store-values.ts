@@ -3,7 +3,8 @@ import { types } from 'node:util';
 import { shown } from '../common/option-types.js';
 import { LogLogError } from '../proto/errors.js';
 import { ownedCopy } from '../proto/owned-bytes.js';
-import type { StoredValue } from './state-disk.js';
+import type { CachedValue } from './decoded-values.js';
+import { encoded, HeapBytes } from './decoded-values.js';
 
 /** A value of JSON, or bytes. Changing one does not change the store. */
 export type Value = string | number | boolean | null | Uint8Array | readonly unknown[] | object;
@@ -25,14 +26,17 @@ export function checkedKey(key: unknown): string {
   throw new LogLogError('INVALID_ARGUMENT', `a key must be a string, got ${shown(key)}`);
 }
 
-/** JSON as text, bytes as they are. */
-export function storedOf(key: string, value: Value): StoredValue {
-  if (types.isUint8Array(value)) return ownedCopy(value);
+/** Copies a value: JSON as text, and bytes to the JavaScript heap if there are at most `heapBytesMax`. */
+export function storedOf(key: string, value: Value, heapBytesMax: number): CachedValue {
+  if (types.isUint8Array(value))
+    return value.length <= heapBytesMax ? new HeapBytes(value) : ownedCopy(value);
   const text = JSON.stringify(value) as string | undefined;
   if (text !== undefined) return text;
   throw new LogLogError('INVALID_ARGUMENT', `value of ${shown(key)} is neither JSON nor bytes`);
 }
 
-export function valueOf(stored: StoredValue): Value {
+export function valueOf(cached: CachedValue): Value {
+  if (cached instanceof HeapBytes) return cached.encode();
+  const stored = encoded(cached);
   return typeof stored === 'string' ? (JSON.parse(stored) as Value) : Buffer.from(stored);
 }

@@ -1,5 +1,6 @@
 /** A small pooled buffer keeps its whole slab in memory, so no retained value may be one. */
 import t from 'tap';
+import { HeapBytes } from '../../machine/decoded-values.js';
 import { KeyValueStore, rawOf } from '../../machine/key-value-store.js';
 import { decodeRecords, encodeRecord } from '../../machine/state-records.js';
 import { appendBytes, chunkKey } from '../../streams/state/chunks.js';
@@ -16,7 +17,9 @@ function excessOf(value: unknown): number | undefined {
 t.test('a value that a machine sets owns its memory', async (t) => {
   const store = await KeyValueStore.open(null);
   store.transact(() => store.set('hash', Buffer.from('0123456789abcdef')));
-  t.equal(excessOf(rawOf(store).cached('hash')), 0);
+  store.transact(() => store.set('page', Buffer.alloc(1000)));
+  t.type(rawOf(store).cached('hash'), HeapBytes);
+  t.equal(excessOf(rawOf(store).cached('page')), 0);
 });
 
 t.test('a value from a snapshot owns its memory', async (t) => {
