@@ -5,6 +5,7 @@ import type { Client } from '../client/client.js';
 import type { ScopedAppendOptions } from '../client/write/writer.js';
 import { enclosingScope } from '../client/write/writer.js';
 import { shown } from '../common/option-types.js';
+import { SharedTimers } from '../common/shared-timers.js';
 import { LogLogError, withOutcome } from '../proto/errors.js';
 import { release } from '../proto/owned-bytes.js';
 import type { CommandCodec } from './command.js';
@@ -19,6 +20,7 @@ export class PendingCommands<Result> {
   readonly #client: Client;
   readonly #codec: CommandCodec;
   readonly #session: Buffer;
+  readonly #timers: SharedTimers;
   readonly #byNumber = new Map<number, Pending<Result>>();
   #lastNumber = 0;
 
@@ -26,6 +28,7 @@ export class PendingCommands<Result> {
     this.#client = client;
     this.#codec = codec;
     this.#session = session;
+    this.#timers = new SharedTimers(client.environment.clock);
   }
 
   submit(command: string | Uint8Array, limits: Limits): Promise<Result> {
@@ -34,7 +37,7 @@ export class PendingCommands<Result> {
       const number = this.#lastNumber;
       const data = bytesOf(command);
       const entry = this.#codec.encode({ kind: 'command', session: this.#session, number, data });
-      const scope = new Scope(this.#client.environment.clock, 'the command', limits);
+      const scope = new Scope(this.#timers, 'the command', limits);
       this.#byNumber.set(number, { scope, resolve, reject });
       const options: ScopedAppendOptions = { [enclosingScope]: scope };
       // Until the acknowledgement, an abort rejects the append, which knows whether the entry was sent.

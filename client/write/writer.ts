@@ -5,6 +5,7 @@
 import type { Clock } from '../../common/clock.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
+import { SharedTimers } from '../../common/shared-timers.js';
 import type { Entry } from '../../proto/entries.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { bodyBytesMax } from '../../proto/limits.js';
@@ -300,6 +301,7 @@ export class Appender {
   readonly #limits: IntakeLimits;
   #producer: Producer | undefined;
   readonly #keyed: KeyedAppends;
+  readonly #timers: SharedTimers;
   /** Why no more appends are accepted. */
   #closed: LogLogError | undefined;
 
@@ -307,6 +309,7 @@ export class Appender {
     this.#cluster = cluster;
     this.#limits = limits;
     this.#keyed = new KeyedAppends(cluster);
+    this.#timers = new SharedTimers(cluster.environment.clock);
   }
 
   /** One promise and no async function: promises are much of what an append costs its thread. */
@@ -319,9 +322,8 @@ export class Appender {
       if (this.#closed !== undefined) throw this.#closed;
       const submission = new Submission(toEntries(data), termsOf(kind, options));
       const { timeoutMs = appendTimeoutMsDefault, signal } = options;
-      const { clock } = this.#cluster.environment;
       const enclosing = options[enclosingScope];
-      const scope = enclosing ?? new Scope(clock, 'append', { timeoutMs, signal });
+      const scope = enclosing ?? new Scope(this.#timers, 'append', { timeoutMs, signal });
       submission.onSettled = (error) => {
         if (enclosing === undefined) scope.end();
         if (error === undefined) resolve(submission.appended);
@@ -346,7 +348,7 @@ export class Appender {
     checkEntries(entries);
     const { timeoutMs = appendTimeoutMsDefault, signal } = options;
     const request = { entries, key, ...conditionsOf(options) };
-    const scope = new Scope(this.#cluster.environment.clock, 'append', { timeoutMs, signal });
+    const scope = new Scope(this.#timers, 'append', { timeoutMs, signal });
     return this.#keyed.append(request, scope);
   }
 
