@@ -206,11 +206,16 @@ export class Client {
    * const { existing } = await client.append('order 17 is paid', { key: 'order-17/paid' });
    * ```
    */
-  async append(data: Bytes | readonly Bytes[], options: AppendOptions = {}): Promise<Appended> {
-    checkOptions('append', options, appendOptionTypes);
-    const { key } = options;
-    if (key === undefined) return this.#appender.append('data', data, options);
-    return this.#appender.appendKeyed(key, data, options);
+  append(data: Bytes | readonly Bytes[], options: AppendOptions = {}): Promise<Appended> {
+    // Not an async function, which would add two promises to every append.
+    try {
+      checkOptions('append', options, appendOptionTypes);
+      const { key } = options;
+      if (key === undefined) return this.#appender.append('data', data, options);
+      return this.#appender.appendKeyed(key, data, options);
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   /**

@@ -24,6 +24,7 @@ import {
   sessionBytes,
   startsWith,
 } from '../proto/machine-entries.js';
+import { ownedCopy } from '../proto/owned-bytes.js';
 
 /** `begin`, `piece` and `end` make a snapshot. `skip` has an offset and `upgrade` a version, as decimal text. */
 const kinds = ['command', 'begin', 'piece', 'end', 'skip', 'upgrade'] as const;
@@ -35,6 +36,7 @@ export { sessionBytes };
 
 export interface Sent {
   readonly kind: (typeof kinds | typeof advisoryKinds)[number];
+  /** Shared between decoded entries, and not a view of any: it may be kept, but not modified. */
   readonly session: Buffer;
   readonly number: number;
   readonly data: Buffer;
@@ -63,6 +65,7 @@ export class CommandCodec {
   /** How its entries begin. */
   readonly #start: Buffer;
   readonly #advisoryStart: Buffer;
+  #lastSession: Buffer = Buffer.alloc(sessionBytes);
 
   /** Throws INVALID_ARGUMENT for a name that is empty or too long. */
   constructor(name: string) {
@@ -94,10 +97,17 @@ export class CommandCodec {
     if (kind === undefined) return undefined;
     return {
       kind,
-      session: entry.subarray(at + 1, at + 1 + sessionBytes),
+      session: this.#sessionAt(entry, at + 1),
       number: entry.readUInt32LE(at + 1 + sessionBytes),
       data: entry.subarray(at + fieldsBytes),
     };
+  }
+
+  /** Consecutive entries mostly have the same session, and comparing it is cheaper than creating a view. */
+  #sessionAt(entry: Buffer, at: number): Buffer {
+    if (!startsWith(entry, this.#lastSession, at))
+      this.#lastSession = ownedCopy(entry.subarray(at, at + sessionBytes));
+    return this.#lastSession;
   }
 
   #kindOf(entry: Buffer): Sent['kind'] | undefined {

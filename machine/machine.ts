@@ -279,11 +279,16 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
    * console.log(`the counter is at ${sum} now`);
    * ```
    */
-  async submit(command: string | Uint8Array, options: CallOptions = {}): Promise<Result> {
-    checkOptions('submit', options, callOptionTypes);
-    this.#checkRunning();
-    const { timeoutMs = submitTimeoutMsDefault, signal } = options;
-    return await this.#pending.submit(command, { timeoutMs, signal });
+  submit(command: string | Uint8Array, options: CallOptions = {}): Promise<Result> {
+    // Not an async function, which would keep a frame and another promise for every command.
+    try {
+      checkOptions('submit', options, callOptionTypes);
+      this.#checkRunning();
+      const { timeoutMs = submitTimeoutMsDefault, signal } = options;
+      return this.#pending.submit(command, { timeoutMs, signal });
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   /**

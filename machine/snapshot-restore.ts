@@ -181,7 +181,7 @@ export class SnapshotRestore {
       if (sent?.kind === 'skip') skipped.add(Number(sent.data));
       if (found !== undefined) continue;
       if (sent?.kind === 'begin') {
-        begun.push({ session: Buffer.from(sent.session), number: sent.number, offset, end });
+        begun.push({ session: sent.session, number: sent.number, offset, end });
       } else if (sent?.kind === 'end') {
         const snapshot = begun.find((each) => isPartOf(each, sent));
         found = snapshot && { snapshot, ending: endingIn(sent.data) };

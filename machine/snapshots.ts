@@ -25,7 +25,7 @@ import { firstOffsetOf, SnapshotRestore } from './snapshot-restore.js';
 import { SpaceReports } from './space-reports.js';
 import type { StateStore } from './state-store.js';
 import { KeyValueStore } from './key-value-store.js';
-import { ownedCopy, release } from '../proto/owned-bytes.js';
+import { release } from '../proto/owned-bytes.js';
 
 /** After this long without a piece, any `begin` takes over. */
 const silenceMsMax = 30_000;
@@ -258,7 +258,7 @@ export class Snapshots<State> {
     if (this.#progress !== undefined) this.#takeovers += 1;
     if (current !== null) this.#requestOf(current)?.resolve(false);
     const { number } = sent;
-    const writing = { session: ownedCopy(sent.session), number, offset, timeMs, bytes: 0 };
+    const writing = { session: sent.session, number, offset, timeMs, bytes: 0 };
     this.#writing = writing;
     this.#progress = { offset, bytes: 0, heardMs: this.#clock.monotonicMs() };
     // Pieces of a second attempt would mix with those of the first.

@@ -27,7 +27,7 @@ export function machineNameIn(entry: Buffer): string | undefined {
 }
 
 /** For a few bytes, a loop is faster than a call into native code. */
-export function startsWith(bytes: Buffer, prefix: Buffer): boolean {
-  for (let at = 0; at < prefix.length; at += 1) if (bytes[at] !== prefix[at]) return false;
+export function startsWith(bytes: Buffer, prefix: Buffer, from = 0): boolean {
+  for (let at = 0; at < prefix.length; at += 1) if (bytes[from + at] !== prefix[at]) return false;
   return true;
 }

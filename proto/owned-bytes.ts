@@ -26,8 +26,11 @@ export function releasableCopy(content: string | Uint8Array): Buffer {
  * that nothing reads it any more. Otherwise V8 marks the whole heap after every 25 MB or so of such buffers. Does nothing
  * for a part of a larger allocation, or on Node.js 20.
  */
-export function release({ buffer, length }: Uint8Array): void {
-  if (length >= releasedBytesMin && length === buffer.byteLength)
+export function release(bytes: Uint8Array): void {
+  // Reading `buffer` is a call into the runtime.
+  if (bytes.length < releasedBytesMin) return;
+  const { buffer, length } = bytes;
+  if (length === buffer.byteLength)
     (buffer as Partial<Pick<ArrayBuffer, 'transfer'>>).transfer?.(0);
 }
 
