@@ -83,8 +83,10 @@ async function runWorkload(
       const load = await step(name, cluster.prepare(workload));
       loads.push([name, load]);
       samples.push({ ...(await turn(name, load, coldSeconds)), isCold: true });
-      if (warmUpSeconds > coldSeconds) await turn(name, load, warmUpSeconds - coldSeconds);
     }
+    // In turns, because V8 discards the optimized code of a process that idles while the others warm up.
+    for (let second = coldSeconds; second < warmUpSeconds; second++)
+      for (const [name, load] of loads) await step(name, load.turn(1));
     for (let round = 0; round < rounds; round++)
       for (const [name, load] of rotated(loads, round))
         samples.push(await turn(name, load, turnSeconds));

@@ -32,11 +32,14 @@ export function measureInTurns(paths: readonly string[], round: Round): Promise<
       for (const path of paths) {
         const sampler = new Sampler(path, round, await mkdtemp(join(directory, 'side-')));
         samplers.push(sampler);
-        await sampler.warmUp();
+        await sampler.started();
       }
-      await sync();
       // wrk accepts only whole seconds.
       const turnSeconds = wrkLayers.includes(round.row) ? 1 : 0.5;
+      // In turns, because V8 discards the optimized code of a process that idles for a few seconds.
+      for (let turn = 0; turn * turnSeconds < warmUpSecondsFor(round.seconds); turn++)
+        for (const sampler of samplers) await sampler.warmUp(turnSeconds);
+      await sync();
       for (let turn = 0; turn * turnSeconds < round.seconds; turn++)
         for (const sampler of rotated(samplers, turn)) await sampler.takeTurn(turnSeconds);
       return samplers.map(({ mean }) => mean);
@@ -64,9 +67,12 @@ class Sampler {
     return this.#isSupported ? sum / this.#figures.length : null;
   }
 
-  async warmUp(): Promise<void> {
+  async started(): Promise<void> {
     this.#isSupported = (await this.#reply(0)) === true;
-    if (this.#isSupported) await this.#run(warmUpSecondsFor(this.#round.seconds));
+  }
+
+  async warmUp(seconds: number): Promise<void> {
+    if (this.#isSupported) await this.#run(seconds);
   }
 
   async takeTurn(seconds: number): Promise<void> {
