@@ -23,9 +23,30 @@ export function toEntries(data: Bytes | readonly Bytes[]): Uint8Array[] {
 
 export function toBytes(data: Bytes): Uint8Array {
   if (typeof data === 'string') return Buffer.from(data);
-  if (types.isUint8Array(data)) return data;
+  if (types.isUint8Array(data)) return checkAttached(data);
   const message = `data must be a string or a Uint8Array, got ${typeof data}; encode it first`;
   throw new LogLogError('INVALID_ARGUMENT', message);
+}
+
+/** A view whose ArrayBuffer was transferred looks empty, but its methods throw. */
+export function isDetached(bytes: Uint8Array): boolean {
+  try {
+    if (bytes.length === 0) bytes.at(0);
+    return false;
+  } catch {
+    return true;
+  }
+}
+
+export function checkAttached<View extends Uint8Array>(bytes: View): View {
+  if (isDetached(bytes)) throw detachedError();
+  return bytes;
+}
+
+export function detachedError(): LogLogError {
+  const message =
+    'the ArrayBuffer of the data was transferred or resized; pass a copy, or await the call first';
+  return new LogLogError('INVALID_ARGUMENT', message);
 }
 
 export function checkOffset(name: string, offset: number): number {

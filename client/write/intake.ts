@@ -1,5 +1,6 @@
 /** Where entries wait for room and are packed into batches, until the producer takes the next one. */
 import { LogLogError } from '../../proto/errors.js';
+import { detachedError } from '../arguments.js';
 import type { Submission } from './outgoing-batch.js';
 import { OutgoingBatch } from './outgoing-batch.js';
 import type { Scope } from '../../common/call-scope.js';
@@ -96,7 +97,8 @@ export class Intake {
       // A submission that was given up a moment ago has no entries any more.
       if (submission.stage === 'waiting') {
         if (!this.#hasRoom(submission)) break;
-        this.#collect(submission);
+        if (submission.isIntact) this.#collect(submission);
+        else submission.reject(detachedError(), 'none');
       }
       count += 1;
     }

@@ -8,7 +8,7 @@ import type { Outcome } from '../../proto/errors.js';
 import { assert, LogLogError, withOutcome } from '../../proto/errors.js';
 import { batchEntriesMax, entryLengthBytes, headerBytes } from '../../proto/limits.js';
 import type { Acknowledgement, WriteBatch } from '../../proto/service.js';
-import { checkEntries } from '../arguments.js';
+import { checkEntries, isDetached } from '../arguments.js';
 import type { Deferred } from '../../common/call-scope.js';
 import { deferred } from '../../common/call-scope.js';
 import { release } from '../../proto/owned-bytes.js';
@@ -87,6 +87,15 @@ export class Submission {
     if (this.conditions === noConditions) return false;
     const { kind, expect, token } = this.conditions;
     return kind !== 'data' || expect !== undefined || token !== undefined;
+  }
+
+  /** While it waits, the entries are the caller's buffers, which can be transferred or resized. */
+  get isIntact(): boolean {
+    return this.#entries.every(
+      (entry, index) =>
+        entry.length === (this.#lengths[index] ?? this.bytes - entryLengthBytes) &&
+        !isDetached(entry),
+    );
   }
 
   /** Resolves when the entries have been copied. */

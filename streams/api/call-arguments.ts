@@ -1,5 +1,6 @@
 /** The options and results of direct calls, and the checks of their arguments. */
 import { types } from 'node:util';
+import { checkAttached } from '../../client/arguments.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { optionTypes, shown } from '../../common/option-types.js';
 import { isPlainName, normalizedName } from '../../common/stream-names.js';
@@ -272,6 +273,7 @@ export function isRaw(content: StreamContent): content is string | Uint8Array {
 /** A copy, so the caller may reuse its buffer. */
 export function bodyOf(content: StreamContent): Buffer {
   if (typeof content === 'string') checkWellFormed(content);
+  else if (types.isUint8Array(content)) checkAttached(content);
   const body = releasableCopy(isRaw(content) ? content : jsonOf(content));
   if (body.length <= appendBytesMax) return body;
   const message = `the append has ${body.length} bytes, and the limit is ${appendBytesMax}; split it`;
