@@ -1,4 +1,6 @@
 /** Commands of this replica, from `submit` until they are applied or given up. */
+import { types } from 'node:util';
+import { checkAttached } from '../client/arguments.js';
 import type { Limits } from '../common/call-scope.js';
 import { Scope } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
@@ -77,12 +79,30 @@ export class PendingCommands<Result> {
 }
 
 function bytesOf(command: string | Uint8Array): Buffer {
+  if (typeof command === 'string') return Buffer.from(command);
+  if (types.isUint8Array(command)) checkAttached(command);
   try {
-    return Buffer.isBuffer(command) ? command : Buffer.from(command);
+    if (Buffer.isBuffer(command)) return command;
+    if (isLossy(command)) throw new TypeError('its elements are not bytes');
+    return Buffer.from(command);
   } catch (cause) {
     const message =
       `a command must be a string or a Uint8Array, got ${shown(command)}; ` +
       'encode it first, for example with submit(JSON.stringify(command))';
     throw new LogLogError('INVALID_ARGUMENT', message, { cause });
   }
+}
+
+/** `Buffer.from` accepts any array-like value: it turns each element into one byte, and a DataView into none. */
+function isLossy(command: ArrayLike<unknown>): boolean {
+  if (types.isUint8Array(command) || types.isStringObject(command)) return false;
+  if (types.isDataView(command)) return true;
+  if (command.length !== undefined && typeof command.length !== 'number') return true;
+  for (let index = 0; index < command.length; index += 1) if (!isByte(command[index])) return true;
+  return false;
+}
+
+/** Signed or unsigned. */
+function isByte(value: unknown): boolean {
+  return typeof value === 'number' && Number.isInteger(value) && value >= -128 && value <= 255;
 }

@@ -49,3 +49,22 @@ t.test('an acknowledged command that is not applied still ends', async (t) => {
   await run(machine.close());
   await endings;
 });
+
+t.test('a command is converted to bytes only if that loses nothing', async (t) => {
+  const { open, run } = await counters();
+  const applied: string[] = [];
+  const machine = await open('a', {
+    apply: ({ command }) => applied.push(command.toString('hex')),
+  });
+  const submit = (command: unknown) => run(machine.submit(command as string));
+  const bytes = Uint8Array.of(1, 255);
+  const detached = Buffer.alloc(2);
+  structuredClone(detached, { transfer: [detached.buffer] });
+  const arrays = [['set', 'a'], [bytes], [256], [0.5], Uint16Array.of(0x1234)];
+  const others = [new DataView(bytes.buffer), { length: 3 }, { length: 'short' }, detached, null];
+  for (const command of [...arrays, ...others])
+    await t.rejects(submit(command), { code: 'INVALID_ARGUMENT', outcome: 'none' });
+  const exact = [bytes, bytes.buffer, [1, 255], Int8Array.of(1, -1), Buffer.from(bytes).toJSON()];
+  for (const command of [...exact, Object('a'), Buffer.alloc(0)]) await submit(command);
+  t.same(applied, [...exact.map(() => '01ff'), '61', '']);
+});
