@@ -69,10 +69,7 @@ export const groups = [
       'compat/first-release.slow',
       'compat/fourth-release.slow',
       'compat/migration.slow',
-      'compat/previous-release.slow',
-      'compat/third-release.slow',
       'node/upgrade.slow',
-      'space/months.slow',
     ],
   },
   { node: '20.20.2', files: ['node/client-memory.slow'] },
@@ -117,6 +114,7 @@ export const groups = [
       'project/newest-npm.slow',
     ],
   },
+  { files: ['compat/previous-release.slow', 'compat/third-release.slow', 'space/months.slow'] },
 ];
 
 /** `file` is a compiled test, relative to the repository. */
