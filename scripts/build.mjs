@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
 import { messageTypes } from './message-types.mjs';
 import { buildConsole } from './build-console.mjs';
+import { listSources, recordBuild } from './sources.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const tsc = join(
@@ -26,6 +27,8 @@ writeFileSync(
   join(root, 'proto', 'peer-wire.d.ts'),
   messageTypes(join(root, 'proto', 'loglog', 'peer', 'v1', 'peer.proto'), 'loglog.peer.v1'),
 );
+// Before compiling, so that a file that changes meanwhile causes another build.
+const sources = listSources(root);
 try {
   run('-p', '.');
   run('-p', 'server/raft'); // the pure core, compiled without Node's types: it cannot name the outside world
@@ -53,3 +56,4 @@ cpSync(join(root, 'proto'), join(root, 'dist', 'proto'), {
     /(\.proto|(messages|peer-wire)\.d\.ts)$/.test(path) || statSync(path).isDirectory(),
 });
 chmodSync(join(root, 'dist', 'cli', 'main.js'), 0o755);
+recordBuild(root, sources);

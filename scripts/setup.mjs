@@ -1,45 +1,16 @@
 // Makes a fresh clone ready to run: installs what is missing and builds what is stale.
 import { spawnSync } from 'node:child_process';
-import { readFileSync, readdirSync, statSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import zlib from 'node:zlib';
+import { isBuilt } from './sources.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-const sources = [
-  'index.ts',
-  'embed',
-  'common',
-  'proto',
-  'server',
-  'client',
-  'machine',
-  'testing',
-  'streams',
-  'console',
-  'docs/operations',
-  'cli',
-  'examples',
-  'bench',
-  'test',
-];
-const settings = ['package.json', 'tsconfig.json', 'scripts'];
 
 /** Milliseconds since 1970; 0 for what does not exist. */
 function changedMs(path) {
   return statSync(join(root, path), { throwIfNoEntry: false })?.mtimeMs ?? 0;
-}
-
-/** The latest change in a file or below a directory; the directories show what was deleted. */
-function newestMs(path) {
-  const stat = statSync(join(root, path), { throwIfNoEntry: false });
-  if (stat === undefined) return 0;
-  if (!stat.isDirectory()) return stat.mtimeMs;
-  // An example may have been installed and run in place.
-  const inside = readdirSync(join(root, path))
-    .filter((name) => !['node_modules', '.next', 'loglog-data'].includes(name))
-    .map((name) => newestMs(join(path, name)));
-  return Math.max(stat.mtimeMs, ...inside);
 }
 
 function fail(message) {
@@ -81,6 +52,4 @@ if (process.argv.includes('--prepare')) {
   // npm writes the first file last when it installs.
   install();
 }
-// A build copies this file when everything has compiled, so a failed one is not taken for done.
-const builtMs = changedMs(join('dist', 'proto', 'loglog', 'v1', 'loglog.proto'));
-if (builtMs <= Math.max(...[...sources, ...settings].map(newestMs))) build();
+if (!isBuilt(root)) build();
