@@ -55,6 +55,8 @@ export class BackendWorker extends BackendGetters {
   async waitForJob(blockTimeout: number): Promise<{ member: string; score: number } | null> {
     // After `worker.disconnect()`, the loop continues, and only an error makes it pause.
     if (this.closing !== undefined) throw closedConnection();
+    // A paused worker does not wait, so this one was resumed. BullMQ ends the interruption only if its loop had ended.
+    this.connection.allowWaits();
     const timeoutMs = Math.min(Math.ceil(blockTimeout * 1000), timerMsMax);
     const timeout = new AbortController();
     const timer = setTimeout(() => timeout.abort(), timeoutMs);

@@ -70,7 +70,10 @@ export class Connection extends EventEmitter {
     return this.write(name, request);
   }
 
-  /** Undefined after the timeout, and while waits are interrupted. */
+  /**
+   * Undefined after the timeout, and while waits are interrupted. BullMQ repeats it without a pause, so it always takes
+   * a turn of the event loop: a wait that ended at once would keep timers and I/O from ever running.
+   */
   async wait<Name extends 'awaitJob' | 'readEvents'>(
     name: Name,
     request: RequestOf<Name>,
@@ -80,6 +83,7 @@ export class Connection extends EventEmitter {
     const scope = new Scope(this.client.caller.clock, 'the wait', { signal }, this.#waits.signal);
     const wait = { call: callOf(name, request), topic: request.queue, timeoutMs };
     try {
+      await new Promise<void>((resolve) => this.client.caller.clock.soon(resolve));
       const outcome = await this.#poll(this.client.wait(wait, scope.signal));
       return outcome && (resultOf<Name>(outcome) as Exclude<ResultOf<Name>, NotYet>);
     } finally {
