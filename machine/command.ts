@@ -15,6 +15,7 @@
  * A replica stops at an unknown kind of `LLm1`, because it would compute a different state. Advisory entries do not
  * affect the state, so it ignores unknown ones; version 0.1.0 ignores them all.
  */
+import { machineEntries } from '../proto/buffer-owners.js';
 import { LogLogError } from '../proto/errors.js';
 import {
   advisoryMagic,
@@ -80,7 +81,7 @@ export class CommandCodec {
 
   encode({ kind, session, number, data }: Sent): Buffer {
     const at = this.#start.length;
-    const entry = Buffer.allocUnsafe(at + fieldsBytes + data.length);
+    const entry = machineEntries.allocate(at + fieldsBytes + data.length);
     const isAdvisory = kind === 'compare' || kind === 'digest';
     entry.set(isAdvisory ? this.#advisoryStart : this.#start);
     entry.writeUInt8(isAdvisory ? advisoryKinds.indexOf(kind) : kinds.indexOf(kind), at);

@@ -16,7 +16,7 @@ import { initialMetadata } from './state-store.js';
 import type { Value } from './store-values.js';
 import { canonicalKey, checkedKey, storedOf, valueOf } from './store-values.js';
 import { costOf, ValueCache } from './value-cache.js';
-import { release, releaseExclusive } from '../proto/owned-bytes.js';
+import { fileValues, storeRecords } from '../proto/buffer-owners.js';
 
 export type { Value };
 
@@ -297,11 +297,18 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     return this.#copyRest(copying);
   }
 
+  /** Like `copy`, but each record is freed when the next one is requested. */
+  *lendRecords(): Generator<Buffer, void> {
+    for (const record of this.copy()) {
+      yield record;
+      storeRecords.release(record);
+    }
+  }
+
   *digest(): Generator<void, string> {
     const hash = createHash('sha256');
-    for (const record of this.copy()) {
+    for (const record of this.lendRecords()) {
       hash.update(record);
-      release(record);
       yield;
     }
     return hash.digest('hex');
@@ -326,7 +333,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
         copying.snapshot?.passed(key);
         if (value === undefined) continue;
         const record = encodeRecord(key, encoded(value));
-        if (isOnDisk && value instanceof Uint8Array) releaseExclusive(value);
+        if (isOnDisk && value instanceof Uint8Array) fileValues.release(value);
         yield record;
       }
     } finally {

@@ -9,7 +9,7 @@ import { enclosingScope } from '../client/write/writer.js';
 import { shown } from '../common/option-types.js';
 import { SharedTimers } from '../common/shared-timers.js';
 import { LogLogError, withOutcome } from '../proto/errors.js';
-import { release } from '../proto/owned-bytes.js';
+import { machineEntries } from '../proto/buffer-owners.js';
 import type { CommandCodec } from './command.js';
 
 interface Pending<Result> {
@@ -45,7 +45,7 @@ export class PendingCommands<Result> {
       // Until the acknowledgement, an abort rejects the append, which knows whether the entry was sent.
       this.#client.append(entry, options).then(
         () => {
-          release(entry);
+          machineEntries.release(entry);
           this.#acknowledged(number, scope);
         },
         (error: unknown) => this.#take(number)?.reject(error),

@@ -1,5 +1,5 @@
 /** What the entries of a snapshot contain: `begin`, the pieces of the state as of that offset, and `end`. */
-import { releaseExclusive } from '../proto/owned-bytes.js';
+import { snapshotPieces } from '../proto/buffer-owners.js';
 
 const pieceBytes = 2 ** 20;
 
@@ -28,23 +28,33 @@ export function endingIn(data: Buffer): Ending {
   return JSON.parse(data.toString()) as Ending;
 }
 
-/** Regroups records into pieces of about the same length. */
+/**
+ * Regroups records into pieces of about the same length. A record is copied before the next one is requested, so the
+ * store may keep or reuse its memory. A piece is valid until the next one is requested.
+ */
 export function* inPieces(records: Iterable<Buffer>): Generator<Buffer, void> {
-  let waiting: Buffer[] = [];
-  let waitingBytes = 0;
+  let memory: Buffer = Buffer.alloc(0);
+  let length = 0;
   for (const record of records) {
     for (let at = 0; at < record.length; at += pieceBytes) {
       const part = record.subarray(at, at + pieceBytes);
-      waiting.push(part);
-      waitingBytes += part.length;
-      if (waitingBytes < pieceBytes) continue;
-      const piece = Buffer.concat(waiting);
-      // The last part may belong to a record that continues.
-      for (const each of waiting) if (each.buffer !== record.buffer) releaseExclusive(each);
-      yield piece;
-      waiting = [];
-      waitingBytes = 0;
+      memory = withCapacity(memory, length + part.length);
+      memory.set(part, length);
+      length += part.length;
+      if (length < pieceBytes) continue;
+      yield memory.subarray(0, length);
+      length = 0;
     }
   }
-  if (waitingBytes > 0) yield Buffer.concat(waiting);
+  if (length > 0) yield memory.subarray(0, length);
+  snapshotPieces.release(memory);
+}
+
+/** Returns a buffer of at least so many bytes that begins with the content of `memory`, and replaces it. */
+function withCapacity(memory: Buffer, bytes: number): Buffer {
+  if (bytes <= memory.length) return memory;
+  const larger = snapshotPieces.allocate(Math.max(bytes, 2 * memory.length));
+  larger.set(memory);
+  snapshotPieces.release(memory);
+  return larger;
 }

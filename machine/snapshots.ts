@@ -25,7 +25,7 @@ import { firstOffsetOf, SnapshotRestore } from './snapshot-restore.js';
 import { SpaceReports } from './space-reports.js';
 import type { StateStore } from './state-store.js';
 import { KeyValueStore } from './key-value-store.js';
-import { release } from '../proto/owned-bytes.js';
+import { machineEntries } from '../proto/buffer-owners.js';
 
 /** After this long without a piece, any `begin` takes over. */
 const silenceMsMax = 30_000;
@@ -428,11 +428,11 @@ export class Snapshots<State> {
     const hash = createHash('sha256');
     const inFlight: Promise<unknown>[] = [];
     let bytes = 0;
-    for (const piece of inPieces(store.copy())) {
+    const records = store instanceof KeyValueStore ? store.lendRecords() : store.copy();
+    for (const piece of inPieces(records)) {
       hash.update(piece);
       bytes += piece.length;
       const appended = this.#append('piece', number, piece);
-      release(piece);
       appended.catch(() => undefined); // awaited below, unless the snapshot is abandoned first
       if (inFlight.push(appended) >= piecesInFlightMax) await inFlight.shift();
       // The state was replaced, or this snapshot was so slow that another took its place.
@@ -450,7 +450,7 @@ export class Snapshots<State> {
     const { client, codec, session } = this.#parts;
     const entry = codec.encode({ kind, session, number, data });
     const appended = await client.append(entry);
-    release(entry);
+    machineEntries.release(entry);
     return appended;
   }
 }

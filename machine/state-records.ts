@@ -2,8 +2,9 @@
  * Keys and values as bytes. A record: the length of the key (u32, little-endian), that of the value (u32), whether the
  * value is JSON (u8), the key and the value.
  */
+import { storeRecords } from '../proto/buffer-owners.js';
 import { LogLogError } from '../proto/errors.js';
-import { markExclusive, ownedCopy, release } from '../proto/owned-bytes.js';
+import { ownedCopy } from '../proto/owned-bytes.js';
 import type { StoredValue } from './state-disk.js';
 
 const headBytes = 9;
@@ -16,18 +17,18 @@ export function encodeRecord(key: string, value: StoredValue): Buffer {
   head.writeUInt32LE(keyBytes.length, 0);
   head.writeUInt32LE(valueBytes.length, 4);
   head.writeUInt8(isText ? 1 : 0, 8);
-  return markExclusive(Buffer.concat([head, keyBytes, valueBytes]));
+  return storeRecords.concat([head, keyBytes, valueBytes]);
 }
 
 /** Records may begin in one piece and end in another. */
 export async function* decodeRecords(
   pieces: AsyncIterable<Buffer>,
 ): AsyncGenerator<readonly [key: string, value: StoredValue], void> {
-  let joined = Buffer.alloc(0);
+  let joined: Buffer = Buffer.alloc(0);
   let rest = joined;
   for await (const piece of pieces) {
-    rest = Buffer.concat([rest, piece]);
-    release(joined);
+    rest = storeRecords.concat([rest, piece]);
+    storeRecords.release(joined);
     joined = rest;
     for (;;) {
       if (rest.length < headBytes) break;

@@ -44,7 +44,8 @@ export interface StateStore<State> {
   advance(offset: number, metadata?: StateMetadata): Promise<void> | undefined;
   /**
    * A snapshot of the state as of this call, in pieces that `restore` can read. Commands may be applied meanwhile.
-   * One snapshot is taken at a time, and may be abandoned.
+   * One snapshot is taken at a time, and may be abandoned. A piece is copied before the next one is requested, and is
+   * never changed.
    */
   copy(): Generator<Buffer, void>;
   /**
@@ -53,7 +54,10 @@ export interface StateStore<State> {
    * Without it, replicas are not compared.
    */
   digest?(): Generator<void, string>;
-  /** Replaces the state. Until it has resolved, also after a restart, the state is empty and `applied` is 0. */
+  /**
+   * Replaces the state. Until it has resolved, also after a restart, the state is empty and `applied` is 0. The store
+   * may keep the pieces.
+   */
   restore(pieces: AsyncIterable<Buffer>, applied: number, metadata?: StateMetadata): Promise<void>;
   /** Resolves when everything that was applied is on the disk. Rejects if that has failed. */
   flush(): Promise<void>;

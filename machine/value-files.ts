@@ -9,7 +9,7 @@ import { closeSync, openSync, readSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { mkdir, open, readdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { markExclusive } from '../proto/owned-bytes.js';
+import { fileValues } from '../proto/buffer-owners.js';
 
 /** A file is continued until it has this size. */
 const fileBytes = 8 * 2 ** 20;
@@ -96,7 +96,7 @@ export class ValueFiles {
   /** Undefined if the file is missing or too short. */
   read({ file, position, length }: ValueLocation): Buffer | undefined {
     if (position + length > (this.#files.get(file)?.bytes ?? 0)) return undefined;
-    const bytes = markExclusive(Buffer.allocUnsafeSlow(length));
+    const bytes = fileValues.allocateUnpooled(length);
     let descriptor: number | undefined;
     try {
       descriptor = openSync(this.#pathOf(file), 'r');

@@ -11,7 +11,7 @@ import { routeTo } from '../calls.js';
 import type { ClusterView } from '../cluster-view.js';
 import { BatchFeed, beyondEnd, beyondReach } from './pages.js';
 import type { Scope } from '../../common/call-scope.js';
-import { releaseExclusive } from '../../proto/owned-bytes.js';
+import { portReplies } from '../../proto/buffer-owners.js';
 
 const pageBytesDefault = 2 ** 20;
 
@@ -211,7 +211,7 @@ async function* pagesOf(
       yield new WantedEntries(page.batches, wanted, options[onTerm]);
       if (scope.reason !== undefined) throw scope.reason;
       const [first] = page.batches;
-      if (first !== undefined && options[borrowsEntries] === true) releaseExclusive(first.body);
+      if (first !== undefined && options[borrowsEntries] === true) portReplies.release(first.body);
       if (next < page.commitOffset || wanted.count === 0) continue;
       if (next < wanted.to) await end;
       if (next === page.commitOffset && next <= wanted.to) options.onCaughtUp?.(next);

@@ -5,10 +5,10 @@ import type { LogLogError, Outcome } from '../../proto/errors.js';
 import { withOutcome } from '../../proto/errors.js';
 import { errorFromGrpc } from '../../proto/grpc.js';
 import type { FromNode, Port, PortStatus, ToNode } from '../../proto/port.js';
-import { asBuffer, transferable } from '../../proto/port.js';
+import { transferable } from '../../proto/port.js';
 import { reasonOf } from '../../common/call-scope.js';
 import type { Channel, MessageStream, StreamHandlers } from './remote-service.js';
-import { markExclusive } from '../../proto/owned-bytes.js';
+import { portReplies } from '../../proto/buffer-owners.js';
 
 type PortToNode = Port<ToNode, readonly FromNode[]>;
 
@@ -133,7 +133,7 @@ class PortStream<Request, Reply> implements MessageStream<Request, Reply>, Call 
   received(message: FromNode): void {
     switch (message.type) {
       case 'message':
-        this.#onMessage(this.#method.responseDeserialize(asBuffer(markExclusive(message.message))));
+        this.#onMessage(this.#method.responseDeserialize(portReplies.receive(message.message)));
         break;
       case 'taken':
         for (const onSent of this.#untaken.splice(0, message.count)) onSent();

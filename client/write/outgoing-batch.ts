@@ -11,7 +11,7 @@ import type { Acknowledgement, WriteBatch } from '../../proto/service.js';
 import { checkEntries, isDetached } from '../arguments.js';
 import type { Deferred } from '../../common/call-scope.js';
 import { deferred } from '../../common/call-scope.js';
-import { release } from '../../proto/owned-bytes.js';
+import { batchBodies } from '../../proto/buffer-owners.js';
 
 /** Where entries lie that were appended together. */
 export interface Appended {
@@ -173,7 +173,7 @@ export class Submission {
 }
 
 const bodyBytesFirst = 4096;
-const nothing = Buffer.alloc(0);
+const nothing: Buffer = Buffer.alloc(0);
 
 /** A batch that is being filled, and later in flight. Entries are copied once, into the body. */
 export class OutgoingBatch {
@@ -290,7 +290,7 @@ export class OutgoingBatch {
 
   /** Frees the body without a garbage collection. Nothing may read the sealed batch afterwards. */
   releaseBody(): void {
-    release(this.#body);
+    batchBodies.release(this.#body);
   }
 
   resolve(acknowledgement: Acknowledgement): void {
@@ -326,9 +326,11 @@ export class OutgoingBatch {
   #grow(bytes: number): void {
     if (bytes <= this.#body.length) return;
     const doubled = Math.min(Math.max(bodyBytesFirst, 2 * this.#body.length), this.#bytesTarget);
-    const body = Buffer.allocUnsafe(Math.max(bytes, this.isEmpty ? this.#bytesExpected : doubled));
+    const body = batchBodies.allocate(
+      Math.max(bytes, this.isEmpty ? this.#bytesExpected : doubled),
+    );
     this.#body.copy(body, 0, 0, this.#bytes);
-    release(this.#body);
+    batchBodies.release(this.#body);
     this.#body = body;
   }
 }

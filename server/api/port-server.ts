@@ -2,11 +2,11 @@
 import type { Logger } from '../../common/logger.js';
 import { grpcStatus } from '../../proto/errors.js';
 import type { FromNode, Port, ToNode } from '../../proto/port.js';
-import { asBuffer, transferable } from '../../proto/port.js';
+import { transferable } from '../../proto/port.js';
 import type { NodeApi } from '../../proto/methods.js';
 import type { CallHandlers, CallStatus, ServerCall } from './server-call.js';
 import { methodsOf } from './methods.js';
-import { markExclusive } from '../../proto/owned-bytes.js';
+import { portRequests } from '../../proto/buffer-owners.js';
 
 type PortToClient = Port<readonly FromNode[], ToNode>;
 
@@ -124,7 +124,7 @@ class PortCall implements ServerCall {
     if (message.type === 'message') this.#countTaken(message.message.length);
     if (message.type === 'finish') this.#handlers?.onHalfClose();
     else if (message.type !== 'cancel')
-      this.#handlers?.onMessage(asBuffer(markExclusive(message.message)));
+      this.#handlers?.onMessage(portRequests.receive(message.message));
   }
 
   #countTaken(bytes: number): void {

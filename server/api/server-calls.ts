@@ -15,7 +15,7 @@ import type {
   UploadStream,
 } from '../../proto/service.js';
 import type { ServerCall } from './server-call.js';
-import { release } from '../../proto/owned-bytes.js';
+import { logPages } from '../../proto/buffer-owners.js';
 
 /** How a method's messages become bytes. */
 export type Method<Request, Reply> = Pick<
@@ -234,7 +234,7 @@ export class TailCall extends StreamCall<TailMessage, Page, TailStream> implemen
       this.#pagesInFlight -= 1;
       this.#passCredits();
     });
-    release(page.batches);
+    logPages.release(page.batches);
   }
 
   protected override take(message: TailMessage): void {

@@ -5,7 +5,7 @@
 import type { BatchHeader } from '../../proto/batch.js';
 import { batchEnd } from '../../proto/batch.js';
 import { asLogLogError } from '../../proto/errors.js';
-import { ownedCopy } from '../../proto/owned-bytes.js';
+import { logPages } from '../../proto/buffer-owners.js';
 import type { LogPage } from '../log/recent.js';
 import { emptyPage } from '../log/recent.js';
 import { wholeBatches } from '../log/scan.js';
@@ -155,5 +155,5 @@ async function pageOf(
   const count = Math.min(below, to, Math.max(batchEnd(first), first.offset + limit)) - first.offset;
   const view = bytes.subarray(first.offset - from, first.offset - from + count);
   const page = wholeBatches(view, baseOffset, first.offset, count);
-  return { ...page, bytes: ownedCopy(page.bytes) };
+  return { ...page, bytes: logPages.copy(page.bytes) };
 }

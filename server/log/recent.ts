@@ -4,6 +4,7 @@
  */
 import type { Batch, BatchHeader } from '../../proto/batch.js';
 import { batchEnd, decodeHeader } from '../../proto/batch.js';
+import { logPages } from '../../proto/buffer-owners.js';
 import { headerBytes as headBytes } from '../../proto/limits.js';
 import { assert } from '../../proto/errors.js';
 
@@ -195,7 +196,7 @@ export class RecentBytes {
 
   /** A copy of the bytes between two offsets. */
   copyOf(from: number, to: number): Buffer {
-    return Buffer.concat(this.viewsOf(from, to), to - from);
+    return logPages.concat(this.viewsOf(from, to));
   }
 
   /** The bytes between two offsets, without a copy. They do not change until they are durable. */

@@ -1,5 +1,6 @@
 /** Finds segment files, and reads them from front to back. */
 import { join } from 'node:path';
+import { logPages } from '../../proto/buffer-owners.js';
 import type { Disk, DiskFile } from '../disk/disk.js';
 import { DiskError } from '../disk/disk.js';
 import type { DecodedSegmentHeader } from './segment.js';
@@ -159,7 +160,7 @@ export async function readSegment(
   position: number,
   count: number,
 ): Promise<Buffer> {
-  const bytes = Buffer.allocUnsafeSlow(count);
+  const bytes = logPages.allocateUnpooled(count);
   try {
     return bytes.subarray(0, await file.read(bytes, position));
   } catch (error) {

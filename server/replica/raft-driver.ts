@@ -31,7 +31,7 @@ import type {
   NodeId,
 } from '../raft/types.js';
 import type { Store } from './store.js';
-import { releaseExclusive } from '../../proto/owned-bytes.js';
+import { portRequests } from '../../proto/buffer-owners.js';
 
 /** Events that wait for the disk. Further messages and ticks are dropped, as a network may do. */
 const eventsMax = 16_384;
@@ -282,7 +282,7 @@ export class RaftDriver {
       assert(this.#raft.state.term === this.#ledTerm, 'batches are flushed before their term ends');
       this.#store.log.append(batches);
       // The log has copied them, and peers are served from that copy.
-      for (const { body } of batches) releaseExclusive(body);
+      for (const { body } of batches) portRequests.release(body);
       const effects = this.#raft.step({ type: 'propose', marks: batches.map(markOf) });
       assert(this.#carryOut(effects, []) === null, 'a proposal changes no vote');
     } catch (error) {

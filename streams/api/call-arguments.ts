@@ -15,7 +15,7 @@ import {
   ttlSecondsMax,
 } from '../state/stream-limits.js';
 import type { ProducerRequest, StreamError } from '../state/stream-record.js';
-import { releasableCopy } from '../../proto/owned-bytes.js';
+import { streamAppends } from '../../proto/buffer-owners.js';
 
 /** Text or bytes as in a request body, or an object to encode as JSON. In JSON, an array is a batch of messages. */
 export type StreamContent = string | Uint8Array | object;
@@ -274,7 +274,7 @@ export function isRaw(content: StreamContent): content is string | Uint8Array {
 export function bodyOf(content: StreamContent): Buffer {
   if (typeof content === 'string') checkWellFormed(content);
   else if (types.isUint8Array(content)) checkAttached(content);
-  const body = releasableCopy(isRaw(content) ? content : jsonOf(content));
+  const body = streamAppends.copy(isRaw(content) ? content : jsonOf(content));
   if (body.length <= appendBytesMax) return body;
   const message = `the append has ${body.length} bytes, and the limit is ${appendBytesMax}; split it`;
   throw new LogLogError('ENTRY_TOO_LARGE', message, { limit: appendBytesMax });

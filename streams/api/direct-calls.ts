@@ -2,7 +2,7 @@
 import { checkOptions } from '../../common/option-types.js';
 import { isPlainName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
-import { release } from '../../proto/owned-bytes.js';
+import { streamAppends } from '../../proto/buffer-owners.js';
 import { tailOffset } from '../state/rejected.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { AppendCommand, CreateCommand } from '../state/stream-command.js';
@@ -135,7 +135,7 @@ export async function append(
     };
     const reply = await service.append(command, body);
     const duplicate = producer !== undefined && body.length > 0 && reply.code !== 'PRODUCED';
-    release(body);
+    streamAppends.release(body);
     return { nextOffset: tailOffset(reply), duplicate };
   });
 }

@@ -8,7 +8,7 @@ import type { Reply } from '../state/rejected.js';
 import type { StreamCommand } from '../state/stream-command.js';
 import { encodeCommand, groupsVersion } from '../state/stream-command.js';
 import { internal } from '../../client/internal.js';
-import { release } from '../../proto/owned-bytes.js';
+import { streamAppends } from '../../proto/buffer-owners.js';
 
 /** A larger append gains little, and would be copied once more. */
 const batchedBytesMax = 16 * 2 ** 10;
@@ -77,7 +77,7 @@ export class AppendBatcher {
     const applied = this.#machine[internal].submit(command, isGrowth, this.#limits);
     this.#inFlight += 1;
     applied.then(() => {
-      release(command);
+      streamAppends.release(command);
       this.#onSettled();
     }, this.#onSettled);
     return applied;

@@ -1,4 +1,5 @@
 /** The commands that gateways write to the log: a line of JSON in the terms of the protocol, followed by the payload. */
+import { streamAppends } from '../../proto/buffer-owners.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { GroupCommand } from './group-commands.js';
 import type { WorkCommand } from './leases.js';
@@ -165,7 +166,7 @@ const lineEnd = 0x0a;
 export function encodeCommand(command: AnyCommand, ...payload: readonly Buffer[]): Buffer {
   const line = lineStart + JSON.stringify(command).slice(1);
   const end = Buffer.byteLength(line);
-  const entry = Buffer.allocUnsafe(payload.reduce((sum, { length }) => sum + length, end + 1));
+  const entry = streamAppends.allocate(payload.reduce((sum, { length }) => sum + length, end + 1));
   entry.write(line);
   entry[end] = lineEnd;
   let at = end + 1;

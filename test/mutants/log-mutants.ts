@@ -223,8 +223,8 @@ export const logMutations: readonly Mutation[] = [
     'memory-given-away',
     'gives memory to readers that is going to be used again',
     [
-      'return Buffer.concat(this.viewsOf(from, to), to - from);',
-      'const views = this.viewsOf(from, to); return views.length === 1 ? views[0] : Buffer.concat(views);',
+      'return logPages.concat(this.viewsOf(from, to));',
+      'const views = this.viewsOf(from, to); return views.length === 1 ? views[0] : logPages.concat(views);',
     ],
   ),
   breaks('reads are committed', 'memory-dropped-early', 'uses memory again that is still needed', [

@@ -4,6 +4,15 @@ import type { Mutation } from './mutation.js';
 
 export const machineMutations: readonly Mutation[] = [
   breaks(
+    'applications own their memory',
+    'restored-pieces-freed',
+    'frees the pieces that a store has kept',
+    [
+      'this.#read({ from: snapshot.end, ...reading })',
+      'this.#read({ from: snapshot.end, ...reading, [borrowsEntries]: true })',
+    ],
+  ),
+  breaks(
     'commands are applied once',
     'barrier-does-not-wait',
     'reads before what the leader has named was applied',

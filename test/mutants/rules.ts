@@ -113,6 +113,7 @@ export const rules = {
   'trims preserve reduced state': 'or are refused, whichever reducers a gateway has',
   'calls store what they were given': 'in the stream that they began with, or reject it',
   'a directory has one process': 'also across containers, and without the native addon',
+  'applications own their memory': 'no buffer that they can reach is detached, reused or changed',
   'a job operation takes effect once': 'or not at all, and leaves no key without an owner',
   'a lock has one holder': 'whose fence is the highest, and no other completes its job',
   'clients keep order': 'each entry once, under one sequence, to the current leader',

@@ -6,7 +6,7 @@
 import type { Batch } from '../../../proto/batch.js';
 import { entryLengthBytes, headerBytes } from '../../../proto/limits.js';
 import { machineNameIn } from '../../../proto/machine-entries.js';
-import { release } from '../../../proto/owned-bytes.js';
+import { logPages } from '../../../proto/buffer-owners.js';
 import { tombstoneOf } from '../../../proto/protective-cursors.js';
 import type { Cursors } from '../../log/cursors.js';
 import { batchesOf } from '../../log/recent.js';
@@ -38,7 +38,7 @@ export async function scanPage(
     const found = firstApplicationEntry(batch, store.tip.cursors);
     if (found !== undefined) return { next: batch.header.offset, found };
   }
-  release(page.bytes);
+  logPages.release(page.bytes);
   return { next: page.next };
 }
 
