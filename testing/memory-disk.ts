@@ -16,6 +16,8 @@ import type { Change } from './memory-file.js';
 import { MemoryFile, sectorBytes } from './memory-file.js';
 import { failure, MemoryTree } from './memory-tree.js';
 import { seededRandom } from './seeded-random.js';
+import type { SpaceOperation } from './space-faults.js';
+import { SpaceFaults } from './space-faults.js';
 import type { WriteFault } from './write-faults.js';
 import { WriteFaults } from './write-faults.js';
 
@@ -37,6 +39,8 @@ export type DiskSnapshot = Pick<MemoryTree, 'settled'>;
 
 const nothing = () => {};
 
+const noSpace: WriteFault = { type: 'fail', code: 'ENOSPC' };
+
 export class MemoryDisk implements Disk {
   /** Resolves when the power is cut, or the process has ended in another way. */
   readonly powerCut: Promise<void>;
@@ -44,6 +48,8 @@ export class MemoryDisk implements Disk {
   full = false;
   /** All files together do not grow beyond it: ENOSPC, with what fits written. */
   roomBytes: number;
+  /** Single writes that fail with ENOSPC. Unlike other faults, they carry over to the next process. */
+  spaceFaults = new SpaceFaults();
   readonly #options: MemoryDiskOptions;
   #tree = new MemoryTree();
   readonly #locked = new Set<string>();
@@ -187,6 +193,7 @@ export class MemoryDisk implements Disk {
       if (this.#tree.directory(dirname(path)).names.has(basename(path)))
         throw failure('EEXIST', path);
       if (this.#roomLeft <= 0) throw failure('ENOSPC', path);
+      this.#checkSpace('create', path);
       const file = new MemoryFile();
       this.#change(dirname(path), { type: 'create', name: basename(path), file });
       return this.#handle(file, path, written);
@@ -199,11 +206,15 @@ export class MemoryDisk implements Disk {
 
   /** Durable at once, with its parents. */
   makeDirectory(directory: string): Promise<void> {
-    return this.#operation('makeDirectory', () => this.#tree.make(directory));
+    return this.#operation('makeDirectory', () => {
+      if (!this.#tree.hasDirectory(directory)) this.#checkSpace('makeDirectory', directory);
+      this.#tree.make(directory);
+    });
   }
 
   rename(from: string, to: string): Promise<void> {
     return this.#operation('rename', () => {
+      this.#checkSpace('rename', to);
       if (this.#tree.moveDirectory(from, to)) return;
       if (dirname(from) !== dirname(to)) throw failure('EXDEV', `${from} to ${to}`);
       this.#change(dirname(from), {
@@ -218,12 +229,16 @@ export class MemoryDisk implements Disk {
   remove(path: string): Promise<void> {
     return this.#operation('remove', () => {
       const file = this.#tree.file(path);
+      this.#checkSpace('remove', path);
       this.#change(dirname(path), { type: 'remove', name: basename(path), file });
     });
   }
 
   removeTree(directory: string): Promise<void> {
-    return this.#operation('removeTree', () => void this.#tree.moveDirectory(directory, null));
+    return this.#operation('removeTree', () => {
+      this.#checkSpace('remove', directory);
+      this.#tree.moveDirectory(directory, null);
+    });
   }
 
   async syncDirectory(path: string): Promise<void> {
@@ -308,6 +323,7 @@ export class MemoryDisk implements Disk {
         change('truncate', () => {
           check(written !== undefined);
           if (length - file.length > this.#roomLeft) throw failure('ENOSPC', path);
+          this.#checkSpace('truncate', path);
           return file.begin({ type: 'truncate', length });
         }),
       length: () =>
@@ -332,7 +348,9 @@ export class MemoryDisk implements Disk {
 
   /** Returns what makes it durable. */
   #write(file: MemoryFile, path: string, change: Write): () => void {
-    const fault = this.#writeFaults.take(path);
+    const growth = change.position + change.bytes.length - file.length;
+    const lacksSpace = this.spaceFaults.take(growth > 0 ? 'extend' : 'overwrite', path);
+    const fault = this.#writeFaults.take(path) ?? (lacksSpace ? noSpace : undefined);
     switch (fault?.type) {
       case 'fail':
         file.begin(cutTo(change, change.bytes.length >> 1))();
@@ -347,13 +365,16 @@ export class MemoryDisk implements Disk {
         return nothing;
       case undefined:
     }
-    const growth = change.position + change.bytes.length - file.length;
     if (growth <= 0 || growth <= this.#roomLeft) return file.begin(change);
     if (!this.full) {
       const fitting = file.length + this.#roomLeft - change.position;
       file.begin(cutTo(change, Math.max(0, fitting)))();
     }
     throw failure('ENOSPC', path);
+  }
+
+  #checkSpace(operation: SpaceOperation, path: string): void {
+    if (this.spaceFaults.take(operation, path)) throw failure('ENOSPC', path);
   }
 
   get #roomLeft(): number {
@@ -392,6 +413,7 @@ export class MemoryDisk implements Disk {
     const options = { ...this.#options, roomBytes, ...(seed !== undefined && { seed }) };
     const survivor = new MemoryDisk(options);
     survivor.#tree = tree;
+    survivor.spaceFaults = this.spaceFaults;
     return survivor;
   }
 

@@ -4,6 +4,8 @@ import type { DiskSnapshot, StateDisk, StoredValue } from '../machine/state-disk
 import type { StateMetadata } from '../machine/state-store.js';
 import { initialMetadata } from '../machine/state-store.js';
 import { StoreDamaged } from '../machine/failures.js';
+import type { SpaceOperation } from './space-faults.js';
+import { SpaceFaults } from './space-faults.js';
 
 const delayMs = 5;
 
@@ -12,6 +14,11 @@ export class MemoryStateDisk implements StateDisk {
   metadata: StateMetadata;
   bytes: number;
   damage: StoreDamaged | undefined;
+  /**
+   * Single writes that fail with ENOSPC, also in the next process. The kinds are `extend state`, `extend restored-state`
+   * for the writes of a rebuild, and `remove state`.
+   */
+  spaceFaults: SpaceFaults;
   /** The clock of the process that uses the disk. Nothing is written after that process has ended. */
   readonly #clock: Clock;
   readonly #values: Map<string, StoredValue>;
@@ -21,6 +28,7 @@ export class MemoryStateDisk implements StateDisk {
     this.#clock = clock;
     this.applied = before?.applied ?? 0;
     this.bytes = before?.bytes ?? 0;
+    this.spaceFaults = before?.spaceFaults ?? new SpaceFaults();
     this.#isCorrupt = before !== undefined && before.#isCorrupt;
     this.metadata = before?.metadata ?? initialMetadata;
     this.#values = new Map(before === undefined ? [] : before.#values);
@@ -54,6 +62,7 @@ export class MemoryStateDisk implements StateDisk {
     metadata: StateMetadata,
   ): Promise<void> {
     await this.#wait();
+    this.#checkSpace('extend', this.applied === 0 ? 'restored-state' : 'state');
     for (const [key, value] of changes) {
       this.bytes += sizeOf(key, value) - sizeOf(key, this.#values.get(key));
       if (value === undefined) this.#values.delete(key);
@@ -67,6 +76,7 @@ export class MemoryStateDisk implements StateDisk {
     // A process may end between the two.
     this.applied = 0;
     await this.#wait();
+    this.#checkSpace('remove', 'state');
     this.#values.clear();
     this.bytes = 0;
     this.#isCorrupt = false;
@@ -75,6 +85,12 @@ export class MemoryStateDisk implements StateDisk {
 
   async close(): Promise<void> {
     await this.#wait();
+  }
+
+  #checkSpace(operation: SpaceOperation, path: string): void {
+    if (!this.spaceFaults.take(operation, path)) return;
+    const error = new Error(`ENOSPC: no space left on device, write '${path}'`);
+    throw Object.assign(error, { code: 'ENOSPC', syscall: 'write' });
   }
 
   #verified(value: StoredValue | undefined): StoredValue | undefined {

@@ -35,6 +35,10 @@ export class MemoryTree {
     return [...names, ...inside.map((other) => basename(other))].toSorted();
   }
 
+  hasDirectory(path: string): boolean {
+    return this.#directories.has(normalize(path));
+  }
+
   /** With its parents. */
   make(directory: string): void {
     let path = normalize(directory);
