@@ -245,12 +245,12 @@ t.test(
     const { disk: first, file } = await withFile();
     first.spaceFaults.failOnce(/file|index/, 1);
     await file.write([sectors(1, 2)], 0);
-    await t.rejects(file.write([sectors(1, 2)], 0), { noSpace: true });
+    await t.rejects(file.write([sectors(1, 2)], 0), { message: /ENOSPC/ });
     await file.write([sectors(1, 2)], 0);
 
     const disk = first.kill();
     await disk.open('/data/0000000000000000.index', 'create');
-    await t.rejects(disk.open('/data/0000000000000001.index', 'create'), { noSpace: true });
+    await t.rejects(disk.open('/data/0000000000000001.index', 'create'), { message: /ENOSPC/ });
     await disk.open('/data/0000000000000001.index', 'create');
     for (const name of ['a', 'b']) await disk.open(`/data/${name}`, 'create');
     t.same([...disk.spaceFaults.failed], ['overwrite /data/file', 'create /data/#.index']);
