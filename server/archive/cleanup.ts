@@ -5,6 +5,7 @@
  * still read them. So they are deleted only some time after that batch is archived. A marker object records
  * that moment, so the delay survives restarts and leader changes.
  */
+import { assert } from '../../proto/errors.js';
 import type { LogState } from '../log/log-state.js';
 import type { Inventory } from './inventory.js';
 import type { StoredObject } from './object-store.js';
@@ -34,7 +35,10 @@ export class Cleanup {
       ...objectsBefore(inventory, Math.min(committed.firstOffset, due.at(-1)?.offset ?? 0)),
       ...due,
     ];
-    for (const { name } of obsolete.slice(0, deletesPerRunMax)) await inventory.delete(name);
+    for (const { name } of obsolete.slice(0, deletesPerRunMax)) {
+      assertObsolete(uploader, committed, name);
+      await inventory.delete(name);
+    }
     return obsolete.length > deletesPerRunMax;
   }
 
@@ -51,6 +55,21 @@ export class Cleanup {
     await inventory.put(inventory.bucket.names.trim(this.#unmarked.offset, nowMs), []);
     this.#unmarked = null;
   }
+}
+
+/** Checks from the name alone, independently of how the object was chosen, that no restore needs it. */
+function assertObsolete(uploader: Uploader, committed: LogState, name: string): void {
+  const { inventory, segmentsEnd } = uploader;
+  const object = inventory.bucket.names.parse(name);
+  assert(object !== undefined, 'only objects of this lineage are deleted');
+  assert(object.type !== 'manifest', 'the manifest is never deleted');
+  if (object.type === 'trim' || object.offset < committed.firstOffset) return;
+  assert(object.type === 'tail', 'segments and bases are deleted only after a committed trim');
+  let coveredEnd = Math.max(segmentsEnd, object.offset);
+  for (const other of inventory.all('tail'))
+    if (other.name !== name && other.offset <= coveredEnd)
+      coveredEnd = Math.max(coveredEnd, other.end);
+  assert(object.end <= coveredEnd, 'a tail is deleted only if other objects contain it');
 }
 
 /** Bases come first, so that the oldest remaining base is always followed by its segments. */

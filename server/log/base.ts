@@ -97,6 +97,10 @@ export async function saveBase(disk: Disk, directory: string, base: BaseFile): P
   }
 }
 
+export async function hasBase(disk: Disk, directory: string, offset: number): Promise<boolean> {
+  return (await basesIn(disk, directory)).includes(offset);
+}
+
 /** Loads the current base; undefined while the log begins at 0. Throws DATA_CORRUPT and FORMAT_UNKNOWN. */
 export async function loadBase(disk: Disk, directory: string): Promise<LogState | undefined> {
   const offset = Math.max(...(await basesIn(disk, directory)));

@@ -51,6 +51,7 @@ import { Ballast } from './space/ballast.js';
 import type { HistoryPolicy } from './space/history-policy.js';
 import { ClusterHistoryPolicy, inheritedHistoryPolicy } from './space/history-policy.js';
 import { Reclaimer } from './space/reclaimer.js';
+import { RemovalLoop } from './space/removal-loop.js';
 import { SpaceRequests } from './space/space-requests.js';
 import { SpaceUsage } from './space/space-usage.js';
 import { TrimGrace } from './space/trim-grace.js';
@@ -112,6 +113,7 @@ export class ReplicaParts {
   readonly limits: RetentionLimits;
   readonly historyPolicy: HistoryPolicy;
   readonly reclaimer: Reclaimer;
+  readonly removals: RemovalLoop;
   readonly usage: SpaceUsage;
   readonly ballast: Ballast;
   readonly #settings: LogSettings;
@@ -175,9 +177,11 @@ export class ReplicaParts {
     this.trimmer = new Trimmer({ ...common, lineage, bases, grace, onTrimmed });
     this.limits = this.#createLimits();
     this.archiver = this.#createArchiver(directory, buckets, environment);
-    this.retention = this.#createRetention(matched, onFailed);
+    this.retention = this.#createRetention(matched);
     this.historyPolicy = this.#createHistoryPolicy(directory.identity, environment);
-    this.reclaimer = new Reclaimer({ ...this.#spaceParts, onFailed });
+    this.reclaimer = new Reclaimer(this.#spaceParts);
+    const policies = [this.retention, this.reclaimer];
+    this.removals = new RemovalLoop({ ...this.#spaceParts, policies, onFailed });
     this.usage = this.#createUsage();
     this.ballast = new Ballast(store);
     this.service = this.#createService(
@@ -347,7 +351,7 @@ export class ReplicaParts {
     });
   }
 
-  #createRetention(matched: () => number, onFailed: ReplicaHandlers['onFailed']): Retention {
+  #createRetention(matched: () => number): Retention {
     return new Retention({
       settings: this.#settings,
       limits: this.limits,
@@ -355,12 +359,9 @@ export class ReplicaParts {
       nowMs: () => this.clusterClock.nowMs(),
       store: this.store,
       matched,
-      orderer: this.orderer,
-      trimmer: this.trimmer,
       archiver: this.archiver,
       logger: this.#settings.logger,
       onDeferred: () => this.capacity.pacing.review(),
-      onFailed,
     });
   }
 }

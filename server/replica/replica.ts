@@ -324,15 +324,13 @@ export class Replica {
     this.#parts.readers.advanced();
     this.#parts.trimmer.advance();
     this.#parts.archiver.advance();
-    this.#parts.retention.advance();
-    this.#parts.reclaimer.advance();
+    this.#parts.removals.advance();
     if (this.#parts.capacity.quota.isOutdated) this.#measure();
   }
 
   #trimmed({ offset, chain }: Place): void {
     this.#parts.driver.step({ type: 'trimmed', offset, chain });
-    this.#parts.retention.look();
-    this.#parts.reclaimer.look();
+    this.#parts.removals.tick();
     this.#measure();
   }
 
@@ -403,8 +401,7 @@ export class Replica {
     this.#parts.readers.advanced();
     this.#parts.trimmer.advance();
     this.#parts.archiver.advance();
-    this.#parts.retention.advance();
-    this.#parts.reclaimer.advance();
+    this.#parts.removals.advance();
     this.#host?.onCommit();
   }
 
@@ -472,8 +469,7 @@ export class Replica {
     this.#dial();
     this.#parts.bases.expire();
     this.#parts.archiver.tick();
-    this.#parts.retention.look();
-    this.#parts.reclaimer.look();
+    this.#parts.removals.tick();
     this.#parts.usage.tick();
     this.#parts.readers.positions.expire();
     this.#measure();

@@ -24,8 +24,8 @@ export const archiveMutations: readonly Mutation[] = [
     'UploadSession',
   ]),
   breaks(archived, 'evict-unarchived', 'evicts segments that the store does not have', [
-    'await this.#confirmStored(inventory, offset);',
-    '',
+    'if (base === undefined) return; await this.#confirmStored(inventory, offset);',
+    'if (base === undefined) return;',
     'ArchiveRemoval',
   ]),
   breaks(archived, 'cold-range-unconfirmed', 'returns entries of another history', [

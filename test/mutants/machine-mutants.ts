@@ -58,7 +58,7 @@ export const machineMutations: readonly Mutation[] = [
     'state outlives its commands',
     'state-trimmed',
     'removes entries that a machine still needs',
-    ['!cursors.some(([name]) => isProtected(name))', 'true'],
+    ['return this.#cursorsBefore(before).some(([name]) => isProtected(name));', 'return false;'],
   ),
   breaks(
     'replicas do not diverge silently',

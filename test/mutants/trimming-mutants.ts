@@ -35,7 +35,11 @@ export const trimmingMutations: readonly Mutation[] = [
     'old entries go by themselves',
     'length-looked-at-late',
     'lets a fast writer fill the disk',
-    ['if (log.endOffset - log.firstOffset > this.#parts.settings.retainBytes) this.look();', ''],
+    [
+      'return isTooLong && clock.monotonicMs() >= this.#neededUntilMs;',
+      'return false;',
+      'Retention',
+    ],
   ),
   breaks('a base is everything', 'other-base-accepted', 'trims with another base than the leader', [
     'if (base.digest === trim.digest)',
@@ -57,10 +61,10 @@ export const trimmingMutations: readonly Mutation[] = [
     [
       `await store.withReserve(() => saveBase(disk, directory, base));
     await store.repair.exclusively(async () => {
-      if (trim.offset > store.log.firstOffset) await store.log.trim(base.place);
+      if (trim.offset > store.log.firstOffset) await this.#deleteSegments(trim, end, base.place);
     });`,
       `await store.repair.exclusively(async () => {
-      if (trim.offset > store.log.firstOffset) await store.log.trim(base.place);
+      if (trim.offset > store.log.firstOffset) await this.#deleteSegments(trim, end, base.place);
     });
     await store.withReserve(() => saveBase(disk, directory, base));`,
     ],

@@ -60,6 +60,27 @@ t.test('a log that grows all the time stays within its length on every disk', as
   await cluster.close();
 });
 
+t.test('a machine that starts while a trim is being prepared keeps its entries', async (t) => {
+  const cluster = await SimulatedCluster.start({ size: 1, node: { retainAgeMs: 10_000 } });
+  const { clock } = cluster;
+  const [client, node] = [cluster.client(), cluster.node('n1')];
+  await clock.run(append(cluster, client, 20));
+  let reads = 0;
+  let saving: Promise<void> | undefined;
+  await clock.pass(5000);
+  // The leader reads the segments to compute the base. Their ages come from the cache.
+  node.diskDelayMs = (operation) => {
+    if (operation !== 'read') return 0;
+    reads += 1;
+    saving ??= client.cursor('machine/late').save(0);
+    return 100;
+  };
+  await clock.pass(20_000);
+  await saving;
+  t.ok(reads > 0, 'a trim was prepared');
+  t.equal((await node.status()).firstOffset, 0);
+});
+
 t.test('a node that gets the log is not overtaken again and again', async (t) => {
   const { cluster, client, clock } = await started({ retainBytes: 4 * segmentBytes });
   await clock.run(append(cluster, client, 50));

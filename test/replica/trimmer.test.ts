@@ -7,6 +7,9 @@ import { ownProposal } from '../../server/replica/proposal.js';
 import { Store } from '../../server/replica/store.js';
 import { Trimmer } from '../../server/replica/space/trimmer.js';
 import { encodeBase, stateAt } from '../../server/log/base.js';
+import { cursorBody } from '../../server/log/cursors.js';
+import type { RemovalRequest } from '../../server/replica/space/removal-checks.js';
+import { spaceBody } from '../../server/log/space-state.js';
 import type { Trim } from '../../server/log/trim.js';
 import { trimBody } from '../../server/log/trim.js';
 import { Batches, clusterId } from '../log/log-fixture.js';
@@ -49,21 +52,17 @@ async function started() {
     onFailed: (error) => failures.push(error as LogLogError),
   });
   /** The leader's batch arrives; returns its end. */
-  const receive = (trim: Trim) => {
+  const append = (kind: 'trim' | 'cursor' | 'space', body: Buffer) => {
     const { endOffset: offset, endChain, lastTerm: term, lastTimeMs: timeMs } = store.tip;
-    const body = trimBody(trim);
-    const batch = buildBatch(
-      { ...ownProposal('trim', body), offset, term, timeMs },
-      body,
-      endChain,
-    );
+    const batch = buildBatch({ ...ownProposal(kind, body), offset, term, timeMs }, body, endChain);
     store.adopt([batch]);
     return batchEnd(batch.header);
   };
+  const receive = (trim: Trim) => append('trim', trimBody(trim));
   await clock.run(trimmer.trim(store.endOffset));
   const [trim] = ordered;
   if (trim === undefined) throw new Error('a trim is ordered');
-  return { clock, store, trimmer, trim, ordered, receive, settle, failures };
+  return { clock, store, trimmer, trim, ordered, append, receive, settle, failures };
 }
 
 t.test('nothing is deleted before the trim is committed', async (t) => {
@@ -90,6 +89,35 @@ t.test('a trim waits until it is on disk, and not for what is committed after it
   trimmer.advance();
   await clock.pass(5000);
   t.equal(store.log.firstOffset, trim.offset);
+});
+
+t.test('a defective policy cannot order a trim that loses data', async (t) => {
+  const { clock, trimmer, trim, ordered, append } = await started();
+  const order = (by: RemovalRequest['by']) =>
+    clock.run(trimmer.trim(trim.offset, { by, isAllowed: () => true }));
+  const fails = (by: RemovalRequest['by'], message: RegExp) =>
+    t.rejects(order(by), { code: 'INTERNAL', message });
+  await fails('reclaiming', /records that policy/);
+  append('space', spaceBody({ reclaims: true, from: 0, to: trim.offset - 1 }));
+  await fails('reclaiming', /no entry of an application/);
+  append('space', spaceBody({ reclaims: true, from: 0, to: trim.offset }));
+  append('cursor', cursorBody('billing', 0));
+  await fails('reclaiming', /past no cursor/);
+  append('cursor', cursorBody('machine/orders', 0));
+  await fails('retention', /latest snapshot/);
+  t.same(ordered, [trim]);
+  await order('operator');
+  t.same(ordered, [trim, trim]);
+});
+
+t.test('a committed trim past a machine is executed, whoever has ordered it', async (t) => {
+  const { clock, store, trimmer, trim, append, receive, settle, failures } = await started();
+  append('cursor', cursorBody('machine/orders', 0));
+  store.commit(receive(trim));
+  await settle();
+  trimmer.advance();
+  await clock.pass(5000);
+  t.same([store.log.firstOffset, failures], [trim.offset, []]);
 });
 
 t.test('a node whose base differs from the leader’s stops, and deletes nothing', async (t) => {

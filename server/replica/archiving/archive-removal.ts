@@ -2,7 +2,7 @@
  * Orders the removal of archived entries. An eviction removes them from the disks, a trim also from the archive.
  * Both upload the base at their offset first, and neither passes the uploaded segments.
  */
-import { asLogLogError, LogLogError } from '../../../proto/errors.js';
+import { asLogLogError, assert, LogLogError } from '../../../proto/errors.js';
 import type { TrimReply } from '../../../proto/service.js';
 import { holdsSegment } from '../../archive/audit.js';
 import { downloadBase } from '../../archive/bucket.js';
@@ -12,6 +12,8 @@ import { readRun } from '../../archive/verified-run.js';
 import type { EncodedBase } from '../../log/base.js';
 import { encodeBase } from '../../log/base.js';
 import { checkUnreferenced, isProtected } from '../../log/cursors.js';
+import type { RemovalRequest } from '../space/removal-checks.js';
+import { assertRemovable } from '../space/removal-checks.js';
 import type { LeaderContext } from './archive-context.js';
 import { Expiry } from './expiry.js';
 import type { UploadSession } from './upload-session.js';
@@ -41,7 +43,7 @@ export class ArchiveRemoval {
   }
 
   /** Resolves when the eviction of the segments before `offset`, where one starts, is committed. */
-  async evict(offset: number): Promise<void> {
+  async evict(offset: number, request: RemovalRequest): Promise<void> {
     const { store, trimmer, orderer } = this.#context;
     const { inventory } = this.#uploads.requireArchived(offset);
     const base = await trimmer.baseAt(offset);
@@ -50,12 +52,14 @@ export class ArchiveRemoval {
     await inventory.put(inventory.bucket.names.base(offset), base.parts);
     this.#checkUnchanged(inventory, offset);
     const { archive } = store.tip;
-    if (archive === null || offset <= trimmer.firstOffset) return;
+    if (archive === null || offset <= trimmer.firstOffset || !request.isAllowed()) return;
+    assertRemovable(store, 'evict', offset, request);
+    this.#assertArchived(inventory, offset);
     await orderer.archive({ ...archive, evict: { offset, digest: base.digest } });
   }
 
   /** Like `Trimmer.trim`. Throws UNAVAILABLE while the entries are not archived; clients retry. */
-  async trim(before: number): Promise<TrimReply> {
+  async trim(before: number, request: RemovalRequest): Promise<TrimReply> {
     const { store, trimmer, orderer, checkLeading } = this.#context;
     if (this.#isTrimming) throw new LogLogError('UNAVAILABLE', 'another trim is in progress');
     const offset = this.#segmentStart(before);
@@ -66,7 +70,10 @@ export class ArchiveRemoval {
       const base = (await trimmer.baseAt(offset)) ?? (await this.#coldBase(inventory, offset));
       await inventory.put(inventory.bucket.names.base(offset), base.parts);
       this.#checkUnchanged(inventory, offset);
+      if (!request.isAllowed()) return { firstOffset: store.tip.firstOffset };
       checkUnreferenced(store.tip.cursors, offset);
+      assertRemovable(store, 'trim', offset, request);
+      this.#assertArchived(inventory, offset);
       await orderer.trim({ offset, digest: base.digest });
       this.#uploads.review(false);
       return { firstOffset: offset };
@@ -88,19 +95,36 @@ export class ArchiveRemoval {
     this.#expiryDueMs = Infinity;
     try {
       const before = await this.#dueOffset();
-      if (before !== undefined) {
-        const { firstOffset } = await this.trim(before);
-        const reason = `archiveRetainAgeMs is ${archiveRetainAgeMs}`;
-        logger.info({ firstOffset, reason }, 'removed old entries');
-        const cursors = this.#cursorsBefore(firstOffset);
-        if (cursors.length > 0)
-          logger.warn({ cursors }, 'removed entries that a cursor has not read');
-      }
+      if (before !== undefined) await this.#trimExpired(before, archiveRetainAgeMs);
       this.#expiryDueMs = 0;
     } catch (error) {
       this.#expiryDueMs = clock.monotonicMs() + retryMs;
       const { code, message: reason } = asLogLogError(error);
       if (!signal.aborted) logger.warn({ code, reason }, 'cannot remove old entries yet');
+    }
+  }
+
+  async #trimExpired(before: number, ageMs: number): Promise<void> {
+    const { logger } = this.#context.settings;
+    const isAllowed = (): boolean => !this.#cursorsBefore(before).some(isProtected);
+    const { firstOffset } = await this.trim(before, { by: 'retention', isAllowed });
+    if (firstOffset < before) return;
+    logger.info({ firstOffset, reason: `archiveRetainAgeMs is ${ageMs}` }, 'removed old entries');
+    const cursors = this.#cursorsBefore(firstOffset);
+    if (cursors.length > 0) logger.warn({ cursors }, 'removed entries that a cursor has not read');
+  }
+
+  /** After the removal, a restore begins with the base at `offset`, and no disk has the segments before it. */
+  #assertArchived(inventory: Inventory, offset: number): void {
+    const { store, trimmer } = this.#context;
+    const { names } = inventory.bucket;
+    assert(store.tip.archive?.lineage === names.lineage, 'the log records this archive');
+    assert(inventory.has(names.base(offset)), 'the base is archived before a removal');
+    const { segments } = store.log;
+    for (const [i, start] of segments.entries()) {
+      if (start < trimmer.firstOffset || start >= offset) continue;
+      const isWhole = inventory.segmentEnd(start) === segments[i + 1];
+      assert(isWhole, 'a segment is archived before it leaves the disks');
     }
   }
 
@@ -164,7 +188,7 @@ export class ArchiveRemoval {
   }
 
   #cursorsBefore(before: number): string[] {
-    const { cursors } = this.#context.store.committed;
+    const { cursors } = this.#context.store.tip;
     return [...cursors].filter(([, offset]) => offset < before).map(([name]) => name);
   }
 }

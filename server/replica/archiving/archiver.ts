@@ -2,6 +2,8 @@
 import { LogLogError } from '../../../proto/errors.js';
 import type { ArchiveStatus, TrimReply } from '../../../proto/service.js';
 import type { NodeReport } from '../../peers/peer-messages.js';
+import type { RemovalRequest } from '../space/removal-checks.js';
+import { byOperator } from '../space/removal-checks.js';
 import type { ArchiveContext } from './archive-context.js';
 import type { ArchivePolicy } from './archive-policy.js';
 import { ArchiveRemoval } from './archive-removal.js';
@@ -103,11 +105,11 @@ export class Archiver {
     const { trimmer } = this.#context;
     if (!this.isEnabled) return trimmer.trim(before);
     trimmer.checkTrim(before);
-    return this.#removal().trim(before);
+    return this.#removal().trim(before, byOperator);
   }
 
-  evict(before: number): Promise<void> {
-    return this.#removal().evict(before);
+  evict(before: number, request: RemovalRequest): Promise<void> {
+    return this.#removal().evict(before, request);
   }
 
   /** Tries to upload the rest of the log before a shutdown. */

@@ -1,31 +1,27 @@
 /**
- * Removes the entries that snapshots have superseded, while this node leads. It reads the log behind the commit offset
- * up to the first entry of an application. The whole segments before that entry and before every cursor are trimmed, or
- * evicted if the log has an archive. A `space` batch first records that they have no entry of an application, which lets
- * readers and backups skip them.
+ * The policy that removes the entries that snapshots have superseded. It reads the log behind the commit offset up to
+ * the first entry of an application, and proposes the whole segments before that entry and before every cursor to
+ * removal-loop.ts. A `space` batch first records that they have no entry of an application, which lets readers and
+ * backups skip them.
  */
 import type { Clock } from '../../../common/clock.js';
 import type { Logger } from '../../../common/logger.js';
-import { LogLogError } from '../../../proto/errors.js';
 import { isTombstoneName } from '../../../proto/protective-cursors.js';
+import { coversGap } from '../../../proto/space.js';
 import type { Cursors } from '../../log/cursors.js';
 import { machineCursors } from '../../log/cursors.js';
-import { isTooLate } from '../../log/trim.js';
+import type { LogState } from '../../log/log-state.js';
 import type { Archiver } from '../archiving/archiver.js';
 import type { Store } from '../store.js';
 import type { Orderer } from '../write/orderer.js';
 import type { ApplicationEntry } from './application-entries.js';
 import { isKnownMachine, scanPage } from './application-entries.js';
 import type { HistoryPolicy } from './history-policy.js';
+import type { Removal, RemovalPolicy } from './removal-loop.js';
 import type { Trimmer } from './trimmer.js';
 
 /** A commit starts a scan once this much is unread. It is then still in the cache of recent batches. */
 const scanBytesMin = 2 ** 20;
-
-/** Each trim may read what it removes, and frees nothing before that. */
-const segmentsPerTrimMax = 16;
-
-const retryMs = 5000;
 
 /** The first thing in the log that must not be reclaimed. */
 export type Hold = { readonly offset: number } & (
@@ -39,25 +35,21 @@ export interface ReclaimerParts {
   readonly policy: HistoryPolicy;
   readonly clock: Clock;
   readonly store: Store;
-  readonly orderer: Pick<Orderer, 'problem' | 'space'>;
-  readonly isLeading: () => boolean;
-  readonly trimmer: Pick<Trimmer, 'trim' | 'firstOffset'>;
-  readonly archiver: Pick<Archiver, 'isEnabled' | 'removableOffset' | 'evict'>;
+  readonly orderer: Pick<Orderer, 'space'>;
+  readonly trimmer: Pick<Trimmer, 'firstOffset'>;
+  readonly archiver: Pick<Archiver, 'isEnabled' | 'removableOffset'>;
   readonly logger: Logger;
-  readonly onFailed: (error: unknown) => void;
 }
 
-export class Reclaimer {
+export class Reclaimer implements RemovalPolicy {
   readonly #parts: ReclaimerParts;
   /** The local log has no entry of an application before this offset. */
   #scanned = 0;
   /** The entry at which the scan has stopped. */
   #found: ApplicationEntry | undefined;
-  /** The cursors as of the last look; they are replaced whenever one changes. */
-  #cursors: Cursors | undefined;
+  /** The committed cursors and record as of the last turn. Each is replaced whenever it changes. */
+  #seen: Partial<Pick<LogState, 'cursors' | 'space'>> = {};
   #machines: { readonly cursors?: Cursors; readonly exist: boolean } = { exist: false };
-  #isBusy = false;
-  #pausedUntilMs = 0;
 
   constructor(parts: ReclaimerParts) {
     this.#parts = parts;
@@ -105,31 +97,57 @@ export class Reclaimer {
   get isTrimming(): boolean {
     const { store, trimmer, policy } = this.#parts;
     if (trimmer.firstOffset > store.log.firstOffset) return true;
-    return policy.mode === 'reclaim' && this.#segmentBefore(Infinity) > store.log.firstOffset;
+    return policy.mode === 'reclaim' && (store.log.segments[1] ?? Infinity) <= this.#limit;
   }
 
-  /** Called for every commit. */
-  advance(): void {
+  get isUrgent(): boolean {
     const { readableOffset, committed } = this.#parts.store;
     const isBehind = this.#found === undefined && readableOffset - this.#scanned >= scanBytesMin;
-    if (committed.cursors !== this.#cursors || (isBehind && this.hasMachines)) this.look();
+    const { cursors, space } = this.#seen;
+    return (
+      committed.cursors !== cursors || committed.space !== space || (isBehind && this.#isEnabled)
+    );
   }
 
-  /** Called every second, and after each trim. */
-  look(): void {
-    const { clock, store, isLeading, onFailed } = this.#parts;
-    if (this.#isBusy || !isLeading() || clock.monotonicMs() < this.#pausedUntilMs) return;
-    this.#cursors = store.committed.cursors;
-    if (!this.#isRecordDue && !(this.hasMachines && this.#isEnabled)) return;
-    this.#isBusy = true;
-    this.#run()
-      .catch(onFailed)
-      .finally(() => (this.#isBusy = false));
+  async propose(starts: readonly number[]): Promise<Removal | undefined> {
+    const { store, orderer, logger } = this.#parts;
+    if (!this.#isEnabled) return undefined;
+    const { firstOffset } = store.log;
+    const limit = this.#limit;
+    const before = starts.findLast((start) => start <= limit) ?? 0;
+    if (before <= firstOffset || before > this.#scanned) return undefined;
+    const space = store.tip.space ?? undefined;
+    if (!coversGap(space, firstOffset, before)) {
+      const from = space && coversGap(space, firstOffset, firstOffset) ? space.from : firstOffset;
+      await orderer.space({ reclaims: true, from, to: before });
+    }
+    return {
+      before,
+      by: 'reclaiming',
+      isAllowed: () => this.#isEnabled && before <= this.#limit,
+      onCommitted: () => logger.debug({ firstOffset: before }, 'reclaimed superseded entries'),
+    };
+  }
+
+  async prepare(): Promise<boolean> {
+    const { store, orderer, policy } = this.#parts;
+    this.#seen = { cursors: store.committed.cursors, space: store.committed.space };
+    if (this.#isRecordDue) {
+      const reclaims = policy.mode === 'reclaim';
+      await orderer.space({ from: 0, to: 0, ...store.tip.space, reclaims });
+    }
+    return this.#isEnabled && this.#scan();
   }
 
   get #isEnabled(): boolean {
-    const { policy, orderer } = this.#parts;
-    return policy.mode === 'reclaim' && orderer.problem === undefined;
+    return this.#parts.policy.mode === 'reclaim' && this.hasMachines;
+  }
+
+  /** Nothing from this offset on may be reclaimed. */
+  get #limit(): number {
+    const { store, archiver } = this.#parts;
+    const [{ offset: held } = { offset: 0 }] = this.holds;
+    return Math.min(held, store.readableOffset, archiver.removableOffset);
   }
 
   /** A cluster without machines or named logs records nothing, unless its history is to be kept. */
@@ -139,23 +157,6 @@ export class Reclaimer {
     if (policy.keeper !== undefined) return store.tip.space?.reclaims !== false;
     if (policy.mode !== 'reclaim' || store.tip.space !== null) return false;
     return this.hasMachines || store.tip.catalogue.length > 0;
-  }
-
-  async #run(): Promise<void> {
-    const { clock, store, orderer, policy, logger } = this.#parts;
-    try {
-      if (this.#isRecordDue) {
-        const reclaims = policy.mode === 'reclaim';
-        await orderer.space({ from: 0, to: 0, ...store.tip.space, reclaims });
-      }
-      while (this.#isEnabled && ((await this.#removeIfDue()) || (await this.#scan())));
-    } catch (error) {
-      if (!(error instanceof LogLogError) || error.code === 'DISK_FAILED') throw error;
-      // Retention has overtaken the scan, or another leader continues.
-      if (isTooLate(error) || orderer.problem !== undefined) return;
-      this.#pausedUntilMs = clock.monotonicMs() + retryMs;
-      logger.warn({ code: error.code, reason: error.message }, 'cannot remove old entries yet');
-    }
   }
 
   /** Returns false if there is nothing to read. */
@@ -168,39 +169,6 @@ export class Reclaimer {
     this.#found = found;
     if (store.readableOffset - next < scanBytesMin && !this.isTrimming) return false;
     await new Promise<void>((resolve) => clock.soon(resolve));
-    return true;
-  }
-
-  /** The start of the last segment that begins before `limit` and before every hold. */
-  #segmentBefore(limit: number): number {
-    const { store, archiver } = this.#parts;
-    const [{ offset: held } = { offset: 0 }] = this.holds;
-    const end = Math.min(limit, held, store.readableOffset, archiver.removableOffset);
-    return store.log.segments.slice(0, segmentsPerTrimMax + 1).findLast((base) => base <= end) ?? 0;
-  }
-
-  /** Returns whether a removal was committed. */
-  async #removeIfDue(): Promise<boolean> {
-    const { store, orderer, trimmer, archiver, logger } = this.#parts;
-    const { firstOffset } = store.log;
-    const before = this.#segmentBefore(Infinity);
-    if (before <= firstOffset || before > this.#scanned || trimmer.firstOffset > firstOffset)
-      return false;
-    const evicts = archiver.isEnabled;
-    const { from = 0, to = 0 } = store.tip.space ?? {};
-    if (before > to)
-      await orderer.space({
-        reclaims: true,
-        from: to >= firstOffset ? from : firstOffset,
-        to: before,
-      });
-    // A cursor may be saved, or the policy changed, at any time before the trim is ordered.
-    const isAllowed = (): boolean => this.#isEnabled && this.#segmentBefore(before) === before;
-    if (!isAllowed() || evicts !== archiver.isEnabled) return false;
-    if (evicts) await archiver.evict(before);
-    else await trimmer.trim(before, isAllowed);
-    if (trimmer.firstOffset < before) return false;
-    logger.debug({ firstOffset: before }, 'reclaimed superseded entries');
     return true;
   }
 }

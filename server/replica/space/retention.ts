@@ -1,29 +1,21 @@
 /**
- * Removes old entries by itself, as far as the options ask for it. The leader decides, and trims the log on
- * every node (trimmer.ts). Only whole segments are removed, and the newest one always stays.
- * With an archive they are evicted instead of trimmed, and stay readable.
+ * The policy that removes old entries as far as the limits on size, age and free space ask for it. removal-loop.ts
+ * orders the removals.
  */
 import type { Clock } from '../../../common/clock.js';
 import type { Logger } from '../../../common/logger.js';
 import { decodeHeader } from '../../../proto/batch.js';
-import { assert, LogLogError } from '../../../proto/errors.js';
+import { assert } from '../../../proto/errors.js';
 import type { LogSettings } from '../../settings/log-settings.js';
 import { isProtected, machineCursors } from '../../log/cursors.js';
 import { apartMsMax } from '../cluster-clock.js';
 import { reservedBytes } from './disk-quota.js';
-import type { Orderer } from '../write/orderer.js';
+import type { Removal, RemovalPolicy } from './removal-loop.js';
 import type { RetentionLimits } from './retention-limits.js';
 import { SegmentAges } from './segment-ages.js';
 import type { Store } from '../store.js';
-import type { Trimmer } from './trimmer.js';
 
-/** Each trim reads what it removes, and frees nothing before. A long log goes in several. */
-const segmentsPerTrimMax = 16;
-
-/** After a trim has failed. */
-const retryMs = 10_000;
-
-/** Between two looks while everything that is due is still needed. */
+/** While everything that is due is still needed, commits start a turn no more often than this. */
 const neededMs = 100;
 
 /** How long old entries are kept for a node that gets the log. */
@@ -38,17 +30,10 @@ export interface RetentionParts {
   readonly store: Store;
   /** The least that a peer has on disk, of those that answer this leader. */
   readonly matched: () => number;
-  readonly orderer: Pick<Orderer, 'problem'>;
-  readonly trimmer: Pick<Trimmer, 'trim' | 'firstOffset'>;
-  readonly archiver: {
-    readonly isEnabled: boolean;
-    readonly removableOffset: number;
-    evict(before: number): Promise<void>;
-  };
+  readonly archiver: { readonly isEnabled: boolean; readonly removableOffset: number };
   readonly logger: Logger;
   /** Called when `isDeferred` becomes true. */
   readonly onDeferred: () => void;
-  readonly onFailed: (error: unknown) => void;
 }
 
 /** Where the log is to begin, and why. */
@@ -57,12 +42,11 @@ interface Due {
   readonly reason: string;
 }
 
-export class Retention {
+export class Retention implements RemovalPolicy {
   readonly #parts: RetentionParts;
   readonly #ages: SegmentAges;
-  #isBusy = false;
   #isDeferred = false;
-  #pausedUntilMs = 0;
+  #neededUntilMs = 0;
   /** Since when a node gets the log from its beginning; null if none does. */
   #waitingSinceMs: number | null = null;
   /** When the last batch before a segment was written. It is asked for until that segment is the oldest. */
@@ -80,6 +64,24 @@ export class Retention {
     return this.#isDeferred || isRestricted || this.#limit('retainBytes') > settings.retainBytes;
   }
 
+  /** A fast writer adds hundreds of megabytes in a second. */
+  get isUrgent(): boolean {
+    const { settings, store, clock } = this.#parts;
+    const isTooLong = store.log.endOffset - store.log.firstOffset > settings.retainBytes;
+    return isTooLong && clock.monotonicMs() >= this.#neededUntilMs;
+  }
+
+  async propose(starts: readonly number[]): Promise<Removal | undefined> {
+    const due = await this.#allowed(starts);
+    if (due === undefined) return undefined;
+    const isAllowed = (): boolean => !this.#isProtected(due.before);
+    return { ...due, by: 'retention', isAllowed, onCommitted: () => this.#report(due) };
+  }
+
+  onPaused(): void {
+    this.#defer();
+  }
+
   /** Eviction loses nothing, so the leader's own options suffice for it. */
   #limit(name: keyof RetentionParts['settings']): number {
     const { settings, limits, archiver } = this.#parts;
@@ -91,74 +93,30 @@ export class Retention {
     this.#parts.onDeferred();
   }
 
-  /** More is committed. A fast writer adds hundreds of megabytes between two looks at the rest. */
-  advance(): void {
-    const { log } = this.#parts.store;
-    if (log.endOffset - log.firstOffset > this.#parts.settings.retainBytes) this.look();
+  #report({ before: firstOffset, reason }: Due): void {
+    const { archiver, logger } = this.#parts;
+    if (archiver.isEnabled) return;
+    logger.info({ firstOffset, reason }, 'removed old entries');
+    const cursors = this.#cursorsBefore(firstOffset).map(([name]) => name);
+    if (cursors.length > 0) logger.warn({ cursors }, 'removed entries that a cursor has not read');
   }
 
-  /** Called every second. */
-  look(): void {
-    const { clock, onFailed } = this.#parts;
-    if (this.#isBusy || !this.#mayTrim || clock.monotonicMs() < this.#pausedUntilMs) return;
-    this.#isBusy = true;
-    this.#trimIfDue()
-      .catch(onFailed)
-      .finally(() => (this.#isBusy = false));
-  }
-
-  /** This node leads, and has removed what it trimmed before. */
-  get #mayTrim(): boolean {
-    const { orderer, store, trimmer } = this.#parts;
-    const isSettled = trimmer.firstOffset === store.log.firstOffset;
-    return isSettled && this.#bases.length > 1 && orderer.problem === undefined;
-  }
-
-  /** Where the log can begin, ascending: now, or after a trim. */
-  get #bases(): readonly number[] {
-    const { log, readableOffset } = this.#parts.store;
-    const end = Math.min(readableOffset, this.#parts.archiver.removableOffset);
-    return log.segments.slice(0, segmentsPerTrimMax + 1).filter((base) => base <= end);
-  }
-
-  async #trimIfDue(): Promise<void> {
-    const { clock, orderer, trimmer, archiver, logger } = this.#parts;
-    try {
-      const evicts = archiver.isEnabled;
-      const due = await this.#allowed();
-      if (due === undefined || evicts !== archiver.isEnabled) return;
-      if (evicts) return await archiver.evict(due.before);
-      const { firstOffset } = await trimmer.trim(due.before);
-      logger.info({ firstOffset, reason: due.reason }, 'removed old entries');
-      const cursors = this.#cursorsBefore(firstOffset).map(([name]) => name);
-      if (cursors.length > 0)
-        logger.warn({ cursors }, 'removed entries that a cursor has not read');
-    } catch (error) {
-      if (!(error instanceof LogLogError) || error.code === 'DISK_FAILED') throw error;
-      this.#pausedUntilMs = clock.monotonicMs() + retryMs;
-      this.#defer();
-      // Another leader goes on.
-      if (orderer.problem !== undefined) return;
-      logger.warn({ code: error.code, reason: error.message }, 'cannot remove old entries yet');
-    }
-  }
-
-  /** What is due, without what somebody still needs, unless it is more than twice what may be kept. */
-  async #allowed(): Promise<Due | undefined> {
+  /** What is due, without what a cursor or node still needs, unless it is more than twice what may be kept. */
+  async #allowed(starts: readonly number[]): Promise<Due | undefined> {
     const { clock, store } = this.#parts;
-    const due = await this.#due(1);
+    const due = await this.#due(starts, 1);
     this.#isDeferred = false;
     if (due === undefined) return undefined;
     const cursors = this.#cursorsBefore(due.before);
     const needed = Math.min(this.#neededByNode(due.before), ...cursors.map(([, offset]) => offset));
     if (needed >= due.before) return due;
     this.#defer();
-    const free = this.#bases.findLast((base) => base <= needed) ?? 0;
-    const mayHurry = !cursors.some(([name]) => isProtected(name));
-    const urgent = mayHurry ? await this.#due(2) : undefined;
-    if (urgent !== undefined && urgent.before > free) return urgent;
+    const free = starts.findLast((start) => start <= needed) ?? 0;
+    const urgent = this.#isProtected(due.before) ? undefined : await this.#due(starts, 2);
+    if (urgent !== undefined && urgent.before > free && !this.#isProtected(urgent.before))
+      return urgent;
     if (free > store.log.firstOffset) return { ...due, before: free };
-    this.#pausedUntilMs = clock.monotonicMs() + neededMs;
+    this.#neededUntilMs = clock.monotonicMs() + neededMs;
     return undefined;
   }
 
@@ -179,14 +137,25 @@ export class Retention {
 
   #cursorsBefore(offset: number): (readonly [name: string, offset: number])[] {
     const { store, archiver } = this.#parts;
-    const cursors = [...store.committed.cursors].filter(([, position]) => position < offset);
+    const cursors = [...store.tip.cursors].filter(([, position]) => position < offset);
     // Consumers can read evicted entries. A machine must be able to start while the archive is unavailable.
     return archiver.isEnabled ? cursors.filter(([name]) => machineCursors.test(name)) : cursors;
   }
 
+  #isProtected(before: number): boolean {
+    return this.#cursorsBefore(before).some(([name]) => isProtected(name));
+  }
+
   /** What is too much if `factor` times the length and the age of the options are kept. */
-  async #due(factor: 1 | 2): Promise<Due | undefined> {
-    return this.#tooLong(factor) ?? (await this.#tooOld(factor)) ?? (await this.#tooLittleRoom());
+  async #due(starts: readonly number[], factor: 1 | 2): Promise<Due | undefined> {
+    const due =
+      this.#tooLong(factor) ??
+      (await this.#tooOld(starts, factor)) ??
+      (await this.#tooLittleRoom());
+    if (due === undefined) return undefined;
+    // Rounded up to whole segments, if there are enough.
+    const before = starts.find((start) => start >= due.before) ?? starts.at(-1);
+    return before === undefined ? undefined : { ...due, before };
   }
 
   #tooLong(factor: number): Due | undefined {
@@ -195,18 +164,18 @@ export class Retention {
     const length = endOffset - firstOffset;
     if (length <= factor * retainBytes) return undefined;
     const reason = `the log has ${length} bytes, and retainBytes is ${retainBytes}`;
-    return this.#dueFrom(endOffset - factor * retainBytes, reason);
+    return { before: endOffset - factor * retainBytes, reason };
   }
 
   /** Looks at the last batch of each segment: a later one may have begun long after it. */
-  async #tooOld(factor: number): Promise<Due | undefined> {
+  async #tooOld(starts: readonly number[], factor: number): Promise<Due | undefined> {
     const { nowMs } = this.#parts;
     const retainAgeMs = this.#limit('retainAgeMs');
     if (retainAgeMs === Infinity) return undefined;
     const oldestMs = nowMs() - factor * retainAgeMs;
     await this.#observeAges();
     let due: Due | undefined;
-    for (const before of this.#bases.slice(1)) {
+    for (const before of starts.slice(1)) {
       const timeMs = await this.#writtenByMs(before);
       if (timeMs >= oldestMs) break;
       const newest = new Date(timeMs).toISOString();
@@ -228,14 +197,7 @@ export class Retention {
     );
     if (freeBytes >= wantedBytes) return undefined;
     const reason = `${freeBytes} bytes are free, and retainFreeBytes is ${retainFreeBytes}`;
-    return this.#dueFrom(store.log.firstOffset + wantedBytes - freeBytes, reason);
-  }
-
-  /** Removes at least what is before `offset`, if there are enough segments. */
-  #dueFrom(offset: number, reason: string): Due | undefined {
-    const bases = this.#bases;
-    const before = bases.find((base) => base >= offset) ?? bases.at(-1);
-    return before === undefined ? undefined : { before, reason };
+    return { before: store.log.firstOffset + wantedBytes - freeBytes, reason };
   }
 
   async #observeAges(): Promise<void> {

@@ -87,7 +87,7 @@ export class SpaceRequests {
 
   /** Turns reclaiming on for the cluster. Rejects with CHANGE_REJECTED. */
   async reclaim(signal: AbortSignal): Promise<void> {
-    const { policy, store, orderer, memberRequests, reclaimer } = this.#parts;
+    const { policy, store, orderer, memberRequests } = this.#parts;
     if (orderer.problem !== undefined) throw orderer.problem;
     if (!(policy instanceof ClusterHistoryPolicy))
       throw new LogLogError('CHANGE_REJECTED', 'named logs follow the policy of the default log');
@@ -96,7 +96,6 @@ export class SpaceRequests {
       await memberRequests.change({ type: 'finalize', version: spaceVersion }, signal);
     checkNoKeeper(policy);
     await orderer.space({ from: 0, to: 0, ...store.tip.space, reclaims: true });
-    reclaimer.look();
   }
 
   /** Whether a cursor at this offset keeps retention from meeting a limit on size. */

@@ -4,12 +4,19 @@
  * deletes what is before it. Nodes execute an eviction (archiving/archive-removal.ts) in the same way.
  */
 import type { Clock, Timer } from '../../../common/clock.js';
-import { LogLogError } from '../../../proto/errors.js';
+import { assert, LogLogError } from '../../../proto/errors.js';
 import type { TrimReply } from '../../../proto/service.js';
 import { DiskError } from '../../disk/disk.js';
 import type { Logger } from '../../../common/logger.js';
 import type { BaseFile, EncodedBase } from '../../log/base.js';
-import { dropBasesBefore, encodeBase, loadBase, saveBase, stateAt } from '../../log/base.js';
+import {
+  dropBasesBefore,
+  encodeBase,
+  hasBase,
+  loadBase,
+  saveBase,
+  stateAt,
+} from '../../log/base.js';
 import { isLoss } from '../../log/corruption.js';
 import { checkUnreferenced } from '../../log/cursors.js';
 import type { Place } from '../../log/scan.js';
@@ -17,6 +24,8 @@ import type { Trim } from '../../log/trim.js';
 import type { BaseTransfer } from '../base-transfer.js';
 import type { Orderer } from '../write/orderer.js';
 import type { Store } from '../store.js';
+import type { RemovalRequest } from './removal-checks.js';
+import { assertRemovable, byOperator } from './removal-checks.js';
 import type { TrimGrace } from './trim-grace.js';
 import type { LogState } from '../../log/log-state.js';
 
@@ -28,6 +37,12 @@ const gracePollMs = 50;
 
 interface Computed extends EncodedBase {
   readonly place: Place;
+}
+
+/** A trim, and a commit offset that includes its batch. */
+interface CommittedTrim {
+  readonly trim: Trim;
+  readonly end: number;
 }
 
 export interface TrimmerParts {
@@ -47,8 +62,8 @@ export class Trimmer {
   readonly #parts: TrimmerParts;
   /** The newest base that was computed. */
   #computed: Computed | null = null;
-  /** The newest trim that is committed, and a commit offset that includes its batch. */
-  #committed: { readonly trim: Trim; readonly end: number } | null = null;
+  /** The newest trim that is committed. */
+  #committed: CommittedTrim | null = null;
   #isRunning = false;
   #isDelayed = false;
   /** What reads or deletes old segments; never rejects. */
@@ -62,10 +77,9 @@ export class Trimmer {
 
   /**
    * Gives up the segments that end at or before `before`. Resolves when that is committed. Throws NOT_LEADER,
-   * NO_LEADER, OFFSET_INVALID, OFFSET_BEYOND_END, and DATA_CORRUPT for what cannot be repaired now. `isAllowed` is
-   * asked in the same step in which the trim is ordered.
+   * NO_LEADER, OFFSET_INVALID, OFFSET_BEYOND_END, and DATA_CORRUPT for what cannot be repaired now.
    */
-  async trim(before: number, isAllowed = (): boolean => true): Promise<TrimReply> {
+  async trim(before: number, request: RemovalRequest = byOperator): Promise<TrimReply> {
     const { store, orderer } = this.#parts;
     this.checkTrim(before);
     const offset = store.log.segments.findLast((base) => base <= before) ?? 0;
@@ -74,8 +88,9 @@ export class Trimmer {
       throw new LogLogError('UNAVAILABLE', 'archiving was enabled during the trim; retry');
     }
     // Another trim may have been ordered meanwhile.
-    if (base !== undefined && offset > this.firstOffset && isAllowed()) {
+    if (base !== undefined && offset > this.firstOffset && request.isAllowed()) {
       checkUnreferenced(store.tip.cursors, offset);
+      assertRemovable(store, 'trim', offset, request);
       await orderer.trim({ offset, digest: base.digest });
     }
     return { firstOffset: this.firstOffset };
@@ -121,9 +136,10 @@ export class Trimmer {
     // that grows all the time, the newest batches never are.
     if (this.#committed.end > store.durableOffset || this.#isStopped || this.#retry !== null)
       return;
-    const due = this.#committed.trim;
-    this.#isDelayed = due.offset > store.log.firstOffset && this.#parts.grace.delays(due.offset);
-    if (this.#isDelayed || due.offset <= store.log.firstOffset) return this.#tryAgain(gracePollMs);
+    const due = this.#committed;
+    const { offset } = due.trim;
+    this.#isDelayed = offset > store.log.firstOffset && this.#parts.grace.delays(offset);
+    if (this.#isDelayed || offset <= store.log.firstOffset) return this.#tryAgain(gracePollMs);
     this.#isRunning = true;
     this.#exclusively(() => this.#trim(due))
       .catch((error: unknown) => {
@@ -148,7 +164,7 @@ export class Trimmer {
     return done;
   }
 
-  async #trim(trim: Trim): Promise<void> {
+  async #trim({ trim, end }: CommittedTrim): Promise<void> {
     const { store, logger, onTrimmed } = this.#parts;
     const { disk, directory } = store.files;
     try {
@@ -156,7 +172,7 @@ export class Trimmer {
       await store.withReserve(() => saveBase(disk, directory, base));
       await store.repair.exclusively(async () => {
         // Another node's base may have replaced the log meanwhile. That log begins later, and must not go back.
-        if (trim.offset > store.log.firstOffset) await store.log.trim(base.place);
+        if (trim.offset > store.log.firstOffset) await this.#deleteSegments(trim, end, base.place);
       });
       await dropBasesBefore(disk, directory, store.log.firstOffset);
       this.#computed = null;
@@ -171,6 +187,18 @@ export class Trimmer {
       logger.warn({ code: error.code, reason: error.message }, 'cannot trim the log yet');
       this.#tryAgain(retryMs);
     }
+  }
+
+  async #deleteSegments({ offset }: Trim, batchEnd: number, origin: Place): Promise<void> {
+    const { store } = this.#parts;
+    const { disk, directory } = store.files;
+    assert(offset < batchEnd, 'a trim never removes its own batch');
+    assert(batchEnd <= store.commitOffset, 'a trim is committed before it deletes segments');
+    assert(batchEnd <= store.durableOffset, 'a trim is durable before it deletes segments');
+    assert(store.log.segments.includes(offset), 'the log will begin at a segment');
+    assert(origin.offset === offset, 'the base is the state where the log will begin');
+    assert(await hasBase(disk, directory, offset), 'the base is saved before segments are deleted');
+    await store.log.trim(origin);
   }
 
   async #baseOf(trim: Trim): Promise<BaseFile & { readonly place: Place }> {
