@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { collectThoroughly } from '../../cli/shared/garbage.js';
 import { tell } from '../command.js';
 import { rate, table } from '../report.js';
 import type { Backend } from './backends.js';
@@ -14,9 +15,9 @@ const concurrency = 256;
 /** After the store has been written, and garbage collected. */
 async function settledMemory(): Promise<NodeJS.MemoryUsage> {
   setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as (options: object) => void;
+  const collect = runInNewContext('gc') as (options?: object) => void;
   await sleep(3000);
-  collect({ type: 'major', flavor: 'last-resort' });
+  collectThoroughly(collect);
   await sleep(1000);
   return process.memoryUsage();
 }

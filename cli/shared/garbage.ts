@@ -33,6 +33,15 @@ export function limitGarbage(): void {
   setInterval(() => checks.forEach((check) => check()), intervalMs).unref();
 }
 
+/**
+ * A major collection, which also compacts the heap if V8 can be asked to. V8 11, of Node.js 20, runs a minor one for
+ * these options, and a major one without any.
+ */
+export function collectThoroughly(collect: Collect): void {
+  if (Number.parseInt(process.versions.v8, 10) < 12) collect();
+  else collect({ type: 'major', execution: 'sync', flavor: 'last-resort' });
+}
+
 export function youngGrowthFlag(grows: boolean): string {
   return `--semi-space-growth-factor=${grows ? 2 : 1}`;
 }
@@ -66,7 +75,7 @@ function freePagesCheck(collect: Collect): () => void {
     if (performance.now() < nextMs) return;
     peakBytes = 0;
     if (process.memoryUsage.rss() < residentBytesMax) return;
-    collect({ type: 'major', execution: 'sync', flavor: 'last-resort' });
+    collectThoroughly(collect);
     nextMs = performance.now() + compactionIntervalMs;
   };
 }

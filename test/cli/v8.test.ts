@@ -37,3 +37,28 @@ t.test('the young generation of a node stays at 32 MiB unless its size is given'
   t.ok(youngBytes() < 64 * 2 ** 20);
   t.ok(youngBytes('--min-semi-space-size=32', '--max-semi-space-size=64') >= 64 * 2 ** 20);
 });
+
+t.test('a node frees the old generation after a burst', async (t) => {
+  const module = new URL('../../cli/shared/garbage.js', import.meta.url).href;
+  // The heap seems to shrink from 100 to 10 MiB in a large process. Only a major collection clears a WeakRef.
+  const program = `
+    import { syncBuiltinESMExports } from 'node:module';
+    import { setTimeout as sleep } from 'node:timers/promises';
+    import v8 from 'node:v8';
+    import { limitGarbage } from '${module}';
+    let calls = 0;
+    v8.getHeapStatistics = () => ({ external_memory: 0, used_heap_size: (calls++ < 9 ? 100 : 10) * 2 ** 20 });
+    syncBuiltinESMExports();
+    process.memoryUsage.rss = () => 2 ** 30;
+    let old = {};
+    const reference = new WeakRef(old);
+    await sleep(1);
+    gc();
+    gc();
+    old = undefined;
+    limitGarbage();
+    while (calls < 18) await sleep(10);
+    console.log(reference.deref() === undefined ? 'freed' : 'kept');`;
+  const args = ['--expose-gc', '--input-type=module', '--eval', program];
+  t.equal(spawnSync(process.execPath, args, { env: {} }).stdout.toString(), 'freed\n');
+});
