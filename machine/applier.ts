@@ -3,9 +3,12 @@ import { Backoff, Scope, sleep } from '../common/call-scope.js';
 import { internal } from '../client/internal.js';
 import type { Client } from '../client/client.js';
 import type { Timer } from '../common/clock.js';
+import type { BatchHeader } from '../proto/batch.js';
+import { pointAfter } from '../proto/batch.js';
 import type { Entry } from '../proto/entries.js';
 import type { ErrorCode } from '../proto/errors.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
+import type { EndReply } from '../proto/service.js';
 import { lineagesDiffer } from '../proto/service.js';
 import type { Barrier } from './barrier.js';
 import type { CommandCodec, Sent } from './command.js';
@@ -21,12 +24,19 @@ import {
 } from './failures.js';
 import { commandTerm } from './machine-options.js';
 import type { HostOptions, MachineOptions } from './machine-options.js';
+import type { Provenance } from './provenance.js';
+import { aheadError, compareWithLog, pointAt } from './provenance.js';
 import type { Snapshots } from './snapshots.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
 import type { Watches } from './watches.js';
-import type { BorrowOption, GapOption, ReadOptions, TermOption } from '../client/read/reader.js';
-import { borrowsEntries, onTerm, withoutGaps } from '../client/read/reader.js';
+import type {
+  BorrowOption,
+  GapOption,
+  HistoryOptions,
+  ReadOptions,
+} from '../client/read/reader.js';
+import { borrowsEntries, fromPoint, onBatch, withoutGaps } from '../client/read/reader.js';
 import { ownedCopy } from '../proto/owned-bytes.js';
 
 /** Commands are applied for so long before other work of the process gets its turn. */
@@ -54,6 +64,7 @@ export interface ApplierParts<Result, State> {
   readonly codec: CommandCodec;
   readonly session: Buffer;
   readonly store: StateStore<State>;
+  readonly provenance: Provenance;
   readonly barrier: Barrier;
   readonly snapshots: Snapshots<State>;
   readonly comparison: Comparison;
@@ -88,12 +99,15 @@ export class Applier<Result, State> {
   /** The damage that the store is to be rebuilt for. */
   #damage: LogLogError | undefined;
   #damagedAtMs: number[] = [];
+  /** Whether the option `acceptLineage` would keep the store that is to be rebuilt. */
+  #isAcceptable = false;
 
   constructor(parts: ApplierParts<Result, State>) {
     this.#parts = parts;
     this.#backoff = new Backoff(parts.client.environment.random);
     this.#metadata = parts.store.metadata ?? initialMetadata;
     this.#mustRebuild = parts.store.applied === 0;
+    parts.provenance.onChange = () => this.#saveDoubt();
   }
 
   get version(): number {
@@ -138,18 +152,22 @@ export class Applier<Result, State> {
   }
 
   async #follow(): Promise<void> {
-    const { client, store, snapshots, comparison, signal } = this.#parts;
+    const { client, store, provenance, snapshots, comparison, signal } = this.#parts;
     const { clock } = client.environment;
     this.#following?.end();
     this.#following = new Scope(clock, 'following the log', {}, signal);
     await this.#synchronize();
-    const entries = this.#read(store.applied, (end) => {
+    const onCaughtUp = (end: number): void => {
       if (this.#mustRebuild) return;
       this.#advance(end)?.catch(() => undefined); // the store fails again with the next command
       this.#hasCaughtUp = true;
       this.#backoff.reset();
       snapshots.caughtUp(end);
       comparison.start();
+    };
+    const entries = this.#read(store.applied, onCaughtUp, (header) => {
+      this.term = header.term;
+      provenance.point = pointAfter(header);
     });
     let turnEndMs = clock.monotonicMs() + turnMsMax;
     for await (const entry of entries) {
@@ -164,19 +182,10 @@ export class Applier<Result, State> {
 
   /** Makes sure that the store reflects a prefix of the current log. */
   async #synchronize(): Promise<void> {
-    const { options, client, store, barrier, snapshots, signal, onWarning, onResumed } =
-      this.#parts;
-    const { end, lineage } = await client.end({ signal });
-    const isForeign =
-      store.applied > end ||
-      (lineagesDiffer(this.#metadata.lineage, lineage) && lineage !== options.acceptLineage);
-    if (isForeign && !this.#mustRebuild) {
-      const message =
-        `the cluster was restored or recovered after this store reached offset ${store.applied}; ` +
-        'rebuilding the store from the log';
-      onWarning(new LogLogError('HISTORY_CHANGED', message));
-      this.#mustRebuild = true;
-    }
+    const { client, store, barrier, snapshots, signal, onResumed } = this.#parts;
+    const log = await client.end({ signal });
+    const { lineage } = log;
+    if (!this.#mustRebuild) await this.#verify(log);
     if (this.#mustRebuild) await this.#rebuild(lineage);
     // A store of version 0.1.0 has no lineage, and adopts the current one.
     else this.#metadata = { ...this.#metadata, lineage: lineage ?? this.#metadata.lineage };
@@ -187,19 +196,52 @@ export class Applier<Result, State> {
     onResumed();
   }
 
+  /** Keeps the store, marks it for a rebuild, or throws if it may be the last copy of commands that the log has lost. */
+  async #verify({ end, lineage }: EndReply): Promise<void> {
+    const { options, client, store, provenance, signal, onWarning } = this.#parts;
+    const { applied } = store;
+    const log = { client, end, signal };
+    const isOtherLineage = lineagesDiffer(this.#metadata.lineage, lineage);
+    const verdict = await compareWithLog(log, applied, this.#metadata.point, isOtherLineage);
+    if (verdict.name === 'matches') {
+      provenance.point = verdict.point;
+      if (provenance.doubt === 'ahead') provenance.doubt = undefined;
+      return;
+    }
+    // The mark outlasts the process, because the log will grow past the store's offset.
+    if (provenance.doubt === 'ahead' || (verdict.name === 'ahead' && !isOtherLineage)) {
+      provenance.doubt = 'ahead';
+      await this.#flush();
+      throw aheadError(options, applied);
+    }
+    this.#isAcceptable = isOtherLineage && verdict.name === 'differs';
+    if (this.#isAcceptable && lineage === options.acceptLineage) {
+      provenance.point = await pointAt(log, applied);
+      return;
+    }
+    this.#mustRebuild = true;
+    if (verdict.name === 'behind' && !isOtherLineage) return;
+    const event = isOtherLineage ? 'restored or recovered' : 'reverted';
+    const message = `the cluster was ${event} after this store reached offset ${applied}; rebuilding the store from the log`;
+    onWarning(new LogLogError('HISTORY_CHANGED', message));
+  }
+
   async #rebuild(lineage: number | undefined): Promise<void> {
-    const { barrier, snapshots, watches, signal, onRebuilt } = this.#parts;
+    const { provenance, barrier, snapshots, watches, signal, onRebuilt } = this.#parts;
     if (this.#damagedAtMs.length > damagesMax)
       throw new StoreFailure(`it was damaged ${this.#damagedAtMs.length} times in a short time`);
     watches.setRebuilding(true);
     barrier.reset(0, lineage);
     this.#stopBackgroundWork();
-    const { version, skipped } = await snapshots
+    const { version, skipped, point } = await snapshots
       .restore(signal, lineage)
       .catch((error: unknown) => {
         throw this.#explained(error, lineage);
       });
-    this.#metadata = { lineage, version, snapshot: snapshots.policy.last };
+    this.#metadata = { lineage, version, point, snapshot: snapshots.policy.last };
+    provenance.point = point;
+    provenance.doubt = undefined;
+    this.#isAcceptable = false;
     this.#damage = undefined;
     this.#skipped = skipped;
     this.#mustRebuild = false;
@@ -219,7 +261,7 @@ export class Applier<Result, State> {
     const { lostHistoryMessage } = this.#parts.options[internal] ?? {};
     if (lostHistoryMessage !== undefined)
       return new LogLogError('OFFSET_TRIMMED', lostHistoryMessage, error);
-    if (!lineagesDiffer(this.#metadata.lineage, lineage)) return error;
+    if (!this.#isAcceptable) return error;
     const message =
       `the store predates a restore or recovery and cannot be rebuilt: ${error.message}; ` +
       `if no command was lost, open it with the option acceptLineage: ${lineage}`;
@@ -238,9 +280,6 @@ export class Applier<Result, State> {
       if (this.#warnedOffset !== store.applied) onWarning(failure);
       this.#warnedOffset = store.applied;
     } else if (failure.code === 'OFFSET_TRIMMED' && !this.#mustRebuild) {
-      this.#mustRebuild = true;
-    } else if (failure.code === 'HISTORY_CHANGED' && this.#metadata.lineage === undefined) {
-      // Opened against nodes of version 0.1.0: adopting the new lineage would hide the change.
       this.#mustRebuild = true;
     } else if (!retriedCodes.has(failure.code) && !this.#isJoining(failure)) {
       throw failure;
@@ -267,11 +306,15 @@ export class Applier<Result, State> {
     }
   }
 
-  #read(from: number, onCaughtUp: (end: number) => void): AsyncIterable<Entry> {
-    const { client, node } = this.#parts;
+  #read(
+    from: number,
+    onCaughtUp: (end: number) => void,
+    onHeader?: (header: BatchHeader) => void,
+  ): AsyncIterable<Entry> {
+    const { client, node, provenance } = this.#parts;
     const { signal } = this.#following ?? this.#parts;
     const { lineage } = this.#metadata;
-    const options: ReadOptions & GapOption & TermOption & BorrowOption = {
+    const options: ReadOptions & GapOption & HistoryOptions & BorrowOption = {
       from,
       lineage,
       follow: true,
@@ -280,7 +323,8 @@ export class Applier<Result, State> {
       onCaughtUp,
       [withoutGaps]: true,
       [borrowsEntries]: true,
-      [onTerm]: (term) => (this.term = term),
+      [fromPoint]: provenance.point,
+      [onBatch]: onHeader,
     };
     return client.read(options);
   }
@@ -297,7 +341,7 @@ export class Applier<Result, State> {
         if (Number(sent.data) === this.version + 1) return this.#upgrade(entry);
         break;
       case 'compare':
-        comparison.begin(entry.offset, sent.session.equals(session));
+        comparison.begin(entry.offset, sent, sent.session.equals(session));
         break;
       case 'digest':
         comparison.received(sent);
@@ -390,12 +434,29 @@ export class Applier<Result, State> {
   }
 
   #advance(offset: number, given = this.#metadata): Promise<void> | undefined {
-    const snapshot = this.#parts.snapshots.policy.last;
-    const metadata = given.snapshot === snapshot ? given : { ...given, snapshot };
-    const written = this.#parts.store.advance(offset, metadata);
+    const { store, snapshots, provenance, barrier } = this.#parts;
+    const { point, doubt } = provenance;
+    const snapshot = snapshots.policy.last;
+    // The metadata is replaced only if it has changed, which saves the stores a write.
+    const isCurrent = given.point === point && given.snapshot === snapshot && given.doubt === doubt;
+    const { lineage, version } = given;
+    const metadata = isCurrent ? given : { lineage, version, snapshot, point, doubt };
+    const written = store.advance(offset, metadata);
     this.#metadata = metadata;
-    this.#parts.barrier.advance(offset);
+    barrier.advance(offset);
     return written;
+  }
+
+  /** A restart must not make a replica count as verified again. A store that fails here fails the next command too. */
+  #saveDoubt(): void {
+    const { store, provenance, snapshots, signal } = this.#parts;
+    if (this.#mustRebuild || signal.aborted) return;
+    // The answer starts a snapshot that has been due meanwhile.
+    if (provenance.isVerified) void snapshots.reports.refresh();
+    this.#metadata = { ...this.#metadata, doubt: provenance.doubt };
+    const save = async (): Promise<void> => store.advance(store.applied, this.#metadata);
+    save().catch(() => undefined);
+    this.#flushSoon();
   }
 
   #flushSoon(): void {
@@ -404,6 +465,7 @@ export class Applier<Result, State> {
   }
 
   async #flush(): Promise<void> {
+    this.#flushTimer?.cancel();
     this.#flushTimer = undefined;
     try {
       await this.#parts.store.flush();

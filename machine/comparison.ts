@@ -2,9 +2,13 @@
  * Detects replicas that have diverged. One replica appends a `compare` entry. Every replica hashes its state as of
  * that offset in the background, and the initiator appends its `digest`. A replica that disagrees appends its own,
  * so that both sides report the mismatch.
+ *
+ * Either side may be wrong, so both cease to count as verified. A replica counts again when it agrees with a verified
+ * initiator, which in practice is one that was rebuilt from the log.
  */
 import type { Clock, RandomSource, Timer } from '../common/clock.js';
 import type { Sent } from './command.js';
+import type { Provenance } from './provenance.js';
 import type { StateStore } from './state-store.js';
 
 /** Two replicas had different states after the same commands. Either may be the wrong one. */
@@ -33,11 +37,15 @@ const digestsMax = 16;
 /** The longest delay of a timer. */
 const delayMsMax = 2 ** 31 - 1;
 
+/** The payload of a `compare` entry whose initiator is not verified. Otherwise it is empty. */
+const unverified = 'unverified';
+
 interface Round {
   readonly offset: number;
   readonly scan: Generator<void, string>;
   readonly startMs: number;
   readonly isInitiator: boolean;
+  readonly hasVerifiedInitiator: boolean;
   /** Digests that the log has for this round. */
   readonly published: Set<string>;
   /** Undefined until the scan is complete. */
@@ -46,6 +54,7 @@ interface Round {
 
 export interface ComparisonParts {
   readonly store: StateStore<unknown>;
+  readonly provenance: Provenance;
   readonly clock: Clock;
   readonly random: RandomSource;
   /** Infinity turns comparisons off for this replica. */
@@ -91,12 +100,19 @@ export class Comparison {
   }
 
   /** A `compare` entry was reached. It supersedes the round before it. */
-  begin(offset: number, isInitiator: boolean): void {
+  begin(offset: number, { data }: Sent, isInitiator: boolean): void {
     const { store, clock } = this.#parts;
     if (!this.#isRunning || store.digest === undefined) return;
     this.#endRound();
     const startMs = clock.monotonicMs();
-    this.#round = { offset, isInitiator, startMs, scan: store.digest(), published: new Set() };
+    this.#round = {
+      offset,
+      isInitiator,
+      hasVerifiedInitiator: data.length === 0,
+      startMs,
+      scan: store.digest(),
+      published: new Set(),
+    };
     this.#step(this.#round);
   }
 
@@ -114,11 +130,12 @@ export class Comparison {
   /** The jitter lets one replica go first; its round cancels the timers of the others. */
   #schedule(delayMs: number): void {
     if (!this.#isRunning || this.#nextRound !== undefined) return;
-    const { clock, random, append, onFailed } = this.#parts;
+    const { clock, random, provenance, append, onFailed } = this.#parts;
     const jitteredMs = (Math.min(delayMs, delayMsMax) * (1 + random.fraction())) / 2;
     this.#nextRound = clock.after(jitteredMs, () => {
       this.#nextRound = undefined;
-      if (this.#nextStep === undefined) append('compare', '').catch(onFailed);
+      const payload = provenance.isVerified ? '' : unverified;
+      if (this.#nextStep === undefined) append('compare', payload).catch(onFailed);
       else this.changed();
     });
   }
@@ -146,10 +163,18 @@ export class Comparison {
   }
 
   #compare(round: Round, otherDigest: string): void {
-    const { offset, digest } = round;
-    if (digest === undefined || digest === otherDigest) return;
-    this.#publish(round, digest);
-    this.#parts.onDiverged({ offset, digest, otherDigest });
+    const { provenance, onDiverged } = this.#parts;
+    const { offset, digest, published, hasVerifiedInitiator } = round;
+    if (digest === undefined) return;
+    if (digest !== otherDigest) {
+      this.#publish(round, digest);
+      provenance.doubt = 'diverged';
+      onDiverged({ offset, digest, otherDigest });
+    } else if (!round.isInitiator && published.size === 1) {
+      if (hasVerifiedInitiator) provenance.doubt = undefined;
+      // A round of this replica confirms the initiator.
+      else if (provenance.isVerified) this.#schedule(firstDelayMsMax);
+    }
   }
 
   #publish({ offset, published }: Round, digest: string): void {

@@ -91,6 +91,8 @@ export interface HostOptions {
      * a machine repairs a removed or moved cursor automatically, and keeps a store that the log cannot replace.
      */
     readonly lostHistoryMessage?: string;
+    /** Whether the machine has always had a cursor or a tombstone, so that a new one need not search the log. */
+    readonly startsAtEnd?: boolean;
   };
 }
 

@@ -9,6 +9,7 @@ import { callOptionTypes, deferred, Scope, untilAborted } from '../common/call-s
 import type { Deferred } from '../common/call-scope.js';
 import type { Logger } from '../common/logger.js';
 import { checkOptions } from '../common/option-types.js';
+import type { ChainPoint } from '../proto/chain-point.js';
 import { asLogLogError, LogLogError, withOutcome } from '../proto/errors.js';
 import { Applier } from './applier.js';
 import { Barrier } from './barrier.js';
@@ -20,6 +21,7 @@ import type { KeyValues } from './key-value-store.js';
 import type { MachineOptions, OpeningLimits } from './machine-options.js';
 import { machineOptionTypes, opening, openStore } from './machine-options.js';
 import { PendingCommands } from './pending-commands.js';
+import { Provenance } from './provenance.js';
 import { Snapshots } from './snapshots.js';
 import type { StateStore } from './state-store.js';
 import type { StateChange, WatchOptions } from './watches.js';
@@ -54,6 +56,8 @@ export interface MachineInternals<Result> {
   submit(command: Buffer, grows: boolean, options: CallOptions): Promise<Result>;
   /** While it is, only reads after a barrier are meaningful. */
   isRebuilding(): boolean;
+  /** The proof for anything that is derived from the state now. Undefined if the replica may not release log entries. */
+  point(): ChainPoint | undefined;
   /** The term of the last batch that this replica has read. */
   term(): number;
   /** From now on, a snapshot waits for garbage of four times the state, unless disk space is short. */
@@ -102,6 +106,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     submit: (command, grows, options) =>
       this.#admission.run(grows ? command.length : 0, () => this.submit(command, options)),
     isRebuilding: () => this.#applier.isRebuilding,
+    point: () => (this.#provenance.isVerified ? this.#provenance.point : undefined),
     term: () => this.#applier.term,
     spareSnapshots: () => {
       this.#snapshots.policy.isSparing = true;
@@ -115,6 +120,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   readonly #log: MachineLog;
   readonly #client: Client;
   readonly #store: StateStore<State>;
+  readonly #provenance: Provenance;
   readonly #codec: CommandCodec;
   readonly #session: Buffer;
   readonly #pending: PendingCommands<Result>;
@@ -188,6 +194,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#options = options;
     this.#codec = codec;
     this.#store = store;
+    this.#provenance = new Provenance(store);
     this.#session = random.bytes(sessionBytes);
     this.#pending = new PendingCommands(client, codec, this.#session);
     this.#scope = new Scope(clock, `machine ${options.name}`, {});
@@ -201,11 +208,13 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       client,
       codec,
       store,
+      provenance: this.#provenance,
       logId,
       name: options.name,
       session: this.#session,
       bytesMin: options.snapshotBytes,
       keepsLastCopy: host.lostHistoryMessage !== undefined,
+      startsAtEnd: host.startsAtEnd === true,
       neighborBytes: () => bytesInOtherLogs(neighbors, logId),
       signal,
       onFailed: (error) => this.#warnUnlessDamage(error),
@@ -218,6 +227,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       client,
       codec,
       store,
+      provenance: this.#provenance,
       comparison: this.#createComparison(),
       node: 'client' in log ? log.id : undefined,
       session: this.#session,
@@ -239,6 +249,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     const { clock, random } = this.#client.environment;
     return new Comparison({
       store: this.#store,
+      provenance: this.#provenance,
       clock,
       random,
       intervalMs: this.#options.compareIntervalMs ?? compareIntervalMsDefault,
@@ -383,7 +394,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
 
   /**
    * Writes a snapshot of this replica to the log. Replicas without a store start from it, and do not replay the
-   * commands before it. The default timeout is 10 minutes.
+   * commands before it, so after a divergence, call it only on a correct replica. The default timeout is 10 minutes.
    *
    * ```js
    * await counter.snapshot();

@@ -7,13 +7,24 @@ import type { CallOptions } from '../common/call-scope.js';
 import { reasonOf } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
 import type { Cursor } from '../client/read/cursor.js';
-import type { BorrowOption, GapOption, ReadOptions } from '../client/read/reader.js';
-import { borrowsEntries, withoutGaps } from '../client/read/reader.js';
+import type {
+  BorrowOption,
+  GapOption,
+  HistoryOptions,
+  ReadOptions,
+} from '../client/read/reader.js';
+import { borrowsEntries, fromPoint, onBatch, withoutGaps } from '../client/read/reader.js';
+import { internal } from '../client/internal.js';
+import type { BatchHeader } from '../proto/batch.js';
+import type { ChainPoint } from '../proto/chain-point.js';
+import { pointAfter } from '../proto/batch.js';
 import type { Entry } from '../proto/entries.js';
-import { asLogLogError, LogLogError } from '../proto/errors.js';
+import { asLogLogError, assert, LogLogError } from '../proto/errors.js';
 import { tombstoneOf } from '../proto/protective-cursors.js';
 import { lineagesDiffer } from '../proto/service.js';
+import { coversGap } from '../proto/space.js';
 import type { CommandCodec } from './command.js';
+import { pointAt } from './provenance.js';
 import type { Ending, SnapshotId } from './snapshot-format.js';
 import { endingIn, isPartOf } from './snapshot-format.js';
 import type { StateStore } from './state-store.js';
@@ -21,6 +32,9 @@ import type { StateStore } from './state-store.js';
 /** What a rebuilt store starts with. */
 export interface Restored {
   readonly version: number;
+  readonly point: ChainPoint;
+  /** The end of the batch that completes the snapshot; undefined if there is none. */
+  readonly completedAt: ChainPoint | undefined;
   /** Commands that the other replicas have skipped. A fixed `apply` must not apply them either. */
   readonly skipped: ReadonlySet<number>;
   /** Where the snapshot begins and its size, or where the commands begin and 0. */
@@ -37,13 +51,26 @@ export interface Reading {
 interface Snapshot extends SnapshotId {
   readonly offset: number;
   readonly end: number;
+  /** The end of the batch that holds its `begin`. */
+  readonly point: ChainPoint;
+  /** The payload of its pieces so far. */
+  bytes: number;
+}
+
+interface Complete {
+  readonly snapshot: Snapshot;
+  readonly ending: Ending;
+  /** The end of the batch that holds its `end`. */
+  readonly point: ChainPoint;
 }
 
 interface Scanned {
-  readonly found: { readonly snapshot: Snapshot; readonly ending: Ending } | undefined;
+  readonly found: Complete | undefined;
   readonly skipped: ReadonlySet<number>;
   /** Whether the machine has written anything to that part of the log. */
   readonly hasEntries: boolean;
+  /** Where the log ended. */
+  readonly end: number;
 }
 
 export interface RestoreParts {
@@ -52,6 +79,8 @@ export interface RestoreParts {
   readonly store: StateStore<unknown>;
   readonly cursor: Cursor;
   readonly keepsLastCopy: boolean;
+  /** Whether a machine that has never had a cursor cannot have entries in the log. */
+  readonly startsAtEnd: boolean;
 }
 
 export async function firstOffsetOf(client: Client, options: CallOptions): Promise<number> {
@@ -68,22 +97,31 @@ export class SnapshotRestore {
 
   /** Throws OFFSET_TRIMMED, with the store unchanged, if the log has lost commands that no snapshot has. */
   async restore(reading: Reading): Promise<Restored> {
-    const { cursor, store } = this.#parts;
+    const { client, cursor, store } = this.#parts;
     const { signal, lineage } = reading;
     let from = (await cursor.position({ signal })) ?? (await this.#begin(reading));
     let trimmed: LogLogError | undefined;
     for (;;) {
       try {
-        const { found, skipped } = await this.#scan(from, reading);
+        const { found, skipped, end } = await this.#scan(from, reading);
         if (found === undefined && trimmed !== undefined) throw trimmed;
+        const point = found?.snapshot.point ?? (await pointAt({ client, end, signal }, from));
+        // The cursor may have been read before a revert, which removed its snapshot.
+        if (found === undefined && (await cursor.position({ signal })) !== from)
+          throw new LogLogError('HISTORY_CHANGED', 'the cursor has changed during the rebuild');
         if (found === undefined && this.#isLastCopy(from, reading)) break;
         const { version = 1, bytes = 0 } = found?.ending ?? {};
         const pieces = found === undefined ? nothing() : this.#pieces(found.snapshot, reading);
         const snapshot = { offset: found?.snapshot.offset ?? from, bytes };
         // After a crash, a store that does not name its snapshot would take the cursor for a moved one.
-        const metadata = { lineage, version, ...(this.#parts.keepsLastCopy && { snapshot }) };
+        const metadata = {
+          lineage,
+          version,
+          point,
+          ...(this.#parts.keepsLastCopy && { snapshot }),
+        };
         await store.restore(pieces, found?.snapshot.end ?? from, metadata);
-        return { version, skipped, snapshot };
+        return { version, point, completedAt: found?.point, skipped, snapshot };
       } catch (error) {
         const isTrimmed = error instanceof LogLogError && error.code === 'OFFSET_TRIMMED';
         if (!isTrimmed || error === trimmed) throw error;
@@ -108,12 +146,18 @@ export class SnapshotRestore {
     return (await this.#scan(from, reading)).skipped;
   }
 
+  /** Whether a complete snapshot begins at or after this offset. */
+  async hasSnapshotFrom(from: number, reading: Reading): Promise<boolean> {
+    return (await this.#scan(from, reading)).found !== undefined;
+  }
+
   /** The machine has no cursor, because it is new or the cursor was removed. The log is kept from here on. */
   async #begin(reading: Reading, trimmedTo = 0): Promise<number> {
     const { client, cursor } = this.#parts;
     const { signal } = reading;
     const firstOffset = Math.max(trimmedTo, await firstOffsetOf(client, { signal }));
-    if (firstOffset > 0 && (await this.#lacksHistory(firstOffset, reading))) {
+    const { start, hasExisted } = await this.#startOf(firstOffset, reading);
+    if (firstOffset > 0 && (await this.#lacksHistory(start, hasExisted, reading))) {
       // Another replica may have opened the new machine meanwhile, and written to it.
       const position = await cursor.position({ signal });
       if (position !== undefined) return position;
@@ -125,8 +169,12 @@ export class SnapshotRestore {
       throw new LogLogError('OFFSET_TRIMMED', message, { firstOffset });
     }
     try {
-      await cursor.save(firstOffset, { signal });
-      return firstOffset;
+      await cursor[internal](start, { ifAbsent: true }, { signal }).catch((error: unknown) => {
+        // A client without the append permission may create a cursor only at the start of the log.
+        if (start === firstOffset || asLogLogError(error).code !== 'PERMISSION_DENIED') throw error;
+        return cursor.save(firstOffset, { signal });
+      });
+      return (await cursor.position({ signal })) ?? start;
     } catch (error) {
       // Reclaiming has passed the offset meanwhile.
       const { code, firstOffset: later = 0 } = asLogLogError(error);
@@ -135,19 +183,37 @@ export class SnapshotRestore {
     }
   }
 
-  /** Whether the machine has existed before, and the log has no snapshot of it. Release 0.2.0 leaves no tombstone. */
-  async #lacksHistory(firstOffset: number, reading: Reading): Promise<boolean> {
-    const { client, cursor, store } = this.#parts;
-    const { found, hasEntries } = await this.#scanRemainder(firstOffset, reading);
-    if (found !== undefined) return false;
+  /**
+   * The offset from which the log may have entries of this machine. Skipping the rest spares a new machine the archive.
+   * A reclaimed range has only entries of machines that have a cursor or a tombstone.
+   */
+  async #startOf(
+    firstOffset: number,
+    { signal, lineage }: Reading,
+  ): Promise<{ readonly start: number; readonly hasExisted: boolean }> {
+    const { client, cursor, store, startsAtEnd } = this.#parts;
+    const { end, reclaimed } = await client.end({ signal });
+    // After the end was determined: without a cursor now, no replica has written before that offset.
+    const position = await cursor.position({ signal });
+    const tombstone = await client.cursor(tombstoneOf(cursor.name)).position({ signal });
     const { applied, metadata } = store;
     // A restore may have gone back to before the machine's first start.
-    const hasState =
-      applied > 0 && applied < firstOffset && !lineagesDiffer(metadata?.lineage, reading.lineage);
-    const tombstone = client.cursor(tombstoneOf(cursor.name));
-    return (
-      hasEntries || hasState || (await tombstone.position({ signal: reading.signal })) !== undefined
-    );
+    const hasState = applied > 0 && !lineagesDiffer(metadata?.lineage, lineage);
+    const hasExisted = tombstone !== undefined || (hasState && applied < firstOffset);
+    if (position !== undefined || tombstone !== undefined || hasState)
+      return { start: position ?? firstOffset, hasExisted };
+    if (startsAtEnd) return { start: end, hasExisted };
+    const { to = 0 } = reclaimed ?? {};
+    return {
+      start: coversGap(reclaimed, firstOffset, to) ? Math.max(firstOffset, to) : firstOffset,
+      hasExisted,
+    };
+  }
+
+  /** Whether the machine has existed before, and the log has no snapshot of it. Release 0.2.0 leaves no tombstone. */
+  async #lacksHistory(start: number, hasExisted: boolean, reading: Reading): Promise<boolean> {
+    const { found, hasEntries } = await this.#scanRemainder(start, reading);
+    return found === undefined && (hasEntries || hasExisted);
   }
 
   /** No cursor holds the log yet, so retention may overtake the scan. */
@@ -174,27 +240,37 @@ export class SnapshotRestore {
     let hasEntries = false;
     // Without `follow`, reading may end earlier while there is no leader.
     const { end: to } = await client.end({ signal });
-    const range = { from, to, ...reading, [borrowsEntries]: true };
+    let header: BatchHeader | undefined;
+    const onHeader = (next: BatchHeader): void => void (header = next);
+    const range = { from, to, ...reading, [borrowsEntries]: true, [onBatch]: onHeader };
     for await (const { data, offset, end } of this.#read(range)) {
       const sent = codec.decode(data);
       hasEntries ||= sent !== undefined;
       if (sent?.kind === 'skip') skipped.add(Number(sent.data));
       if (found !== undefined) continue;
+      assert(header !== undefined, 'a header precedes its entries');
       if (sent?.kind === 'begin') {
-        begun.push({ session: sent.session, number: sent.number, offset, end });
-      } else if (sent?.kind === 'end') {
-        const snapshot = begun.find((each) => isPartOf(each, sent));
-        found = snapshot && { snapshot, ending: endingIn(sent.data) };
+        const { session, number } = sent;
+        begun.push({ session, number, offset, end, point: pointAfter(header), bytes: 0 });
+      } else if (sent?.kind === 'piece' || sent?.kind === 'end') {
+        const snapshot = begun.findLast((each) => isPartOf(each, sent));
+        if (snapshot === undefined) continue;
+        const ending = sent.kind === 'end' ? endingIn(sent.data) : undefined;
+        if (ending === undefined) snapshot.bytes += sent.data.length;
+        // A restore or revert can remove pieces of a snapshot whose author then completes it.
+        else if (ending.bytes === snapshot.bytes)
+          found = { snapshot, ending, point: pointAfter(header) };
       }
     }
     // An aborted loop just ends. Taking that for a log without snapshots would begin with an empty state.
     if (signal.aborted) throw reasonOf(signal);
-    return { found, skipped, hasEntries };
+    return { found, skipped, hasEntries, end: to };
   }
 
   async *#pieces(snapshot: Snapshot, reading: Reading): AsyncGenerator<Buffer, void> {
     const hash = createHash('sha256');
-    for await (const { data } of this.#read({ from: snapshot.end, ...reading })) {
+    const range = { from: snapshot.end, ...reading, [fromPoint]: snapshot.point };
+    for await (const { data } of this.#read(range)) {
       const sent = this.#parts.codec.decode(data);
       if (sent === undefined || !isPartOf(snapshot, sent)) continue;
       if (sent.kind === 'piece') {
@@ -209,7 +285,7 @@ export class SnapshotRestore {
     throw new LogLogError('CLOSED', 'reading the snapshot was cancelled');
   }
 
-  #read(range: ReadOptions & BorrowOption): AsyncIterable<Entry> {
+  #read(range: ReadOptions & BorrowOption & HistoryOptions): AsyncIterable<Entry> {
     const options: ReadOptions & GapOption = { ...range, follow: true, [withoutGaps]: true };
     return this.#parts.client.read(options);
   }

@@ -4,19 +4,23 @@
  *
  * When one is due (snapshot-policy.ts), every replica appends `begin`. All see the same one first, and only its author
  * appends the pieces of the state as of that offset, and `end`. The machine's cursor then moves to that `begin`. If the
- * author falls silent, a later `begin` takes over.
+ * author falls silent, a later `begin` takes over. A replica that is not verified (provenance.ts) does none of this
+ * unless `take` is called.
  */
 import { createHash } from 'node:crypto';
 import type { Deferred } from '../common/call-scope.js';
 import { deferred, sleep, untilAborted } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
+import { internal } from '../client/internal.js';
 import type { Appended } from '../client/write/outgoing-batch.js';
 import type { Cursor } from '../client/read/cursor.js';
 import type { Clock, Timer } from '../common/clock.js';
 import type { Entry } from '../proto/entries.js';
-import { asLogLogError, LogLogError } from '../proto/errors.js';
+import { asLogLogError, assert, LogLogError } from '../proto/errors.js';
+import type { ReportStateRequest } from '../proto/space.js';
 import { snapshotFits } from '../proto/space.js';
 import type { CommandCodec, Sent } from './command.js';
+import type { Provenance } from './provenance.js';
 import type { Ending, SnapshotId } from './snapshot-format.js';
 import { endingIn, inPieces, isPartOf } from './snapshot-format.js';
 import { SnapshotPolicy } from './snapshot-policy.js';
@@ -59,6 +63,8 @@ interface Writing extends SnapshotId {
   bytes: number;
 }
 
+type Seen = Pick<ReportStateRequest, 'snapshotOffset' | 'lineage' | 'point'>;
+
 /** A snapshot that is arriving, whether or not this replica has seen it begin. */
 export interface Progress {
   readonly offset: number;
@@ -75,10 +81,13 @@ export interface SnapshotParts<State> {
   readonly codec: CommandCodec;
   readonly session: Buffer;
   readonly store: StateStore<State>;
+  readonly provenance: Provenance;
   /** The option `snapshotBytes`. */
   readonly bytesMin: number | undefined;
   /** Whether to repair a removed or moved cursor, and keep a store that the log cannot replace. */
   readonly keepsLastCopy?: boolean;
+  /** Whether a machine that has never had a cursor cannot have entries in the log. */
+  readonly startsAtEnd?: boolean;
   /** The states of the machines in other logs that share the disks. */
   readonly neighborBytes?: () => number;
   /** Aborted when the machine is closed. */
@@ -99,7 +108,8 @@ export class Snapshots<State> {
   /** Snapshots that were abandoned since the last complete one. */
   #takeovers = 0;
   /** The last complete snapshot that this process has seen in the log. One that the store names may be lost. */
-  #seen: { readonly snapshotOffset: number; readonly lineage?: number } = { snapshotOffset: 0 };
+  #seen: Seen = { snapshotOffset: 0 };
+  #hasExplainedDoubt = false;
   /** Where the log ended when this replica last caught up; undefined before that, and during a rebuild. */
   #end: number | undefined;
   /** The end of the last `begin` of this replica, which must arrive before it appends another. */
@@ -129,6 +139,7 @@ export class Snapshots<State> {
       store,
       cursor: this.#cursor,
       keepsLastCopy,
+      startsAtEnd: parts.startsAtEnd ?? false,
     });
     // An earlier release did not record whether the state has changed since.
     const last = { offset: 0, bytes: 0, changedMs: this.#clock.wallMs() };
@@ -140,7 +151,7 @@ export class Snapshots<State> {
         machine: name,
         stateBytes: this.stateBytes,
         neighborBytes: parts.neighborBytes?.() ?? 0,
-        ...this.#seen,
+        ...(parts.provenance.isVerified ? this.#seen : { snapshotOffset: 0 }),
       }),
       onReply: ({ allowsValueFiles }) => {
         if (allowsValueFiles && store instanceof KeyValueStore) store.allowValueFiles();
@@ -176,7 +187,8 @@ export class Snapshots<State> {
     if (report?.snapshotFrees !== true) return false;
     if (this.#authoring > 0 || this.#busyMs > 0 || this.#parts.store.applied < this.#begunEnd)
       return true;
-    return this.#dueInMs === 0 && snapshotFits(this.stateBytes, report);
+    const { isVerified } = this.#parts.provenance;
+    return isVerified && this.#dueInMs === 0 && snapshotFits(this.stateBytes, report);
   }
 
   close(): void {
@@ -194,7 +206,9 @@ export class Snapshots<State> {
     this.#seen = { snapshotOffset: 0 };
     const restored = await this.#restore.restore({ signal, lineage });
     this.policy.reset(restored.snapshot.offset, restored.snapshot.bytes);
-    this.#noteSeen(restored.snapshot.offset, lineage);
+    const { snapshot, completedAt: point } = restored;
+    if (lineage !== undefined && point !== undefined)
+      this.#seen = { snapshotOffset: snapshot.offset, lineage, point };
     return restored;
   }
 
@@ -230,7 +244,7 @@ export class Snapshots<State> {
     });
   }
 
-  /** Writes a snapshot of this replica, after any that is in progress. */
+  /** Writes a snapshot of this replica, after any that is in progress. The caller vouches for its state. */
   async take(signal: AbortSignal): Promise<void> {
     for (;;) {
       this.#lastNumber += 1;
@@ -239,12 +253,13 @@ export class Snapshots<State> {
       this.#requests.set(number, request);
       try {
         await this.#append('begin', number, Buffer.alloc(0));
-        if (await untilAborted(request.promise, signal)) return;
+        if (await untilAborted(request.promise, signal)) break;
       } finally {
         this.#requests.delete(number);
       }
       await sleep(this.#clock, delayMsMax, signal);
     }
+    this.#parts.provenance.doubt = undefined;
   }
 
   #begun(sent: Sent, { offset, time }: Entry): void {
@@ -274,7 +289,7 @@ export class Snapshots<State> {
   }
 
   /** The first snapshot to end wins, also one that had lost its turn. */
-  #ended(sent: Sent, { time }: Entry, current: Writing | null): void {
+  #ended(sent: Sent, { time, offset: endOffset }: Entry, current: Writing | null): void {
     const { bytes, offset = current?.offset ?? -1 } = endingIn(sent.data);
     if (current === null && this.#writing !== null) this.#requestOf(this.#writing)?.resolve(false);
     this.#writing = null;
@@ -284,21 +299,36 @@ export class Snapshots<State> {
       const message = `the snapshot at offset ${offset} has ${current.bytes} bytes instead of ${bytes}, and is ignored`;
       return this.#fail(sent, new LogLogError('DATA_CORRUPT', message));
     }
-    if (offset <= this.policy.last.offset) return this.#requestOf(sent)?.resolve(false);
+    if (offset <= this.policy.last.offset || offset >= endOffset)
+      return this.#requestOf(sent)?.resolve(false);
     this.#isLost = false;
     this.policy.completed(offset, bytes, time.getTime(), current !== null);
-    this.#noteSeen(offset, this.#parts.store.metadata?.lineage);
-    // Only now is it certain that the whole snapshot is in one history.
-    if (!this.#isOwn(sent)) return;
-    const id = { session: this.#parts.session, number: sent.number };
-    this.#cursor.save(offset).then(
-      () => this.#requestOf(id)?.resolve(true),
-      (error: unknown) => this.#fail(id, error),
-    );
+    const id = { session: sent.session, number: sent.number };
+    this.#release(id, offset, current !== null).catch((error: unknown) => this.#fail(id, error));
   }
 
-  #noteSeen(snapshotOffset: number, lineage: number | undefined): void {
-    if (lineage !== undefined) this.#seen = { snapshotOffset, lineage };
+  /**
+   * Lets the log before a snapshot be reclaimed. An `end` alone does not prove that the rest is in this history, so a
+   * replica that has not followed the snapshot from its `begin` reads it first.
+   */
+  async #release(id: SnapshotId, offset: number, isWitnessed: boolean): Promise<void> {
+    const { store, provenance, signal } = this.#parts;
+    const { point } = provenance;
+    const lineage = store.metadata?.lineage;
+    assert(point !== undefined, 'an entry was read');
+    const isComplete =
+      isWitnessed ||
+      (await this.#restore.hasSnapshotFrom(offset, { signal, lineage }).catch(() => false));
+    if (!isComplete) {
+      this.#isLost ||= offset === this.policy.last.offset;
+      this.#requestOf(id)?.resolve(false);
+      return this.#beginIfDue();
+    }
+    if (lineage !== undefined && offset > this.#seen.snapshotOffset)
+      this.#seen = { snapshotOffset: offset, lineage, point };
+    if (!this.#isOwn(id)) return;
+    await this.#cursor[internal](offset, { point });
+    this.#requestOf(id)?.resolve(true);
   }
 
   #isOwn({ session }: SnapshotId): boolean {
@@ -379,6 +409,10 @@ export class Snapshots<State> {
     const pausedMs = this.#pausedUntilMs - this.#clock.monotonicMs();
     const waitMs = Math.max(this.#dueInMs, this.#busyMs, pausedMs);
     if (waitMs > 0) return this.#reviewAfter(waitMs);
+    const { provenance } = this.#parts;
+    if (!provenance.isVerified && !this.#hasExplainedDoubt) onFailed(provenance.refusal);
+    this.#hasExplainedDoubt = !provenance.isVerified;
+    if (!provenance.isVerified) return;
     this.#isBeginning = true;
     this.#begin()
       .catch((error: unknown) => {
@@ -422,8 +456,13 @@ export class Snapshots<State> {
   }
 
   async #write(writing: Writing): Promise<void> {
-    const { store, signal } = this.#parts;
+    const { store, provenance, signal } = this.#parts;
     const { number, offset } = writing;
+    // The state was replaced or has diverged, or this snapshot was so slow that another took its place.
+    const isAbandoned = (): boolean =>
+      this.#writing !== writing ||
+      signal.aborted ||
+      !(provenance.isVerified || this.#requests.has(number));
     const version = store.metadata?.version ?? 1;
     const hash = createHash('sha256');
     const inFlight: Promise<unknown>[] = [];
@@ -435,11 +474,10 @@ export class Snapshots<State> {
       const appended = this.#append('piece', number, piece);
       appended.catch(() => undefined); // awaited below, unless the snapshot is abandoned first
       if (inFlight.push(appended) >= piecesInFlightMax) await inFlight.shift();
-      // The state was replaced, or this snapshot was so slow that another took its place.
-      if (this.#writing !== writing || signal.aborted) return;
+      if (isAbandoned()) return;
     }
     await Promise.all(inFlight);
-    if (this.#writing !== writing || signal.aborted) return;
+    if (isAbandoned()) return;
     // LogLog 0.1.0 would ignore the version in `end`, but stops at this entry.
     if (version > 1) await this.#append('upgrade', number, Buffer.from(String(version)));
     const ending: Ending = { bytes, sha256: hash.digest('hex'), version, offset };

@@ -5,6 +5,13 @@ import type { LogLogError } from '../proto/errors.js';
 export interface StateMetadata {
   /** The history of the log. Absent in a new store, and in one written by version 0.1.0. */
   readonly lineage?: number | undefined;
+  /** The hash chain value at the end of the last batch that was read. Absent before version 0.6.0. */
+  readonly point?: { readonly end: number; readonly chain: string } | undefined;
+  /**
+   * Why the state may not replace the commands in the log: it comes from a store without metadata, has differed from
+   * another replica, or was found to have commands that the log has lost.
+   */
+  readonly doubt?: 'unproven' | 'diverged' | 'ahead' | undefined;
   /** The version of the state: 1 until `Machine.upgrade` raises it. */
   readonly version: number;
   /** The last snapshot in the log, so that a restart does not write another one early. */
@@ -25,7 +32,8 @@ export interface StateStore<State> {
   readonly applied: number;
   /**
    * The value last passed to `advance` or `restore`, saved atomically with `applied`; `{ version: 1 }` in a
-   * new store. A store without it cannot be versioned, and must be deleted after a restore or recovery.
+   * new store. A store without it cannot be versioned or verified: it must be deleted after a restore, recovery or
+   * revert, and once it has been reopened, its replica writes no automatic snapshots.
    */
   readonly metadata?: StateMetadata;
   /** The approximate size of a snapshot. Without it, deleting much of the state frees no log until more is written. */

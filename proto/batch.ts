@@ -4,6 +4,7 @@
  */
 import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
+import type { ChainPoint } from './chain-point.js';
 import { bodyChecksum } from './checksum.js';
 import { batchEntriesMax, bodyBytesMax, headerBytes } from './limits.js';
 
@@ -138,6 +139,16 @@ export function hasDigest({ header, body }: Pick<Batch, 'header' | 'body'>): boo
 
 export function batchEnd(header: BatchHeader): number {
   return header.offset + headerBytes + header.bodyBytes;
+}
+
+export function pointAfter(header: BatchHeader): ChainPoint {
+  return { end: batchEnd(header), chain: header.chain };
+}
+
+/** Whether the batch ends at the point, or continues from it. */
+export function adjoins({ header, headerBytes }: Batch, { end, chain }: ChainPoint): boolean {
+  if (batchEnd(header) === end) return header.chain === chain;
+  return header.offset === end && nextChain(chain, headerBytes) === header.chain;
 }
 
 /** Builds the batch after one with the chain value `previousChain`. The body is not copied. */

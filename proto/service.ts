@@ -4,6 +4,7 @@
  * object itself. Every failure is a LogLogError. loglog.proto explains the fields.
  */
 import type { Chain } from './batch.js';
+import type { ChainPoint } from './chain-point.js';
 import type { LeaderHint, LogLogError } from './errors.js';
 import type { ReclaimedRange, ReportStateReply, ReportStateRequest, SpaceStatus } from './space.js';
 
@@ -358,7 +359,14 @@ export interface CursorPosition {
   readonly offset: number;
 }
 
-export interface SaveCursorRequest {
+export interface CursorConditions {
+  /** The history in which the offset was determined. Any other rejects the call with HISTORY_CHANGED. */
+  readonly point?: ChainPoint;
+  /** Leaves an existing cursor as it is. */
+  readonly ifAbsent?: boolean;
+}
+
+export interface SaveCursorRequest extends CursorConditions {
   readonly name: string;
   /** The offset to save. If it is absent, the cursor is removed. */
   readonly offset?: number;

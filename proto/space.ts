@@ -1,4 +1,5 @@
 /** What nodes and state machines tell each other about disk space (docs/operations/retention.md). */
+import type { ChainPoint } from './chain-point.js';
 
 /** A part of the log that contains no entry of an application, only those of state machines. */
 export interface ReclaimedRange {
@@ -39,6 +40,8 @@ export interface ReportStateRequest {
   /** Where the machine's last complete snapshot begins, in `lineage`; 0 if the replica knows none. */
   readonly snapshotOffset: number;
   readonly lineage?: number;
+  /** A point after that snapshot. A log that lacks it ignores `snapshotOffset`. */
+  readonly point?: ChainPoint;
   /** The replica is about to begin a snapshot, which should start a segment. */
   readonly beginsSnapshot: boolean;
   /** The states in other logs whose snapshots need the same disks, such as the other shards of the streams. */

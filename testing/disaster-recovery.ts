@@ -5,6 +5,7 @@ import { byName } from '../server/archive/object-store.js';
 import { LogCopy, restoreBackup } from '../server/offline/backup.js';
 import { recoverNode } from '../server/offline/lineage.js';
 import type { RestoreEnvironment } from '../server/offline/log-sources.js';
+import type { DiskSnapshot } from './memory-disk.js';
 import { MemoryDisk } from './memory-disk.js';
 import type { SimulatedCluster, SimulatedNode } from './simulated-cluster.js';
 import { clusterName, directory } from './simulated-cluster.js';
@@ -92,4 +93,17 @@ export async function recover(cluster: SimulatedCluster, node: SimulatedNode): P
 export async function startAlone(cluster: SimulatedCluster, node: SimulatedNode): Promise<void> {
   await cluster.clock.run(node.start({ peers: { [node.id]: node.peerAddress } }));
   await cluster.leader();
+}
+
+/** Stops all nodes, copies their disks and starts them again. The result reverts them to those copies. */
+export async function copyAll(cluster: SimulatedCluster): Promise<() => Promise<void>> {
+  const restart = async (meanwhile: (node: SimulatedNode) => void): Promise<void> => {
+    await cluster.close();
+    cluster.nodes.forEach(meanwhile);
+    await cluster.clock.run(Promise.all(cluster.nodes.map((node) => node.start())));
+    await cluster.leader();
+  };
+  const copies = new Map<SimulatedNode, DiskSnapshot>();
+  await restart((node) => copies.set(node, node.disk.snapshot()));
+  return () => restart((node) => node.disk.restore(copies.get(node) as DiskSnapshot));
 }

@@ -1,11 +1,12 @@
 /** A consumer's saved position. The log stores it, and retains the entries that the consumer has not read. */
 import { checkOptions } from '../../common/option-types.js';
-import type { CursorPosition } from '../../proto/service.js';
+import type { CursorConditions, CursorPosition } from '../../proto/service.js';
 import { checkOffset } from '../arguments.js';
 import type { CallOptions, Within } from '../../common/call-scope.js';
 import { callOptionTypes } from '../../common/call-scope.js';
 import { ask } from '../calls.js';
 import type { ClusterView } from '../cluster-view.js';
+import { internal } from '../internal.js';
 
 /** The timeout of one attempt. */
 const attemptTimeoutMs = 5000;
@@ -45,14 +46,27 @@ export class Cursor {
     await this.#save(options);
   }
 
-  async #save(options: CallOptions, offset?: number): Promise<void> {
-    const cursor = { name: this.name, ...(offset !== undefined && { offset }) };
+  /** Like `save`, with conditions. Leaders before 0.6.0 ignore them. */
+  [internal](
+    offset: number,
+    conditions: CursorConditions,
+    options: CallOptions = {},
+  ): Promise<void> {
+    return this.#save(options, offset, conditions);
+  }
+
+  async #save(
+    options: CallOptions,
+    offset?: number,
+    conditions: CursorConditions = {},
+  ): Promise<void> {
+    const cursor = { ...conditions, name: this.name, ...(offset !== undefined && { offset }) };
     await this.#within('saving the cursor', options, (signal) =>
       ask(this.#cluster, signal, {
         what: 'saving the cursor',
         route: { type: 'leader' },
         attemptTimeoutMs,
-        finalCodes: ['OFFSET_BEYOND_END'],
+        finalCodes: ['OFFSET_BEYOND_END', 'HISTORY_CHANGED'],
         ask: (service, attempt) =>
           service.saveCursor({ ...cursor, ...this.#cluster.identity() }, attempt),
       }),

@@ -1,6 +1,7 @@
-/** Keeps a reader from continuing in another history after the cluster was restored or recovered. */
-import type { Batch, Chain } from '../../proto/batch.js';
-import { nextChain } from '../../proto/batch.js';
+/** Keeps a reader from continuing in another history after the cluster was restored, recovered or reverted. */
+import type { Batch } from '../../proto/batch.js';
+import type { ChainPoint } from '../../proto/chain-point.js';
+import { adjoins, pointAfter } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import { lineagesDiffer } from '../../proto/service.js';
 
@@ -9,16 +10,25 @@ export class HistoryGuard {
   readonly #required: number | undefined;
   /** Lineage of the last accepted page. */
   #lineage: number | undefined;
-  /** Hash chain value of the last accepted batch. */
-  #chain: Chain | undefined;
+  /** The end of the last accepted batch, or the point that the caller has given. */
+  #point: ChainPoint | undefined;
+  /** Set until a new stream has delivered a batch. Within one stream, the history cannot change. */
+  #isReconnected = false;
 
-  constructor(required: number | undefined) {
+  /** `point` must adjoin the first batch. */
+  constructor(required: number | undefined, point?: ChainPoint) {
     this.#required = required;
+    this.#point = point;
   }
 
   /** Throws HISTORY_CHANGED if the caller named another lineage. */
   checkRequired(lineage: number | undefined, offset: number): void {
     if (lineagesDiffer(this.#required, lineage)) throw changed(offset, this.#required, lineage);
+  }
+
+  /** Reverting all nodes keeps the lineage, so only the hash chain reveals it. */
+  reconnected(): void {
+    this.#isReconnected = true;
   }
 
   /**
@@ -27,29 +37,40 @@ export class HistoryGuard {
    */
   accept(lineage: number | undefined, batches: readonly Batch[], offset: number): void {
     this.checkRequired(lineage, offset);
+    const [first] = batches;
+    const point = this.#point;
     if (offset > 0 && lineagesDiffer(this.#lineage, lineage)) {
-      const [first] = batches;
       if (first === undefined) return;
-      const continues =
-        this.#chain !== undefined &&
-        nextChain(this.#chain, first.headerBytes) === first.header.chain;
-      if (!continues) throw changed(offset, this.#lineage, lineage);
+      if (point === undefined || !adjoins(first, point))
+        throw changed(offset, this.#lineage, lineage);
+    } else if (this.#isReconnected && first && point && !adjoins(first, point)) {
+      throw reverted(offset);
     }
     this.#lineage = lineage ?? this.#lineage;
-    this.#chain = batches.at(-1)?.header.chain ?? this.#chain;
+    const last = batches.at(-1);
+    if (last === undefined) return;
+    this.#point = pointAfter(last.header);
+    this.#isReconnected = false;
   }
 
   /** Throws HISTORY_CHANGED unless the lineage is unchanged. The hash chain proves nothing across a gap. */
   skip(lineage: number | undefined, offset: number): void {
     this.checkRequired(lineage, offset);
     if (lineagesDiffer(this.#lineage, lineage)) throw changed(offset, this.#lineage, lineage);
-    this.#chain = undefined;
+    this.#point = undefined;
   }
 }
+
+const remedy = 'discard the state derived from the log and read it from the start';
 
 function changed(offset: number, expected?: number, found?: number): LogLogError {
   const message =
     `offset ${offset} belongs to lineage ${expected}, but the log has lineage ${found}: the cluster ` +
-    'was restored or recovered; discard the state derived from the log and read it from the start';
+    `was restored or recovered; ${remedy}`;
+  return new LogLogError('HISTORY_CHANGED', message);
+}
+
+function reverted(offset: number): LogLogError {
+  const message = `the log no longer has the entries that were read before offset ${offset}: its nodes were reverted to earlier copies; ${remedy}`;
   return new LogLogError('HISTORY_CHANGED', message);
 }

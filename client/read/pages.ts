@@ -7,6 +7,7 @@ import type { OptionTypes } from '../../common/option-types.js';
 import { optionTypes } from '../../common/option-types.js';
 import type { Batch, Chain } from '../../proto/batch.js';
 import { batchEnd, decodeBatch, hasDigest, nextChain } from '../../proto/batch.js';
+import type { ChainPoint } from '../../proto/chain-point.js';
 import type { Entry } from '../../proto/entries.js';
 import { checkEntries, entriesOf } from '../../proto/entries.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
@@ -305,6 +306,8 @@ interface FeedOptions {
   readonly verify: boolean;
   /** The lineage that `from` belongs to, if the caller knows it. */
   readonly lineage: number | undefined;
+  /** A point that the first batch must adjoin, if the caller knows one. */
+  readonly point?: ChainPoint | undefined;
   /** Whether to pass over a reclaimed part of the log, which had no entry of an application. */
   readonly skipsReclaimed: boolean;
 }
@@ -334,7 +337,7 @@ export class BatchFeed {
     this.#signal = signal;
     this.#turns = new Turns(cluster, options.route);
     this.#backoff = new Backoff(cluster.environment.random);
-    this.#history = new HistoryGuard(options.lineage);
+    this.#history = new HistoryGuard(options.lineage, options.point);
     this.#offset = options.from === 'start' ? 0 : options.from;
   }
 
@@ -417,6 +420,8 @@ export class BatchFeed {
   #open(): TailPages {
     this.#checkedLocalMs = this.#cluster.environment.clock.monotonicMs();
     this.#nodeId = this.#turns.next();
+    // `verify` checks the chain itself, and blames the node.
+    if (!this.#options.verify) this.#history.reconnected();
     const service = this.#cluster.service(this.#nodeId);
     const request = { offset: this.#offset, limit: this.#options.bytesMax };
     const { clock } = this.#cluster.environment;

@@ -1,5 +1,6 @@
 /** Entries in order, each exactly once, from the offset that the caller chooses. */
-import type { Batch } from '../../proto/batch.js';
+import type { Batch, BatchHeader } from '../../proto/batch.js';
+import type { ChainPoint } from '../../proto/chain-point.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
 import type { Entry } from '../../proto/entries.js';
@@ -61,11 +62,15 @@ export interface GapOption {
   readonly [withoutGaps]?: boolean;
 }
 
-/** The key of an option for state machines: receives the term of every batch, before its entries. */
-export const onTerm: unique symbol = Symbol.for('@loglog/loglog on term');
+/** The key of an option for state machines: receives the header of every batch, before its entries. */
+export const onBatch: unique symbol = Symbol.for('@loglog/loglog on batch');
 
-export interface TermOption {
-  readonly [onTerm]?: (term: number) => void;
+/** The key of an option for state machines: fail with HISTORY_CHANGED unless the first batch adjoins this point. */
+export const fromPoint: unique symbol = Symbol.for('@loglog/loglog from point');
+
+export interface HistoryOptions {
+  readonly [onBatch]?: ((header: BatchHeader) => void) | undefined;
+  readonly [fromPoint]?: ChainPoint | undefined;
 }
 
 /** The key of an option for state machines: the loop does not keep `data`, so each page is freed after it. */
@@ -162,7 +167,7 @@ export class Reader implements AsyncIterableIterator<Entry> {
 async function* pagesOf(
   cluster: ClusterView,
   bounds: LogBounds,
-  options: ReadOptions & UnconfirmedEndOption & GapOption & TermOption & BorrowOption,
+  options: ReadOptions & UnconfirmedEndOption & GapOption & HistoryOptions & BorrowOption,
   scope: Scope,
 ): AsyncGenerator<Iterator<Entry>, void, undefined> {
   const { signal } = scope;
@@ -201,6 +206,7 @@ async function* pagesOf(
         route,
         verify,
         lineage,
+        point: options[fromPoint],
         skipsReclaimed: options[withoutGaps] !== true,
       },
       signal,
@@ -208,7 +214,7 @@ async function* pagesOf(
     for (let next = wanted.from; next < wanted.to && wanted.count > 0;) {
       const page = await feed.next();
       ({ next } = page);
-      yield new WantedEntries(page.batches, wanted, options[onTerm]);
+      yield new WantedEntries(page.batches, wanted, options[onBatch]);
       if (scope.reason !== undefined) throw scope.reason;
       const [first] = page.batches;
       if (first !== undefined && options[borrowsEntries] === true) portReplies.release(first.body);
@@ -231,12 +237,12 @@ async function* pagesOf(
 class WantedEntries implements Iterator<Entry, undefined> {
   readonly #batches: Iterator<Batch>;
   readonly #wanted: Wanted;
-  readonly #onTerm: TermOption[typeof onTerm];
+  readonly #onBatch: HistoryOptions[typeof onBatch];
   #entries: Iterator<Entry, undefined> = [].values();
 
-  constructor(batches: readonly Batch[], wanted: Wanted, listener: TermOption[typeof onTerm]) {
+  constructor(batches: readonly Batch[], wanted: Wanted, listener: HistoryOptions[typeof onBatch]) {
     this.#batches = batches.values();
-    this.#onTerm = listener;
+    this.#onBatch = listener;
     this.#wanted = wanted;
   }
 
@@ -247,9 +253,9 @@ class WantedEntries implements Iterator<Entry, undefined> {
       if (result.done === true) {
         const batch = this.#batches.next();
         if (batch.done === true) return result;
-        const { kind, term } = batch.value.header;
-        this.#onTerm?.(term);
-        if (kind === 'data') this.#entries = entriesOf(batch.value, wanted.from);
+        const { header } = batch.value;
+        this.#onBatch?.(header);
+        if (header.kind === 'data') this.#entries = entriesOf(batch.value, wanted.from);
       } else if (result.value.offset < wanted.to && wanted.count > 0) {
         wanted.count -= 1;
         return result;

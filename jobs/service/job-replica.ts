@@ -65,7 +65,14 @@ export class JobReplica {
     const onRebuilt = (): void => topics.notifyAll();
     const remedy = 'remove jobs with queue.clean() or queue.drain()';
     const host: HostOptions = {
-      [internal]: { neighbors, remedy, onRebuilt, borrowsCommands: true, lostHistoryMessage },
+      [internal]: {
+        neighbors,
+        remedy,
+        onRebuilt,
+        borrowsCommands: true,
+        lostHistoryMessage,
+        startsAtEnd: true,
+      },
     };
     const machine = await Machine.open<Applied>(log, {
       ...options,

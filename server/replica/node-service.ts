@@ -1,5 +1,6 @@
 /** Implements the client API for one replica, over gRPC or in the same process. */
 import type { ProducerId } from '../../proto/batch.js';
+import type { ChainPoint } from '../../proto/chain-point.js';
 import { LogLogError } from '../../proto/errors.js';
 import type {
   AppendManyReply,
@@ -269,9 +270,13 @@ export class Service implements LogLogService {
     return {};
   }
 
-  async reportState(request: ReportStateRequest): Promise<ReportStateReply> {
+  async reportState(request: ReportStateRequest, signal: AbortSignal): Promise<ReportStateReply> {
     this.#check(request.clusterId);
-    return this.#parts.spaceRequests.reportState(request);
+    const { store, spaceRequests } = this.#parts;
+    const { machine, snapshotOffset, point } = request;
+    const movesCursor = snapshotOffset > (store.tip.cursors.get(`machine/${machine}`) ?? Infinity);
+    const isValid = movesCursor && (point === undefined || (await this.#hasPoint(point, signal)));
+    return spaceRequests.reportState(isValid ? request : { ...request, snapshotOffset: 0 });
   }
 
   async changeMembers(
@@ -284,12 +289,26 @@ export class Service implements LogLogService {
     return { nodes: members.addresses, commitOffset: store.commitOffset };
   }
 
-  async saveCursor({ name, offset, clusterId }: SaveCursorRequest): Promise<object> {
+  async saveCursor(request: SaveCursorRequest, signal: AbortSignal): Promise<object> {
+    const { name, offset, point, ifAbsent, clusterId } = request;
     this.#check(clusterId);
+    const { store, orderer } = this.#parts;
     const problem = nameProblemOf(name, 'a cursor');
     if (problem !== undefined) throw problem;
-    await this.#parts.orderer.saveCursor(name, offset);
+    if (point !== undefined && !(await this.#hasPoint(point, signal))) {
+      const reason = `cursor ${name} was not saved: the log was restored, recovered or reverted after its offset was determined`;
+      throw new LogLogError('HISTORY_CHANGED', reason);
+    }
+    // The existing offset is saved again, because it may not be committed yet.
+    await orderer.saveCursor(name, (ifAbsent ? store.tip.cursors.get(name) : undefined) ?? offset);
     return {};
+  }
+
+  async #hasPoint(point: ChainPoint, signal: AbortSignal): Promise<boolean> {
+    const { store, history, orderer } = this.#parts;
+    if (orderer.problem !== undefined) throw orderer.problem;
+    if (point.end > store.readableOffset) await this.#catchUp(signal);
+    return !(await history.contradicts(point));
   }
 
   async readCursors(

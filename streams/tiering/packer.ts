@@ -170,7 +170,8 @@ export class Packer {
     const { machine } = this.#parts;
     const expiry = await this.#repacking.expiry();
     await this.#saveCursor(expiry);
-    if (this.#isSnapshotDue) await machine.snapshot();
+    // An explicit snapshot would vouch for a replica that has diverged.
+    if (this.#isSnapshotDue && machine[internal].point() !== undefined) await machine.snapshot();
     this.#isSnapshotDue = false;
     await this.#merge();
     // Last, because a lost pack makes it fail in every round, until its streams are deleted.
@@ -185,10 +186,12 @@ export class Packer {
     await machine.barrier();
     const [oldest] = livePacks(machine.store);
     const position = oldest ?? machine.applied;
+    const point = machine[internal].point();
+    if (point === undefined) return;
     const lag = position - (saved ?? Infinity);
     const mayLag = oldest === undefined && (saved ?? 0) >= expiry.end;
     if (lag >= 0 && lag <= (mayLag ? cursorStepBytes : 0)) return;
-    await cursor.save(position, { timeoutMs: cursorTimeoutMs });
+    await cursor[internal](position, { point }, { timeoutMs: cursorTimeoutMs });
   }
 
   async #repack(expiry: Expiry): Promise<void> {

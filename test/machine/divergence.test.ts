@@ -138,23 +138,31 @@ t.test('an object as a command is rejected with the expected form', async (t) =>
   });
 });
 
-t.test(
-  'a store that cannot be rebuilt after a recovery is kept, and can be accepted',
-  async (t) => {
-    const { cluster, clock, run, open } = await counters();
-    const [machine, client] = [await open('one'), cluster.client()];
-    for (let i = 0; i < 5; i += 1) await run(machine.submit('1'.padEnd(40_000)));
-    await run(client.trim(machine.applied));
-    await run(machine.close());
-    await clock.pass(1000);
-    await recover(cluster, cluster.node('n1'));
-    await startAlone(cluster, cluster.node('n1'));
-    const { lineage } = await run(client.end());
-    await t.rejects(open('one'), { code: 'OFFSET_TRIMMED', message: `acceptLineage: ${lineage}` });
-    await run((await open('one', { acceptLineage: lineage })).close());
-    t.equal((await open('one')).store.get('sum'), 5);
-  },
-);
+for (const hasLost of [false, true]) {
+  t.test(
+    `a store that cannot be rebuilt after a recovery is kept (loss: ${hasLost})`,
+    async (t) => {
+      const { cluster, clock, run, open } = await counters();
+      const [machine, client] = [await open('one', { snapshotBytes: Infinity }), cluster.client()];
+      for (let i = 0; i < 5; i += 1) await run(machine.submit('1'.padEnd(40_000)));
+      await run(client.trim(machine.applied));
+      await clock.pass(500);
+      if (hasLost) cluster.node('n1').crash();
+      if (hasLost) await run(client.append('lost').then(() => machine.barrier()));
+      await run(machine.close());
+      await recover(cluster, cluster.node('n1'));
+      await startAlone(cluster, cluster.node('n1'));
+      await run(client.append('.'.repeat(2000)));
+      const { lineage } = await run(client.end());
+      if (hasLost) {
+        const message = `acceptLineage: ${lineage}`;
+        await t.rejects(open('one'), { code: 'OFFSET_TRIMMED', message });
+        await run((await open('one', { acceptLineage: lineage })).close());
+      }
+      t.equal((await open('one')).store.get('sum'), 5);
+    },
+  );
+}
 
 t.test('an unused machine appends nothing, and closing its client is not a failure', async (t) => {
   const { cluster, clock, run } = await counters();

@@ -6,6 +6,7 @@ import { CommandCodec, sessionBytes } from '../../machine/command.js';
 import { KeyValueStore } from '../../machine/key-value-store.js';
 import { Machine } from '../../machine/machine.js';
 import type { Command, MachineOptions } from '../../machine/machine-options.js';
+import { Provenance } from '../../machine/provenance.js';
 import { Snapshots } from '../../machine/snapshots.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
@@ -114,6 +115,7 @@ t.test(
         name: 'texts',
         codec: new CommandCodec('texts'),
         store,
+        provenance: new Provenance(store),
         session: Buffer.alloc(sessionBytes),
         bytesMin: Infinity,
         signal: new AbortController().signal,
@@ -188,6 +190,7 @@ t.test('a copy of a state that is replaced meanwhile is not completed', async (t
     name: 'texts',
     codec,
     store,
+    provenance: new Provenance(store),
     session,
     bytesMin: Infinity,
     signal: new AbortController().signal,
@@ -220,6 +223,7 @@ t.test('of two copies that begin at the same time, only the first is written', a
     name: 'texts',
     codec,
     store,
+    provenance: new Provenance(store),
     session,
     bytesMin: Infinity,
     signal: new AbortController().signal,

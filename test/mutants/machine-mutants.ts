@@ -2,14 +2,16 @@
 import { breaks } from './mutation.js';
 import type { Mutation } from './mutation.js';
 
+const proven = 'state proves its origin';
+
 export const machineMutations: readonly Mutation[] = [
   breaks(
     'applications own their memory',
     'restored-pieces-freed',
     'frees the pieces that a store has kept',
     [
-      'this.#read({ from: snapshot.end, ...reading })',
-      'this.#read({ from: snapshot.end, ...reading, [borrowsEntries]: true })',
+      '{ from: snapshot.end, ...reading, [fromPoint]: snapshot.point }',
+      '{ from: snapshot.end, ...reading, [borrowsEntries]: true }',
     ],
   ),
   breaks(
@@ -49,8 +51,8 @@ export const machineMutations: readonly Mutation[] = [
     'copy-not-completed',
     'begins with a copy that was never completed',
     [
-      'return { found, skipped, hasEntries };',
-      'return { found: begun[0] && { snapshot: begun[0], ending: found?.ending }, skipped, hasEntries };',
+      'return { found, skipped, hasEntries, end: to };',
+      'return { found: begun[0] && { ...found, snapshot: begun[0] }, skipped, hasEntries, end: to };',
       '#scan',
     ],
   ),
@@ -64,7 +66,7 @@ export const machineMutations: readonly Mutation[] = [
     'replicas do not diverge silently',
     'store-of-lost-history',
     'keeps a store from before a restore',
-    ['&& lineage !== options.acceptLineage', '&& false', '#synchronize'],
+    ['lineage === options.acceptLineage', 'true', '#verify'],
   ),
   breaks(
     'replicas do not diverge silently',
@@ -85,7 +87,7 @@ export const machineMutations: readonly Mutation[] = [
     'replicas do not diverge silently',
     'digests-not-compared',
     'ignores the digests of other replicas',
-    ['digest === undefined || digest === otherDigest', 'true', '#compare'],
+    ['digest !== otherDigest', 'false', '#compare'],
   ),
   breaks(
     'replicas do not diverge silently',
@@ -109,7 +111,7 @@ export const machineMutations: readonly Mutation[] = [
     ['if (another !== undefined) throw new', 'if (false) throw new', 'checkedMarker'],
   ),
   breaks('state outlives its commands', 'lost-machine-reopens', 'opens empty after a loss', [
-    'firstOffset > 0 && (await this.#lacksHistory(firstOffset, reading))',
+    'firstOffset > 0 && (await this.#lacksHistory(start, hasExisted, reading))',
     'false',
     'SnapshotRestore',
   ]),
@@ -118,4 +120,31 @@ export const machineMutations: readonly Mutation[] = [
     'false',
     'Orderer',
   ]),
+  breaks(proven, 'store-chain-ignored', 'keeps a store from before a revert', [
+    'const verdict = await compareWithLog(log, applied, this.#metadata.point, isOtherLineage);',
+    "const verdict = applied > end || isOtherLineage ? await compareWithLog(log, applied, this.#metadata.point, isOtherLineage) : { name: 'matches' };",
+  ]),
+  breaks(proven, 'reader-crosses-revert', 'continues reading in another history', [
+    'this.#isReconnected && first && point && !adjoins(first, point)',
+    'false',
+  ]),
+  breaks(proven, 'diverged-replica-snapshots', 'writes snapshots after a divergence', [
+    "provenance.doubt = 'diverged';",
+    '',
+  ]),
+  breaks(proven, 'snapshot-end-trusted', 'moves the cursor to a snapshot that the log lacks', [
+    'if (!isComplete)',
+    'if (false)',
+    '#release',
+  ]),
+  breaks(proven, 'cursor-of-other-history', 'saves an offset from before a revert', [
+    'return !(await history.contradicts(point));',
+    'return true;',
+  ]),
+  breaks(
+    'the last copy is kept',
+    'store-ahead-erased',
+    'rebuilds a store that is ahead of its log',
+    ["provenance.doubt === 'ahead' || (verdict.name === 'ahead' && !isOtherLineage)", 'false'],
+  ),
 ];

@@ -92,6 +92,9 @@ export const rules = {
   'commands are applied once': 'in the order of the log, and whoever submitted one gets its result',
   'state outlives its commands': 'copies in the log are whole, and kept until there is a newer one',
   'replicas do not diverge silently': 'after a restore, a local failure, or a change of code',
+  'state proves its origin':
+    'by the chain value at its offset, before it is used or lets history be reclaimed',
+  'the last copy is kept': 'until a complete replacement is durable',
   'tiering preserves streams':
     'packs replace equal bytes, and stay in the log while they are in use',
   'limits drop the oldest appends': 'whole, no more and no fewer than they must',

@@ -6,6 +6,8 @@
  */
 import { setMaxListeners } from 'node:events';
 import type { Clock } from '../../../common/clock.js';
+import type { ChainPoint } from '../../../proto/chain-point.js';
+import { adjoins } from '../../../proto/batch.js';
 import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import type { Buckets } from '../../archive/bucket.js';
 import { downloadBase } from '../../archive/bucket.js';
@@ -81,6 +83,20 @@ export class History {
   async timeAt(offset: number): Promise<number> {
     const [batch] = batchesOf(await this.read(offset, 1, this.#parts.store.readableOffset));
     return batch?.header.timeMs ?? Infinity;
+  }
+
+  /** Whether the readable log has another history at the point, or ends before it. False if that part is trimmed. */
+  async contradicts(point: ChainPoint): Promise<boolean> {
+    const { readableOffset } = this.#parts.store;
+    if (point.end > readableOffset) return true;
+    if (point.end <= this.firstOffset) return false;
+    try {
+      const [batch] = batchesOf(await this.read(point.end - 1, 1, readableOffset));
+      return batch === undefined || !adjoins(batch, point);
+    } catch (error) {
+      if (isTooLate(error)) return false;
+      throw error;
+    }
   }
 
   /** The base file at `firstOffset` or at the start of the local part. */
