@@ -130,6 +130,7 @@ export const raftMutations: readonly Mutation[] = [
   breaks('commit is a majority', 'commit-by-one', 'commits what one node has', [
     'Math.floor(descending.length / 2)',
     '0',
+    'majorityValue',
   ]),
   breaks('commit is a majority', 'commit-goes-back', 'takes any commit offset that is another', [
     'offset <= log.commitOffset',

@@ -24,6 +24,10 @@ const unlimited: Limits = {
   archiveRetainAgeMs: Infinity,
 };
 
+/** Not a subtraction, which is NaN for two unlimited values. */
+const ascending = (a: number, b: number): number => Number(a > b) - Number(a < b);
+const descending = (a: number, b: number): number => ascending(b, a);
+
 export interface RetentionLimitsParts {
   readonly settings: Limits & Pick<LogSettings, 'id' | 'name'>;
   readonly voters: () => readonly NodeId[];
@@ -49,10 +53,13 @@ export class RetentionLimits {
     const own = settings[name];
     // The catalogue replicates the limits of a named log.
     if (settings.name !== undefined || own === unlimited[name]) return own;
-    const sign = name === 'retainFreeBytes' ? -1 : 1;
-    const kept = voters().map((id) => sign * (this.#limitOf(id, name) ?? unlimited[name]));
-    const majority = kept.toSorted((a, b) => (a < b ? -1 : Number(a > b)))[kept.length >> 1];
-    return sign * Math.max(sign * own, majority ?? sign * unlimited[name]);
+    // Orders limits from deleting most to deleting least. A higher `retainFreeBytes` deletes more.
+    const strictestFirst = name === 'retainFreeBytes' ? descending : ascending;
+    // A disconnected voter counts as unlimited, so it never agrees to a deletion.
+    const limits = voters().map((id) => this.#limitOf(id, name) ?? unlimited[name]);
+    const allowedByMajority =
+      limits.toSorted(strictestFirst)[Math.floor(limits.length / 2)] ?? unlimited[name];
+    return strictestFirst(own, allowedByMajority) < 0 ? allowedByMajority : own;
   }
 
   /** Whether a limit on size, age or free space is in force. */
