@@ -9,9 +9,11 @@ const commonUnitBytes = 4096;
 const statMsMax = 5000;
 
 export interface Space {
-  /** Available to an unprivileged process. */
+  /** Available to an unprivileged process; Infinity if the file system does not tell. */
   readonly freeBytes: number;
   readonly totalBytes: number;
+  /** Free, but only for root: 5% of an ext4 volume by default. */
+  readonly rootBytes: number;
 }
 
 /** The result of `statfs`. Only recent releases of Node.js include `frsize`. */
@@ -19,6 +21,7 @@ export interface BlockCounts {
   readonly bsize: number;
   readonly frsize?: number;
   readonly blocks: number;
+  readonly bfree?: number;
   readonly bavail: number;
 }
 
@@ -39,12 +42,18 @@ export async function spaceOf(directory: string): Promise<Space> {
  * virtiofs mounts (1 MiB and 4 KiB in Docker Desktop), but are both large on NFS and ZFS, so neither can be assumed.
  */
 export async function spaceIn(
-  { bsize, frsize = 0, blocks, bavail }: BlockCounts,
+  { bsize, frsize = 0, blocks, bavail, bfree = bavail }: BlockCounts,
   findUnitBytes: () => Promise<number | undefined>,
 ): Promise<Space> {
+  // An unlimited tmpfs, ramfs and many FUSE file systems report no blocks at all.
+  if (blocks === 0) return { freeBytes: Infinity, totalBytes: Infinity, rootBytes: 0 };
   let unitBytes = frsize > 0 ? frsize : bsize;
   if (frsize === 0 && bsize > commonUnitBytes) unitBytes = (await findUnitBytes()) ?? bsize;
-  return { freeBytes: bavail * unitBytes, totalBytes: blocks * unitBytes };
+  return {
+    freeBytes: bavail * unitBytes,
+    totalBytes: blocks * unitBytes,
+    rootBytes: Math.max(0, bfree - bavail) * unitBytes,
+  };
 }
 
 /** `frsize` according to the `stat` of coreutils or BusyBox; undefined if neither is installed. */

@@ -75,6 +75,7 @@ const variables: Readonly<Record<string, Variable>> = {
   LOGLOG_RETAIN_BYTES: ['retainBytes', values.parseBytes],
   LOGLOG_RETAIN_AGE: ['retainAgeMs', values.parseAge],
   LOGLOG_RETAIN_FREE: ['retainFreeBytes', values.parseBytesOrZero],
+  LOGLOG_VOLUME_BYTES: ['volumeBytes', values.parseBytes],
   LOGLOG_KEEP_HISTORY: ['keepHistory', parseFlag],
   LOGLOG_ARCHIVE: ['archive', (text) => parseArchiveOption(text.trim())],
   LOGLOG_ARCHIVE_INTERVAL: ['archiveIntervalMs', values.parseDuration],

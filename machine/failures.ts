@@ -2,6 +2,7 @@
  * Why a command was not applied. A deterministic failure occurs on every replica and can be skipped. A local
  * failure occurs on one: the others have applied the command, so skipping it would make the replicas diverge.
  */
+import { isNoSpaceCode, quotaAdvice, systemCodeOf } from '../common/system-codes.js';
 import type { Entry } from '../proto/entries.js';
 import { LogLogError } from '../proto/errors.js';
 
@@ -31,7 +32,8 @@ export class StoreFailure extends LogLogError {
     const remedy = isTransient
       ? 'release the lock or free disk space'
       : 'fix the disk and reopen the machine, or delete the store to rebuild it from the log';
-    const message = `the state store of this replica failed: ${String(cause)}; ${remedy}`;
+    const advice = isOverQuota(cause) ? quotaAdvice : remedy;
+    const message = `the state store of this replica failed: ${String(cause)}; ${advice}`;
     super(isTransient ? 'RESOURCE_EXHAUSTED' : 'DISK_FAILED', message, { cause });
     this.isTransient = isTransient;
   }
@@ -52,15 +54,44 @@ export function isLocalFailure(error: unknown): boolean {
   if (error instanceof StoreFailure || error instanceof StoreDamaged) return true;
   if (error instanceof LogLogError) return error.code === 'DISK_FAILED';
   // Without `syscall`, the code is the application's own.
-  const { code, syscall } = Object(error) as NodeJS.ErrnoException;
-  return syscall !== undefined && localCodes.test(String(code));
+  const { syscall } = Object(error) as NodeJS.ErrnoException;
+  return syscall !== undefined && localCodes.test(systemCodeOf(error));
 }
 
-/** LevelDB reports the cause only as text, in the words of the operating system. Node.js puts its code first. */
+/** LevelDB reports the cause only as text, in the words of the C library (glibc, musl, BSD) or of Windows. */
+const fullDiskText = /\bENOSPC: |No space left on device|not enough space on the disk/;
+const quotaText = /\bEDQUOT: |Dis[ck] quota exceeded|: Quota exceeded|storage quota was exceeded/;
+
+/** Errors are wrapped a few times on their way out of a store. */
+const causesMax = 4;
+
+/** Whether the error or one of its causes says that the disk is full, or that a quota is exceeded. */
 export function isDiskFull(error: unknown): boolean {
-  return /\b(ENOSPC|EDQUOT): |No space left on device|Dis[ck] quota exceeded|not enough space on the disk/.test(
-    String(error),
+  const isFull = (each: unknown): boolean =>
+    isNoSpaceCode(systemCodeOf(each)) || fullDiskText.test(String(each));
+  return withCauses(error).some(isFull) || isOverQuota(error);
+}
+
+function isOverQuota(error: unknown): boolean {
+  return withCauses(error).some(
+    (each) => systemCodeOf(each) === 'EDQUOT' || quotaText.test(String(each)),
   );
+}
+
+function withCauses(error: unknown, left = causesMax): unknown[] {
+  const { cause } = Object(error) as Error;
+  return cause === undefined || left === 0 ? [error] : [error, ...withCauses(cause, left - 1)];
+}
+
+/** For an operation that may be repeated: a full disk becomes a transient failure, and any other error stays as it is. */
+export function transientIfFull(error: unknown): unknown {
+  if (isTransientFailure(error)) return error;
+  const cause = error instanceof StoreFailure ? error.cause : error;
+  return isDiskFull(cause) ? new StoreFailure(cause, true) : error;
+}
+
+export function isTransientFailure(error: unknown): error is StoreFailure & { isTransient: true } {
+  return error instanceof StoreFailure && error.isTransient;
 }
 
 export function asStoreFailure(error: unknown): StoreFailure | StoreDamaged {

@@ -65,10 +65,18 @@ const localResults = {
   NOTADB: 26,
 } as const;
 
+/**
+ * SQLite reports SQLITE_FULL only for ENOSPC in a database or WAL. EDQUOT, and a full disk under the shared-memory file,
+ * have these extended codes. The transaction is rolled back, and no sync has failed.
+ */
+const failedWrites = { SQLITE_IOERR_WRITE: 778, SQLITE_IOERR_SHMSIZE: 4874 } as const;
+
 /** Undefined for an error that every replica gets, such as a constraint violation. */
 export function localFailureOf(error: unknown): StoreFailure | undefined {
   // node:sqlite reports the extended code as a number, better-sqlite3 by its name.
   const { errcode = 0, code } = Object(error) as { errcode?: number; code?: unknown };
+  if (Object.entries(failedWrites).some(([name, number]) => code === name || errcode === number))
+    return new StoreFailure(error, true);
   for (const [name, primary] of Object.entries(localResults)) {
     if (errcode % 256 !== primary && !String(code).startsWith(`SQLITE_${name}`)) continue;
     return new StoreFailure(error, name === 'BUSY' || name === 'FULL');

@@ -74,6 +74,10 @@ export const nodeOptions: NamedOptions = {
     'failure domain of this node, such as its host or rack',
   ).argParser(parseZone),
   directory: new Option('--data <directory>', 'data directory of this node').argParser(parsePath),
+  volumeBytes: new Option(
+    '--volume-bytes <size>',
+    'disk space for the data directory, if the file system does not report its quota',
+  ).argParser(parseBytes),
   listen: address('--listen <host:port>', 'listen address for clients'),
   peers: new Option(
     '--peers <id=host:port,...>',

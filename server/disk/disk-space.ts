@@ -10,15 +10,19 @@ export class WaitAborted extends Error {
 }
 
 export class DiskSpace {
+  /** While false, a full disk is an error like any other. */
+  waits = true;
+  /** Gets the reason when the disk is full, and null when it has space again. */
+  onStalled: (reason: string | null) => void;
   readonly #clock: Clock;
-  readonly #onStalled: (reason: string | null) => void;
   readonly #closed = new AbortController();
   #isFull = false;
+  /** The actions that have failed, and are being repeated. */
+  #waiting = 0;
 
-  /** `onStalled` gets the reason when the disk is full, and null when it has space again. */
   constructor(clock: Clock, onStalled: (reason: string | null) => void) {
     this.#clock = clock;
-    this.#onStalled = onStalled;
+    this.onStalled = onStalled;
   }
 
   get isFull(): boolean {
@@ -35,17 +39,34 @@ export class DiskSpace {
    * it can run again. Rejects with WaitAborted if the wait ends first.
    */
   async retry<T>(action: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+    const result = await this.retryIfFull(action, signal);
+    if (this.#waiting === 0) this.#report(null);
+    return result;
+  }
+
+  /** Like `retry`, for an action that usually needs no space: its success does not show that the disk has any. */
+  retryIfFull<T>(action: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+    return action().catch((error: unknown) => this.#repeat(action, error, signal));
+  }
+
+  async #repeat<T>(action: () => Promise<T>, first: unknown, signal?: AbortSignal): Promise<T> {
     const closed = this.#closed.signal;
-    for (;;) {
-      try {
-        const result = await action();
-        this.#report(null);
-        return result;
-      } catch (error) {
-        if (!(error instanceof DiskError) || !error.noSpace) throw error;
+    this.#waiting += 1;
+    try {
+      for (let error = first; ;) {
+        if (!(error instanceof DiskError) || !error.noSpace || !this.waits) throw error;
         this.#report(error.message);
+        await this.#pause(signal === undefined ? closed : AbortSignal.any([closed, signal]));
+        try {
+          const result = await action();
+          if (this.#waiting === 1) this.#report(null);
+          return result;
+        } catch (next) {
+          error = next;
+        }
       }
-      await this.#pause(signal === undefined ? closed : AbortSignal.any([closed, signal]));
+    } finally {
+      this.#waiting -= 1;
     }
   }
 
@@ -53,7 +74,7 @@ export class DiskSpace {
     const isFull = reason !== null;
     if (isFull === this.#isFull) return;
     this.#isFull = isFull;
-    this.#onStalled(reason);
+    this.onStalled(reason);
   }
 
   #pause(signal: AbortSignal): Promise<void> {

@@ -2,6 +2,7 @@
  * The interface to files. The real disk (system-disk.ts) implements it, and so does the disk of the tests,
  * which can fail, lose writes and be cut off at any operation.
  */
+import { isNoSpaceCode } from '../../common/system-codes.js';
 import { LogLogError } from '../../proto/errors.js';
 
 /** A failed operation on a file. A full disk passes by itself; every other failure stops the node. */
@@ -10,8 +11,12 @@ export class DiskError extends LogLogError {
   readonly systemCode: string;
   readonly noSpace: boolean;
 
-  constructor(systemCode: string, message: string, cause?: unknown) {
-    const noSpace = systemCode === 'ENOSPC' || systemCode === 'EDQUOT';
+  constructor(
+    systemCode: string,
+    message: string,
+    cause?: unknown,
+    noSpace = isNoSpaceCode(systemCode),
+  ) {
     super(noSpace ? 'RESOURCE_EXHAUSTED' : 'DISK_FAILED', message, { cause });
     this.systemCode = systemCode;
     this.noSpace = noSpace;
@@ -48,6 +53,8 @@ export interface DirectoryLock {
 }
 
 export interface Disk {
+  /** Set on a disk that waits for space; see waiting-disk.ts. */
+  readonly withoutWaiting?: Disk;
   /**
    * Opens a file for reading, or for writing too; `create` demands that it does not exist yet. A file
    * that is written in `blocks` is opened a second time to read it.
@@ -64,7 +71,7 @@ export interface Disk {
   syncDirectory(directory: string): Promise<void>;
   /** Length of a file, or undefined if there is none. */
   lengthOf(path: string): Promise<number | undefined>;
-  /** Room for new data on the file system of a directory. */
+  /** Free space on the file system of a directory; Infinity if that is unknown. */
   freeBytes(directory: string): Promise<number>;
   /** Locks the directory for this process. Throws DIRECTORY_IN_USE. The lock ends with the process. */
   lock(directory: string): Promise<DirectoryLock>;

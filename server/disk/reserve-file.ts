@@ -7,8 +7,10 @@ import { join } from 'node:path';
 import type { Disk } from './disk.js';
 import { DiskError } from './disk.js';
 import { replaceFile } from './json-file.js';
+import { withoutWaiting } from './waiting-disk.js';
 
 const reserveName = 'reserve';
+export const ballastName = 'ballast';
 const fileBytesMax = 2 ** 20;
 
 /** Returns whether the file exists now. Throws DiskError, except for a full disk. */
@@ -25,6 +27,13 @@ export function releaseReserve(disk: Disk, directory: string): Promise<void> {
   return removeFiller(disk, directory, reserveName);
 }
 
+/** For a start that cannot write. The ballast stays while the disk reports free space, which appends would take again. */
+export async function releaseBallastIfFull(disk: Disk, directory: string): Promise<void> {
+  const bytes = (await disk.lengthOf(join(directory, ballastName))) ?? 0;
+  if ((await disk.freeBytes(directory)) < bytes / 2)
+    await removeFiller(disk, directory, ballastName);
+}
+
 /** Creates a file that only occupies space. Returns whether it exists now. Throws DiskError, except for a full disk. */
 export async function createFiller(
   disk: Disk,
@@ -39,7 +48,7 @@ export async function createFiller(
     content.subarray(0, bytes - index * content.length),
   );
   try {
-    await replaceFile(disk, directory, name, parts);
+    await replaceFile(withoutWaiting(disk), directory, name, parts);
     return true;
   } catch (error) {
     if (error instanceof DiskError && error.noSpace) return false;

@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { mkdtemp, open, readdir, rm, symlink } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { join, resolve } from 'node:path';
-import { codeOf } from './system-errors.js';
+import { systemCodeOf } from '../../common/system-codes.js';
 
 const socketName = /^lock\.[0-9a-f]{16}$/;
 
@@ -64,7 +64,7 @@ async function mayBeLive(path: string): Promise<boolean> {
     return true;
   } catch (error) {
     // A copy of the directory may have an ordinary file in place of the socket.
-    return !['ECONNREFUSED', 'ENOENT', 'ENOTSOCK'].includes(codeOf(error));
+    return !['ECONNREFUSED', 'ENOENT', 'ENOTSOCK'].includes(systemCodeOf(error));
   } finally {
     socket.destroy();
   }

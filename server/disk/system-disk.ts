@@ -10,8 +10,10 @@ import { DirectFile } from './direct-file.js';
 import type { Disk, DiskFile, WriteUnit } from './disk.js';
 import { blockBytes } from './disk.js';
 import { spaceOf } from '../../common/file-system-space.js';
+import { systemCodeOf } from '../../common/system-codes.js';
+import type { Volume } from '../../common/volume.js';
 import { lockDirectory } from './system-lock.js';
-import { attempt, codeOf, unlessMissing } from './system-errors.js';
+import { attempt, attemptSync, unlessMissing } from './system-errors.js';
 
 const onLinux = process.platform === 'linux';
 const onWindows = process.platform === 'win32';
@@ -32,6 +34,8 @@ const openFlags = {
 } as const;
 
 export interface SystemDiskOptions {
+  /** Measures free space in place of the file system. */
+  readonly volume?: Volume;
   /** Called for a file whose file system has no O_DIRECT: its blocks go through the cache. */
   readonly onCached?: (path: string) => void;
   /**
@@ -48,7 +52,7 @@ const renameAttemptsMax = 100;
 
 const alignedMemory = new AlignedMemory();
 
-const names: Omit<Disk, 'open' | 'list' | 'syncDirectory' | 'removeTree'> = {
+const names: Omit<Disk, 'open' | 'list' | 'syncDirectory' | 'removeTree' | 'freeBytes'> = {
   async makeDirectory(directory) {
     const path = resolve(directory);
     const first = await attempt(`create directory ${path}`, mkdir(path, { recursive: true }));
@@ -67,10 +71,6 @@ const names: Omit<Disk, 'open' | 'list' | 'syncDirectory' | 'removeTree'> = {
     return (await unlessMissing(`stat ${path}`, stat(path)))?.size;
   },
 
-  async freeBytes(directory) {
-    return (await attempt(`stat the file system of ${directory}`, spaceOf(directory))).freeBytes;
-  },
-
   lock: lockDirectory,
 };
 
@@ -84,6 +84,10 @@ export function systemDiskWith(options: SystemDiskOptions): Disk {
         `remove ${directory}`,
         withDescriptor(options, () => rm(directory, { recursive: true, force: true })),
       ),
+    async freeBytes(directory) {
+      const space = options.volume?.space(directory) ?? spaceOf(directory);
+      return (await attempt(`stat the file system of ${directory}`, space)).freeBytes;
+    },
     async list(directory) {
       const listing = withDescriptor(options, () => readdir(directory));
       return ((await unlessMissing(`list ${directory}`, listing)) ?? []).toSorted();
@@ -100,7 +104,7 @@ async function withDescriptor<T>(
     try {
       return await allocate();
     } catch (error) {
-      const code = codeOf(error);
+      const code = systemCodeOf(error);
       if (onNoDescriptors === undefined || (code !== 'EMFILE' && code !== 'ENFILE')) throw error;
       if (isFirst) onNoDescriptors(code);
     }
@@ -148,7 +152,7 @@ async function openDirect(path: string): Promise<FileHandle | undefined> {
   try {
     return await open(path, openFlags.write | constants.O_DIRECT);
   } catch (error) {
-    if (codeOf(error) === 'EINVAL') return undefined;
+    if (systemCodeOf(error) === 'EINVAL') return undefined;
     throw error;
   }
 }
@@ -198,12 +202,12 @@ class SystemFile implements UnsyncedFile {
   }
 
   sync(): Promise<void> {
-    return attempt(`sync ${this.#path}`, this.#handle.datasync());
+    return attemptSync(this.#path, this.#handle.datasync());
   }
 
   async truncate(length: number): Promise<void> {
     await attempt(`truncate ${this.#path}`, this.#handle.truncate(length));
-    await attempt(`sync ${this.#path}`, this.#handle.sync());
+    await attemptSync(this.#path, this.#handle.sync());
   }
 
   async length(): Promise<number> {
@@ -233,7 +237,7 @@ async function syncDirectory(directory: string, options: SystemDiskOptions): Pro
   const handle = await attempt(`open ${directory}`, opening.catch(unlessUnsupported));
   if (handle === undefined) return;
   try {
-    await attempt(`sync ${directory}`, handle.sync().catch(unlessUnsupported));
+    await attemptSync(directory, handle.sync().catch(unlessUnsupported));
   } finally {
     await handle.close();
   }
@@ -241,7 +245,7 @@ async function syncDirectory(directory: string, options: SystemDiskOptions): Pro
 
 /** Windows does not offer this for every file system, nor for a parent directory such as the root of a drive. */
 function unlessUnsupported(error: unknown): undefined {
-  if (onWindows && ['EISDIR', 'EPERM', 'EINVAL', 'ENOTSUP'].includes(codeOf(error)))
+  if (onWindows && ['EISDIR', 'EPERM', 'EINVAL', 'ENOTSUP'].includes(systemCodeOf(error)))
     return undefined;
   throw error;
 }
@@ -252,7 +256,7 @@ async function renamePatiently(from: string, to: string): Promise<void> {
     try {
       return await rename(from, to);
     } catch (error) {
-      const isBlocked = onWindows && ['EPERM', 'EBUSY', 'EACCES'].includes(codeOf(error));
+      const isBlocked = onWindows && ['EPERM', 'EBUSY', 'EACCES'].includes(systemCodeOf(error));
       if (!isBlocked || attempts === renameAttemptsMax) throw error;
     }
     await sleep(renameRetryMs);

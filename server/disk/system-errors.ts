@@ -1,4 +1,5 @@
 /** Converts errors of the operating system to DiskError. */
+import { quotaAdvice, systemCodeOf } from '../../common/system-codes.js';
 import { DiskError } from './disk.js';
 
 /** The result of an operation. A failure becomes a DiskError that names the operation. */
@@ -17,18 +18,23 @@ export async function unlessMissing<T>(
   try {
     return await result;
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
+    if (systemCodeOf(error) === 'ENOENT') return undefined;
     throw toDiskError(operation, error);
   }
 }
 
-export function toDiskError(operation: string, error: unknown): DiskError {
-  const code = codeOf(error);
-  return new DiskError(code, `cannot ${operation}: ${code}`, error);
+/** After a failed sync, the kernel may have discarded the data. That is a failed disk, even if the code is ENOSPC. */
+export async function attemptSync(path: string, result: Promise<unknown>): Promise<void> {
+  try {
+    await result;
+  } catch (error) {
+    const code = systemCodeOf(error);
+    throw new DiskError(code, `cannot sync ${path}: ${code}`, error, false);
+  }
 }
 
-/** Not `instanceof Error`: under Jest, errors of Node.js belong to another realm. */
-export function codeOf(error: unknown): string {
-  const code = (error as { code?: unknown } | undefined)?.code;
-  return typeof code === 'string' ? code : 'UNKNOWN';
+export function toDiskError(operation: string, error: unknown): DiskError {
+  const code = systemCodeOf(error);
+  const advice = code === 'EDQUOT' ? `; ${quotaAdvice}` : '';
+  return new DiskError(code, `cannot ${operation}: ${code}${advice}`, error);
 }

@@ -22,7 +22,8 @@ import { dirname, join, resolve } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
 import type { DirectoryLock } from './disk.js';
 import { createSocketFile, hasOtherSocket } from './socket-file-lock.js';
-import { attempt, codeOf, toDiskError } from './system-errors.js';
+import { systemCodeOf } from '../../common/system-codes.js';
+import { attempt, toDiskError } from './system-errors.js';
 
 const lockAnswerMsMax = 1000;
 
@@ -109,9 +110,9 @@ function lockInKernel(directory: string, tryLock: TryLock): DirectoryLock {
     } catch (error) {
       // SMB and Windows report a conflict with these codes.
       isLocked = false;
-      if (codeOf(error) !== 'EACCES' && codeOf(error) !== 'EBUSY') {
+      if (systemCodeOf(error) !== 'EACCES' && systemCodeOf(error) !== 'EBUSY') {
         closeSync(descriptor);
-        return withoutKernelLock(`the file system does not support locks: ${codeOf(error)}`);
+        return withoutKernelLock(`the file system does not support locks: ${systemCodeOf(error)}`);
       }
     }
     // The previous holder may have removed the file after it was opened here.
@@ -137,12 +138,12 @@ function openLockFile(path: string): LockFile | undefined {
     adoptOwner(descriptor, dirname(path));
     return { descriptor, shared: false };
   } catch (error) {
-    if (!unwritable.has(codeOf(error))) throw error;
+    if (!unwritable.has(systemCodeOf(error))) throw error;
   }
   try {
     return { descriptor: openSync(path, 'r'), shared: true };
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
+    if (systemCodeOf(error) === 'ENOENT') return undefined;
     throw error;
   }
 }
@@ -222,7 +223,7 @@ async function lockBySocket(directory: string): Promise<DirectoryLock> {
   try {
     await listen(server, path);
   } catch (error) {
-    if (codeOf(error) !== 'EADDRINUSE') throw toDiskError(`lock ${directory}`, error);
+    if (systemCodeOf(error) !== 'EADDRINUSE') throw toDiskError(`lock ${directory}`, error);
     throw inUse(directory, await lockHolder(path));
   }
   // A failed accept, for example with EMFILE, does not affect the lock.
@@ -279,7 +280,7 @@ async function lockByFile(directory: string, hasVolumeLock: boolean): Promise<Di
     ? { onCompromised: () => undefined, retries: recorded === undefined ? 0 : untilExpired }
     : {};
   const unlockSibling = await lockfile.lock(directory, options).catch((error: unknown) => {
-    throw codeOf(error) === 'ELOCKED' ? inUse(directory, 'another process') : error;
+    throw systemCodeOf(error) === 'ELOCKED' ? inUse(directory, 'another process') : error;
   });
   // Without the record, the next start only has to wait.
   if (hasVolumeLock) await writeFile(record, await identity()).catch(() => undefined);

@@ -9,6 +9,9 @@ import { join } from 'node:path';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
+import { DiskSpace } from '../disk/disk-space.js';
+import { releaseBallastIfFull } from '../disk/reserve-file.js';
+import { waitingDisk } from '../disk/waiting-disk.js';
 import { HardState } from './hard-state.js';
 import type { Membership, Neighbours } from './bootstrap.js';
 import { bootstrap } from './bootstrap.js';
@@ -63,16 +66,26 @@ const noPromises = { term: 0, vote: null, admitted: null } as const;
 
 export class Directory {
   readonly hardState: HardState;
+  /** Waits for space. All files of the replica are changed through it. */
+  readonly disk: Disk;
+  /** Reports and ends those waits. */
+  readonly space: DiskSpace;
   /** A random number of this process, and the term that was on disk when it started. */
   readonly #process: Pick<PeerState, 'process' | 'startTerm'>;
-  readonly #disk: Disk;
   readonly #path: string;
   readonly #random: RandomSource;
   #identity: Identity;
 
-  constructor(disk: Disk, path: string, { identity, hardState }: Opened, random: RandomSource) {
+  constructor(
+    disk: Disk,
+    space: DiskSpace,
+    path: string,
+    { identity, hardState }: Opened,
+    random: RandomSource,
+  ) {
     this.hardState = hardState;
-    this.#disk = disk;
+    this.disk = disk;
+    this.space = space;
     this.#path = path;
     this.#random = random;
     this.#identity = identity;
@@ -106,7 +119,7 @@ export class Directory {
   async renew(): Promise<number> {
     const incarnation = drawIncarnation(this.#random);
     const identity = { ...this.#identity, incarnation };
-    await saveIdentity(this.#disk, this.#path, identity);
+    await saveIdentity(this.disk, this.#path, identity);
     this.#identity = identity;
     await this.hardState.save(this.hardState.term, null, null);
     return incarnation;
@@ -114,15 +127,17 @@ export class Directory {
 }
 
 /**
- * The caller holds the directory's lock. Waits for other nodes if this one has no identity. Throws
- * DIRECTORY_NOT_EMPTY, CONFIG_INVALID, WRONG_*, DATA_CORRUPT, FORMAT_UNKNOWN and DISK_FAILED.
+ * The caller holds the directory's lock. Waits for disk space, and for other nodes if this one has no identity.
+ * Throws DIRECTORY_NOT_EMPTY, CONFIG_INVALID, WRONG_*, DATA_CORRUPT, FORMAT_UNKNOWN and DISK_FAILED.
  */
 export async function openDirectory(
-  disk: Disk,
+  given: Disk,
   settings: LogSettings,
   environment: DirectoryEnvironment,
 ): Promise<Directory> {
   const { directory } = settings;
+  const space = spaceForStart(given, settings, environment.clock);
+  const disk = waitingDisk(given, space);
   const found = await valueOrCorruption(loadIdentity(disk, directory));
   const opened =
     found === undefined || found instanceof LogLogError
@@ -131,7 +146,23 @@ export async function openDirectory(
   await forgetDiskId(disk, directory);
   const { nodeId, incarnation: _, ...cluster } = opened.identity;
   environment.neighbours.announce({ ...cluster, nodeId, phase: 'member' });
-  return new Directory(disk, directory, opened, environment.random);
+  return new Directory(disk, space, directory, opened, environment.random);
+}
+
+function spaceForStart(
+  disk: Disk,
+  { name, directory, logger }: LogSettings,
+  clock: Clock,
+): DiskSpace {
+  const space = new DiskSpace(clock, (reason) => {
+    if (reason === null) return;
+    logger.warn({ reason }, 'disk is full; waiting for space to start');
+    // If this fails too, only the operator can free space.
+    releaseBallastIfFull(disk, directory).catch(() => undefined);
+  });
+  // A named log reports that it cannot start, and is opened again later (hosted-replica.ts).
+  space.waits = name === undefined;
+  return space;
 }
 
 /** Whether the directory, if there is one, can be this node's. Writes nothing. Throws as `openDirectory` does. */

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { encodeInPieces, readEnvelope, replaceFile } from '../disk/json-file.js';
+import { withoutWaiting } from '../disk/waiting-disk.js';
 
 export interface Checkpoint {
   readonly offset: number;
@@ -23,7 +24,7 @@ const checkpointsKept = 2;
 
 /**
  * `value` is JSON, and `pause` yields to the event loop while it is encoded. Only the newest two checkpoints
- * are kept.
+ * are kept. It does not wait for disk space.
  */
 export async function saveCheckpoint(
   disk: Disk,
@@ -33,7 +34,7 @@ export async function saveCheckpoint(
   pause: () => Promise<void> = () => Promise.resolve(),
 ): Promise<void> {
   const parts = await encodeInPieces(format, { offset, value }, pause);
-  await replaceFile(disk, directory, nameOf(offset), parts, unfinishedName);
+  await replaceFile(withoutWaiting(disk), directory, nameOf(offset), parts, unfinishedName);
   for (const old of (await newestFirst(disk, directory)).slice(checkpointsKept)) {
     await disk.remove(join(directory, nameOf(old)));
   }

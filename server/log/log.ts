@@ -20,6 +20,7 @@ import { batchesOf, emptyPage, Recent } from './recent.js';
 import type { Recovered } from './recovery.js';
 import { recover } from './recovery.js';
 import { DiskSpace } from '../disk/disk-space.js';
+import { withoutWaiting } from '../disk/waiting-disk.js';
 import { isLoss } from './corruption.js';
 import { readDurableEnd } from './durable-end.js';
 import type { OnBatch, Place } from './scan.js';
@@ -72,7 +73,8 @@ export class Log {
 
   #createParts(record: TruncationRecord, recovered: Recovered): Parts {
     const { clusterId, segmentBytesMax, preallocateBytes, indexCacheMax } = this.#options;
-    const disk = this.#disk;
+    // The writer waits for space itself, because replacing the log must end its waits.
+    const disk = withoutWaiting(this.#disk);
     const directory = segmentsIn(this.#dataDirectory);
     const recent = new Recent(this.#options.recentBytesMax, recovered.end.offset);
     const reader = new PageReader({ disk, directory, segmentBytesMax, indexCacheMax });

@@ -187,7 +187,10 @@ export class OpenSegment {
     const parts = [this.#blockStart, ...bytes];
     const blockStart = lastBytes(parts, end % blockBytes);
     parts.push(...this.#preallocation.parts(end, roundUpToBlock(end)));
-    await this.#file.write(parts, this.#written - this.#blockStart.length);
+    const write = (): Promise<void> =>
+      this.#file.write(parts, this.#written - this.#blockStart.length);
+    // On a copy-on-write file system, overwriting the pattern needs space. The writer takes a failed append back.
+    await (isStopped ? write() : this.#options.space.retryIfFull(write));
     this.#blockStart = blockStart;
     this.#written = end;
     this.#preallocated = Math.max(this.#preallocated, roundUpToBlock(end));

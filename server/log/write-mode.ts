@@ -81,9 +81,10 @@ export class WriteMode {
 
   /** In appending mode, durable batches may be acknowledged once their end is saved. */
   async saveEnd(endOffset: number): Promise<void> {
-    assert(this.#file !== undefined, 'recovery ends in filling mode');
+    const file = this.#file;
+    assert(file !== undefined, 'recovery ends in filling mode');
     this.#idle?.cancel();
-    await this.#file.save(endOffset);
+    await this.#options.space.retryIfFull(() => file.save(endOffset));
     this.#idle = this.#options.clock.after(appendingIdleMsMax, () => {
       this.reset();
       this.#onIdle();

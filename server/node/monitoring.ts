@@ -1,4 +1,6 @@
 /** What a node reports about itself: metrics, probes and the process part of its status. */
+import { systemClock } from '../../common/system.js';
+import { Volume } from '../../common/volume.js';
 import { packageVersion } from '../../proto/generated.js';
 import type { Access } from '../access/access.js';
 import type { ProcessStatus } from '../replica/node-service.js';
@@ -21,7 +23,7 @@ export interface Monitoring {
 }
 
 export async function startMonitoring(
-  { id, http, directory, logger }: NodeSettings,
+  { id, http, directory, volumeBytes, logger }: NodeSettings,
   { access, certificates }: Security,
 ): Promise<Monitoring> {
   const observer = await startObserver(http, {
@@ -31,7 +33,10 @@ export async function startMonitoring(
     logger,
   });
   access.countIn(observer.metrics);
-  const resources = new ResourceMonitor(directory, certificates);
+  const resources = new ResourceMonitor(
+    new Volume(directory, volumeBytes, systemClock),
+    certificates,
+  );
   await resources.refresh();
   return {
     observer,

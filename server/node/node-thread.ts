@@ -8,7 +8,7 @@ import type { Logger } from '../../common/logger.js';
 import { quiet } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { FromNode, Port, ToNode } from '../../proto/port.js';
-import { codeOf } from '../disk/system-errors.js';
+import { systemCodeOf } from '../../common/system-codes.js';
 import { isolated, isolatedLogger } from './application-callbacks.js';
 import type { OnNodeEvent } from '../replica/node-event.js';
 import type { NodeOptions } from '../settings/options.js';
@@ -30,7 +30,7 @@ function startWorker(options: WorkerOptions): Worker {
     if (existsSync(program)) return new Worker(program, options);
   } catch (error) {
     // Turbopack replaces the constructor with a lookup in its bundle.
-    if (codeOf(error) !== 'MODULE_NOT_FOUND') throw error;
+    if (systemCodeOf(error) !== 'MODULE_NOT_FOUND') throw error;
     cause = error;
   }
   const message =

@@ -6,6 +6,7 @@ import { asLogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import { checksumLibrary } from '../../proto/checksum.js';
 import { systemClock, systemRandom } from '../../common/system.js';
+import { Volume } from '../../common/volume.js';
 import { splitAddress } from '../../common/parse/address.js';
 import { checkAccess } from '../archive/check-access.js';
 import { checkDistinctPorts } from '../settings/distinct-ports.js';
@@ -284,9 +285,10 @@ function advertised({ advertise }: NodeSettings, bound: string): string {
   return advertise?.replace(/:0$/, port) ?? bound;
 }
 
-function nodeDisk({ logger }: NodeSettings): Disk {
+function nodeDisk({ logger, directory, volumeBytes }: NodeSettings): Disk {
   let isTold = false;
   return systemDiskWith({
+    volume: new Volume(directory, volumeBytes, systemClock),
     onNoDescriptors: (code) =>
       logger.warn(
         { code },

@@ -4,20 +4,20 @@ import type { Certificates } from '../../common/certificates.js';
 import type { LiveFiles } from '../../common/live-files.js';
 import type { Metrics } from '../../common/metrics.js';
 import type { NodeResources } from '../../proto/service.js';
-import { spaceOf } from '../../common/file-system-space.js';
+import type { Volume } from '../../common/volume.js';
 
 const refreshMs = 5000;
 
 export class ResourceMonitor {
-  readonly #directory: string;
+  readonly #volume: Volume;
   readonly #certificates: LiveFiles<Certificates> | undefined;
   readonly #commits = { count: 0, ms: 0 };
   readonly #syncs = { count: 0, ms: 0 };
   readonly #timer = setTimeout(() => void this.refresh(), refreshMs).unref();
   #sampled: Partial<NodeResources> = {};
 
-  constructor(directory: string, certificates: LiveFiles<Certificates> | undefined) {
-    this.#directory = directory;
+  constructor(volume: Volume, certificates: LiveFiles<Certificates> | undefined) {
+    this.#volume = volume;
     this.#certificates = certificates;
   }
 
@@ -57,14 +57,15 @@ export class ResourceMonitor {
   }
 
   async refresh(): Promise<void> {
-    const disk = await spaceOf(this.#directory).catch(() => undefined);
+    const disk = await this.#volume.space().catch(() => undefined);
     this.#certificates?.refresh();
     const cert = this.#certificates?.content.cert;
     this.#sampled = {
-      ...(disk && {
-        diskFreeBytes: safe(disk.freeBytes),
-        diskTotalBytes: safe(disk.totalBytes),
-      }),
+      ...(disk !== undefined &&
+        disk.totalBytes < Infinity && {
+          diskFreeBytes: safe(disk.freeBytes),
+          diskTotalBytes: safe(disk.totalBytes),
+        }),
       ...(cert && { certificateExpiryMs: safe(Date.parse(new X509Certificate(cert).validTo)) }),
     };
     // This does not restart a timer that was cleared.

@@ -9,6 +9,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { headerBytes } from '../../proto/limits.js';
 import type { Disk, DiskFile } from '../disk/disk.js';
 import { DiskError } from '../disk/disk.js';
+import { withoutWaiting } from '../disk/waiting-disk.js';
 import {
   corrupt,
   encodeSegmentHeader,
@@ -345,7 +346,7 @@ export class SegmentRepairer {
     const saved = await loadIndex(disk, directory, this.#baseOffset, endOffset);
     if (saved?.encode(endOffset).equals(index.encode(endOffset)) === true) return;
     try {
-      await saveIndex(disk, directory, index, endOffset);
+      await saveIndex(withoutWaiting(disk), directory, index, endOffset);
       await disk.syncDirectory(directory);
     } catch (error) {
       // A full disk is no reason to fail: readers of a segment without an index scan it.

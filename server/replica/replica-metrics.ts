@@ -150,13 +150,17 @@ function exportDisk(metrics: Metrics, { clock, store, orderer }: Parts): void {
   const { disk, directory } = store.files;
   const room = new DiskRoom(disk, directory, clock);
   const forecast = new DiskForecast(clock);
+  const knownFreeBytes = async (): Promise<number | undefined> => {
+    const freeBytes = await room.freeBytes();
+    return freeBytes === Infinity ? undefined : freeBytes;
+  };
   metrics.gauge(
     {
       name: 'disk_free_bytes',
       help: 'Free space on the file system of the data directory.',
       isPerNode: true,
     },
-    () => room.freeBytes(),
+    knownFreeBytes,
   );
   metrics.gauge(
     {
@@ -165,7 +169,7 @@ function exportDisk(metrics: Metrics, { clock, store, orderer }: Parts): void {
       isPerNode: true,
     },
     async () => {
-      const freeBytes = await room.freeBytes();
+      const freeBytes = await knownFreeBytes();
       return freeBytes === undefined ? undefined : forecast.untilFull(freeBytes);
     },
   );

@@ -63,6 +63,9 @@ export interface ReplicaHost {
   onTick(): void;
 }
 
+/** Why writes are waiting for disk space; null if they are not. */
+type Stalls = Readonly<Record<'log' | 'otherFiles', string | null>>;
+
 export class Replica {
   readonly service: Service;
   /** Resolves with the reason if the replica stops because of a failure. */
@@ -76,6 +79,7 @@ export class Replica {
   /** Connected peers, including those that are not members. */
   readonly #linked = new Set<NodeId>();
   #host: ReplicaHost | undefined;
+  #stalls: Stalls = { log: null, otherFiles: null };
   #isDegraded = false;
   #reportFailure: (error: LogLogError) => void = () => undefined;
   #chores: Timer | null = null;
@@ -87,7 +91,8 @@ export class Replica {
     directory: Directory,
     environment: Environment,
   ): Promise<Replica> {
-    const { disk, clock, transport, signal, metrics = noMetrics } = environment;
+    const { clock, transport, signal, metrics = noMetrics } = environment;
+    const { disk, space } = directory;
     const links = new PeerLinks(transport);
     const founding = foundedBy(directory.identity.members, settings.peers);
     const members = new Members(founding, settings.id);
@@ -115,8 +120,10 @@ export class Replica {
       onWritten: exportFsyncs(metrics),
       onDurable: (offset, generation) => replica.#durable(offset, generation),
       onFailed: (error) => replica.#fail(error),
-      onStalled: (reason) => replica.#stalled(reason),
+      onStalled: (reason) => replica.#stalled({ log: reason }),
     });
+    space.onStalled = (reason) => replica.#stalled({ otherFiles: reason });
+    space.waits = true;
     return replica;
   }
 
@@ -422,8 +429,9 @@ export class Replica {
     this.#onEvent({ type: 'leader', change: this.#parts.members.leaderChange });
   }
 
-  #stalled(reason: string | null): void {
-    this.#parts.orderer.stall(reason);
+  #stalled(change: Partial<Stalls>): void {
+    this.#stalls = { ...this.#stalls, ...change };
+    this.#parts.orderer.stall(this.#stalls.log ?? this.#stalls.otherFiles);
     this.#reportDegradation();
   }
 
@@ -452,6 +460,7 @@ export class Replica {
 
   #end(error: LogLogError): void {
     this.#chores?.cancel();
+    this.#directory.space.close();
     this.#parts.capacity.pacing.stop();
     this.#parts.scrubber.stop();
     this.#parts.trimmer.stop();

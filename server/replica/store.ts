@@ -15,6 +15,7 @@ import { dropCheckpointsAfter, loadCheckpoint, saveCheckpoint } from '../log/che
 import type { Disk } from '../disk/disk.js';
 import { DiskError } from '../disk/disk.js';
 import { createReserve, releaseReserve } from '../disk/reserve-file.js';
+import { withoutWaiting } from '../disk/waiting-disk.js';
 import type { LogHandlers } from '../log/log-options.js';
 import { Log } from '../log/log.js';
 import type { RepairReport } from '../repair/log-repair.js';
@@ -261,7 +262,7 @@ export class Store {
     await this.#checkpoint.saving;
     const { state } = base;
     const replaceFiles = async () => {
-      await this.withReserve(() => beginInstall(this.files.disk, this.files.directory, base));
+      await this.withReserve((disk) => beginInstall(disk, this.files.directory, base));
       await finishInstall(this.files.disk, this.files.directory);
     };
     await this.repair.exclusively(() => this.log.replace(state.place, generation, replaceFiles));
@@ -299,24 +300,24 @@ export class Store {
 
   /**
    * Runs a write that allows segments to be deleted. On a full disk it gives up the reserve file, and then the
-   * checkpoints, which are a cache and about as large as a base.
+   * checkpoints, which are a cache and about as large as a base. After that it waits for space.
    */
-  async withReserve(write: () => Promise<void>): Promise<void> {
-    if (await fits(write)) return;
+  async withReserve(write: (disk: Disk) => Promise<void>): Promise<void> {
+    if (await fits(write, this.files.disk)) return;
     while (this.#reclaiming !== null) await this.#reclaiming.catch(() => undefined);
     this.#reclaiming = this.#reclaimFor(write).finally(() => (this.#reclaiming = null));
     await this.#reclaiming;
   }
 
-  async #reclaimFor(write: () => Promise<void>): Promise<void> {
+  async #reclaimFor(write: (disk: Disk) => Promise<void>): Promise<void> {
     const { disk, directory } = this.files;
     await this.#reserving;
     this.#reserving = null;
     await releaseReserve(disk, directory);
-    if (await fits(write)) return;
+    if (await fits(write, disk)) return;
     await this.#checkpoint.saving;
     await dropCheckpointsAfter(disk, directory, -1);
-    await write();
+    await write(disk);
   }
 
   async close(): Promise<void> {
@@ -360,9 +361,9 @@ async function statesIn(
 }
 
 /** Returns false if `write` fails because the disk is full. */
-async function fits(write: () => Promise<void>): Promise<boolean> {
+async function fits(write: (disk: Disk) => Promise<void>, disk: Disk): Promise<boolean> {
   try {
-    await write();
+    await write(withoutWaiting(disk));
     return true;
   } catch (error) {
     if (error instanceof DiskError && error.noSpace) return false;

@@ -78,6 +78,11 @@ export interface NodeOptions extends SecurityOptions {
   /** The leader removes the oldest segments while its file system has less free space than this. */
   readonly retainFreeBytes?: number;
   /**
+   * The disk space that the data directory may take, for a quota that the file system does not report. The node counts
+   * its files, and treats the rest as its free space.
+   */
+  readonly volumeBytes?: number;
+  /**
    * Keeps the entries of streams and state machines that snapshots have superseded, in all logs. On any node, it
    * applies to the whole cluster, and stays in force until `client.reclaim()`. Retention limits still apply.
    */
@@ -125,6 +130,7 @@ export const nodeOptionTypes: OptionTypes<NodeOptions> = {
   retainBytes: optionTypes.number,
   retainAgeMs: optionTypes.number,
   retainFreeBytes: optionTypes.number,
+  volumeBytes: optionTypes.number,
   keepHistory: optionTypes.flag,
   archive: optionTypes.text,
   archiveIntervalMs: optionTypes.number,
@@ -140,6 +146,8 @@ function hasItems(value: unknown): boolean {
 export interface NodeSettings extends LogSettings, Pick<SecurityOptions, 'tls' | 'access'> {
   /** Whether the user has allowed unauthenticated clients on the network. */
   readonly isExposed: boolean;
+  /** Infinity if only the file system limits the data directory. */
+  readonly volumeBytes: number;
   readonly listen: HostPort | undefined;
   readonly peerListen: HostPort | undefined;
   readonly http: HostPort | undefined;
@@ -167,6 +175,7 @@ export const defaults = {
   retainBytes: Infinity,
   retainAgeMs: Infinity,
   retainFreeBytes: 0,
+  volumeBytes: Infinity,
   archiveIntervalMs: 60_000,
   archiveRetainAgeMs: Infinity,
 } as const;
@@ -334,6 +343,7 @@ function checkedNumbers(options: NodeOptions) {
     retainBytes: integer('retainBytes', '--retain-bytes', 64 * 1024),
     retainAgeMs: integer('retainAgeMs', '--retain-age', 1000),
     retainFreeBytes: integer('retainFreeBytes', '--retain-free', 0),
+    volumeBytes: integer('volumeBytes', '--volume-bytes', mebibyte),
     archiveIntervalMs: integer('archiveIntervalMs', '--archive-interval', 1000),
     archiveRetainAgeMs: integer('archiveRetainAgeMs', '--archive-retain-age', 1000),
   };

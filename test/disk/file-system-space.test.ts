@@ -3,7 +3,11 @@ import t from 'tap';
 import { askUnitBytes, spaceIn } from '../../common/file-system-space.js';
 
 const counts = { blocks: 1000, bavail: 10 };
-const inUnits = (bytes: number) => ({ freeBytes: 10 * bytes, totalBytes: 1000 * bytes });
+const inUnits = (bytes: number) => ({
+  freeBytes: 10 * bytes,
+  totalBytes: 1000 * bytes,
+  rootBytes: 0,
+});
 const notAsked = () => Promise.reject(new Error('the unit is known'));
 
 t.test('blocks are counted in units of frsize', async (t) => {
@@ -18,4 +22,17 @@ t.test('blocks are counted in units of frsize', async (t) => {
 t.test('stat reports the unit', { skip: process.platform !== 'linux' }, async (t) => {
   t.equal(await askUnitBytes('/proc'), (await statfs('/proc')).bsize);
   t.equal(await askUnitBytes('/proc/missing'), undefined);
+});
+
+t.test('a size of zero means unknown', async (t) => {
+  t.same(await spaceIn({ bsize: 4096, blocks: 0, bfree: 0, bavail: 0 }, notAsked), {
+    freeBytes: Infinity,
+    totalBytes: Infinity,
+    rootBytes: 0,
+  });
+});
+
+t.test('free blocks that are not available are reserved for root', async (t) => {
+  const space = await spaceIn({ ...counts, bsize: 4096, bfree: 60 }, notAsked);
+  t.equal(space.rootBytes, 50 * 4096);
 });

@@ -54,8 +54,8 @@ export const logMutations: readonly Mutation[] = [
     'failed-write-again',
     'writes again what could not be synced',
     [
-      'await this.#file.write(parts, this.#written - this.#blockStart.length);',
-      'const write = () => this.#file.write(parts, this.#written - this.#blockStart.length); await write().catch(write);',
+      'await (isStopped ? write() : this.#options.space.retryIfFull(write));',
+      'await write().catch(write);',
     ],
   ),
   breaks(
@@ -203,6 +203,12 @@ export const logMutations: readonly Mutation[] = [
   breaks('a full disk passes', 'full-disk-stops', 'stops when the disk is full', [
     "code === 'ENOSPC' || code === 'EDQUOT'",
     'false',
+    'isNoSpaceCode',
+  ]),
+  breaks('a full disk passes', 'full-overwrite-stops', 'stops when a vote finds the disk full', [
+    'space.retryIfFull(() => file.write(parts, position))',
+    'file.write(parts, position)',
+    'waitingFile',
   ]),
   breaks(
     'reads are committed',

@@ -59,14 +59,14 @@ export const trimmingMutations: readonly Mutation[] = [
     'segments-before-base',
     'deletes segments before the base is saved',
     [
-      `await store.withReserve(() => saveBase(disk, directory, base));
+      `await store.withReserve((target) => saveBase(target, directory, base));
     await store.repair.exclusively(async () => {
       if (trim.offset > store.log.firstOffset) await this.#deleteSegments(trim, end, base.place);
     });`,
       `await store.repair.exclusively(async () => {
       if (trim.offset > store.log.firstOffset) await this.#deleteSegments(trim, end, base.place);
     });
-    await store.withReserve(() => saveBase(disk, directory, base));`,
+    await store.withReserve((target) => saveBase(target, directory, base));`,
     ],
   ),
   breaks('a base is everything', 'trim-goes-back', 'takes back a log that was replaced meanwhile', [

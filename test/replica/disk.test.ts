@@ -195,6 +195,12 @@ t.test('a node that starts on a full disk serves reads', async (t) => {
   t.equal(await startedWith('ENOSPC', writeOfPattern), 'RESOURCE_EXHAUSTED');
 });
 
+t.test('a start waits if an overwrite finds the disk full', async (t) => {
+  for (let nth = 1; nth < writeOfPattern; nth += 1) {
+    t.equal(await startedWith('ENOSPC', nth), 'appended');
+  }
+});
+
 t.test('a truncation on a full disk waits for room', async (t) => {
   const { cluster, leader } = await started();
   const others = cluster.others(leader);

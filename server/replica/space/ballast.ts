@@ -2,11 +2,9 @@
  * The file `ballast` holds disk space for the case that another program fills the disk. Releasing it lets the stores
  * open and deletions commit. A trim alone needs only the smaller reserve file.
  */
-import { createFiller, removeFiller } from '../../disk/reserve-file.js';
+import { ballastName, createFiller, removeFiller } from '../../disk/reserve-file.js';
 import type { Store } from '../store.js';
 import { reservedBytes } from './disk-quota.js';
-
-const name = 'ballast';
 
 export class Ballast {
   readonly #store: Store;
@@ -27,9 +25,9 @@ export class Ballast {
     if (this.#work !== undefined) return;
     if (freeBytes < reserved && this.#exists !== false) {
       this.#exists = false;
-      this.#work = removeFiller(disk, directory, name);
+      this.#work = removeFiller(disk, directory, ballastName);
     } else if (isWanted && this.#exists !== true) {
-      this.#work = createFiller(disk, directory, name, bytes).then((exists) => {
+      this.#work = createFiller(disk, directory, ballastName, bytes).then((exists) => {
         this.#exists = exists;
       });
     }

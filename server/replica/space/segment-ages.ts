@@ -13,6 +13,7 @@ import {
   readEnvelope,
   replaceFile,
 } from '../../disk/json-file.js';
+import { withoutWaiting } from '../../disk/waiting-disk.js';
 import type { LogFiles } from '../store.js';
 
 const format = { kind: 'segment-ages', version: 1 } as const;
@@ -44,7 +45,8 @@ export class SegmentAges {
     this.#observations = [...past, [offset, nowMs] as const].slice(-observationsMax);
     const { disk, directory } = this.#files;
     try {
-      await replaceFile(disk, directory, format.kind, [encodeEnvelope(format, this.#observations)]);
+      const parts = [encodeEnvelope(format, this.#observations)];
+      await replaceFile(withoutWaiting(disk), directory, format.kind, parts);
     } catch (error) {
       if (!(error instanceof DiskError && error.noSpace)) throw error;
     }

@@ -6,7 +6,6 @@
 import type { Clock, Timer } from '../../../common/clock.js';
 import { assert, LogLogError } from '../../../proto/errors.js';
 import type { TrimReply } from '../../../proto/service.js';
-import { DiskError } from '../../disk/disk.js';
 import type { Logger } from '../../../common/logger.js';
 import type { BaseFile, EncodedBase } from '../../log/base.js';
 import {
@@ -29,7 +28,7 @@ import { assertRemovable, byOperator } from './removal-checks.js';
 import type { TrimGrace } from './trim-grace.js';
 import type { LogState } from '../../log/log-state.js';
 
-/** Before a base that could not be computed or saved is tried again. */
+/** Before a base that could not be computed is tried again. */
 const retryMs = 1000;
 
 /** Between two looks at a trim that waits for readers. */
@@ -169,7 +168,7 @@ export class Trimmer {
     const { disk, directory } = store.files;
     try {
       const base = await this.#baseOf(trim);
-      await store.withReserve(() => saveBase(disk, directory, base));
+      await store.withReserve((target) => saveBase(target, directory, base));
       await store.repair.exclusively(async () => {
         // Another node's base may have replaced the log meanwhile. That log begins later, and must not go back.
         if (trim.offset > store.log.firstOffset) await this.#deleteSegments(trim, end, base.place);
@@ -182,8 +181,7 @@ export class Trimmer {
       else logger.info({ localOffset: trim.offset }, 'evicted archived segments');
       if (!this.#isStopped) onTrimmed(base.place);
     } catch (error) {
-      const passes = isLoss(error) || (error instanceof DiskError && error.noSpace);
-      if (error instanceof BaseMismatch || !passes) throw error;
+      if (error instanceof BaseMismatch || !isLoss(error)) throw error;
       logger.warn({ code: error.code, reason: error.message }, 'cannot trim the log yet');
       this.#tryAgain(retryMs);
     }

@@ -1,0 +1,22 @@
+/** The codes of operating system errors, such as `ENOSPC`. */
+
+/** EDQUOT as libuv reports it on Linux, on macOS and the BSDs, on illumos, and on AIX. */
+const quotaErrnos: ReadonlySet<unknown> = new Set([-122, -69, -49, -88]);
+
+/** The code of an errno that libuv has no name for, such as EDQUOT, depends on the call. */
+const unnamed = /^(UNKNOWN$|Unknown system error )/;
+
+/** Added to the error of a write that has exceeded a quota. */
+export const quotaAdvice =
+  'a quota is exceeded; raise it, and set volumeBytes (--volume-bytes) to its size, so that writes are refused in time';
+
+/** Not `instanceof Error`: under Jest, errors of Node.js belong to another realm. */
+export function systemCodeOf(error: unknown): string {
+  const { code, errno } = Object(error) as { code?: unknown; errno?: unknown };
+  if (typeof code !== 'string') return 'UNKNOWN';
+  return unnamed.test(code) && quotaErrnos.has(errno) ? 'EDQUOT' : code;
+}
+
+export function isNoSpaceCode(code: string): boolean {
+  return code === 'ENOSPC' || code === 'EDQUOT';
+}
