@@ -6,6 +6,7 @@ import { connect } from '../client/connect.js';
 import { internal } from '../client/internal.js';
 import type { Logger } from '../common/logger.js';
 import { systemClock } from '../common/system.js';
+import { Volume } from '../common/volume.js';
 import type { Jobs } from '../jobs/open-jobs.js';
 import { openJobs } from '../jobs/open-jobs.js';
 import { isDiskFull } from '../machine/failures.js';
@@ -13,11 +14,12 @@ import { opening } from '../machine/machine-options.js';
 import type { ErrorCode } from '../proto/errors.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import type { NodeOptions } from '../server/index.js';
-import { isolatedLogger } from '../server/index.js';
+import { applicationEntryMessage, isolatedLogger } from '../server/index.js';
 import { canRetryOpening } from '../streams/service/root-gateway.js';
 import type { StreamsOptions } from '../streams/streams-options.js';
 import { Streams } from '../streams/streams.js';
 import { createTemporary, onceDeleted } from './data-directory.js';
+import { DiskWait } from './disk-wait.js';
 import { Node } from './embedded-node.js';
 import type { OpenSettings } from './open-settings.js';
 import { processWarnings } from './process-warnings.js';
@@ -29,6 +31,10 @@ const drainMs = 1000;
 
 const nameAdvice =
   'with open, the names come from the options id and clusterName, or LOGLOG_ID and LOGLOG_CLUSTER_NAME';
+
+const entryRemedy =
+  'append your own entries to a named log (client.logs.create), which leaves this log to streams and jobs; ' +
+  'to release the space behind this entry, set retainBytes, which deletes your oldest entries but no stream or job';
 
 /** The messages of a node name the flags of `serve`. */
 const adviceByCode: Partial<Record<ErrorCode, string>> = {
@@ -56,6 +62,7 @@ export class RunningInstance {
     const logger = given === undefined ? fallback : isolatedLogger(given);
     for (const warning of settings.warnings) logger.warn({}, warning);
     const cleanup = new Cleanup();
+    let diskWait: DiskWait | undefined;
     try {
       let node: Node | undefined;
       let directory: string | undefined;
@@ -64,7 +71,9 @@ export class RunningInstance {
         const temporary = isTemporary ? await createTemporary() : undefined;
         cleanup.add(() => temporary?.remove());
         directory = temporary?.directory ?? backend.node.directory;
-        node = await startNode({ ...backend.node, directory }, logger, cleanup);
+        const { volumeBytes = Infinity } = backend.node;
+        diskWait = new DiskWait(new Volume(directory, volumeBytes, systemClock), logger);
+        node = await startNode({ ...backend.node, directory }, logger, diskWait, cleanup);
         store = { directory: join(directory, 'streams') };
       }
       const client =
@@ -74,7 +83,7 @@ export class RunningInstance {
       cleanup.add(() => client.close({ timeoutMs: drainMs }));
       fallback.started();
       const options = { ...settings.streams, ...store, logger };
-      const streams = await openStreams(node ?? client, options);
+      const streams = await openStreams(node ?? client, options, diskWait);
       cleanup.add(() => streams.close());
       cleanup.add(() => streams[internal].drain(drainMs));
       const { neighbors } = streams[internal].service();
@@ -88,6 +97,8 @@ export class RunningInstance {
       fallback.started();
       await cleanup.run().catch(() => undefined);
       throw error;
+    } finally {
+      diskWait?.end();
     }
   }
 
@@ -147,8 +158,13 @@ class Cleanup {
   }
 }
 
-async function startNode(options: NodeOptions, logger: Logger, cleanup: Cleanup): Promise<Node> {
-  const node = await Node.start({ ...options, logger: withoutAdviceToGrow(logger) }).catch(
+async function startNode(
+  options: NodeOptions,
+  logger: Logger,
+  diskWait: DiskWait,
+  cleanup: Cleanup,
+): Promise<Node> {
+  const node = await Node.start({ ...options, logger: nodeLogger(logger, diskWait) }).catch(
     (error: unknown) => {
       if (!(error instanceof LogLogError) || !(error.code in adviceByCode)) throw error;
       throw new LogLogError(error.code, `${error.message}; ${adviceByCode[error.code]}`, error);
@@ -164,13 +180,21 @@ async function startNode(options: NodeOptions, logger: Logger, cleanup: Cleanup)
   return node;
 }
 
-/** `open` follows that advice itself if the cluster has one member. */
-function withoutAdviceToGrow(logger: Logger): Logger {
-  const isAdvice = (fields: object): boolean =>
+/** Adapts the messages of a node to an application that has no `loglog status`. */
+function nodeLogger(logger: Logger, diskWait: DiskWait): Logger {
+  // `open` follows that advice itself if the cluster has one member.
+  const isAdviceToGrow = (fields: object): boolean =>
     'strangers' in fields && 'members' in fields && Object(fields.members).length === 1;
   return {
     ...logger,
-    warn: (fields, message) => void (isAdvice(fields) || logger.warn(fields, message)),
+    info(fields, message) {
+      if (message !== applicationEntryMessage) logger.info(fields, message);
+      else logger.warn({ ...fields, remedy: entryRemedy }, message);
+    },
+    warn(fields, message) {
+      if (message.startsWith('disk is full;')) diskWait.noteFullDisk();
+      if (!isAdviceToGrow(fields)) logger.warn(fields, message);
+    },
   };
 }
 
@@ -199,7 +223,11 @@ async function growFromOne(
 }
 
 /** Waits for a quorum, for disk space, and for a new node to receive its streams, as `serve` does. */
-async function openStreams(log: Node | Client, options: StreamsOptions): Promise<Streams> {
+async function openStreams(
+  log: Node | Client,
+  options: StreamsOptions,
+  diskWait: DiskWait | undefined,
+): Promise<Streams> {
   const scope = new Scope(systemClock, 'opening the streams', {});
   let failure: LogLogError | undefined;
   if (log instanceof Node) void log.failed.then((error) => scope.abort((failure = error)));
@@ -214,6 +242,7 @@ async function openStreams(log: Node | Client, options: StreamsOptions): Promise
       if (isDiskFull(error) && !hasWarned) {
         const { message: reason } = asLogLogError(error);
         options.logger?.warn({ reason }, 'the stream store needs disk space; waiting');
+        diskWait?.noteFullDisk();
         hasWarned = true;
       }
       await sleep(systemClock, retryMs, scope.signal);

@@ -51,3 +51,4 @@ export { verifyAll, verifyDefaultLog, verifyNamedLog } from './offline/verify-lo
 export { archiveEndIfAhead } from './offline/archived-lineages.js';
 export { membersMax } from './raft/types.js';
 export * from './offline/named-logs.js';
+export { applicationEntryMessage } from './replica/space/space-usage.js';

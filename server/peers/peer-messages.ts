@@ -119,6 +119,15 @@ export interface NodeReport {
   readonly limits?: ReportedLimits;
   /** The sender's option, on the links of the default log. Releases before 0.4.0 do not send it. */
   readonly keepHistory?: boolean;
+  /** From the leader of a log with state machines. Releases before 0.6.0 do not send it. */
+  readonly sizes?: { readonly machines: readonly MachineSize[] };
+}
+
+export interface MachineSize {
+  /** The name of the machine's cursor. */
+  readonly cursor: string;
+  /** The approximate size of its snapshot. */
+  readonly bytes: number;
 }
 
 /** An absent limit is not set. */

@@ -50,6 +50,7 @@ import { poolOptions, StagingPool } from './write/staging-pool.js';
 import { Ballast } from './space/ballast.js';
 import type { HistoryPolicy } from './space/history-policy.js';
 import { ClusterHistoryPolicy, inheritedHistoryPolicy } from './space/history-policy.js';
+import { MachineSizes } from './space/machine-sizes.js';
 import { Reclaimer } from './space/reclaimer.js';
 import { RemovalLoop } from './space/removal-loop.js';
 import { SpaceRequests } from './space/space-requests.js';
@@ -114,6 +115,7 @@ export class ReplicaParts {
   readonly historyPolicy: HistoryPolicy;
   readonly reclaimer: Reclaimer;
   readonly removals: RemovalLoop;
+  readonly sizes: MachineSizes;
   readonly usage: SpaceUsage;
   readonly ballast: Ballast;
   readonly #settings: LogSettings;
@@ -135,6 +137,7 @@ export class ReplicaParts {
     this.links = links;
     this.donors = donors;
     this.store = store;
+    this.sizes = new MachineSizes(store);
     const { onFailed, onTrimmed, dial } = handlers;
     this.members = members;
     const shareOf = (bytes: number): number => this.capacity.shareOf(bytes);
@@ -179,15 +182,13 @@ export class ReplicaParts {
     this.archiver = this.#createArchiver(directory, buckets, environment);
     this.retention = this.#createRetention(matched);
     this.historyPolicy = this.#createHistoryPolicy(directory.identity, environment);
-    this.reclaimer = new Reclaimer(this.#spaceParts);
+    this.reclaimer = this.#createReclaimer();
     const policies = [this.retention, this.reclaimer];
     this.removals = new RemovalLoop({ ...this.#spaceParts, policies, onFailed });
     this.usage = this.#createUsage();
     this.ballast = new Ballast(store);
-    this.service = this.#createService(
-      { directory, processStatus, repairedAtStart: repaired },
-      dial,
-    );
+    const node = { directory, processStatus, repairedAtStart: repaired };
+    this.service = this.#createService(node, dial);
     this.#export(metrics, raft);
   }
 
@@ -297,10 +298,18 @@ export class ReplicaParts {
       archiver,
       policy: this.historyPolicy,
       limits: this.limits,
+      sizes: this.sizes,
       clock: this.#clock,
       quota: this.capacity.quota,
       isLeading: (): boolean => this.driver.leadingTerm === store.committed.lastTerm,
     };
+  }
+
+  #createReclaimer(): Reclaimer {
+    return new Reclaimer({
+      ...this.#spaceParts,
+      onApplicationEntry: (offset) => this.usage.noteApplicationEntry(offset),
+    });
   }
 
   #createUsage(): SpaceUsage {

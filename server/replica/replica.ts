@@ -262,8 +262,9 @@ export class Replica {
     this.#end(new LogLogError('SHUTTING_DOWN', 'the node is shutting down'));
     this.#state = 'stopped';
     await this.#parts.ballast.settled();
-    if (hasFailed) await this.#parts.store.log.close();
-    else await this.#parts.store.close();
+    if (hasFailed) return this.#parts.store.log.close();
+    await this.#parts.sizes.close();
+    await this.#parts.store.close();
   }
 
   #largeWriteBytes({ defaultLog, largeWriteBytes = largeWriteBytesDefault }: Environment): number {
@@ -299,6 +300,8 @@ export class Replica {
           if (!this.#parts.members.ids.includes(from)) break;
           this.#parts.clusterClock.heard(from, message.wallMs);
           if (this.#linked.has(from)) this.#parts.capacity.update(from, message);
+          if (from === this.#parts.driver.role.leader)
+            for (const size of message.sizes?.machines ?? []) this.#parts.sizes.note(size);
           if (message.host !== undefined) this.#host?.onReport();
           break;
         case 'repairRequest':
@@ -351,9 +354,10 @@ export class Replica {
         this.reportToPeers();
         this.#reportDegradation();
         if (!this.#isDegraded) this.#parts.store.keepReserve();
-        const { ballast, capacity, reclaimer } = this.#parts;
+        const { ballast, capacity, reclaimer, sizes } = this.#parts;
         if (this.#settings.name === undefined)
           await ballast.review(capacity.quota.freeBytes, reclaimer.hasMachines);
+        if (this.#state === 'running') await sizes.review();
       })
       .catch((error: unknown) => this.#fail(error));
   }
@@ -365,6 +369,7 @@ export class Replica {
     const notMember =
       leadingTerm !== null && isCommitted && findMember(membership, peer) === undefined;
     const host = this.#host?.report();
+    const sizes = leadingTerm === null ? undefined : this.#parts.sizes.report;
     this.#parts.links.send(peer, {
       ...this.#parts.clusterClock.message,
       ...this.#parts.capacity.report,
@@ -374,6 +379,7 @@ export class Replica {
         keepHistory: this.#settings.keepHistory,
       }),
       ...(host !== undefined && { host }),
+      ...(sizes !== undefined && { sizes }),
       ...(notMember && { notMember }),
     });
   }

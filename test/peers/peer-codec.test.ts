@@ -44,7 +44,13 @@ const kinds: { [Type in PeerMessage['type']]: fc.Arbitrary<object> } = {
     endOffset: integer,
     transfer: fc.boolean(),
   }),
-  time: record({ wallMs: integer }),
+  time: record(
+    {
+      wallMs: integer,
+      sizes: record({ machines: fc.array(record({ cursor: fc.string(), bytes: integer })) }),
+    },
+    ['wallMs'],
+  ),
   voteReply: record({ preVote: fc.boolean(), granted: fc.boolean() }),
   append: record(
     {

@@ -174,7 +174,8 @@ t.test('every logged warning and error is documented', async (t) => {
     [
       'cli/serve/serve.ts', // configuration warnings
       'embed/running-instance.ts', // configuration warnings
-      'embed/running-instance.ts', // logger wrapper
+      'embed/running-instance.ts', // logger wrapper: info
+      'embed/running-instance.ts', // logger wrapper: warn
       'server/node/application-callbacks.ts', // logger wrapper
       'server/node/logs/running-replica.ts', // logger wrapper: warn
       'server/node/logs/running-replica.ts', // logger wrapper: error

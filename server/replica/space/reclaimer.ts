@@ -39,6 +39,8 @@ export interface ReclaimerParts {
   readonly trimmer: Pick<Trimmer, 'firstOffset'>;
   readonly archiver: Pick<Archiver, 'isEnabled' | 'removableOffset'>;
   readonly logger: Logger;
+  /** The scan has stopped at this offset. */
+  readonly onApplicationEntry: (offset: number) => void;
 }
 
 export class Reclaimer implements RemovalPolicy {
@@ -167,6 +169,7 @@ export class Reclaimer implements RemovalPolicy {
     const { next, found } = await scanPage(store, offset);
     this.#scanned = next;
     this.#found = found;
+    if (found !== undefined) this.#parts.onApplicationEntry(found.offset);
     if (store.readableOffset - next < scanBytesMin && !this.isTrimming) return false;
     await new Promise<void>((resolve) => clock.soon(resolve));
     return true;

@@ -9,6 +9,7 @@ import type { Store } from '../store.js';
 import { applicationShare } from './application-entries.js';
 import type { DiskQuota } from './disk-quota.js';
 import type { HistoryPolicy } from './history-policy.js';
+import type { MachineSizes } from './machine-sizes.js';
 import type { Hold, Reclaimer } from './reclaimer.js';
 import type { RetentionLimits } from './retention-limits.js';
 
@@ -26,6 +27,9 @@ const neighborAgeMsMax = 600_000;
 
 const command = "run 'loglog reclaim' or call client.reclaim()";
 
+export const applicationEntryMessage =
+  'an entry of the application stops reclaiming in the default log';
+
 export interface SpaceUsageParts {
   /** Absent for the default log. */
   readonly name: string | undefined;
@@ -35,6 +39,7 @@ export interface SpaceUsageParts {
   readonly quota: DiskQuota;
   readonly limits: RetentionLimits;
   readonly reclaimer: Reclaimer;
+  readonly sizes: MachineSizes;
   readonly hasRetention: () => boolean;
   readonly isLeading: () => boolean;
   readonly logger: Logger;
@@ -42,8 +47,6 @@ export interface SpaceUsageParts {
 
 export class SpaceUsage {
   readonly #parts: SpaceUsageParts;
-  /** The state size that each machine has reported last, by the name of its cursor. */
-  readonly #stateBytes = new Map<string, number>();
   #sample = { logBytes: 0, applicationShare: 0, dueMs: 0 };
   /** Since when the garbage has exceeded its usual bound. */
   #excessSinceMs: number | undefined;
@@ -59,9 +62,9 @@ export class SpaceUsage {
   }
 
   noteState(cursor: string, bytes: number, neighborBytes: number): void {
-    const { store, clock } = this.#parts;
+    const { store, clock, sizes } = this.#parts;
     if (!store.tip.cursors.has(cursor)) return;
-    this.#stateBytes.set(cursor, bytes);
+    sizes.note({ cursor, bytes });
     if (neighborBytes > 0) this.#neighbors = { bytes: neighborBytes, atMs: clock.monotonicMs() };
   }
 
@@ -109,11 +112,15 @@ export class SpaceUsage {
     return hold && policy.mode === 'reclaim' && !isBounded ? describe(hold, name) : undefined;
   }
 
+  /** The warning in `tick` comes only when much space is held. `open` turns this message into an earlier one. */
+  noteApplicationEntry(offset: number): void {
+    const { hasRetention, name, logger } = this.#parts;
+    if (name === undefined && !hasRetention()) logger.info({ offset }, applicationEntryMessage);
+  }
+
   /** Called every second. */
   tick(): void {
     const { store, clock, reclaimer, isLeading, logger } = this.#parts;
-    for (const name of this.#stateBytes.keys())
-      if (!isLeading() || !store.tip.cursors.has(name)) this.#stateBytes.delete(name);
     this.#warnIfSpareIsLow();
     if (!isLeading() || !reclaimer.hasMachines) return void (this.#excessSinceMs = undefined);
     void this.#sampleIfDue();
@@ -156,7 +163,7 @@ export class SpaceUsage {
 
   get #bytes(): Record<'logBytes' | 'liveBytes' | 'reclaimableBytes' | 'stateBytes', number> {
     const logBytes = this.#logBytes;
-    const stateBytes = [...this.#stateBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
+    const stateBytes = this.#parts.sizes.totalBytes;
     const share = this.#mayHaveApplicationEntries ? this.#sample.applicationShare : 0;
     const liveBytes = stateBytes + Math.round(share * logBytes);
     return { logBytes, liveBytes, reclaimableBytes: Math.max(0, logBytes - liveBytes), stateBytes };
