@@ -13,8 +13,10 @@ const pollMs = 100;
 
 export async function enableTiering(client: Client): Promise<void> {
   await untilArchiving(client);
-  // 0 is safe whatever has been packed before. The gateways advance it.
-  await client.cursor(packsCursor).save(0);
+  // 0 is safe whatever has been packed before. The gateways advance it. A restore to a point at which the cursor had
+  // gone back to 0 would ask for entries that no pack uses.
+  const cursor = client.cursor(packsCursor);
+  if ((await cursor.position()) === undefined) await cursor.save(0);
   const session = Buffer.alloc(sessionBytes);
   const codec = new CommandCodec(machineName);
   const version = Buffer.from(String(extendedVersion));

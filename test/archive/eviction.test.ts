@@ -186,9 +186,31 @@ for (const [name, isEvicted, isTrimmedLater] of [
     t.match(await site.status(), { firstOffset: isTrimmedLater ? expiredOffset : 0 });
     await site.run(cursor.remove());
     await site.pass();
+    const isHeld = (await site.status()).firstOffset === 0;
+    t.equal(isHeld, !isTrimmedLater, 'the restore points before the removal need the entries');
+    await site.pass(20_000);
     t.strictSame(await site.read(), site.offsets.slice(21));
   });
 }
+
+t.test(
+  'the first position of a new machine is kept for the age, also by a new leader',
+  async (t) => {
+    const options = { ...evicting, archiveRetainAgeMs: 60_000 };
+    const site = await ArchivedCluster.start(options);
+    await site.append(24, 20_000, 30_000);
+    const cursor = site.client.cursor('machine/late');
+    await site.run(cursor.save(0));
+    await site.run(cursor.save((await site.status()).commitOffset));
+    await site.append(24);
+    await site.restart(options);
+    await site.pass(40_000);
+    t.match(await site.status(), { firstOffset: 0 });
+    t.ok(((await site.status()).expiredOffset ?? 0) > 0, 'although entries have expired');
+    await site.pass(15_000);
+    t.ok((await site.status()).firstOffset > 0);
+  },
+);
 
 t.test('referenced entries cannot be trimmed, with or without an archive', async (t) => {
   for (const options of [evicting, { retainBytes }]) {

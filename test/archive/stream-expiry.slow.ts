@@ -83,3 +83,28 @@ t.test('continual deletions copy the packs at a bounded rate', async (t) => {
   const copies = ((await site.end()) - initial) / liveBytes;
   t.ok(copies > 0.9 && copies < 2.5, `${copies} copies in ten periods`);
 });
+
+t.test('one deletion copies the live packs at most twice, and an outage not at all', async (t) => {
+  const { site, has } = await start(true);
+  const liveBytes = 2 ** 18;
+  await site.run(site.create('gone', 'secret'));
+  for (let i = 0; i < 8; i += 1) await site.run(site.create(`s${i}`, 'x'.repeat(liveBytes / 8)));
+  await site.pass(200_000);
+  const initial = await site.end();
+  await site.run(site.delete('gone'));
+  await site.pass(200_000);
+  t.notOk(has('secret'));
+  const copies = ((await site.end()) - initial) / liveBytes;
+  t.ok(copies > 0.9 && copies < 2.5, `${copies} copies`);
+
+  // A new leader knows of no expired segment until it has listed the archive.
+  const packs = [...livePacks(site.gateway.store)];
+  const [node, bucket] = [site.cluster.node('n1'), site.cluster.objectStore(archive)];
+  bucket.faults = { outage: 1 };
+  node.kill();
+  await site.run(node.start());
+  await site.pass(ageMs);
+  bucket.faults = {};
+  await site.pass(3 * ageMs);
+  t.same([...livePacks(site.gateway.store)], packs);
+});

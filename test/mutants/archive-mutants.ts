@@ -87,6 +87,15 @@ export const archiveMutations: readonly Mutation[] = [
     'timeMs <= nowMs',
     'Cleanup',
   ]),
+  breaks(restorable, 'expiry-by-current-cursors', 'trims snapshots that older points need', [
+    'const before = Math.min(allowed, needed);',
+    'const before = allowed;',
+    '#dueOffset',
+  ]),
+  breaks(restorable, 'expiry-misses-new-machine', 'ignores cursors newer than the oldest point', [
+    'return Math.min(lowestProtected(oldest.cursors), ...held);',
+    'return lowestProtected(oldest.cursors);',
+  ]),
   breaks(restorable, 'tail-deleted-early', 'deletes a tail that no other object contains', [
     'if (tail.end <= coveredEnd)',
     'if (tail.offset <= coveredEnd)',

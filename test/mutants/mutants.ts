@@ -117,6 +117,7 @@ export const areas: readonly Area[] = [
       'archive/cold-cache.test.js',
       'archive/histories.test.js',
       'archive/policy.slow.js',
+      'archive/restore-points.slow.js',
     ],
   },
   {

@@ -15,6 +15,7 @@ import { checkUnreferenced, isProtected } from '../../log/cursors.js';
 import type { RemovalRequest } from '../space/removal-checks.js';
 import { assertRemovable } from '../space/removal-checks.js';
 import type { LeaderContext } from './archive-context.js';
+import { CursorHistory, lowestProtected } from './cursor-history.js';
 import { Expiry } from './expiry.js';
 import type { UploadSession } from './upload-session.js';
 
@@ -26,6 +27,7 @@ export class ArchiveRemoval {
   readonly #uploads: UploadSession;
   readonly #expiry: Expiry;
   readonly #cursorExpiry: Expiry;
+  readonly #cursorHistory: CursorHistory;
   #isTrimming = false;
   #expiryDueMs = 0;
 
@@ -35,6 +37,7 @@ export class ArchiveRemoval {
     const ageMs = (): number => context.limits.confirmed('archiveRetainAgeMs');
     this.#expiry = new Expiry(context, ageMs);
     this.#cursorExpiry = new Expiry(context, () => 2 * ageMs());
+    this.#cursorHistory = new CursorHistory(context);
   }
 
   /** Where `archiveRetainAgeMs` would trim the log if there were no cursors. */
@@ -94,7 +97,7 @@ export class ArchiveRemoval {
     if (archiveRetainAgeMs === Infinity || clock.monotonicMs() < this.#expiryDueMs) return;
     this.#expiryDueMs = Infinity;
     try {
-      const before = await this.#dueOffset();
+      const before = await this.#dueOffset(archiveRetainAgeMs);
       if (before !== undefined) await this.#trimExpired(before, archiveRetainAgeMs);
       this.#expiryDueMs = 0;
     } catch (error) {
@@ -105,10 +108,13 @@ export class ArchiveRemoval {
   }
 
   async #trimExpired(before: number, ageMs: number): Promise<void> {
-    const { logger } = this.#context.settings;
-    const isAllowed = (): boolean => !this.#cursorsBefore(before).some(isProtected);
+    const { settings, store } = this.#context;
+    const { logger } = settings;
+    const isAllowed = (): boolean =>
+      this.#cursorHistory.isCurrent && before <= lowestProtected(store.tip.cursors);
+    const previous = store.tip.firstOffset;
     const { firstOffset } = await this.trim(before, { by: 'retention', isAllowed });
-    if (firstOffset < before) return;
+    if (firstOffset === previous) return;
     logger.info({ firstOffset, reason: `archiveRetainAgeMs is ${ageMs}` }, 'removed old entries');
     const cursors = this.#cursorsBefore(firstOffset);
     if (cursors.length > 0) logger.warn({ cursors }, 'removed entries that a cursor has not read');
@@ -173,8 +179,11 @@ export class ArchiveRemoval {
     return encodeBase(state, () => new Promise((resolve) => clock.soon(resolve)));
   }
 
-  /** As with `retainAgeMs`, a protected cursor prevents a trim, and any other doubles the age. */
-  async #dueOffset(): Promise<number | undefined> {
+  /**
+   * As with `retainAgeMs`, a protected cursor prevents a trim, and any other doubles the age. Protected cursors also
+   * count with their earlier positions, which a restore to a point within the age needs.
+   */
+  async #dueOffset(ageMs: number): Promise<number | undefined> {
     const { uploader } = this.#uploads;
     if (uploader === undefined || this.#isTrimming || this.#uploads.isUnsettled) return undefined;
     await this.#expiry.update(uploader);
@@ -183,8 +192,14 @@ export class ArchiveRemoval {
     const limits = [...cursors].map(([name, offset]) =>
       isProtected(name) ? offset : Math.max(offset, this.#cursorExpiry.offset),
     );
-    const before = Math.min(this.#expiry.offset, ...limits);
-    return before >= (uploader.inventory.segmentEnd(firstOffset) ?? Infinity) ? before : undefined;
+    const allowed = Math.min(this.#expiry.offset, ...limits);
+    const firstSegmentEnd = uploader.inventory.segmentEnd(firstOffset) ?? Infinity;
+    if (allowed < firstSegmentEnd) return undefined;
+    const bases = uploader.inventory.all('base').map(({ offset }) => offset);
+    const oldestMs = this.#context.nowMs() - ageMs;
+    const needed = await this.#cursorHistory.neededSince(oldestMs, this.#expiry.offset, bases);
+    const before = Math.min(allowed, needed);
+    return before >= firstSegmentEnd ? before : undefined;
   }
 
   #cursorsBefore(before: number): string[] {
