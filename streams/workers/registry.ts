@@ -3,6 +3,7 @@
  * an interrupted call completes it.
  */
 import { LogLogError } from '../../proto/errors.js';
+import type { Perform } from '../service/operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { Group, GroupIdentity, GroupSettings } from '../state/groups.js';
 import { checkSettings, isSchedule, ticksPath } from '../state/groups.js';
@@ -174,6 +175,7 @@ export async function deleteGroup(service: StreamService, name: string): Promise
     const token = (root ?? own)?.token;
     if (token === undefined || (own === undefined && !spanned.includes(log))) return false;
     if (own === undefined) await perform('upgrade', {});
+    else await completeScan(perform, own).catch(unlessMissing);
     await perform('changeGroup', { action: 'delete', name, token });
     return true;
   };
@@ -182,6 +184,27 @@ export async function deleteGroup(service: StreamService, name: string): Promise
   // Without a group, the stream is left from an interrupted deletion.
   const hadTicks = (root === undefined || isSchedule(root)) && (await deleteTicks(service, name));
   return existed || hadTicks;
+}
+
+/**
+ * A group holds back the trims of others in the streams that it has not scanned. Its deletion completes those trims only
+ * where it has a work item, so the scan comes first. Each work command runs one step, here without claiming anything.
+ */
+async function completeScan(perform: Perform, group: Group): Promise<void> {
+  const command = {
+    op: 'work',
+    ...identityOf(group),
+    worker: 0,
+    leaseMs: 0,
+    attemptsMax: 0,
+    settlements: [],
+    claims: 0,
+    takesSuspect: false,
+  } as const;
+  for (let current: Group | undefined = group; current?.scanFrom !== undefined;) {
+    await perform('work', { command, bytes: Buffer.alloc(0) });
+    current = (await perform('groups', {})).groups.find(({ token }) => token === group.token);
+  }
 }
 
 async function deleteTicks(service: StreamService, name: string): Promise<boolean> {

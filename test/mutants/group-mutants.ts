@@ -8,6 +8,12 @@ const accounting = 'no work vanishes silently';
 const silence = 'a lease measures silence';
 
 export const groupMutations: readonly Mutation[] = [
+  breaks(
+    'the store follows live streams',
+    'deleted-unscanned',
+    'leaves the trims that a group held',
+    ['else await completeScan(perform, own).catch(unlessMissing);', ''],
+  ),
   breaks(fencing, 'stale-settlement', 'lets a worker settle a lease that has passed to another', [
     '|| item.fence !== settlement.fence',
     '',

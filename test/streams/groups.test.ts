@@ -372,3 +372,26 @@ t.test(
     );
   }),
 );
+
+t.test(
+  'deleting a group whose workers never ran completes the trims that it held back',
+  simulated(async (t, { open, pause }) => {
+    const streams = await open();
+    // More streams than one step of a scan reads.
+    const paths = Array.from({ length: 520 }, (_, i) => `orders/${i}`);
+    await (await streams.consume('audit', { prefix: 'orders/' }, () => {})).close();
+    await Promise.all(paths.map((path) => fill(streams, [path], 1)));
+    const { seen, handler } = recorder();
+    const worker = await streams.consume('billing', { prefix: 'orders/', trim: true }, handler);
+    while (Object.keys(seen).length < paths.length) await pause(100);
+    await worker.close();
+    const untrimmed = async (): Promise<number> => {
+      const left = await Promise.all(paths.map((path) => messagesOf(streams.read(path))));
+      return left.flat().length;
+    };
+    t.equal(await untrimmed(), paths.length);
+    await streams.groups.delete('audit');
+    await pause(3000);
+    t.equal(await untrimmed(), 0);
+  }),
+);
