@@ -296,7 +296,7 @@ export interface NodeStatus extends InLineage {
   readonly resources?: NodeResources;
   /** For the default log: the replicas of named logs that have not rejoined since the node started, if any. */
   readonly joiningReplicas?: number;
-  /** From the leader of the default log, if the retention options of the voters differ. */
+  /** From the leader of the default log, if the retention options of the voters, or the archive ages of the shards, differ. */
   readonly retentionProblem?: string;
   /** From the leader of a log that has state machines or streams. */
   readonly space?: SpaceStatus;

@@ -131,7 +131,7 @@ const logRules: readonly Rule<LogRow>[] = [
   {
     severity: 'warning',
     title: 'Retention settings differ',
-    remedy: 'Only the limits that a majority of the voters has are enforced.',
+    remedy: 'Set the same limits on every voter, and the same archive age on every shard.',
     runbook: 'docs/operations/retention.md#automatic-retention',
     applies: ({ retentionProblem }) => retentionProblem,
   },

@@ -76,7 +76,7 @@ export interface ServiceParts {
   readonly orderer: Orderer;
   readonly pool: StagingPool;
   readonly readers: Readers;
-  readonly archiver: Pick<Archiver, 'trim' | 'status'>;
+  readonly archiver: Pick<Archiver, 'trim' | 'status' | 'shardProblem'>;
   readonly limits: Pick<RetentionLimits, 'dispute'>;
   readonly history: History;
   readonly memberRequests: MemberRequests;
@@ -192,7 +192,10 @@ export class Service implements LogLogService {
     const { status: archive } = archiver;
     const { status: space } = this.#parts.usage;
     const { role, term } = driver.role;
-    const retentionProblem = role === 'leader' ? this.#parts.limits.dispute : undefined;
+    const retentionProblem =
+      role === 'leader'
+        ? (this.#parts.limits.dispute ?? this.#parts.archiver.shardProblem)
+        : undefined;
     const { clusterId, lineage, nodeId, incarnation, bootstrapRelease } = this.#identity;
     return {
       versions: protocolVersions,

@@ -114,3 +114,20 @@ t.test('invalid arguments change nothing', async (t) => {
     t.throws(() => parseRestorePoint(text), text);
   }
 });
+
+t.test('status names the command that gives a shard the archive age', async (t) => {
+  const { site } = await start(t, 1);
+  const restart = async (flags: Record<string, string>): Promise<void> => {
+    await site.stop('n1');
+    Object.assign(site.node('n1').flags, flags);
+    await site.start('n1');
+  };
+  await restart({ streams: '127.0.0.1:0' });
+  await site.run('loglog streams shard chats/ --logs 1');
+  await restart({ 'archive-retain-age': '36h' });
+  const { status, stdout: output } = await site.attempt('loglog status');
+  t.equal(status, 3);
+  const [, remedy = 'false'] = /run '(loglog logs retain [^']+)'/.exec(String(output)) ?? [];
+  t.match(await site.run(remedy), /archive 36h/);
+  await site.run('until loglog status; do sleep 0.5; done');
+});

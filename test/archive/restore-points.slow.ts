@@ -75,10 +75,8 @@ class Shop {
     const { app } = this;
     app.hotBytes = 1;
     await app.open();
-    const retention = { archiveRetainAgeMs };
-    await app.client.logs.create('orders', { retention });
-    const [shard = ''] = await app.streams.shard('chats/', { logs: 1 });
-    await app.client.logs.retain(shard, retention);
+    await app.client.logs.create('orders', { retention: { archiveRetainAgeMs } });
+    await app.streams.shard('chats/', { logs: 1 });
     if (isTiered) await Streams.enableTiering(app.client);
     await app.close();
   }

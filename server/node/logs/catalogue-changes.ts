@@ -34,6 +34,8 @@ export interface ChangeContext {
   readonly epoch: number;
   readonly nowMs: number;
   readonly hasArchive: boolean;
+  /** The age of the default log; Infinity if it has none. */
+  readonly archiveRetainAgeMs: number;
   /** Whether the cluster has decided to reclaim or to keep its history. */
   readonly hasHistoryPolicy: boolean;
   readonly drawKey: () => string;
@@ -129,11 +131,19 @@ function create(change: ChangeOf<'create'>, context: ChangeContext): LogRecord[]
     target,
     // The first holder bootstraps the log and becomes its leader.
     holders: target.toSorted((a, b) => isAbsent(a) - isAbsent(b) || leads(a) - leads(b)),
-    retention,
+    retention: owner === 'streams' ? withArchiveAge(retention, context) : retention,
     ...(owner !== undefined && { owner }),
     ...unstamped,
   };
   return existing === undefined ? [record] : [{ ...existing, state: 'deleted' }, record];
+}
+
+/** A shard is a part of the streams of the default log. */
+function withArchiveAge(
+  retention: LogRetention,
+  { archiveRetainAgeMs }: ChangeContext,
+): LogRetention {
+  return archiveRetainAgeMs === Infinity ? retention : { archiveRetainAgeMs, ...retention };
 }
 
 /** An application that creates its logs at startup must not get an empty one after a restore. */

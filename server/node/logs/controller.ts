@@ -110,6 +110,7 @@ export class Controller {
       epoch: defaultLog.identity.lineage,
       nowMs: clusterClock.nowMs(),
       hasArchive: hasArchive(),
+      archiveRetainAgeMs: defaultLog.control.archiver.retainAgeMs,
       hasHistoryPolicy: defaultLog.control.historyPolicy.mode !== 'undecided',
       drawKey,
     };

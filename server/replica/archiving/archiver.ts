@@ -7,6 +7,7 @@ import { byOperator } from '../space/removal-checks.js';
 import type { ArchiveContext } from './archive-context.js';
 import type { ArchivePolicy } from './archive-policy.js';
 import { ArchiveRemoval } from './archive-removal.js';
+import { shardAgeProblem } from './shard-ages.js';
 import { UploadSession } from './upload-session.js';
 
 /** How long a leader that shuts down waits for its last upload. */
@@ -31,6 +32,7 @@ export class Archiver {
     offset: undefined,
     timeMs: undefined,
   };
+  #reportedShardProblem: string | undefined;
 
   constructor(context: ArchiveContext) {
     this.#context = context;
@@ -49,6 +51,16 @@ export class Archiver {
   get isExpected(): boolean {
     const reports = [...this.#context.reports.values()];
     return this.isEnabled || reports.some(({ hasArchive }) => hasArchive === true);
+  }
+
+  /** The age at which entries leave the archive; Infinity if they never do, or there is none. */
+  get retainAgeMs(): number {
+    return this.isEnabled ? this.#context.limits.confirmed('archiveRetainAgeMs') : Infinity;
+  }
+
+  /** Undefined if every shard has the age of the default log. */
+  get shardProblem(): string | undefined {
+    return shardAgeProblem(this.#context.store.committed.catalogue, this.retainAgeMs);
   }
 
   /** What this node tells its peers. */
@@ -98,6 +110,7 @@ export class Archiver {
     leadership.uploads.run();
     void leadership.removal.expire();
     void this.#measureLag();
+    this.#warnOfShards();
   }
 
   /** Trims the log, with or without an archive. */
@@ -130,6 +143,13 @@ export class Archiver {
     this.#review();
     this.#context.history.stop();
     this.#context.buckets.close();
+  }
+
+  #warnOfShards(): void {
+    const reason = this.shardProblem;
+    if (reason !== undefined && reason !== this.#reportedShardProblem)
+      this.#context.settings.logger.warn({ reason }, 'shards have another archive retention age');
+    this.#reportedShardProblem = reason;
   }
 
   #removal(): ArchiveRemoval {
