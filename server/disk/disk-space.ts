@@ -44,7 +44,7 @@ export class DiskSpace {
     return result;
   }
 
-  /** Like `retry`, for an action that usually needs no space: its success does not show that the disk has any. */
+  /** Like `retry`, for an action that usually needs no space, so that its success does not end a stall. */
   retryIfFull<T>(action: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     return action().catch((error: unknown) => this.#repeat(action, error, signal));
   }

@@ -1,7 +1,7 @@
 /** The real disk. Only composition roots name this file. */
 import { constants } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import { mkdir, open, readdir, rename, rm, stat, statfs, unlink } from 'node:fs/promises';
+import { open, readdir, rename, rm, stat, statfs, unlink } from 'node:fs/promises';
 import { dirname, resolve, toNamespacedPath } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AlignedMemory } from './aligned-memory.js';
@@ -9,6 +9,7 @@ import type { UnsyncedFile } from './direct-file.js';
 import { DirectFile } from './direct-file.js';
 import type { Disk, DiskFile, WriteUnit } from './disk.js';
 import { blockBytes } from './disk.js';
+import { makeDirectories } from '../../common/directories.js';
 import { spaceOf } from '../../common/file-system-space.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import type { Volume } from '../../common/volume.js';
@@ -55,7 +56,7 @@ const alignedMemory = new AlignedMemory();
 const names: Omit<Disk, 'open' | 'list' | 'syncDirectory' | 'removeTree' | 'freeBytes'> = {
   async makeDirectory(directory) {
     const path = resolve(directory);
-    const first = await attempt(`create directory ${path}`, mkdir(path, { recursive: true }));
+    const first = await attempt(`create directory ${path}`, makeDirectories(path));
     if (first === undefined) return;
     // On Windows, mkdir may return its path with a namespace prefix.
     const { length } = toNamespacedPath(first);

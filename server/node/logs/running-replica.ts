@@ -96,7 +96,11 @@ export class RunningReplica {
       await directory.hardState.close();
     };
     try {
-      const onEvent = (): void => running.#roleChanged();
+      // A full disk can be reported while the replica is still being opened.
+      let running: RunningReplica | undefined = undefined;
+      const onEvent = (): void => {
+        if (running !== undefined) running.#roleChanged();
+      };
       const replica = await Replica.open(settings, directory, {
         ...context,
         ...resources,
@@ -104,7 +108,7 @@ export class RunningReplica {
         signal,
         onEvent,
       });
-      const running = new RunningReplica(request, context, replica, release);
+      running = new RunningReplica(request, context, replica, release);
       replica.start(context.clientAddress());
       return running;
     } catch (error) {
