@@ -17,7 +17,7 @@ export type {
   Migration,
   VersionedCommand,
 } from './machine/machine-options.js';
-export type { MachineEvents, MachineLog } from './machine/machine.js';
+export type { MachineEvents, MachineLog, SubmitOptions } from './machine/machine.js';
 export { Machine } from './machine/machine.js';
 export { sqliteStore } from './machine/sqlite-store.js';
 export type { SqliteStatement } from './machine/sqlite-database.js';

@@ -1,6 +1,7 @@
 /**
- * Admits the commands that enlarge a state only while the disks can still hold a snapshot of it, and the deletions that
- * would shrink it. Other commands are never refused, so a full disk can be emptied from inside the application.
+ * Admits commands only while the disks can still hold a snapshot of every machine, and the deletions that would shrink
+ * them. Commands that are marked as freeing space are never refused, so a full disk can be emptied from inside the
+ * application.
  *
  * A command passes at once while the leader's last answer leaves ample space. Otherwise it waits for a new answer, and
  * then passes, waits for space that is being reclaimed, or is refused. During a snapshot, commands also wait so that
@@ -9,9 +10,9 @@
  */
 import type { Clock } from '../common/clock.js';
 import { formatSize } from '../common/wording.js';
-import { LogLogError } from '../proto/errors.js';
 import type { ReportStateReply } from '../proto/space.js';
 import { isGettingFull, snapshotReserveBytes } from '../proto/space.js';
+import { NoSpace } from './failures.js';
 import type { Snapshots } from './snapshots.js';
 import type { StateStore } from './state-store.js';
 
@@ -38,7 +39,7 @@ const slowBytesPerMs = 2 ** 20 / 1000;
 /** So much of that rate may be used at once. */
 const slowBurstMs = 100;
 
-/** Beyond this many waiting commands, further ones are refused. */
+/** Beyond this many waiting commands, further ones are refused if space is short, and otherwise end the oldest wait. */
 const waitingMax = 65_536;
 
 /** The machines of one process whose logs share the disks. */
@@ -52,19 +53,18 @@ export function bytesInOtherLogs(neighbors: Neighbors, logId: string): number {
   );
 }
 
-/** The error of a command that was refused for disk space. It was not sent. */
-export class NoSpace extends LogLogError {
-  constructor(message: string) {
-    super('RESOURCE_EXHAUSTED', message, { outcome: 'none', retry: 'safe' });
-  }
+/** A command that could not pass at once. */
+export interface Applicant {
+  /** 0 for a command that frees space. */
+  readonly bytes: number;
+  /** True once its caller has given up. */
+  readonly isWithdrawn: () => boolean;
+  readonly pass: () => void;
+  readonly refuse: (error: NoSpace) => void;
 }
 
-interface Waiting {
-  /** 0 for a command that does not enlarge the state. */
-  readonly bytes: number;
+interface Waiting extends Applicant {
   readonly sinceMs: number;
-  readonly pass: () => void;
-  readonly refuse: (error: LogLogError) => void;
 }
 
 export interface AdmissionParts {
@@ -74,13 +74,16 @@ export interface AdmissionParts {
   readonly neighbors: Neighbors;
   /** How a user makes this state smaller. */
   readonly remedy: string;
-  /** Aborted when the machine is closed. Commands then pass, and fail like any other. */
+  /** Aborted when the machine is closed, which withdraws its commands. */
   readonly signal: AbortSignal;
 }
 
 export class Admission {
   readonly #parts: AdmissionParts;
-  readonly #waiting: Waiting[] = [];
+  /** The waiting commands are those from `#first` on. `shift` would copy a long array each time. */
+  #queue: Waiting[] = [];
+  #first = 0;
+  #isDraining = false;
   /** Admitted, and not yet applied or given up. */
   #inFlightBytes = 0;
   /** The bytes that may pass before the next answer, and how many those were at first. */
@@ -93,38 +96,46 @@ export class Admission {
     this.#parts = parts;
   }
 
-  /** `bytes` is 0 unless the command enlarges the state. Rejects with NoSpace. */
-  run<Result>(bytes: number, submit: () => Promise<Result>): Promise<Result> {
-    const { clock } = this.#parts;
-    if (this.#waiting.length === 0 && bytes <= this.#credit.bytes && !this.#isPaced(bytes))
-      return this.#pass(bytes, submit);
-    if (this.#waiting.length >= waitingMax)
-      return Promise.reject(new NoSpace(`${waitingMax} commands are waiting for disk space`));
-    return new Promise((resolve, refuse) => {
-      const pass = (): void => resolve(this.#pass(bytes, submit));
-      const sinceMs = clock.monotonicMs();
-      if (this.#waiting.push({ bytes, sinceMs, pass, refuse }) === 1) void this.#drain();
-    });
+  /**
+   * Whether a command may be sent at once; otherwise call `enqueue`. `bytes` is 0 if it frees space. Call `release` when
+   * an admitted command has been applied or given up.
+   */
+  admits(bytes: number): boolean {
+    if (this.#queue.length > 0 || bytes > this.#credit.bytes || this.#isPaced(bytes)) return false;
+    this.#charge(bytes);
+    return true;
   }
 
-  #pass<Result>(bytes: number, submit: () => Promise<Result>): Promise<Result> {
-    const result = submit();
-    if (bytes === 0) return result;
-    const credit = this.#credit;
-    credit.bytes = Math.max(0, credit.bytes - bytes);
-    this.#inFlightBytes += bytes;
-    const release = (): void => void (this.#inFlightBytes -= bytes);
-    result.then(release, release);
-    const nowMs = this.#parts.clock.monotonicMs();
-    this.#slowUntilMs = this.#isSlow
-      ? Math.max(nowMs, this.#slowUntilMs) + bytes / slowBytesPerMs
-      : -Infinity;
-    const isOld = nowMs - credit.atMs > answerAgeMsMax;
-    if ((isOld || credit.bytes < credit.granted / 2) && !this.#isRefreshing) void this.#refresh();
-    return result;
+  enqueue(applicant: Applicant): void {
+    const oldest = this.#queue[this.#first];
+    if (oldest !== undefined && this.#queue.length - this.#first >= waitingMax) {
+      if (this.#isShort(oldest.bytes))
+        return applicant.refuse(new NoSpace(`${waitingMax} commands are waiting for disk space`));
+      this.#dequeue(oldest, false);
+    }
+    this.#queue.push({ ...applicant, sinceMs: this.#parts.clock.monotonicMs() });
+    if (!this.#isDraining) void this.#drain();
   }
 
-  async #refresh(): Promise<void> {
+  release(bytes: number): void {
+    this.#inFlightBytes -= bytes;
+  }
+
+  /** Resolves when the commands that are waiting now have passed or been refused. Undefined if there are none. */
+  drained(): Promise<void> | undefined {
+    if (this.#queue.length === 0) return undefined;
+    return new Promise((pass, refuse) =>
+      this.enqueue({ bytes: 0, isWithdrawn: () => false, pass, refuse }),
+    );
+  }
+
+  /** The error of a command of this size, if space is too short for it now. */
+  shortageFor(bytes: number): NoSpace | undefined {
+    return this.#isShort(bytes) ? this.#refusal() : undefined;
+  }
+
+  /** Asks the leader for the free space, and grants a new credit. Never rejects. */
+  async refresh(): Promise<void> {
     const { snapshots, neighbors, clock } = this.#parts;
     this.#isRefreshing = true;
     await snapshots.reports.refresh();
@@ -133,28 +144,60 @@ export class Admission {
     this.#credit = { bytes, granted: bytes, atMs: clock.monotonicMs() };
   }
 
+  #charge(bytes: number): void {
+    if (bytes === 0) return;
+    const credit = this.#credit;
+    credit.bytes = Math.max(0, credit.bytes - bytes);
+    this.#inFlightBytes += bytes;
+    const nowMs = this.#parts.clock.monotonicMs();
+    this.#slowUntilMs = this.#isSlow
+      ? Math.max(nowMs, this.#slowUntilMs) + bytes / slowBytesPerMs
+      : -Infinity;
+    const isOld = nowMs - credit.atMs > answerAgeMsMax;
+    if ((isOld || credit.bytes < credit.granted / 2) && !this.#isRefreshing) void this.refresh();
+  }
+
   async #drain(): Promise<void> {
     const { clock, signal } = this.#parts;
+    this.#isDraining = true;
     let isFresh = false;
-    for (let [next] = this.#waiting; next !== undefined; [next] = this.#waiting) {
-      if (next.bytes > this.#credit.bytes && !isFresh && !signal.aborted) await this.#refresh();
+    for (let next = this.#queue[this.#first]; next; next = this.#queue[this.#first]) {
+      const isMoot = (): boolean => signal.aborted || next.isWithdrawn();
+      if (next.bytes > this.#credit.bytes && !isFresh && !isMoot()) await this.refresh();
+      // A full queue may have let it pass meanwhile.
+      if (next !== this.#queue[this.#first]) continue;
       const waitedMs = clock.monotonicMs() - next.sinceMs;
-      const isShort = next.bytes > 0 && costPerByte * next.bytes > this.#spareBytes;
+      const isShort = this.#isShort(next.bytes);
       const waits = isShort
         ? waitedMs < reclaimWaitMsMax && this.#isReclaiming
         : waitedMs < pacingWaitMsMax && this.#isPaced(next.bytes);
-      if (waits && !signal.aborted) {
+      if (waits && !isMoot()) {
         const pollMs = isShort ? reclaimPollMs : pacingPollMs;
         await new Promise<void>((resolve) => clock.after(pollMs, resolve));
         isFresh = false;
         continue;
       }
-      this.#waiting.shift();
       // One answer refuses all commands that are waiting, but lets only its credit pass.
-      isFresh = isShort;
-      if (isShort && !signal.aborted) next.refuse(this.#refusal());
-      else next.pass();
+      if (!isMoot()) isFresh = isShort;
+      this.#dequeue(next, isShort);
     }
+    this.#isDraining = false;
+  }
+
+  #dequeue(first: Waiting, isRefused: boolean): void {
+    this.#first += 1;
+    if (2 * this.#first >= this.#queue.length) {
+      this.#queue = this.#queue.slice(this.#first);
+      this.#first = 0;
+    }
+    if (first.isWithdrawn()) return;
+    if (isRefused) return first.refuse(this.#refusal());
+    this.#charge(first.bytes);
+    first.pass();
+  }
+
+  #isShort(bytes: number): boolean {
+    return bytes > 0 && costPerByte * bytes > this.#spareBytes;
   }
 
   /** The free space that commands may still take; Infinity if the leader does not tell. */
@@ -167,11 +210,15 @@ export class Admission {
     return report.freeBytes - this.#neededBytes(report) - spentBytes - pendingBytes;
   }
 
-  #neededBytes({ reclaims, reserveBytes }: ReportStateReply): number {
+  #neededBytes({ reclaims, reserveBytes, otherStateBytes = 0 }: ReportStateReply): number {
     const { snapshots, neighbors } = this.#parts;
     if (!reclaims) return reserveBytes;
-    const stateBytes = [...neighbors].reduce((sum, each) => sum + each.stateBytes, 0);
-    const writtenBytes = Math.min(snapshots.stateBytes, snapshots.progress?.bytes ?? 0);
+    const own = snapshots.stateBytes;
+    const inOtherLogs = bytesInOtherLogs(neighbors, snapshots.logId);
+    const inProcess = [...neighbors].reduce((sum, each) => sum + each.stateBytes, 0);
+    // The leader knows every machine of this log, but those in this process may have grown since.
+    const stateBytes = Math.max(inProcess, own + otherStateBytes + inOtherLogs);
+    const writtenBytes = Math.min(own, snapshots.progress?.bytes ?? 0);
     return reserveBytes + snapshotReserveBytes(stateBytes) - writtenBytes;
   }
 

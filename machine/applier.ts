@@ -19,8 +19,10 @@ import {
   CommitRejected,
   FailedCommand,
   isLocalFailure,
+  isTransientFailure,
   StoreDamaged,
   StoreFailure,
+  transientIfFull,
 } from './failures.js';
 import { commandTerm } from './machine-options.js';
 import type { HostOptions, MachineOptions } from './machine-options.js';
@@ -93,7 +95,10 @@ export class Applier<Result, State> {
   /** Where the last transient failure was reported, so that its retries are not. */
   #warnedOffset = -1;
   #hasCaughtUp = false;
+  #isRunning = true;
   #flushTimer: Timer | undefined;
+  /** The last flush has found the disk full. It is repeated without further warnings. */
+  #isFlushDelayed = false;
   /** Aborted to interrupt the reading of the log. */
   #following: Scope | undefined;
   /** The damage that the store is to be rebuilt for. */
@@ -130,6 +135,7 @@ export class Applier<Result, State> {
       // Closing the client before the machine is a shutdown, not a failure.
       if (!signal.aborted && reason.code !== 'CLOSED') onStopped(reason);
     } finally {
+      this.#isRunning = false;
       this.#following?.end();
       this.#stopBackgroundWork();
     }
@@ -236,7 +242,7 @@ export class Applier<Result, State> {
     const { version, skipped, point } = await snapshots
       .restore(signal, lineage)
       .catch((error: unknown) => {
-        throw this.#explained(error, lineage);
+        throw this.#explained(transientIfFull(error), lineage);
       });
     this.#metadata = { lineage, version, point, snapshot: snapshots.policy.last };
     provenance.point = point;
@@ -413,7 +419,9 @@ export class Applier<Result, State> {
         }
       });
     } catch (error) {
-      throw failure === undefined || isLocalFailure(error) ? asStoreFailure(error) : failure;
+      if (failure !== undefined && !isLocalFailure(error)) throw failure;
+      // The store has rolled the command back.
+      throw asStoreFailure(transientIfFull(error));
     }
   }
 
@@ -469,8 +477,13 @@ export class Applier<Result, State> {
     this.#flushTimer = undefined;
     try {
       await this.#parts.store.flush();
+      this.#isFlushDelayed = false;
     } catch (error) {
-      if (!(error instanceof StoreDamaged)) this.#parts.onWarning(asStoreFailure(error));
+      if (error instanceof StoreDamaged) return;
+      const failure = asStoreFailure(transientIfFull(error));
+      if (!this.#isFlushDelayed) this.#parts.onWarning(failure);
+      this.#isFlushDelayed = isTransientFailure(failure);
+      if (this.#isFlushDelayed && this.#isRunning) this.#flushSoon();
     }
   }
 

@@ -23,6 +23,13 @@ export class FailedCommand extends LogLogError {
 /** A deterministic failure that the store detects after `apply` has returned, such as a deferred constraint. */
 export class CommitRejected extends Error {}
 
+/** The error of a command or snapshot that was refused for disk space. It was not sent. */
+export class NoSpace extends LogLogError {
+  constructor(message: string) {
+    super('RESOURCE_EXHAUSTED', message, { outcome: 'none', retry: 'safe' });
+  }
+}
+
 /** A local failure of the store. */
 export class StoreFailure extends LogLogError {
   /** The store has rolled the operation back, and a retry can succeed. */

@@ -6,7 +6,8 @@ import { createHash } from 'node:crypto';
 import { assert, LogLogError } from '../proto/errors.js';
 import type { CachedValue } from './decoded-values.js';
 import { DecodedJson, encoded } from './decoded-values.js';
-import { asStoreFailure, StoreDamaged } from './failures.js';
+import type { StoreFailure } from './failures.js';
+import { asStoreFailure, isTransientFailure, StoreDamaged, transientIfFull } from './failures.js';
 import type { DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
 import type { KeyRange } from './sorted-keys.js';
 import { SortedKeys } from './sorted-keys.js';
@@ -116,6 +117,8 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   #writing: Promise<void> | null = null;
   /** A read or write has failed: nothing may be applied or written after it. */
   #failure: LogLogError | null = null;
+  /** The last write has found the disk full, so its changes are dirty again. */
+  #shortage: StoreFailure | undefined;
   /** Values before the change that is being made; null while there is none. */
   #undo: Map<string, CachedValue | undefined> | null = null;
   #lastUndo: ReadonlyMap<string, unknown> = new Map();
@@ -146,6 +149,17 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
 
   get bytes(): number {
     return this.#disk?.bytes ?? this.#values.bytes;
+  }
+
+  /**
+   * Set while a full disk keeps commands from being applied. Before that, their changes wait in memory, so that
+   * deletions take effect and reads are current.
+   */
+  get blockedBy(): StoreFailure | undefined {
+    if (this.#shortage === undefined) return undefined;
+    const isBlocked =
+      this.#disk?.outage !== undefined || this.#dirtyBytes >= 2 * this.#dirtyBytesMax;
+    return isBlocked ? this.#shortage : undefined;
   }
 
   onDamage(listener: (reason: LogLogError) => void): void {
@@ -249,6 +263,9 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   }
 
   transact<Result>(change: () => Result): Result {
+    // An outage cannot begin during the change, so no read in it fails for lack of space.
+    const obstacle = this.#disk?.outage ?? this.blockedBy;
+    if (obstacle !== undefined) throw obstacle;
     const undo = new Map<string, CachedValue | undefined>();
     this.#undo = undo;
     this.#growthBytes = 0;
@@ -278,6 +295,8 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     const batchBytes =
       this.#growthBytes >= bulkBytesMin ? this.#dirtyBytesMax / 4 : this.#dirtyBytesMax;
     if (this.#disk === null || this.#dirtyBytes < batchBytes) return undefined;
+    // While the disk is full, only `flush` tries it.
+    if (this.#shortage !== undefined && this.#writing === null) return undefined;
     const isLate = this.#writing !== null;
     const written = this.#write();
     written.catch(() => undefined); // the next call throws it
@@ -350,15 +369,15 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     this.applied = 0;
     this.#keys = new SortedKeys();
     this.#values.clear();
-    this.#dirty.clear();
-    this.#added.clear();
-    this.#dirtyBytes = 0;
+    this.#forgetChanges();
     for (const { snapshot } of this.#copies) snapshot?.close();
     this.#copies.clear();
     await this.#writing?.catch(() => undefined);
+    // A write that has failed meanwhile has made its keys dirty again.
+    this.#forgetChanges();
     this.#leaving = new Set();
     if (this.#failure === this.#damage) this.#failure = null;
-    await this.#disk?.clear();
+    await this.#disk?.clear().catch((error: unknown) => Promise.reject(transientIfFull(error)));
     for await (const [key, value] of decodeRecords(pieces)) {
       this.#put(key, value);
       // Not yet as the state of any offset: a restart in the middle begins again.
@@ -366,20 +385,36 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     }
     this.applied = applied;
     this.metadata = metadata;
-    await this.flush();
+    try {
+      await this.flush();
+    } catch (error) {
+      this.applied = 0;
+      throw error;
+    }
     this.#damage = undefined;
+  }
+
+  #forgetChanges(): void {
+    this.#dirty.clear();
+    this.#added.clear();
+    this.#dirtyBytes = 0;
+    this.#shortage = undefined;
   }
 
   async flush(): Promise<void> {
     await this.#writing;
     const disk = this.#disk;
     if (disk === null || this.applied === 0) return;
-    if (this.applied > disk.applied || this.metadata !== disk.metadata) await this.#write();
+    const isBehind = this.applied > disk.applied || this.metadata !== disk.metadata;
+    if (isBehind || this.#shortage !== undefined) await this.#write();
   }
 
   async close(): Promise<void> {
     try {
       if (this.#damage === undefined) await this.flush();
+    } catch (error) {
+      // With an older offset, a restart only reads more of the log.
+      if (!isTransientFailure(error)) throw error;
     } finally {
       await this.#disk?.close();
     }
@@ -436,7 +471,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     try {
       stored = (snapshot ?? this.#disk)?.read(key);
     } catch (cause) {
-      throw this.#fail(cause);
+      throw isTransientFailure(cause) ? cause : this.#fail(cause);
     }
     if (stored === undefined) throw this.#fail(new StoreDamaged('a value is missing'));
     return stored;
@@ -477,7 +512,21 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     try {
       await this.#disk?.write(changes, this.applied, this.metadata);
     } catch (cause) {
-      throw this.#fail(cause);
+      const failure = transientIfFull(cause);
+      if (!isTransientFailure(failure)) throw this.#fail(cause);
+      this.#takeBack();
+      throw (this.#shortage = failure);
+    }
+    this.#leaving = new Set();
+    this.#shortage = undefined;
+  }
+
+  /** Makes the keys of a failed write dirty again. The disk may have any of them. */
+  #takeBack(): void {
+    for (const key of this.#leaving) {
+      this.#added.delete(key);
+      if (!this.#dirty.has(key)) this.#dirtyBytes += costOf(this.#values.peek(key));
+      this.#dirty.add(key);
     }
     this.#leaving = new Set();
   }

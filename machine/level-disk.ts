@@ -4,12 +4,15 @@
  * classic-level does not verify LevelDB's checksums, so every read is checked against checksum-index.ts. LevelDB also
  * drops corrupt blocks of its write-ahead log silently, and applies the batches after them. To detect that in a store
  * of an earlier release too, each batch adds a numbered marker and deletes the previous one: a lost batch leaves two.
+ *
+ * LevelDB cannot be written after a failed write. If the disk was full, the next write therefore opens it again, and
+ * first repeats the failed batch, which the index and the value files already reflect.
  */
 import { join } from 'node:path';
 import type { BatchOperation } from 'classic-level';
 import { assert } from '../proto/errors.js';
 import { ChecksumIndex } from './checksum-index.js';
-import { StoreDamaged } from './failures.js';
+import { isDiskFull, StoreDamaged, StoreFailure } from './failures.js';
 import { LevelCompaction } from './level-compaction.js';
 import type { Database } from './level-database.js';
 import { destroyDatabase, explainedByDamage, openDatabase } from './level-database.js';
@@ -22,6 +25,7 @@ import {
   encodeLocated,
   formats,
 } from './level-records.js';
+import { createDirectory, hasSpaceToOpen } from './level-space.js';
 import type { Change, DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
 import type { StateMetadata } from './state-store.js';
 import { initialMetadata } from './state-store.js';
@@ -48,6 +52,8 @@ const batchOptions = {
   valueEncoding: 'buffer',
 };
 
+const reopenedDuringCopy = 'its disk was full, which has interrupted the copy of the state';
+
 type Operation = BatchOperation<Database, string, Buffer>;
 type LevelSnapshot = ReturnType<Database['snapshot']>;
 
@@ -56,10 +62,17 @@ interface Reader extends Pin {
   readonly before: Map<string, number | undefined>;
 }
 
+interface Batch {
+  readonly operations: readonly Operation[];
+  readonly applied: number;
+  readonly metadata: StateMetadata;
+}
+
 export class LevelDisk implements StateDisk {
   applied = 0;
   metadata: StateMetadata = initialMetadata;
   damage: StoreDamaged | undefined;
+  outage: StoreFailure | undefined;
   readonly #directory: string;
   readonly #owner: string;
   readonly #files: ValueFiles;
@@ -74,8 +87,8 @@ export class LevelDisk implements StateDisk {
   /** Writes, and the housekeeping between them, run one at a time. Never rejects. */
   #last: Promise<unknown> = Promise.resolve();
   #isTidying = false;
-  /** Why a batch has failed. */
-  #failure: Error | undefined;
+  /** Why the database cannot be written, and the batch that it may lack. */
+  #failure: { readonly error: unknown; readonly batch?: Batch } | undefined;
   #isClosed = false;
 
   /**
@@ -121,13 +134,17 @@ export class LevelDisk implements StateDisk {
   }
 
   snapshot(): DiskSnapshot {
-    const snapshot = this.#open.snapshot();
+    if (this.outage !== undefined) throw this.outage;
+    const database = this.#open;
+    const snapshot = database.snapshot();
     const reader: Reader = { lastFile: this.#files.lastFile, from: '', before: new Map() };
     this.#readers.add(reader);
     this.#files.pins.add(reader);
     return {
-      read: (key) =>
-        this.#read(key, reader.before.get(key) ?? this.#index.checksumOf(key), snapshot),
+      read: (key) => {
+        if (database !== this.#database) throw new StoreFailure(reopenedDuringCopy, true);
+        return this.#read(key, reader.before.get(key) ?? this.#index.checksumOf(key), snapshot);
+      },
       passed(key) {
         reader.from = key;
         reader.before.delete(key);
@@ -146,28 +163,38 @@ export class LevelDisk implements StateDisk {
     applied: number,
     metadata: StateMetadata = this.metadata,
   ): Promise<void> {
-    await this.#exclusively(() => this.#write(changes, applied, metadata));
-    this.#tidySoon();
+    await this.#exclusively(() => this.#write(changes, applied, metadata)).finally(() =>
+      this.#tidySoon(),
+    );
   }
 
   /** Deletes the files instead of the keys, which needs neither disk space nor an intact database. */
   clear(): Promise<void> {
     return this.#exclusively(async () => {
-      if (this.damage === undefined && this.applied === 0 && this.#index.keys.size === 0) return;
+      const isWritable = this.damage === undefined && this.#failure === undefined;
+      if (isWritable && this.applied === 0 && this.#index.keys.size === 0) return;
       // First the head, so that no half of a state counts as one. If that fails, the sum reveals the half.
-      if (this.damage === undefined) await this.#write([], 0, initialMetadata).catch(() => {});
-      await this.#closeDatabase();
-      await destroyDatabase(this.#directory);
-      await this.#files.clear();
-      this.#index = new ChecksumIndex();
-      this.#allowsValueFiles ||= this.#hasValueFiles;
-      this.#hasValueFiles = false;
-      this.applied = 0;
-      this.metadata = initialMetadata;
-      this.damage = undefined;
-      this.#failure = undefined;
-      await this.#load();
+      if (isWritable) await this.#write([], 0, initialMetadata).catch(() => {});
+      try {
+        await this.#replaceWithEmpty();
+      } catch (error) {
+        this.#failure = { error };
+        throw error;
+      }
     });
+  }
+
+  async #replaceWithEmpty(): Promise<void> {
+    await this.#closeDatabase();
+    await destroyDatabase(this.#directory);
+    await this.#files.clear();
+    this.#index = new ChecksumIndex();
+    this.#allowsValueFiles ||= this.#hasValueFiles;
+    this.#hasValueFiles = false;
+    this.applied = 0;
+    this.metadata = initialMetadata;
+    this.damage = this.outage = this.#failure = undefined;
+    await this.#load();
   }
 
   async close(): Promise<void> {
@@ -189,6 +216,7 @@ export class LevelDisk implements StateDisk {
 
   /** Reads the whole database, and verifies it against the sum in its head. */
   async #load(): Promise<void> {
+    await createDirectory(this.#directory);
     await verifyTables(this.#directory);
     const database = await openDatabase(this.#directory);
     this.#database = database;
@@ -204,14 +232,32 @@ export class LevelDisk implements StateDisk {
     this.applied = head?.applied ?? 0;
     this.metadata = head?.metadata ?? initialMetadata;
     this.#hasValueFiles = head?.format === formats.valueFiles;
-    this.#compaction = new LevelCompaction({
+    this.#compaction = this.#compactionOf(database);
+    this.#tidySoon();
+  }
+
+  #compactionOf(database: Database): LevelCompaction {
+    return new LevelCompaction({
       database,
       keyPrefix,
       keys: this.#index.keys,
       liveBytes: () => this.#index.bytes - this.#files.liveBytes,
       hasSnapshots: () => this.#readers.size > 0,
     });
-    this.#tidySoon();
+  }
+
+  /** Makes the database writable after a full disk. Throws any other failure again. */
+  async #recover(error: unknown, batch: Batch | undefined): Promise<void> {
+    if (!isDiskFull(error)) throw error;
+    // Until it is closed, the database can still be read.
+    if (this.outage === undefined && !(await hasSpaceToOpen(this.#directory))) throw error;
+    this.outage ??= new StoreFailure(error, true);
+    await this.#closeDatabase();
+    this.#database = await openDatabase(this.#directory);
+    this.#lastBatch = await checkedMarker(this.#database);
+    this.#compaction = this.#compactionOf(this.#database);
+    this.outage = this.#failure = undefined;
+    if (batch !== undefined) await this.#commit(batch);
   }
 
   async #scan(database: Database): Promise<void> {
@@ -242,6 +288,7 @@ export class LevelDisk implements StateDisk {
     snapshot?: LevelSnapshot,
   ): StoredValue | undefined {
     if (checksum === undefined) return undefined;
+    if (this.outage !== undefined) throw this.outage;
     try {
       // classic-level 3.0.0 truncates a string key if a multi-byte character crosses the end of its reused buffer.
       const stored = this.#open.getSync<Buffer, Buffer>(Buffer.from(keyPrefix + key), {
@@ -279,9 +326,9 @@ export class LevelDisk implements StateDisk {
     applied: number,
     metadata: StateMetadata,
   ): Promise<void> {
-    if (this.#failure !== undefined) throw this.#failure;
     // Housekeeping stops at damage, and no read may ever report what it has found.
     if (this.damage !== undefined) throw this.damage;
+    if (this.#failure !== undefined) await this.#recover(this.#failure.error, this.#failure.batch);
     const usesFiles = (this.#allowsValueFiles || this.#hasValueFiles) && this.#files.hasCapacity;
     const values = changes.map(([key, value]) => {
       const bytes = typeof value === 'string' ? Buffer.from(value) : value;
@@ -307,14 +354,15 @@ export class LevelDisk implements StateDisk {
         : encodeInline(isJson, bytes);
       return operation(keyPrefix + key, record);
     });
-    await this.#commit(operations, applied, metadata);
+    await this.#commit({ operations, applied, metadata });
   }
 
-  async #commit(operations: Operation[], applied: number, metadata: StateMetadata): Promise<void> {
+  async #commit(batch: Batch): Promise<void> {
+    const { applied, metadata } = batch;
     const plain = metadata.version > 1 ? formats.upgraded : formats.initial;
     const format = this.#hasValueFiles ? formats.valueFiles : plain;
     const head = { format, owner: this.#owner, applied, metadata, sum: this.#index.sum };
-    operations.push(
+    const operations = batch.operations.concat(
       operation(headKey, encodeHead(head)),
       operation(markerPrefix + this.#lastBatch, undefined),
       operation(markerPrefix + (this.#lastBatch + 1), Buffer.alloc(0)),
@@ -324,7 +372,7 @@ export class LevelDisk implements StateDisk {
       await this.#open.batch(operations, batchOptions);
     } catch (error) {
       // The index is ahead of the database now, so no file may be deleted, and no head written.
-      this.#failure = error as Error;
+      this.#failure = { error, batch };
       throw error;
     }
     this.applied = applied;

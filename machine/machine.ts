@@ -8,7 +8,8 @@ import type { CallOptions } from '../common/call-scope.js';
 import { callOptionTypes, deferred, Scope, untilAborted } from '../common/call-scope.js';
 import type { Deferred } from '../common/call-scope.js';
 import type { Logger } from '../common/logger.js';
-import { checkOptions } from '../common/option-types.js';
+import type { OptionTypes } from '../common/option-types.js';
+import { checkOptions, optionTypes } from '../common/option-types.js';
 import type { ChainPoint } from '../proto/chain-point.js';
 import { asLogLogError, LogLogError, withOutcome } from '../proto/errors.js';
 import { Applier } from './applier.js';
@@ -20,6 +21,7 @@ import { Comparison } from './comparison.js';
 import type { KeyValues } from './key-value-store.js';
 import type { MachineOptions, OpeningLimits } from './machine-options.js';
 import { machineOptionTypes, opening, openStore } from './machine-options.js';
+import type { Treatment } from './pending-commands.js';
 import { PendingCommands } from './pending-commands.js';
 import { Provenance } from './provenance.js';
 import { Snapshots } from './snapshots.js';
@@ -50,10 +52,33 @@ export interface MachineEvents {
   stopped: [reason: LogLogError];
 }
 
+export interface SubmitOptions extends CallOptions {
+  /** Marks a command that makes the state smaller, such as a deletion. It is accepted also when disk space is short. */
+  readonly frees?: boolean;
+}
+
+const submitOptionTypes: OptionTypes<SubmitOptions> = {
+  ...callOptionTypes,
+  frees: optionTypes.flag,
+};
+
+const treatments = {
+  growing: { grows: true, isQueued: true, timesWait: true },
+  freeing: { grows: false, isQueued: true, timesWait: true },
+  ownGrowing: { grows: true, isQueued: true, timesWait: false },
+  ownFreeing: { grows: false, isQueued: true, timesWait: false },
+  ahead: { grows: false, isQueued: false, timesWait: false },
+} as const satisfies Record<string, Treatment>;
+
+const remedyDefault =
+  'delete state with submit(command, { frees: true }), which is always accepted';
+
 /** What the machines of this package use beyond the public API. */
 export interface MachineInternals<Result> {
-  /** Like `submit`, but a command that enlarges the state is refused with NoSpace while disk space is short. */
+  /** Like `submit` with `frees: !grows`, but the timeout starts after the wait for disk space. */
   submit(command: Buffer, grows: boolean, options: CallOptions): Promise<Result>;
+  /** For a command that frees space, and overtakes those that are waiting for some. */
+  submitAhead(command: Buffer, options?: CallOptions): Promise<Result>;
   /** While it is, only reads after a barrier are meaningful. */
   isRebuilding(): boolean;
   /** The proof for anything that is derived from the state now. Undefined if the replica may not release log entries. */
@@ -104,7 +129,8 @@ const snapshotTimeoutMsDefault = 600_000;
 export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<MachineEvents> {
   readonly [internal]: MachineInternals<Result> = {
     submit: (command, grows, options) =>
-      this.#admission.run(grows ? command.length : 0, () => this.submit(command, options)),
+      this.#submit(command, options, grows ? treatments.ownGrowing : treatments.ownFreeing),
+    submitAhead: (command, options = {}) => this.#submit(command, options, treatments.ahead),
     isRebuilding: () => this.#applier.isRebuilding,
     point: () => (this.#provenance.isVerified ? this.#provenance.point : undefined),
     term: () => this.#applier.term,
@@ -171,6 +197,8 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       const store = await openStore(options, `${options.name} of cluster ${clusterId}`);
       machine = new Machine(log, client, options, codec, store, clusterId);
       await machine.barrier(limits);
+      // With a credit, the first command is sent at once too.
+      await machine.#admission.refresh();
       return machine;
     } catch (error) {
       if (machine !== undefined) await machine.close();
@@ -196,14 +224,13 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#store = store;
     this.#provenance = new Provenance(store);
     this.#session = random.bytes(sessionBytes);
-    this.#pending = new PendingCommands(client, codec, this.#session);
     this.#scope = new Scope(clock, `machine ${options.name}`, {});
     this.#logger = options.logger ?? loggerOf(log);
     this.#barrier = new Barrier(() => client.end());
     this.#watches = new Watches(store);
     const { signal } = this.#scope;
     const host = (options as HostOptions)[internal] ?? {};
-    const { neighbors = new Set(), remedy = 'delete or trim streams', onRebuilt = () => {} } = host;
+    const { neighbors = new Set(), remedy = remedyDefault, onRebuilt = () => {} } = host;
     this.#snapshots = new Snapshots({
       client,
       codec,
@@ -222,6 +249,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     const snapshots = this.#snapshots;
     this.#neighbors = neighbors.add(snapshots);
     this.#admission = new Admission({ clock, store, snapshots, neighbors, remedy, signal });
+    this.#pending = new PendingCommands(client, codec, this.#session, this.#admission);
     this.#applier = new Applier({
       options,
       client,
@@ -285,18 +313,23 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
    * Appends a command, and resolves with what `apply` returned for it on this node. It is applied once, however often
    * the connection breaks. If the error has the outcome `unknown`, it may have been applied, or may be later.
    *
+   * While disk space is short, it waits for reclaiming, or rejects with RESOURCE_EXHAUSTED. Commands that make the state
+   * smaller need `{ frees: true }`, so that a full disk can be emptied.
+   *
    * ```js
    * const sum = await counter.submit('5');
    * console.log(`the counter is at ${sum} now`);
    * ```
    */
-  submit(command: string | Uint8Array, options: CallOptions = {}): Promise<Result> {
+  submit(command: string | Uint8Array, options: SubmitOptions = {}): Promise<Result> {
     // Not an async function, which would keep a frame and another promise for every command.
     try {
-      checkOptions('submit', options, callOptionTypes);
-      this.#checkRunning();
-      const { timeoutMs = submitTimeoutMsDefault, signal } = options;
-      return this.#pending.submit(command, { timeoutMs, signal });
+      checkOptions('submit', options, submitOptionTypes);
+      return this.#submit(
+        command,
+        options,
+        options.frees ? treatments.freeing : treatments.growing,
+      );
     } catch (error) {
       return Promise.reject(error);
     }
@@ -383,6 +416,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     }
     this.#checkRunning();
     await this.#within('the upgrade', options, async (signal) => {
+      await this.#admission.drained();
       while (this.version < version) {
         await this.#append('upgrade', String(this.version + 1), signal);
         await this.#barrier.pass();
@@ -426,12 +460,31 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#snapshots.close();
     this.#neighbors.delete(this.#snapshots);
     await this.#following;
+    await this.#reportLastSize();
     if (this.#client !== this.#log) await this.#client.close({ timeoutMs: closeTimeoutMs });
     await this.#store.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
+  }
+
+  #submit(
+    command: string | Uint8Array,
+    options: CallOptions,
+    treatment: Treatment,
+  ): Promise<Result> {
+    const reason = this.#scope.reason ?? this.#stopped?.reason;
+    if (reason !== undefined) return Promise.reject(reason);
+    const { timeoutMs = submitTimeoutMsDefault, signal } = options;
+    return this.#pending.submit(command, { timeoutMs, signal }, treatment);
+  }
+
+  /** The leader reserves space for the snapshot of a closed machine too. Closing the store reports its failures. */
+  async #reportLastSize(): Promise<void> {
+    if (this.#stopped !== null || this.#applier.isRebuilding) return;
+    await this.#store.flush().catch(() => undefined);
+    await this.#snapshots.reports.sendLast({ timeoutMs: closeTimeoutMs });
   }
 
   async #append(kind: Sent['kind'], text: string, signal = this.#scope.signal): Promise<void> {

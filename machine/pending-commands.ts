@@ -2,18 +2,32 @@
 import { types } from 'node:util';
 import { checkAttached } from '../client/arguments.js';
 import type { Limits } from '../common/call-scope.js';
-import { Scope } from '../common/call-scope.js';
+import { explained, Scope } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
 import type { ScopedAppendOptions } from '../client/write/writer.js';
 import { enclosingScope } from '../client/write/writer.js';
 import { shown } from '../common/option-types.js';
 import { SharedTimers } from '../common/shared-timers.js';
 import { LogLogError, withOutcome } from '../proto/errors.js';
+import { entryBytesMax } from '../proto/limits.js';
 import { machineEntries } from '../proto/buffer-owners.js';
+import type { Admission } from './admission.js';
 import type { CommandCodec } from './command.js';
 
+/** How a command is treated when disk space is short. */
+export interface Treatment {
+  /** It is admitted against free space. */
+  readonly grows: boolean;
+  /** It keeps its place behind the commands that are waiting for space. */
+  readonly isQueued: boolean;
+  /** The wait for space, which has limits of its own, counts toward the timeout. */
+  readonly timesWait: boolean;
+}
+
 interface Pending<Result> {
-  readonly scope: Scope;
+  scope: Scope;
+  /** What admission has charged for it. */
+  bytes: number;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -22,34 +36,33 @@ export class PendingCommands<Result> {
   readonly #client: Client;
   readonly #codec: CommandCodec;
   readonly #session: Buffer;
+  readonly #admission: Admission;
   readonly #timers: SharedTimers;
   readonly #byNumber = new Map<number, Pending<Result>>();
   #lastNumber = 0;
 
-  constructor(client: Client, codec: CommandCodec, session: Buffer) {
+  constructor(client: Client, codec: CommandCodec, session: Buffer, admission: Admission) {
+    this.#admission = admission;
     this.#client = client;
     this.#codec = codec;
     this.#session = session;
     this.#timers = new SharedTimers(client.environment.clock);
   }
 
-  submit(command: string | Uint8Array, limits: Limits): Promise<Result> {
+  submit(command: string | Uint8Array, limits: Limits, treatment: Treatment): Promise<Result> {
     return new Promise((resolve, reject) => {
       this.#lastNumber = (this.#lastNumber + 1) % 2 ** 32;
       const number = this.#lastNumber;
       const data = bytesOf(command);
       const entry = this.#codec.encode({ kind: 'command', session: this.#session, number, data });
       const scope = new Scope(this.#timers, 'the command', limits);
-      this.#byNumber.set(number, { scope, resolve, reject });
-      const options: ScopedAppendOptions = { [enclosingScope]: scope };
-      // Until the acknowledgement, an abort rejects the append, which knows whether the entry was sent.
-      this.#client.append(entry, options).then(
-        () => {
-          machineEntries.release(entry);
-          this.#acknowledged(number, scope);
-        },
-        (error: unknown) => this.#take(number)?.reject(error),
-      );
+      const pending = { scope, bytes: 0, resolve, reject };
+      this.#byNumber.set(number, pending);
+      const bytes = treatment.grows ? entry.length : 0;
+      // The client rejects an entry that is too large, whatever the free space.
+      if (!treatment.isQueued || bytes > entryBytesMax) this.#send(number, pending, entry, 0);
+      else if (this.#admission.admits(bytes)) this.#send(number, pending, entry, bytes);
+      else this.#wait(number, pending, entry, limits, treatment);
     });
   }
 
@@ -63,6 +76,49 @@ export class PendingCommands<Result> {
     for (const { scope } of this.#byNumber.values()) scope.abort(reason);
   }
 
+  #wait(
+    number: number,
+    pending: Pending<Result>,
+    entry: Buffer,
+    limits: Limits,
+    { grows, timesWait }: Treatment,
+  ): void {
+    const bytes = grows ? entry.length : 0;
+    const restart = (next: Limits): void => {
+      pending.scope.end();
+      pending.scope = new Scope(this.#timers, 'the command', next);
+    };
+    const refuse = (error: LogLogError): void => this.#take(number)?.reject(error);
+    const giveUp = (reason: LogLogError): void =>
+      refuse(withOutcome(explained(reason, this.#admission.shortageFor(bytes)), 'none'));
+    if (!timesWait) restart({ signal: limits.signal });
+    if (pending.scope.reason !== undefined) return giveUp(pending.scope.reason);
+    pending.scope.onAbort(giveUp);
+    this.#admission.enqueue({
+      bytes,
+      refuse,
+      isWithdrawn: () => pending.scope.reason !== undefined,
+      pass: () => {
+        if (!timesWait) restart(limits);
+        this.#send(number, pending, entry, bytes);
+      },
+    });
+  }
+
+  #send(number: number, pending: Pending<Result>, entry: Buffer, chargedBytes: number): void {
+    const { scope } = pending;
+    pending.bytes = chargedBytes;
+    const options: ScopedAppendOptions = { [enclosingScope]: scope };
+    // Until the acknowledgement, an abort rejects the append, which knows whether the entry was sent.
+    this.#client.append(entry, options).then(
+      () => {
+        machineEntries.release(entry);
+        this.#acknowledged(number, scope);
+      },
+      (error: unknown) => this.#take(number)?.reject(error),
+    );
+  }
+
   #acknowledged(number: number, scope: Scope): void {
     const giveUp = (reason: LogLogError): void =>
       this.#take(number)?.reject(withOutcome(reason, 'unknown'));
@@ -73,7 +129,9 @@ export class PendingCommands<Result> {
   #take(number: number): Pending<Result> | undefined {
     const pending = this.#byNumber.get(number);
     this.#byNumber.delete(number);
-    pending?.scope.end();
+    if (pending === undefined) return undefined;
+    pending.scope.end();
+    this.#admission.release(pending.bytes);
     return pending;
   }
 }

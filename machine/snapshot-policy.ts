@@ -15,7 +15,7 @@
  */
 import type { Entry } from '../proto/entries.js';
 import type { ReportStateReply } from '../proto/space.js';
-import { snapshotReserveBytes } from '../proto/space.js';
+import { spareBytesOf } from '../proto/space.js';
 import { foreignEntry } from './command.js';
 import type { StateMetadata } from './state-store.js';
 
@@ -48,6 +48,8 @@ export interface PolicyInputs {
 export class SnapshotPolicy {
   /** Set if live data lies between the snapshots, which an archive then keeps as long as that data. */
   isSparing = false;
+  /** Where the last entry of another machine or of the application ends. */
+  foreignEnd = 0;
   #last: LastSnapshot;
   readonly #bytesMin: number | undefined;
   /** The latest snapshot of each other machine: its id, its size, and where its last piece is. */
@@ -69,7 +71,7 @@ export class SnapshotPolicy {
   /** The store was rebuilt from this snapshot. */
   reset(offset: number, bytes: number): void {
     this.#last = { offset, bytes, changedMs: 0 };
-    this.#changeOffset = 0;
+    this.#changeOffset = this.foreignEnd = 0;
     this.#others.clear();
   }
 
@@ -89,6 +91,7 @@ export class SnapshotPolicy {
 
   /** An entry that is not this machine's. */
   passed(entry: Entry): void {
+    this.foreignEnd = entry.end;
     const found = foreignEntry(entry.data);
     if (found === 'change') this.changed(entry);
     if (typeof found === 'string') return;
@@ -147,7 +150,7 @@ export class SnapshotPolicy {
 }
 
 function isPressed(garbage: number, stateBytes: number, report: ReportStateReply): boolean {
-  const { freeBytes = Infinity, reserveBytes } = report;
-  const spareBytes = freeBytes - reserveBytes - snapshotReserveBytes(stateBytes);
-  return garbage >= Math.max(reserveBytes / 8, stateBytes / 16, spareBytes);
+  return (
+    garbage >= Math.max(report.reserveBytes / 8, stateBytes / 16, spareBytesOf(stateBytes, report))
+  );
 }

@@ -15,11 +15,13 @@ import { internal } from '../client/internal.js';
 import type { Appended } from '../client/write/outgoing-batch.js';
 import type { Cursor } from '../client/read/cursor.js';
 import type { Clock, Timer } from '../common/clock.js';
+import { formatSize } from '../common/wording.js';
 import type { Entry } from '../proto/entries.js';
 import { asLogLogError, assert, LogLogError } from '../proto/errors.js';
 import type { ReportStateRequest } from '../proto/space.js';
 import { snapshotFits } from '../proto/space.js';
 import type { CommandCodec, Sent } from './command.js';
+import { NoSpace } from './failures.js';
 import type { Provenance } from './provenance.js';
 import type { Ending, SnapshotId } from './snapshot-format.js';
 import { endingIn, inPieces, isPartOf } from './snapshot-format.js';
@@ -110,6 +112,8 @@ export class Snapshots<State> {
   /** The last complete snapshot that this process has seen in the log. One that the store names may be lost. */
   #seen: Seen = { snapshotOffset: 0 };
   #hasExplainedDoubt = false;
+  /** Set from the warning that a snapshot does not fit until one is complete. */
+  #hasExplainedShortage = false;
   /** Where the log ended when this replica last caught up; undefined before that, and during a rebuild. */
   #end: number | undefined;
   /** The end of the last `begin` of this replica, which must arrive before it appends another. */
@@ -194,6 +198,7 @@ export class Snapshots<State> {
   close(): void {
     this.#review?.timer.cancel();
     this.#check?.cancel();
+    this.reports.close();
   }
 
   /** Replaces the state. Throws OFFSET_TRIMMED if the log has lost commands that no snapshot has. */
@@ -235,6 +240,7 @@ export class Snapshots<State> {
     if (isFirst) void this.reports.refresh();
     this.#beginIfDue();
     if (this.#parts.signal.aborted) return;
+    this.reports.review(this.stateBytes, this.policy.foreignEnd, end - this.policy.last.offset);
     if (isFirst && this.#parts.keepsLastCopy) this.#checkCursor().catch(() => undefined);
     this.#check ??= this.#clock.after(checkMs, () => {
       this.#check = undefined;
@@ -246,6 +252,9 @@ export class Snapshots<State> {
 
   /** Writes a snapshot of this replica, after any that is in progress. The caller vouches for its state. */
   async take(signal: AbortSignal): Promise<void> {
+    await this.reports.refresh();
+    const shortage = this.#shortage(false);
+    if (shortage !== undefined) throw shortage;
     for (;;) {
       this.#lastNumber += 1;
       const number = this.#lastNumber;
@@ -302,6 +311,7 @@ export class Snapshots<State> {
     if (offset <= this.policy.last.offset || offset >= endOffset)
       return this.#requestOf(sent)?.resolve(false);
     this.#isLost = false;
+    this.#hasExplainedShortage = false;
     this.policy.completed(offset, bytes, time.getTime(), current !== null);
     const id = { session: sent.session, number: sent.number };
     this.#release(id, offset, current !== null).catch((error: unknown) => this.#fail(id, error));
@@ -437,6 +447,20 @@ export class Snapshots<State> {
     this.#review = { timer, atMs };
   }
 
+  /** Why a snapshot does not fit on the disks, if so. An optional one must leave space for the other machines. */
+  #shortage(isOptional: boolean): NoSpace | undefined {
+    const report = this.reports.latest;
+    if (report === undefined) return undefined;
+    const { freeBytes = 0, reserveBytes, otherStateBytes = 0 } = report;
+    const bytes = this.stateBytes + (isOptional ? otherStateBytes : 0);
+    if (snapshotFits(bytes, report)) return undefined;
+    return new NoSpace(
+      `not enough disk space for a snapshot of machine ${this.#parts.name}: ` +
+        `it needs ${formatSize(bytes + reserveBytes / 2)}, and ${formatSize(freeBytes)} is free; ` +
+        'delete data from any machine on this disk, or add disk space',
+    );
+  }
+
   async #begin(): Promise<void> {
     const { client, signal } = this.#parts;
     const isDue = (): boolean => this.#dueInMs === 0 && this.#busyMs === 0 && this.#authoring === 0;
@@ -444,9 +468,13 @@ export class Snapshots<State> {
       await sleep(this.#clock, client.environment.random.fraction() * delayMsMax, signal);
     if (isDue()) await this.reports.announceSnapshot();
     if (!isDue()) return;
-    const report = this.reports.latest;
     // An incomplete snapshot would only take the space that deletions need.
-    if (report !== undefined && !snapshotFits(this.stateBytes, report)) {
+    const shortage = this.#shortage(this.reports.latest?.snapshotFrees === false && !this.#isLost);
+    if (shortage !== undefined) {
+      if (!this.#hasExplainedShortage && !this.reports.latest?.isTrimming) {
+        this.#hasExplainedShortage = true;
+        this.#parts.onFailed(shortage);
+      }
       this.#pausedUntilMs = this.#clock.monotonicMs() + retryMs;
       return;
     }

@@ -233,18 +233,26 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
       this.#checkSnapshot(restored);
     } catch (error) {
       rmSync(restored, { force: true });
-      throw error;
+      throw localFailureOf(error) ?? error;
     }
     this.#database.close();
+    this.#damage = undefined;
+    // If the disk turns out to be full, an empty database stands in until the next attempt.
+    this.#database = this.#openDatabase(inMemory);
+    this.#record = this.#prepareRecord();
+    this.#sizeQueries = undefined;
+    this.applied = 0;
     for (const suffix of ['', '-wal', '-shm']) rmSync(this.#path + suffix, { force: true });
     this.#pages.discard();
     this.#pages.close();
     const staysInMemory = this.#isTemporary && statSync(restored).size === 0;
     if (staysInMemory) rmSync(restored);
     else renameSync(restored, this.#path);
-    this.#damage = undefined;
-    this.#sizeQueries = undefined;
-    this.#database = this.#openDatabase(staysInMemory ? inMemory : this.#path);
+    if (!staysInMemory) {
+      const standIn = this.#database;
+      this.#database = this.#openDatabase(this.#path);
+      standIn.close();
+    }
     this.#checkPages((pages) => pages.attach(this.#database));
     this.#record = this.#prepareRecord();
     this.#saved = undefined;
@@ -389,11 +397,16 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
 
   #openDatabase(path: string): SqliteDatabase {
     const database = new this.#Database(path);
+    try {
+      database.exec(`PRAGMA busy_timeout = ${openTimeoutMs}`);
+      database.exec(settings);
+      database.exec(schema);
+      database.exec('PRAGMA busy_timeout = 0');
+    } catch (error) {
+      database.close();
+      throw localFailureOf(error) ?? error;
+    }
     this.#hasFileOpen = path !== inMemory;
-    database.exec(`PRAGMA busy_timeout = ${openTimeoutMs}`);
-    database.exec(settings);
-    database.exec(schema);
-    database.exec('PRAGMA busy_timeout = 0');
     interceptCalls(database, (call) => this.#intercept(call));
     return database;
   }

@@ -1,6 +1,6 @@
 /** Keys and values on a disk. */
 import type { StateMetadata } from './state-store.js';
-import type { StoreDamaged } from './failures.js';
+import type { StoreDamaged, StoreFailure } from './failures.js';
 
 /** Text is JSON. */
 export type StoredValue = string | Buffer;
@@ -25,6 +25,8 @@ export interface StateDisk {
   readonly bytes: number;
   /** Set once the disk has turned out not to hold what was written. Only `clear` and `close` may follow. */
   readonly damage: StoreDamaged | undefined;
+  /** Set while the disk cannot be read, because it is recovering from a lack of space. The next write continues that. */
+  readonly outage?: StoreFailure | undefined;
   /** From now on the disk may use a format that releases before 0.4.0 cannot open. */
   allowValueFiles?(): void;
   keys(): Iterable<string>;
@@ -32,7 +34,7 @@ export interface StateDisk {
   read(key: string): StoredValue | undefined;
   /** It may or may not include a write that is in progress. */
   snapshot(): DiskSnapshot;
-  /** All or nothing. */
+  /** All or nothing. After it has found the disk full, it may be called again with these and later changes. */
   write(changes: readonly Change[], applied: number, metadata: StateMetadata): Promise<void>;
   /** Removes everything. */
   clear(): Promise<void>;

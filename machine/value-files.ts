@@ -7,8 +7,9 @@
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import { mkdir, open, readdir, rm, stat } from 'node:fs/promises';
+import { open, readdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { makeDirectories } from '../common/directories.js';
 import { fileValues } from '../proto/buffer-owners.js';
 
 /** A file is continued until it has this size. */
@@ -127,6 +128,11 @@ export class ValueFiles {
       }
       await handle.datasync();
     } catch (error) {
+      // The partial values would keep the last free space.
+      await handle.truncate(start).then(
+        () => (file.bytes = start),
+        () => undefined,
+      );
       // A failed sync is never repeated on the same file.
       await this.close().catch(() => undefined);
       throw error;
@@ -181,7 +187,7 @@ export class ValueFiles {
     if (this.#handle !== undefined && last !== undefined && last.bytes < fileBytes)
       return { handle: this.#handle, file: last };
     await this.close();
-    if ((await mkdir(this.#directory, { recursive: true })) !== undefined)
+    if ((await makeDirectories(this.#directory)) !== undefined)
       await syncDirectory(dirname(this.#directory));
     const file: ValueFile = { bytes: 0, liveBytes: 0, keys: new Set(), lastKey: '' };
     this.lastFile += 1;

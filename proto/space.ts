@@ -55,11 +55,13 @@ export interface ReportStateReply {
   readonly end: number;
   /** The free space that deletions, trims and elections need, apart from snapshots. */
   readonly reserveBytes: number;
+  /** The states of the log's other machines, closed ones included. Releases before 0.6.0 do not send it. */
+  readonly otherStateBytes?: number;
   readonly segmentBytes: number;
   readonly reclaims: boolean;
   /** Whether a new snapshot of this machine would let the log shrink. */
   readonly snapshotFrees: boolean;
-  /** Whether a part of the log is about to be removed. */
+  /** Whether a part of the log is about to be removed, at once or after the snapshot of another machine. */
   readonly isTrimming: boolean;
   /** Whether a node with little free space still keeps a removed part of the log, so that writes should slow down. */
   readonly isTrimLate: boolean;
@@ -74,6 +76,12 @@ export interface ReportStateReply {
 /** The free space that a snapshot needs, and the garbage that may accumulate before one is worth writing. */
 export function snapshotReserveBytes(stateBytes: number): number {
   return Math.ceil(stateBytes * (9 / 8));
+}
+
+/** The free space that remains beside the reserve, and a snapshot of every machine of the log. */
+export function spareBytesOf(stateBytes: number, report: ReportStateReply): number {
+  const { freeBytes = Infinity, reserveBytes, otherStateBytes = 0 } = report;
+  return freeBytes - reserveBytes - snapshotReserveBytes(stateBytes + otherStateBytes);
 }
 
 /** Whether a snapshot leaves enough space for the deletions and the trim that follow it. */

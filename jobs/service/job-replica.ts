@@ -3,7 +3,7 @@ import { deferred, Scope, sleep } from '../../common/call-scope.js';
 import { internal } from '../../client/internal.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Neighbors } from '../../machine/admission.js';
-import { NoSpace } from '../../machine/admission.js';
+import { NoSpace } from '../../machine/failures.js';
 import { rawOf } from '../../machine/key-value-store.js';
 import type { CommandTerm, HostOptions, MachineOptions } from '../../machine/machine-options.js';
 import type { OpeningLimits } from '../../machine/machine-options.js';
@@ -105,7 +105,7 @@ export class JobReplica {
       // Other commands must not queue behind those that wait for disk space: they renew locks and free space.
       const { outcomes } = await (grows
         ? this.machine[internal].submit(command, true, attempt)
-        : this.machine.submit(command, attempt));
+        : this.machine[internal].submitAhead(command, attempt));
       this.#time.synchronize();
       return { outcomes: this.#withClaimedJobs(outcomes) };
     } catch (error) {

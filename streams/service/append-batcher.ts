@@ -9,6 +9,7 @@ import type { StreamCommand } from '../state/stream-command.js';
 import { encodeCommand, groupsVersion } from '../state/stream-command.js';
 import { internal } from '../../client/internal.js';
 import { streamAppends } from '../../proto/buffer-owners.js';
+import { freesSpace } from './command-space.js';
 
 /** A larger append gains little, and would be copied once more. */
 const batchedBytesMax = 16 * 2 ** 10;
@@ -49,9 +50,8 @@ export class AppendBatcher {
       this.#inFlight + this.#waiting.length === 0
     ) {
       this.#flush();
-      return this.#send(encodeCommand(command, bytes), grows(command, bytes)).then(
-        ({ reply }) => reply,
-      );
+      const grows = !freesSpace(command, bytes, this.#machine.store);
+      return this.#send(encodeCommand(command, bytes), grows).then(({ reply }) => reply);
     }
     return new Promise((resolve, reject) => {
       if (this.#waiting.push({ command, bytes, resolve, reject }) === 1)
@@ -84,9 +84,4 @@ export class AppendBatcher {
   }
 
   readonly #onSettled = (): void => void (this.#inFlight -= 1);
-}
-
-/** Deletions, trims, closes and renewals are accepted also when disk space is short. */
-function grows({ op }: StreamCommand, bytes: Buffer): boolean {
-  return op === 'create' || bytes.length > 0;
 }

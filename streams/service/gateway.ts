@@ -13,7 +13,12 @@ import { accepted, Rejected, unlessRemoved } from '../state/rejected.js';
 import { checkUnrouted } from '../state/routes.js';
 import type { Applied } from '../state/apply.js';
 import { existingStream } from '../state/stream-changes.js';
-import type { AppendCommand, ExtendedCommand, StreamCommand } from '../state/stream-command.js';
+import type {
+  AnyCommand,
+  AppendCommand,
+  ExtendedCommand,
+  StreamCommand,
+} from '../state/stream-command.js';
 import { encodeCommand, extendedVersion } from '../state/stream-command.js';
 import { issuedOffset } from '../state/stream-page.js';
 import { expectedSequence } from '../state/stream-producers.js';
@@ -32,7 +37,9 @@ import { AppendBatcher } from './append-batcher.js';
 import type { Sweeper } from './sweeper.js';
 import type { Watchers } from './watchers.js';
 import type { WorkTurns } from './work-turns.js';
-import { NoSpace } from '../../machine/admission.js';
+import { NoSpace } from '../../machine/failures.js';
+import { internal } from '../../client/internal.js';
+import { freesSpace } from './command-space.js';
 
 /** How long a request waits for a leader. Not every client retries after an error. */
 export const holdMs = 25_000;
@@ -81,6 +88,12 @@ export class Gateway {
     return this.parts.machine.store;
   }
 
+  /** Whether the store applies no commands, because its disk is full. */
+  get isBlocked(): boolean {
+    const { store } = this;
+    return store instanceof KeyValueStore && store.blockedBy !== undefined;
+  }
+
   /** After a restore, stream ids and positions are reused in a new lineage. */
   get lineage(): number | undefined {
     return this.store instanceof KeyValueStore ? this.store.metadata.lineage : undefined;
@@ -97,8 +110,7 @@ export class Gateway {
         reply = await this.#batcher.submit({ ...command, resolved }, bytes);
       }
     } catch (error) {
-      // A rejection is final: other gateways of the log would give the same answer.
-      throw error instanceof NoSpace ? new Rejected('RESOURCE_EXHAUSTED', error.message) : error;
+      throw finalIfNoSpace(error);
     }
     const { stream } = reply;
     if (stream?.source === undefined) return accepted(reply);
@@ -108,7 +120,17 @@ export class Gateway {
   async submitExtended(command: ExtendedCommand): Promise<Accepted> {
     const { machine } = this.parts;
     if (machine.version < extendedVersion) await this.#upgrade();
-    return accepted((await machine.submit(encodeCommand(command, noBytes), hold)).reply);
+    return accepted((await this.submitUnordered(command)).reply);
+  }
+
+  /** For a command that needs no order among the appends. If it frees space, it overtakes those that wait for some. */
+  submitUnordered(command: AnyCommand, bytes: Buffer = noBytes): Promise<Applied> {
+    const machine = this.parts.machine[internal];
+    const encoded = encodeCommand(command, bytes);
+    if (freesSpace(command, bytes, this.store)) return machine.submitAhead(encoded, hold);
+    return machine
+      .submit(encoded, true, hold)
+      .catch((error: unknown) => Promise.reject(finalIfNoSpace(error)));
   }
 
   /** The upgrade stops gateways of 0.1.0, so it waits for the end of a rolling upgrade. */
@@ -251,4 +273,9 @@ export class Gateway {
     if (!isRead || ttlSeconds === undefined || expiresMs !== undefined) return false;
     return nowMs - usedMs >= ttlSeconds * 1000 * renewalFraction;
   }
+}
+
+/** A rejection is final: other gateways of the log would give the same answer. */
+function finalIfNoSpace(error: unknown): unknown {
+  return error instanceof NoSpace ? new Rejected('RESOURCE_EXHAUSTED', error.message) : error;
 }

@@ -41,7 +41,12 @@ export async function openGateway(
   let sweeper: Sweeper | undefined = undefined;
   const onRebuilt = (): void => watchers.notifyAll();
   const host: HostOptions = {
-    [internal]: { neighbors: settings.neighbors, onRebuilt, borrowsCommands: true },
+    [internal]: {
+      neighbors: settings.neighbors,
+      remedy: 'delete or trim streams',
+      onRebuilt,
+      borrowsCommands: true,
+    },
   };
   const machine = await Machine.open<Applied>(shared, {
     ...options,

@@ -8,7 +8,8 @@ import * as lookups from './lookup-operations.js';
 import * as reads from './read-operations.js';
 import * as writes from './write-operations.js';
 import { internal } from '../../client/internal.js';
-import { StoreDamaged } from '../../machine/failures.js';
+import { isTransientFailure, StoreDamaged } from '../../machine/failures.js';
+import { LogLogError } from '../../proto/errors.js';
 
 const table = { ...groups, ...lookups, ...reads, ...writes };
 
@@ -39,14 +40,21 @@ export function performOn(gateway: Gateway): Perform {
   const machine = gateway.parts.machine[internal];
   return (name, request, signal) => {
     const run = (): Promise<ResultOf<typeof name>> => operations[name](gateway, request, signal);
+    if (gateway.isBlocked) return Promise.reject(storeIsFull());
     if (machine.isRebuilding()) return gateway.barrier().then(run);
     if (isWrite(name)) return run();
     return run().catch((error: unknown) =>
       machine.isRebuilding() || error instanceof StoreDamaged
         ? gateway.barrier().then(run)
-        : Promise.reject(error),
+        : Promise.reject(isTransientFailure(error) ? storeIsFull() : error),
     );
   };
+}
+
+/** Callers try another gateway, and live readers continue later. */
+function storeIsFull(): LogLogError {
+  const message = "the disk of this gateway's store is full; streams resume when it has space";
+  return new LogLogError('UNAVAILABLE', message);
 }
 
 export function isOperation(name: string): name is Operation {

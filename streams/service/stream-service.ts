@@ -98,7 +98,7 @@ export class StreamService {
       this.register(streamsService, relayHandler(hosted));
     }
     // A machine that stops reports that itself, and the known routes remain valid.
-    root.forEachGateway((gateway) => void this.#followRoutes(gateway).catch(() => {}));
+    this.#followRoutes(root.gateway).catch(() => {});
   }
 
   /** Refuses to change the stream of a schedule, whose own writes go to the router. */
@@ -145,7 +145,7 @@ export class StreamService {
     this.#scope.abort(new LogLogError('CLOSED', 'the streams are closed'));
     await this.#shards?.closed();
     try {
-      await this.#root?.close();
+      await this.#root?.gateway.close();
     } finally {
       if (this.client !== this.#log) await this.client.close();
     }

@@ -169,7 +169,7 @@ export class Sweeper {
   /** Every command of the sweeper goes through here. */
   async #submit(command: TouchCommand): Promise<void> {
     const { machine, clock, turns } = this.#parts;
-    await machine.submit(encodeCommand(command, Buffer.alloc(0)));
+    await machine[internal].submitAhead(encodeCommand(command, Buffer.alloc(0)));
     turns.synchronize();
     this.#skewMs = turns.logMs - clock.wallMs();
   }

@@ -1,5 +1,6 @@
 /** Operations that submit a command. They throw `Rejected` if the state machine rejects it. */
 import { assert } from '../../proto/errors.js';
+import type { Applied } from '../state/apply.js';
 import type { GroupChange } from '../state/group-commands.js';
 import { jsonDepthMax, messagesIn, withoutByteOrderMark } from '../state/json-messages.js';
 import { checkJson } from '../state/json-syntax.js';
@@ -13,12 +14,12 @@ import type {
   CreateCommand,
   RouteCommand,
 } from '../state/stream-command.js';
-import { encodeCommand, groupsVersion } from '../state/stream-command.js';
+import { groupsVersion } from '../state/stream-command.js';
 import { activeStreamAt, isJson } from '../state/stream-record.js';
 import type { AtPath, Gateway } from './gateway.js';
 import { holdMs } from './gateway.js';
 import { locate } from './read-operations.js';
-import { StoreDamaged } from '../../machine/failures.js';
+import { isTransientFailure, StoreDamaged } from '../../machine/failures.js';
 
 export interface Write<Command> extends AtPath {
   readonly command: Command;
@@ -88,18 +89,18 @@ export function record(
 }
 
 export async function changeGroup(gateway: Gateway, change: GroupChange): Promise<Accepted> {
-  const command = encodeCommand({ ...change, op: 'group' }, Buffer.alloc(0));
-  return accepted((await gateway.parts.machine.submit(command, { timeoutMs: holdMs })).reply);
+  return accepted((await gateway.submitUnordered({ ...change, op: 'group' })).reply);
 }
 
 /** `bytes` has the dead letters. `applied` lets the caller find its leases on another replica. */
 export async function work(
-  { parts: { machine, turns } }: Gateway,
+  gateway: Gateway,
   { command, bytes }: { readonly command: WorkCommand; readonly bytes: Buffer },
 ): Promise<WorkResult & { readonly applied: number }> {
-  const { reply, work: result } = await machine.submit(encodeCommand(command, bytes), {
-    timeoutMs: holdMs,
-  });
+  const { machine, turns } = gateway.parts;
+  const { reply, work: result } = await (bytes.length === 0
+    ? gateway.submitUnordered(command)
+    : submitWithLetters(gateway, command, bytes));
   turns.synchronize();
   accepted(reply);
   assert(result !== undefined, 'an accepted work command has a result');
@@ -115,12 +116,27 @@ export async function upgrade(
   return { code: 'DONE' };
 }
 
+/** A dead letter that the disk cannot hold is treated like one over the group's limits: its stream is parked instead. */
+async function submitWithLetters(
+  gateway: Gateway,
+  command: WorkCommand,
+  letters: Buffer,
+): Promise<Applied> {
+  try {
+    return await gateway.submitUnordered(command, letters);
+  } catch (error) {
+    if (!hasCode(error, 'RESOURCE_EXHAUSTED')) throw error;
+    const settlements = command.settlements.map((each) => ({ ...each, hasLetter: undefined }));
+    return gateway.submitUnordered({ ...command, settlements });
+  }
+}
+
 /** Undefined also if the store is damaged. The caller's barrier then waits for its rebuild. */
 function knownContentType({ store }: Gateway, path: string): string | undefined {
   try {
     return activeStreamAt(store, path)?.contentType;
   } catch (error) {
-    if (error instanceof StoreDamaged) return undefined;
+    if (error instanceof StoreDamaged || isTransientFailure(error)) return undefined;
     throw error;
   }
 }

@@ -2,7 +2,6 @@
 import { deferred, Scope, sleep, timeoutMsMax, untilAborted } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
-import { isDiskFull } from '../../machine/failures.js';
 import { KeyValueStore } from '../../machine/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
 import type { StateDisk } from '../../machine/state-disk.js';
@@ -131,8 +130,6 @@ export class HostedShards {
         [opening]: { signal, timeoutMs: timeoutMsMax },
         ...(logger !== undefined && { logger }),
       });
-      // The next poll opens the store again.
-      gateway.parts.machine.on('stopped', (reason) => isDiskFull(reason) && scope.abort(reason));
       await this.#serve(log, gateway, signal);
       await gateway.close();
     } finally {

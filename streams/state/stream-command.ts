@@ -154,7 +154,7 @@ export const groupsVersion = 3;
 /** The machine version that adds limits per stream, and removes more of what is no longer needed. It stops replicas of 0.3.0. */
 export const limitsVersion = 4;
 
-type AnyCommand =
+export type AnyCommand =
   StreamCommand | BatchCommand | GroupCommand | WorkCommand | PackCommand | ExtendedCommand;
 
 /** Raised when older nodes must not apply what newer ones write. */

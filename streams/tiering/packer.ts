@@ -112,7 +112,7 @@ export class Packer {
   /** Gateways notice the same work at the same time. Each appends an empty pack, and the first in the log wins. */
   async #takeTurn(): Promise<boolean> {
     if (this.#holder === undefined) {
-      await this.#parts.machine.submit(
+      await this.#parts.machine[internal].submitAhead(
         encodeCommand({ op: 'pack', packer: this.#id, items: [] }, Buffer.alloc(0)),
       );
     }

@@ -65,15 +65,16 @@ fill();
 const count = (text: string): number =>
   messages.filter((message) => message.startsWith(text)).length;
 await until(
-  'two stopped stores',
+  'the warnings of two stores',
   async () => {
     await Promise.allSettled(paths.map((path) => append(first.streams, path)));
-    return count('state machine stopped') >= 2;
+    return count('state machine warning') >= 2;
   },
   45_000,
 );
 rmSync(filler);
 await appendAndCheck(first.streams);
+assert.equal(count('state machine stopped'), 0);
 for (const path of paths) await first.streams.closeStream(path);
 await readers;
 await first.close();

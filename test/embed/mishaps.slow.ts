@@ -105,6 +105,14 @@ const skip =
   spawnSync('unshare', [...mount.slice(1), '/mnt', 'true']).status !== 0 &&
   'mount namespaces are unavailable';
 
+t.test('the stores of own machines continue after a full disk', { skip }, async (t) => {
+  const [volume, directory] = [await temporaryDirectory(t), await temporaryDirectory(t)];
+  const program = fileURLToPath(new URL('full-stores.js', import.meta.url));
+  const command = [...mount, volume, process.execPath, program, volume, directory];
+  const host = new HostProcess(t, '/', command);
+  t.equal(await host.exited, 0, 'every command is applied once', { output: host.output });
+});
+
 t.test('streams and shards resume after a full disk', { skip }, async (t) => {
   const [volume, directory] = [await temporaryDirectory(t), await temporaryDirectory(t)];
   const program = fileURLToPath(new URL('full-disk.js', import.meta.url));

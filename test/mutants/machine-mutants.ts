@@ -79,8 +79,9 @@ export const machineMutations: readonly Mutation[] = [
     'local-failure-skippable',
     'blames the command for an I/O error',
     [
-      'failure === undefined || isLocalFailure(error) ? asStoreFailure(error) : failure',
-      'new FailedCommand(options.name, entry, error)',
+      'throw asStoreFailure(transientIfFull(error));',
+      'throw new FailedCommand(options.name, entry, error);',
+      '#transact',
     ],
   ),
   breaks(

@@ -105,6 +105,7 @@ export const rules = {
   'space follows live data':
     'superseded entries go also from an idle log, which then writes nothing',
   'a full disk can be emptied': 'appends are refused while deletions and a snapshot still fit',
+  'growth is admitted': 'for every machine of a log, unless the command is marked as freeing space',
   'a store returns what was written': 'or an error; damage never reaches a snapshot',
   'shards are invisible': 'each stream is on one log, and behaves the same through every gateway',
   'a stream has one worker at a time': 'only its current lease moves a position',

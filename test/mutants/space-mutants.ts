@@ -4,6 +4,7 @@ import { breaks } from './mutation.js';
 
 const safe = 'reclaiming loses nothing';
 const bounded = 'space follows live data';
+const admitted = 'growth is admitted';
 const intact = 'a store returns what was written';
 
 export const spaceMutations: readonly Mutation[] = [
@@ -64,6 +65,21 @@ export const spaceMutations: readonly Mutation[] = [
     'if (!reclaims) return reserveBytes;',
     'return reserveBytes;',
     '#neededBytes',
+  ]),
+  breaks(admitted, 'own-commands-unadmitted', "lets an application's machine fill the disk", [
+    'options.frees ? treatments.freeing : treatments.growing',
+    'treatments.freeing',
+    'Machine',
+  ]),
+  breaks(admitted, 'closed-machine-unreserved', 'keeps no space for other machines', [
+    'own + otherStateBytes + inOtherLogs',
+    'own + inOtherLogs',
+    '#neededBytes',
+  ]),
+  breaks(admitted, 'full-store-forgets', 'drops the changes of a write that found the disk full', [
+    'this.#takeBack(); throw',
+    'throw',
+    '#writeDirty',
   ]),
   breaks(bounded, 'late-trim-unpaced', 'lets writers outrun a reader on a small disk', [
     'return end - this.#late.end >= toleratedBytes',

@@ -25,6 +25,7 @@ export interface SmallOptions {
   readonly volumeBytes?: number;
   readonly node?: Partial<NodeOptions>;
   readonly hotBytes?: number;
+  readonly largeWriteBytes?: number;
   /** As if an earlier release had bootstrapped it. */
   readonly isOld?: boolean;
 }
@@ -71,6 +72,7 @@ export class SmallCluster {
       diskRoomBytes: volumeBytes,
       diskDelayMs: () => 1,
       archiveDeleteDelayMs: 1000,
+      largeWriteBytes: options.largeWriteBytes,
       node: { logger: this.#logger, ...options.node },
     });
     this.admin = this.cluster.client('admin');

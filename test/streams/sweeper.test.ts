@@ -1,5 +1,6 @@
 /** Expired and deleted streams leave the store of an idle log. */
 import t from 'tap';
+import { internal } from '../../client/internal.js';
 import type { Client } from '../../index.js';
 import { LogLogError } from '../../index.js';
 import type { Gateway } from '../../streams/service/gateway.js';
@@ -77,7 +78,7 @@ t.test('a read-only gateway lists no expired stream, and tries to sweep once', a
   await upgrade(gateway);
   await create(gateway, 10, 1);
   let attempts = 0;
-  gateway.parts.machine.submit = () => {
+  gateway.parts.machine[internal].submitAhead = () => {
     attempts += 1;
     return Promise.reject(new LogLogError('PERMISSION_DENIED', 'read only'));
   };

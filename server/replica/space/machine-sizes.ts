@@ -53,7 +53,11 @@ export class MachineSizes {
   }
 
   bytesExcept(cursor: string | undefined): number {
-    return this.#current.reduce((sum, [name, bytes]) => sum + (name === cursor ? 0 : bytes), 0);
+    const total = this.#current.reduce(
+      (sum, [name, bytes]) => sum + (name === cursor ? 0 : bytes),
+      0,
+    );
+    return Math.min(total, Number.MAX_SAFE_INTEGER);
   }
 
   /** From a replica of the machine, or from the leader. */

@@ -11,7 +11,8 @@ import type { Orderer } from '../write/orderer.js';
 import type { Capacity } from './capacity.js';
 import type { HistoryPolicy } from './history-policy.js';
 import { ClusterHistoryPolicy } from './history-policy.js';
-import type { Reclaimer } from './reclaimer.js';
+import type { MachineSizes } from './machine-sizes.js';
+import type { Hold, Reclaimer } from './reclaimer.js';
 import type { RetentionLimits } from './retention-limits.js';
 import type { SpaceUsage } from './space-usage.js';
 import type { TrimLagParts } from './trim-lag.js';
@@ -19,6 +20,22 @@ import { TrimLag } from './trim-lag.js';
 
 /** The replicas of a machine ask for a new segment at about the same time. Within this time, a short one is kept. */
 const rollIntervalMs = 1000;
+
+/** The commands of other machines wait at most this long for a snapshot that was announced. */
+const announcedMsMax = 10_000;
+
+/** After a snapshot, the machine that holds the log next has this long to announce its own. */
+const turnMsMax = 1000;
+
+/** The last snapshot that was about to free space. */
+interface Announced {
+  readonly cursor: string;
+  /** Where the cursor was then. */
+  readonly position: number;
+  readonly atMs: number;
+  /** When the cursor was first seen to have moved. */
+  completedMs?: number;
+}
 
 export interface SpaceRequestParts {
   readonly lineage: number;
@@ -31,6 +48,7 @@ export interface SpaceRequestParts {
   readonly limits: RetentionLimits;
   readonly archiver: Pick<Archiver, 'isEnabled'>;
   readonly reclaimer: Reclaimer;
+  readonly sizes: MachineSizes;
   readonly usage: SpaceUsage;
   readonly memberRequests: MemberRequests;
 }
@@ -38,6 +56,7 @@ export interface SpaceRequestParts {
 export class SpaceRequests {
   readonly #parts: SpaceRequestParts;
   readonly #lag: TrimLag;
+  #announced: Announced = { cursor: '', position: 0, atMs: -Infinity };
   #lastRoll = { offset: 0, atMs: -Infinity };
 
   constructor(parts: SpaceRequestParts) {
@@ -46,11 +65,11 @@ export class SpaceRequests {
   }
 
   async reportState(request: ReportStateRequest): Promise<ReportStateReply> {
-    const { store, orderer, capacity, usage, policy, reclaimer, lineage } = this.#parts;
+    const { store, orderer, capacity, sizes, usage, policy, reclaimer, lineage } = this.#parts;
     const { machine, stateBytes, snapshotOffset, neighborBytes = 0 } = request;
     if (![stateBytes, snapshotOffset, neighborBytes].every(Number.isSafeInteger))
       throw new LogLogError('INVALID_ARGUMENT', 'sizes and offsets must be less than 2^53');
-    await capacity.measure();
+    await Promise.all([capacity.measure(), sizes.load()]);
     if (orderer.problem !== undefined) throw orderer.problem;
     const cursor = `machine/${machine}`;
     usage.noteState(cursor, stateBytes, neighborBytes);
@@ -70,10 +89,11 @@ export class SpaceRequests {
     const reply = {
       end: store.endOffset,
       reserveBytes,
+      otherStateBytes: sizes.bytesExcept(cursor),
       segmentBytes: store.files.format.segmentBytesMax,
       reclaims,
       snapshotFrees,
-      isTrimming: this.#isTrimming,
+      isTrimming: this.#isTrimming || this.#awaitsSnapshot(cursor, hold),
       isTrimLate: this.#lag.check(),
       allowsValueFiles: policy.allowsBatches,
       ...(Number.isSafeInteger(freeBytes) && { freeBytes }),
@@ -81,7 +101,11 @@ export class SpaceRequests {
       ...(heldBy !== undefined && { heldBy }),
     };
     const isUseful = snapshotFrees || retainAgeMs < Infinity;
-    if (request.beginsSnapshot && isUseful && snapshotFits(stateBytes, reply)) this.#roll();
+    if (request.beginsSnapshot && isUseful && snapshotFits(stateBytes, reply)) {
+      this.#roll();
+      if (snapshotFrees)
+        this.#announced = { cursor, position, atMs: this.#parts.clock.monotonicMs() };
+    }
     return reply;
   }
 
@@ -115,6 +139,18 @@ export class SpaceRequests {
       ({ firstOffset = own }) => firstOffset < own,
     );
     return isLate || reclaimer.isTrimming;
+  }
+
+  /** Whether another machine is writing the snapshot that the log waits for, or is about to notice its turn. */
+  #awaitsSnapshot(own: string, hold: Hold | undefined): boolean {
+    const { store, clock } = this.#parts;
+    const announced = this.#announced;
+    const nowMs = clock.monotonicMs();
+    if (nowMs - announced.atMs >= announcedMsMax) return false;
+    if (store.tip.cursors.get(announced.cursor) === announced.position)
+      return announced.cursor !== own;
+    announced.completedMs ??= nowMs;
+    return hold?.type === 'machine' && nowMs - announced.completedMs < turnMsMax;
   }
 
   get #retainAgeMs(): number {
