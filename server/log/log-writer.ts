@@ -176,7 +176,7 @@ export class Writer {
     assert(first?.offset === this.#issued.offset, 'batches follow what is written');
     const segment = await this.#segmentFor(first);
     if (this.#truncateTo !== undefined) return;
-    const { segmentBytesMax, recent, clock, onWritten } = this.#options;
+    const { segmentBytesMax, record, recent, clock, onWritten } = this.#options;
     const fitting = countFitting(this.#queue, segment.baseOffset, segmentBytesMax, writeBytesMax);
     const end = (count: number) => batchEnd(this.#queue[count - 1] ?? first);
     const { isAppending } = this.#mode;
@@ -199,6 +199,7 @@ export class Writer {
     this.#mode.count(batchEnd(last) - first.offset, entryCount);
     if (isAppending) await this.#mode.saveEnd(batchEnd(last));
     onWritten(clock.monotonicMs() - sinceMs);
+    if (record.lastSegment !== segment.baseOffset) await record.noteSegment(segment.baseOffset);
     if (this.#state !== 'running') return;
     // A batch that was truncated while it was written is on disk, but no longer part of the log.
     this.#advanceDurable(Math.min(batchEnd(last), this.#truncateTo ?? Infinity));

@@ -126,6 +126,7 @@ async function dropUnfinishedSegment(
     if (header.ok) return bases;
     const unfinished =
       (options.durableEnd ?? 0) <= baseOffset &&
+      (options.record.lastSegment ?? -1) < baseOffset &&
       (await isUnfinished(window, new Preallocation(clusterId, baseOffset)));
     if (!unfinished) throw await headerCorruption(window, undefined, header.reason);
   } finally {
@@ -211,12 +212,15 @@ async function recoverLast(
 }
 
 function checkDurableEnd(
-  { durableEnd = 0 }: RecoveryOptions,
+  { durableEnd = 0, record: { lastSegment = -1 } }: RecoveryOptions,
   baseOffset: number,
   offset: number,
 ): void {
-  if (offset >= durableEnd) return;
-  const reason = `the log ends here, but was durable up to ${durableEnd}`;
+  if (offset >= durableEnd && offset > lastSegment) return;
+  const reason =
+    offset < durableEnd
+      ? `the log ends here, but was durable up to ${durableEnd}`
+      : `the log ends here, but had batches in log/${segmentName(lastSegment)}`;
   throw new Corruption('tail', { baseOffset, nextBase: undefined, offset }, reason);
 }
 

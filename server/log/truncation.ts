@@ -85,16 +85,21 @@ const format = { fileName: 'truncation', magic: 'LLtr', version: 1, laterVersion
  * within one leaves the old value or the new one.
  *
  * While no truncation is pending, it may record appending mode instead (write-mode.ts). Both operations end that mode.
+ *
+ * It also names the newest segment that has a batch. The hash chain cannot show that segments are missing at the end,
+ * and the record lies outside `log/`. Releases before 0.6.0 ignore that field, and drop it whenever they cut the log.
  */
 export class TruncationRecord {
   readonly #slots: SlotFile;
   #pending: Truncation | null;
   #isAppending: boolean;
+  #lastSegment: number | undefined;
 
   private constructor(slots: SlotFile, value: unknown) {
     this.#slots = slots;
     this.#pending = asPending(value);
     this.#isAppending = saysAppending(value);
+    this.#lastSegment = lastSegmentIn(value);
   }
 
   /**
@@ -128,11 +133,22 @@ export class TruncationRecord {
     return this.#isAppending;
   }
 
+  /** The log has a batch in the segment at this offset. Later segments may exist. */
+  get lastSegment(): number | undefined {
+    return this.#lastSegment;
+  }
+
+  /** Call when the first batch of a segment is durable, and before it is acknowledged. */
+  async noteSegment(baseOffset: number): Promise<void> {
+    this.#lastSegment = baseOffset;
+    await this.#save();
+  }
+
   /** Releases that do not know the mode would misjudge the end of the log, so they refuse this version. */
   async beginAppending(): Promise<void> {
     assert(this.#pending === null, 'a truncation ends before batches are written');
     this.#isAppending = true;
-    await this.#slots.save({ pending: null, appending: true }, format.laterVersion);
+    await this.#save();
   }
 
   async write({ offset, endOffset }: Truncation): Promise<void> {
@@ -140,13 +156,26 @@ export class TruncationRecord {
     assert(offset < endOffset, 'a truncation cuts something off');
     this.#pending = { offset, endOffset };
     this.#isAppending = false;
-    await this.#slots.save({ pending: this.#pending });
+    this.#forgetFrom(offset);
+    await this.#save();
   }
 
-  async clear(): Promise<void> {
+  /** `endOffset` is given if the log has ended there without a truncation. */
+  async clear(endOffset = Infinity): Promise<void> {
+    this.#forgetFrom(endOffset);
     this.#pending = null;
     this.#isAppending = false;
-    await this.#slots.save({ pending: null });
+    await this.#save();
+  }
+
+  #forgetFrom(offset: number): void {
+    if ((this.#lastSegment ?? 0) >= offset) this.#lastSegment = undefined;
+  }
+
+  #save(): Promise<void> {
+    const value = { pending: this.#pending, lastSegment: this.#lastSegment };
+    if (!this.#isAppending) return this.#slots.save(value);
+    return this.#slots.save({ ...value, appending: true }, format.laterVersion);
   }
 
   close(): Promise<void> {
@@ -163,6 +192,12 @@ export async function durableEndOf(
   if (await isMissingOrCorrupt(disk, directory)) return undefined;
   const isAppending = saysAppending(await readSlots(disk, directory, format));
   return isAppending ? readDurableEnd(disk, directory, clusterId) : undefined;
+}
+
+/** `TruncationRecord.lastSegment` of a closed log, unless it is lost. Writes nothing. */
+export async function lastSegmentOf(disk: Disk, directory: string): Promise<number | undefined> {
+  if (await isMissingOrCorrupt(disk, directory)) return undefined;
+  return lastSegmentIn(await readSlots(disk, directory, format));
 }
 
 /** Clears the pending truncation of a log that has been discarded. The record must not be open. */
@@ -186,6 +221,11 @@ async function isMissingOrCorrupt(disk: Disk, directory: string): Promise<boolea
 
 function saysAppending(value: unknown): boolean {
   return asFields(value, 'the truncation record')['appending'] === true;
+}
+
+function lastSegmentIn(value: unknown): number | undefined {
+  const { lastSegment } = asFields(value, 'the truncation record');
+  return lastSegment === undefined ? undefined : asCount(lastSegment, 'the last segment');
 }
 
 function asPending(value: unknown): Truncation | null {

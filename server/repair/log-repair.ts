@@ -214,8 +214,8 @@ export async function cutTail(
       await record.write(truncation);
       await applyTruncation(disk, directory, clusterId, truncation);
     }
-    // Even if the files end here already, a durable end beyond them must cease to count.
-    await record.clear();
+    // Even if the files end here already, a durable end or a segment beyond them must cease to count.
+    await record.clear(offset);
   } finally {
     await record.close();
   }

@@ -109,7 +109,7 @@ t.test('a release without appending mode refuses the directory until it has ende
   const disk = (await appendingLog([700])).disk.crash();
   await t.rejects(readSlots(disk, directory, older), { code: 'FORMAT_UNKNOWN' });
   await openLog(disk, options);
-  t.same(await readSlots(disk, directory, older), { pending: null });
+  t.same(await readSlots(disk, directory, older), { pending: null, lastSegment: 0 });
 });
 
 t.test('anything after the durable end is a torn write, and is removed', async (t) => {

@@ -108,7 +108,7 @@ export const logMutations: readonly Mutation[] = [
     'appends record their end',
     'end-unchecked',
     'opens a log that ends before its durable end',
-    ['if (offset >= durableEnd) return;', 'return;', 'checkDurableEnd'],
+    ['offset >= durableEnd && offset > lastSegment', 'offset > lastSegment', 'checkDurableEnd'],
   ),
   breaks(
     'appends record their end',
