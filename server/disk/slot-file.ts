@@ -72,6 +72,7 @@ export class SlotFile {
   #counter: number;
   /** The last save. Each waits for the one before; after a failure all fail. */
   #saving: Promise<void> = Promise.resolve();
+  #closing: Promise<void> | undefined;
 
   private constructor(file: DiskFile, format: SlotFormat, counter: number) {
     this.#file = file;
@@ -112,10 +113,9 @@ export class SlotFile {
     return this.#saving;
   }
 
-  /** Waits for the saves that have begun. */
-  async close(): Promise<void> {
-    await Promise.allSettled([this.#saving]);
-    await this.#file.close();
+  /** Waits for the saves that have begun. It may be called again. */
+  close(): Promise<void> {
+    return (this.#closing ??= Promise.allSettled([this.#saving]).then(() => this.#file.close()));
   }
 }
 
