@@ -6,6 +6,8 @@ export type { CopiedLog } from './offline/backup.js';
 export { LogCopy, restoreBackup } from './offline/backup.js';
 export type { BackupSource } from './offline/backup-update.js';
 export { updateBackup } from './offline/backup-update.js';
+export type { Coverage } from './log/machine-coverage.js';
+export { describeMissing } from './log/machine-coverage.js';
 export type { Disk } from './disk/disk.js';
 export type { Recovered } from './offline/lineage.js';
 export { recoverNode } from './offline/lineage.js';

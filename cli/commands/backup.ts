@@ -5,8 +5,14 @@ import type { Client } from '../../index.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import type { LogLogService, Page } from '../../proto/service.js';
-import type { BackupSource, CopiedLog, Disk, LogCopy } from '../../server/index.js';
-import { logLocation, logsInCatalogue, systemDisk, updateBackup } from '../../server/index.js';
+import type { BackupSource, CopiedLog, Coverage, Disk, LogCopy } from '../../server/index.js';
+import {
+  describeMissing,
+  logLocation,
+  logsInCatalogue,
+  systemDisk,
+  updateBackup,
+} from '../../server/index.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
   callTimeoutMs,
@@ -85,7 +91,7 @@ async function backUpAndReport(
   { log, timeout, json }: BackupOptions,
 ): Promise<readonly string[]> {
   const directory = log === undefined ? backup : logLocation(backup, log);
-  const { from, end, logs, kept } = await backUp(client, directory, timeout);
+  const { from, end, logs, kept, coverage } = await backUp(client, directory, timeout);
   if (kept !== undefined)
     warn(`the previous backup has entries that the log no longer has; it was moved to ${kept}`);
   await printLines(
@@ -93,6 +99,9 @@ async function backUpAndReport(
       ? JSON.stringify({ log, from, end, kept })
       : `backed up to offset ${end} in ${directory}; ${formatSize(end - from)} copied`,
   );
+  const missing = describeMissing(coverage).join('; ');
+  if (missing !== '')
+    throw new LogLogError('OFFSET_TRIMMED', `the backup is incomplete: ${missing}`);
   return logs;
 }
 
@@ -102,6 +111,7 @@ export interface BackedUp {
   readonly end: number;
   /** The named logs in its catalogue. */
   readonly logs: readonly string[];
+  readonly coverage: Coverage;
   /** Where the previous backup was moved. */
   readonly kept?: string;
 }

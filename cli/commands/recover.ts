@@ -6,6 +6,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { Recovered } from '../../server/index.js';
 import {
   archiveEndIfAhead,
+  describeMissing,
   recoverNode,
   recoverReplica,
   selectLog,
@@ -32,6 +33,7 @@ interface RecoverCommandOptions extends JsonOption, LogSelection {
   readonly data: string;
   readonly id: string;
   readonly acceptLossOf: string;
+  readonly acceptPartial?: boolean;
 }
 
 export function recoverCommand(): Command {
@@ -46,6 +48,10 @@ export function recoverCommand(): Command {
     .requiredOption('--data <directory>', 'data directory of the surviving node', parsePath)
     .requiredOption('--id <id>', 'id of the surviving node')
     .requiredOption('--accept-loss-of <cluster>', 'cluster name, to confirm that data may be lost')
+    .option(
+      '--accept-partial',
+      'recover a node that lacks state machines because it was still copying the log',
+    )
     .addOption(logOption())
     .addOption(allOption('the default log and every named log that this node has'))
     .addOption(jsonOption())
@@ -57,26 +63,31 @@ export function recoverCommand(): Command {
 }
 
 async function recover(options: RecoverCommandOptions): Promise<void> {
-  const { data, id, acceptLossOf: clusterName, log, all, json } = options;
+  const { data, id, acceptLossOf: clusterName, acceptPartial, log, all, json } = options;
   await access(data);
   const report = async (recovered: Recovered, name?: string): Promise<void> => {
     const subject = name === undefined ? clusterName : `log ${name}`;
     const lines = [...lossLines(recovered), `${id} is the only member of ${subject} now`];
     await printLines(...(json ? [JSON.stringify({ log: name, ...recovered })] : lines));
+    for (const reason of describeMissing(recovered)) warn(reason);
     await compareWithArchive(recovered, name);
   };
   const advise = (error: unknown): never => {
     throw withSpaceAdvice(error, data);
   };
   if (log === undefined)
-    await report(await recoverNode(environment, data, id, clusterName).catch(advise));
+    await report(
+      await recoverNode(environment, data, id, clusterName, { acceptPartial }).catch(advise),
+    );
   if (log === undefined && !all) return;
   await whileLocked(systemDisk, data, async () => {
     const replicas = await storedReplicas(systemDisk, data);
     const recoverOne = async (wanted: string): Promise<string> => {
       const replica = selectLog(replicas, wanted, data);
       await report(
-        await recoverReplica(environment, data, replica, { id, clusterName }).catch(advise),
+        await recoverReplica(environment, data, replica, { id, clusterName, acceptPartial }).catch(
+          advise,
+        ),
         replica.name,
       );
       return replica.name;
@@ -129,9 +140,14 @@ async function compareWithArchive(
 }
 
 function lossLines({ endOffset, committedOffset, ...log }: Recovered): string[] {
-  const { lastTimeMs, lastTerm, term } = log;
+  const { lastTimeMs, lastTerm, term, abandoned } = log;
   const written = lastTimeMs === null ? '' : `, and was last written at ${isoTime(lastTimeMs)}`;
   return [
+    ...(abandoned === undefined
+      ? []
+      : [
+          `the node was still copying the log, and has returned to its earlier one; the partial copy is in ${abandoned}`,
+        ]),
     `the log ends at ${endOffset}${written}`,
     'entries stored only on other nodes are lost, even if they were acknowledged',
     ...(term > lastTerm

@@ -82,7 +82,11 @@ export function furthestOf<Log extends VerifyReport>(logs: readonly Log[]): Log[
         'has been recovered; survey them separately',
     );
   }
-  const intact = logs.filter(({ ok }) => ok);
+  // A log that was trimmed past a snapshot is still the most complete one. A partial copy is not.
+  const intact = logs.filter(
+    ({ ok, isPartial, missingMachines, problems }) =>
+      ok || (!isPartial && problems.length === missingMachines.length),
+  );
   const lastTerm = Math.max(...intact.map((log) => log.lastTerm));
   const inTerm = intact.filter((log) => log.lastTerm === lastTerm);
   const endOffset = Math.max(...inTerm.map((log) => log.endOffset));

@@ -12,6 +12,8 @@
  * | while segments are deleted              | the new base, some of them    | deletes the rest           |
  * | before another node's base has its name | the old log                   | gets it from a peer again  |
  * | while that replaces the log             | `base-install`, some segments | deletes the rest           |
+ *
+ * A log with state machines is set aside instead of being deleted (previous-log.ts).
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
@@ -20,6 +22,8 @@ import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { decodeEnvelope, encodeInPieces, replaceFile } from '../disk/json-file.js';
 import { dropCheckpointsAfter } from './checkpoint.js';
+import { readWhole } from './log-directory.js';
+import { setLogAside } from './previous-log.js';
 import { LogState } from './log-state.js';
 import { scanBatches } from './scan.js';
 import type { SegmentFormat } from './segment.js';
@@ -158,12 +162,20 @@ export function beginInstall(disk: Disk, directory: string, base: BaseFile): Pro
   return replaceFile(disk, directory, installName, base.parts);
 }
 
+/** The state of the base that is about to replace the log, if there is one. Writes nothing. */
+export async function pendingInstall(disk: Disk, directory: string): Promise<LogState | undefined> {
+  const path = join(directory, installName);
+  if ((await disk.lengthOf(path)) === undefined) return undefined;
+  return decodeBase(await readWhole(disk, path), path);
+}
+
 /** Replaces the log with the base that `beginInstall` recorded. The log must not be in use. */
 export async function finishInstall(disk: Disk, directory: string): Promise<void> {
   const path = join(directory, installName);
   if ((await disk.lengthOf(path)) === undefined) return;
   const bytes = await readWhole(disk, path);
   const base = { offset: decodeBase(bytes, path).endOffset, parts: [bytes] };
+  await setLogAside(disk, directory);
   // Checkpoints and a pending truncation refer to the old log.
   await dropCheckpointsAfter(disk, directory, -1);
   await clearTruncation(disk, directory);
@@ -182,16 +194,6 @@ async function basesIn(disk: Disk, directory: string): Promise<number[]> {
     const offset = Number(namePattern.exec(name)?.[1]);
     return Number.isSafeInteger(offset) ? [offset] : [];
   });
-}
-
-export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
-  const file = await disk.open(path, 'read');
-  try {
-    const bytes = Buffer.alloc(await file.length());
-    return bytes.subarray(0, await file.read(bytes, 0));
-  } finally {
-    await file.close();
-  }
 }
 
 async function removeIfThere(disk: Disk, path: string): Promise<void> {

@@ -3,6 +3,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { BackupManifest } from '../log/backup-manifest.js';
 import type { Catalogue } from '../log/catalogue.js';
 import type { LogState } from '../log/log-state.js';
+import { coverageOf, describeMissing, fullCoverage } from '../log/machine-coverage.js';
 import type { Place } from '../log/scan.js';
 import { decodeSegmentHeader, fileHeaderBytes, foreignness, misplacement } from '../log/segment.js';
 import { SegmentIndex } from '../log/segment-index.js';
@@ -93,6 +94,10 @@ class ArchiveVerification {
     for (const gap of log.segmentGaps({ offset: firstOffset, end: segmentsEnd }))
       this.#reportGap(gap);
     if (end === 0) this.#report(log.names.prefix, 0, 'every segment and tail is missing');
+    const state = this.#problems.length === 0 ? this.#state : undefined;
+    const coverage = state === undefined ? fullCoverage : coverageOf(state, firstOffset);
+    for (const reason of describeMissing(coverage))
+      this.#report(log.names.prefix, firstOffset, reason);
     const problems = [...manifestProblems, ...this.#problems].sort((a, b) => a.offset - b.offset);
     const { offset: endOffset, chain, term: lastTerm, timeMs } = this.#place;
     return {
@@ -106,6 +111,7 @@ class ArchiveVerification {
       chain,
       lastTerm,
       committedOffset: endOffset,
+      ...coverage,
       problems,
       notes: [
         ...notes,

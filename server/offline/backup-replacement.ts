@@ -10,16 +10,13 @@
 import { join } from 'node:path';
 import type { Disk } from '../disk/disk.js';
 import { replaceFile } from '../disk/json-file.js';
-import { loadBase, readWhole } from '../log/base.js';
-import { segmentsIn } from '../log/segment.js';
+import { loadBase } from '../log/base.js';
+import { copyFile, hasSegments, moveLog, removeLog } from '../log/log-directory.js';
 
 const replacementName = 'replacement';
 
 /** An empty file in the replacement. The old backup is then set aside instead of being removed. */
 const keepName = 'keep-previous';
-
-/** The files that describe the segments in `log/`. */
-const stateFile = /^(base-(\d{16}-[ab]|install)|checkpoint-\d{16}|durable-end|truncation)$/;
 
 /** Where a new backup is written before `commitReplacement`. */
 export function stagingIn(directory: string): string {
@@ -58,7 +55,7 @@ export async function settleReplacement(disk: Disk, directory: string): Promise<
     // The commit must be durable before the old backup is touched.
     await disk.syncDirectory(directory);
     await retire(disk, directory, current);
-    await moveBackup(disk, current, directory);
+    await moveLog(disk, current, directory);
   }
   await disk.removeTree(join(directory, replacementName));
 }
@@ -69,26 +66,7 @@ async function retire(disk: Disk, directory: string, replacement: string): Promi
     const kept = keptIn(directory, (await loadBase(disk, replacement))?.endOffset ?? 0);
     await disk.makeDirectory(kept);
     await copyFile(disk, directory, kept, 'backup');
-    await moveBackup(disk, directory, kept);
+    await moveLog(disk, directory, kept);
   }
-  await disk.removeTree(segmentsIn(directory));
-  for (const name of await disk.list(directory))
-    if (stateFile.test(name)) await disk.remove(join(directory, name));
-}
-
-/** The source stays complete until the last step. */
-async function moveBackup(disk: Disk, from: string, to: string): Promise<void> {
-  for (const name of await disk.list(from))
-    if (stateFile.test(name)) await copyFile(disk, from, to, name);
-  await disk.rename(segmentsIn(from), segmentsIn(to));
-  await disk.syncDirectory(to);
-  await disk.syncDirectory(from);
-}
-
-async function copyFile(disk: Disk, from: string, to: string, name: string): Promise<void> {
-  await replaceFile(disk, to, name, [await readWhole(disk, join(from, name))], 'copy.unfinished');
-}
-
-async function hasSegments(disk: Disk, directory: string): Promise<boolean> {
-  return (await disk.list(segmentsIn(directory))).length > 0;
+  await removeLog(disk, directory);
 }

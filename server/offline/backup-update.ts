@@ -9,8 +9,9 @@ import { coversGap } from '../../proto/space.js';
 import { scanPage } from '../replica/space/application-entries.js';
 import { saveManifest } from '../log/backup-manifest.js';
 import { decodeBase } from '../log/base.js';
-import { isProtected } from '../log/cursors.js';
 import type { LogState } from '../log/log-state.js';
+import type { Coverage } from '../log/machine-coverage.js';
+import { coverageOf } from '../log/machine-coverage.js';
 import { membershipAtToJson } from '../log/membership-body.js';
 import { isTooLate } from '../log/trim.js';
 import { findMember } from '../raft/membership.js';
@@ -38,6 +39,8 @@ export interface BackupUpdate {
   readonly from: number;
   readonly end: number;
   readonly state: LogState;
+  /** A manual trim can remove the latest snapshot of a machine. */
+  readonly coverage: Coverage;
   /** Where the previous backup is now, if it was replaced and has entries that the log no longer has. */
   readonly kept?: string;
 }
@@ -92,7 +95,12 @@ class Backup {
       if (copy.endOffset >= firstOffset) {
         if (!(await unlessOvertaken(source.copyTo(copy)))) return undefined;
         if (!isMostlyReclaimed(copy, source))
-          return { from, end: copy.endOffset, state: copy.state };
+          return {
+            from,
+            end: copy.endOffset,
+            state: copy.state,
+            coverage: coverageOf(copy.state, copy.firstOffset),
+          };
       } else if (!isEmpty(copy)) {
         checkHistory(copy.state, decodeBase(source.base, 'the base of the log'));
         if (!coversGap(reclaimed, copy.endOffset, firstOffset))
@@ -123,9 +131,11 @@ class Backup {
       }
       const { state, firstOffset: from, endOffset: end } = copy;
       if (previous !== undefined) checkHistory(previous, state);
-      const keeps = previous !== undefined && (hasOwnEntries || lacksSnapshot(state, from));
+      const coverage = coverageOf(state, from);
+      const keeps =
+        previous !== undefined && (hasOwnEntries || coverage.missingMachines.length > 0);
       await commitReplacement(disk, this.#directory, keeps);
-      return { from, end, state, ...(keeps && { kept: keptIn(this.#directory, from) }) };
+      return { from, end, state, coverage, ...(keeps && { kept: keptIn(this.#directory, from) }) };
     } finally {
       await disk.removeTree(staging);
     }
@@ -162,11 +172,6 @@ async function hasApplicationEntry({ store }: LogCopy, before: number): Promise<
     offset = next;
   }
   return false;
-}
-
-/** A manual trim can remove the latest snapshot of a machine. */
-function lacksSnapshot({ cursors }: LogState, firstOffset: number): boolean {
-  return [...cursors].some(([name, offset]) => isProtected(name) && offset < firstOffset);
 }
 
 /**

@@ -9,6 +9,7 @@
  * lineage again is harmless.
  */
 import type { Clock, RandomSource } from '../../common/clock.js';
+import { printable } from '../../common/printable.js';
 import type { Batch } from '../../proto/batch.js';
 import { buildBatch } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -19,6 +20,11 @@ import type { Identity } from '../identity/identity.js';
 import { loadIdentity, saveIdentity } from '../identity/identity.js';
 import type { ArchiveState } from '../log/archive-state.js';
 import { archiveBody, archiveVersion } from '../log/archive-state.js';
+import { hasSegments } from '../log/log-directory.js';
+import { finishInstall } from '../log/base.js';
+import type { Coverage } from '../log/machine-coverage.js';
+import { isCatchingUp, nodeCoverageOf } from '../log/machine-coverage.js';
+import { abandonedIn, previousIn, reinstatePrevious } from '../log/previous-log.js';
 import type { LogState } from '../log/log-state.js';
 import { membershipBody } from '../log/membership-body.js';
 import { findMember, foundedBy } from '../raft/membership.js';
@@ -32,7 +38,7 @@ export interface LineageEnvironment extends OfflineEnvironment {
 }
 
 /** What the node has, and what that says of the entries that it lacks. */
-export interface Recovered {
+export interface Recovered extends Coverage {
   readonly clusterId: string;
   /** All that is before this offset is kept. */
   readonly endOffset: number;
@@ -46,6 +52,13 @@ export interface Recovered {
   readonly term: number;
   /** Where the lost cluster archived its log, if it did. */
   readonly archive?: Pick<ArchiveState, 'url' | 'lineage'>;
+  /** Set if the node has returned to its previous log: where the incomplete one is now. */
+  readonly abandoned?: string;
+}
+
+export interface RecoverOptions {
+  /** Recovers a node that has copied only a part of the log, without the state machines that it lacks. */
+  readonly acceptPartial?: boolean | undefined;
 }
 
 type FoundingKind = 'membership' | 'archive';
@@ -55,22 +68,57 @@ type ClusterOfOne = Pick<Identity, 'clusterId' | 'clusterName' | 'nodeId' | 'seg
 
 /**
  * Gives up the other nodes of a cluster, for good. Nothing has changed if it throws WRONG_NODE,
- * WRONG_CLUSTER, DIRECTORY_IN_USE or DATA_CORRUPT.
+ * WRONG_CLUSTER, DIRECTORY_IN_USE, DATA_CORRUPT or OFFSET_TRIMMED.
  */
 export async function recoverNode(
   environment: LineageEnvironment,
   directory: string,
   id: NodeId,
   lostCluster: string,
+  options: RecoverOptions = {},
 ): Promise<Recovered> {
   const { disk } = environment;
   const lock = await disk.lock(directory);
   try {
     const identity = await ownIdentity(disk, directory, id, lostCluster);
-    return await beginLineage(environment, directory, identity);
+    const log = await logToRecover(environment, directory, identity, options);
+    return await beginLineage(environment, directory, identity, log);
   } finally {
     await lock.release();
   }
+}
+
+/** Chooses the log that can rebuild every state machine. Throws DATA_CORRUPT and OFFSET_TRIMMED. */
+export async function logToRecover(
+  environment: OfflineEnvironment,
+  directory: string,
+  identity: Identity,
+  { acceptPartial = false }: RecoverOptions,
+): Promise<'current' | 'previous'> {
+  const { disk } = environment;
+  const inspect = async (path: string): Promise<Coverage & { readonly isCatchingUp: boolean }> => {
+    const offline = await OfflineLog.open(environment, path, identity);
+    const { tip, log } = offline.store;
+    await offline.close();
+    return {
+      ...nodeCoverageOf(tip, log.firstOffset),
+      isCatchingUp: isCatchingUp(tip, log.firstOffset),
+    };
+  };
+  await finishInstall(disk, directory);
+  const usesPrevious =
+    (await hasSegments(disk, previousIn(directory))) &&
+    (!(await hasSegments(disk, directory)) || (await inspect(directory)).isCatchingUp);
+  const { isPartial, missingMachines } = await inspect(
+    usesPrevious ? previousIn(directory) : directory,
+  );
+  if (!isPartial || acceptPartial) return usesPrevious ? 'previous' : 'current';
+  throw new LogLogError(
+    'OFFSET_TRIMMED',
+    `node ${identity.nodeId} has copied only a part of the log, and cannot rebuild these state machines: ` +
+      `${printable(missingMachines.join(', '))}; recover another node, restore a backup, or save its stores with ` +
+      "'loglog salvage'; to recover the log without those machines, add --accept-partial",
+  );
 }
 
 /** Throws DATA_CORRUPT, and as `checkOwner`. */
@@ -113,8 +161,14 @@ async function beginLineage(
   { disk, clock, random }: LineageEnvironment,
   directory: string,
   old: Identity,
+  chosen: 'current' | 'previous',
 ): Promise<Recovered> {
   const term = await lastTermHeard(disk, directory);
+  const identity = newIdentity(old, random);
+  if (chosen === 'previous') {
+    await saveIdentity(disk, directory, identity);
+    await reinstatePrevious(disk, directory);
+  }
   const log = await OfflineLog.open({ disk, clock }, directory, old);
   const { tip, commitOffset } = log.store;
   const { lastTerm, lastTimeMs, endOffset, archive } = tip;
@@ -126,8 +180,10 @@ async function beginLineage(
     lastTimeMs: endOffset === 0 ? null : lastTimeMs,
     term: Math.max(term, lastTerm),
     ...(archive !== null && { archive: { url: archive.url, lineage: old.lineage } }),
+    ...nodeCoverageOf(tip, log.store.log.firstOffset),
+    ...(chosen === 'previous' &&
+      (await hasSegments(disk, abandonedIn(directory))) && { abandoned: abandonedIn(directory) }),
   };
-  const identity = newIdentity(old, random);
   const newTerm = recovered.term + 1;
   try {
     await saveIdentity(disk, directory, identity);

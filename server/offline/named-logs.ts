@@ -16,9 +16,8 @@ import type { Catalogue, LogRecord } from '../log/catalogue.js';
 import { isLive } from '../log/catalogue.js';
 import type { ArchiveSource } from './archive-source.js';
 import { listObjects } from './archive-source.js';
-import type { LineageEnvironment, Recovered } from './lineage.js';
-import { checkOwner, ownIdentity, recoverNode } from './lineage.js';
-import { OfflineLog } from './offline-log.js';
+import type { LineageEnvironment, Recovered, RecoverOptions } from './lineage.js';
+import { checkOwner, logToRecover, ownIdentity, recoverNode } from './lineage.js';
 
 /** Neither a key nor a log name, so nodes and listings ignore it. */
 const unfinishedName = '_restoring';
@@ -163,13 +162,13 @@ export async function recoverReplica(
   environment: LineageEnvironment,
   data: string,
   replica: StoredLog,
-  { id, clusterName }: NodeNames,
+  { id, clusterName, ...options }: NodeNames & RecoverOptions,
 ): Promise<Recovered & { readonly key: string }> {
   // A replica that cannot be recovered must keep its key, so that its peers can still repair it.
   const identity = await ownIdentity(environment.disk, replica.location, id, clusterName);
-  await (await OfflineLog.open(environment, replica.location, identity)).close();
+  await logToRecover(environment, replica.location, identity, options);
   const { key, directory } = await unregister(environment, data, replica);
-  return { ...(await recoverNode(environment, directory, id, clusterName)), key };
+  return { ...(await recoverNode(environment, directory, id, clusterName, options)), key };
 }
 
 /** A key stands for one lineage, so a new lineage needs a new key. */

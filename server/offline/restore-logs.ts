@@ -4,7 +4,9 @@ import type { Disk } from '../disk/disk.js';
 import { HardState } from '../identity/hard-state.js';
 import { hasIdentityOf, restoringIdentity } from '../identity/migration-state.js';
 import { loadIdentity } from '../identity/identity.js';
+import { loadBase } from '../log/base.js';
 import type { Catalogue, LogIdentity } from '../log/catalogue.js';
+import { coverageOf, describeMissing } from '../log/machine-coverage.js';
 import { latestState } from './archive-restore.js';
 import { chooseLineage, findLineages } from './archived-lineages.js';
 import type {
@@ -303,8 +305,17 @@ function restoreLog(
   environment: RestoreEnvironment,
   source: string,
   directory: string,
-  { track = untracked }: RestoreObserver,
+  { track = untracked, onWarning }: RestoreObserver,
   options: SourceRestoreOptions,
 ): Promise<RestoreResult> {
-  return sourceAt(source).restore(environment, directory, options, track);
+  const beforeCompletion: SourceRestoreOptions['beforeCompletion'] = async (state, restored) => {
+    const start =
+      'firstOffset' in restored
+        ? restored.firstOffset
+        : ((await loadBase(environment.disk, directory))?.endOffset ?? 0);
+    for (const reason of describeMissing(coverageOf(state, start)))
+      onWarning?.(`${source}: ${reason}`);
+    await options.beforeCompletion?.(state, restored);
+  };
+  return sourceAt(source).restore(environment, directory, { ...options, beforeCompletion }, track);
 }

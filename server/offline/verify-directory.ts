@@ -1,6 +1,6 @@
 /**
  * Checks the data directory of a stopped node, or a backup: identity, term and vote, every segment,
- * every checksum, and the hash chain from its beginning. It writes nothing.
+ * every checksum, the hash chain from its beginning, and whether every state machine can be rebuilt. It writes nothing.
  */
 import { join } from 'node:path';
 import type { BatchHeader, Chain } from '../../proto/batch.js';
@@ -8,7 +8,17 @@ import { batchEnd, genesisChain } from '../../proto/batch.js';
 import type { ErrorCode } from '../../proto/errors.js';
 import { LogLogError } from '../../proto/errors.js';
 import { loadManifest } from '../log/backup-manifest.js';
-import { loadBase } from '../log/base.js';
+import { loadBase, pendingInstall } from '../log/base.js';
+import { hasSegments } from '../log/log-directory.js';
+import type { Coverage } from '../log/machine-coverage.js';
+import {
+  coverageOf,
+  describeMissing,
+  fullCoverage,
+  isCatchingUp,
+  nodeCoverageOf,
+} from '../log/machine-coverage.js';
+import { keepsPrevious, previousIn } from '../log/previous-log.js';
 import { LogState } from '../log/log-state.js';
 import type { Catalogue } from '../log/catalogue.js';
 import { withRecords } from '../log/catalogue.js';
@@ -39,7 +49,7 @@ import {
 } from '../log/segment-files.js';
 import { isBlank, isTorn, isUnfinished } from '../log/corruption.js';
 import type { Truncation } from '../log/truncation.js';
-import { durableEndOf, TruncationRecord } from '../log/truncation.js';
+import { durableEndOf, lastSegmentOf, TruncationRecord } from '../log/truncation.js';
 import { currentBackup } from './backup-replacement.js';
 
 /** A segment with one of these is reported; any other error ends the verification. */
@@ -53,7 +63,8 @@ export interface Problem {
   readonly reason: string;
 }
 
-export interface VerifyReport {
+/** Each missing machine is also one of the `problems`. */
+export interface VerifyReport extends Coverage {
   /** Whether `problems` is empty. */
   readonly ok: boolean;
   /** Null if the identity cannot be read. */
@@ -113,23 +124,46 @@ export async function examineDirectory(
   const lock = await disk.lock(directory);
   try {
     const current = await currentBackup(disk, directory);
-    const verification = new Verification(disk, current, onProgress, signal);
-    const report = await verification.run();
-    return { report, catalogue: verification.catalogue };
+    const examine = async (log: string): Promise<Examined & { readonly isCatchingUp: boolean }> => {
+      const verification = new Verification(disk, current, log, onProgress, signal);
+      const report = await verification.run();
+      return { report, catalogue: verification.catalogue, isCatchingUp: verification.isCatchingUp };
+    };
+    if (!(await hasSegments(disk, previousIn(current)))) return await examine(current);
+    const newer = (await hasSegments(disk, current)) ? await examine(current) : undefined;
+    if (newer?.isCatchingUp === false) return newer;
+    const { report, catalogue } = await examine(previousIn(current));
+    return { report: { ...report, notes: [previousNote, ...report.notes] }, catalogue };
   } finally {
     await lock.release();
   }
 }
 
+const previousNote =
+  'the node was copying the log from a peer, and does not have every state machine yet; this report describes its ' +
+  "earlier log in previous/, which 'loglog recover' uses";
+
+interface CheckedLog {
+  readonly start: number;
+  readonly segments: number;
+  readonly committedOffset: number;
+}
+
 class Verification {
   catalogue: Catalogue = [];
+  /** Whether the log is intact, but lacks snapshots that the node had yet to copy. */
+  isCatchingUp = false;
   readonly #disk: Disk;
+  readonly #nodeDirectory: string;
+  /** The directory of the log: that of the node, or of its previous log. */
   readonly #directory: string;
   readonly #segmentDirectory: string;
   readonly #onProgress: OnProgress;
   readonly #signal: AbortSignal | undefined;
   readonly #problems: Problem[] = [];
   readonly #notes: string[] = [];
+  /** The base, advanced over the batches that follow it without a gap. */
+  #state: LogState | undefined;
   #bytes = 0;
   #batches = 0;
   #entries = 0;
@@ -143,11 +177,13 @@ class Verification {
 
   constructor(
     disk: Disk,
+    nodeDirectory: string,
     directory: string,
     onProgress: OnProgress,
     signal: AbortSignal | undefined,
   ) {
     this.#disk = disk;
+    this.#nodeDirectory = nodeDirectory;
     this.#directory = directory;
     this.#segmentDirectory = segmentsIn(directory);
     this.#onProgress = onProgress;
@@ -155,36 +191,20 @@ class Verification {
   }
 
   async run(): Promise<VerifyReport> {
-    const backup = await this.#checked('backup', loadManifest(this.#disk, this.#directory));
+    const backup = await this.#checked('backup', loadManifest(this.#disk, this.#nodeDirectory));
     const identity = backup === undefined ? await this.#checkedNode() : undefined;
     const cluster = backup ?? identity;
-    const truncation = await this.#checked(
-      'truncation',
-      TruncationRecord.peek(this.#disk, this.#directory),
-    );
-    const base = await this.#checked('base', loadBase(this.#disk, this.#directory));
-    this.catalogue = base?.catalogue ?? [];
-    const bases = await this.#bases(truncation ?? null, base?.endOffset ?? 0);
-    if (cluster !== undefined) {
-      if (truncation === null) {
-        const reading = durableEndOf(this.#disk, this.#directory, cluster.clusterId);
-        this.#durableEnd = await this.#checked(durableEndName, reading);
-      }
-      const origin = base?.place ?? LogState.empty(genesisChain(cluster.clusterId)).place;
-      await this.#segments(cluster, origin, bases, truncation ?? null);
-    }
-    const checkpoint = await loadCheckpoint(this.#disk, this.#directory);
-    const committedOffset = Math.max(checkpoint?.offset ?? 0, base?.endOffset ?? 0);
-    if (cluster !== undefined) this.#checkEnd(committedOffset);
+    const { start, segments, committedOffset } = await this.#checkLog(cluster);
     if (backup !== undefined && this.#endOffset === 0 && this.#problems.length === 0)
       this.#addProblem('log', 0, 'the backup is empty; back up the log again');
+    const coverage = this.#checkMachines(start, backup !== undefined);
     return {
       ok: this.#problems.length === 0,
       clusterId: cluster?.clusterId ?? null,
       nodeId: identity?.nodeId ?? null,
       clusterName: cluster?.clusterName ?? null,
       lineage: identity?.lineage ?? null,
-      segments: bases.length,
+      segments,
       bytes: this.#bytes,
       batches: this.#batches,
       entries: this.#entries,
@@ -192,14 +212,56 @@ class Verification {
       chain: this.#chain,
       lastTerm: this.#lastTerm,
       committedOffset,
+      ...coverage,
       problems: this.#problems,
       notes: this.#notes,
     };
   }
 
+  async #checkLog(cluster: SegmentFormat | undefined): Promise<CheckedLog> {
+    const disk = this.#disk;
+    const directory = this.#directory;
+    const incoming = await this.#checked('base-install', pendingInstall(disk, directory));
+    const isReplaced =
+      incoming !== undefined &&
+      (!(await keepsPrevious(disk, directory)) || (await hasSegments(disk, previousIn(directory))));
+    if (isReplaced) {
+      this.#notes.push("the next start replaces the log with a peer's base");
+      this.#beginAt(incoming);
+      return { start: incoming.endOffset, segments: 0, committedOffset: incoming.endOffset };
+    }
+    const truncation = await this.#checked('truncation', TruncationRecord.peek(disk, directory));
+    const base = await this.#checked('base', loadBase(disk, directory));
+    const start = base?.endOffset ?? 0;
+    this.catalogue = base?.catalogue ?? [];
+    const bases = await this.#bases(truncation ?? null, start);
+    const committedOffset = Math.max((await loadCheckpoint(disk, directory))?.offset ?? 0, start);
+    if (cluster !== undefined) {
+      if (truncation === null) {
+        const reading = durableEndOf(disk, directory, cluster.clusterId);
+        this.#durableEnd = await this.#checked(durableEndName, reading);
+      }
+      const origin = base ?? LogState.empty(genesisChain(cluster.clusterId));
+      this.#beginAt(origin);
+      await this.#segments(cluster, origin.place, bases, truncation ?? null);
+      const lastSegment =
+        truncation === undefined ? undefined : await lastSegmentOf(disk, directory);
+      this.#checkEnd(committedOffset, lastSegment);
+    }
+    return { start, segments: bases.length, committedOffset };
+  }
+
+  #beginAt(base: LogState): void {
+    this.#state = base;
+    this.catalogue = base.catalogue;
+    this.#chain = base.endChain;
+    this.#endOffset = base.endOffset;
+    this.#lastTerm = base.lastTerm;
+  }
+
   /** What a node has and a backup has not. */
   async #checkedNode(): Promise<Identity | undefined> {
-    await this.#checked('hard-state', HardState.peek(this.#disk, this.#directory));
+    await this.#checked('hard-state', HardState.peek(this.#disk, this.#nodeDirectory));
     return this.#checked('identity', this.#identity());
   }
 
@@ -214,7 +276,7 @@ class Verification {
   }
 
   async #identity(): Promise<Identity> {
-    const identity = await loadIdentity(this.#disk, this.#directory);
+    const identity = await loadIdentity(this.#disk, this.#nodeDirectory);
     if (identity !== undefined) return identity;
     throw new LogLogError(
       'DATA_CORRUPT',
@@ -250,9 +312,6 @@ class Verification {
       const path = join(this.#segmentDirectory, segmentName(baseOffset));
       this.#totalBytes += (await this.#disk.lengthOf(path)) ?? 0;
     }
-    this.#chain = origin.chain;
-    this.#endOffset = origin.offset;
-    this.#lastTerm = origin.term;
     let place: Place | undefined = origin;
     for (const [i, baseOffset] of bases.entries()) {
       const nextBase = bases[i + 1];
@@ -273,8 +332,8 @@ class Verification {
     }
   }
 
-  /** If segments are missing at the end, the chain is intact; only a checkpoint or the durable end can tell. */
-  #checkEnd(committedOffset: number): void {
+  /** If segments are missing at the end, the chain is intact; only the files beside them can tell. */
+  #checkEnd(committedOffset: number, lastSegment = -1): void {
     const end = this.#endOffset;
     const durableEnd = this.#durableEnd ?? 0;
     if (committedOffset > end) {
@@ -282,7 +341,20 @@ class Verification {
       this.#addProblem('log', end, reason);
     } else if (durableEnd > end && this.#problems.length === 0) {
       this.#addProblem('log', end, `the log ends at ${end}, but was durable up to ${durableEnd}`);
+    } else if (lastSegment >= end && this.#problems.length === 0) {
+      const reason = `the log ends at ${end}, but had batches in log/${segmentName(lastSegment)}`;
+      this.#addProblem('log', end, reason);
     }
+  }
+
+  /** A damaged log says nothing reliable about its cursors. */
+  #checkMachines(start: number, isBackup: boolean): Coverage {
+    const state = this.#state;
+    if (state === undefined || this.#problems.length > 0) return fullCoverage;
+    this.isCatchingUp = isCatchingUp(state, start);
+    const coverage = isBackup ? coverageOf(state, start) : nodeCoverageOf(state, start);
+    for (const reason of describeMissing(coverage)) this.#addProblem('log', start, reason);
+    return coverage;
   }
 
   /** Where the next segment must continue; undefined after a problem. */
@@ -371,6 +443,8 @@ class Verification {
     this.#bytes += batchEnd(header) - header.offset;
     this.#batches += 1;
     if (header.kind === 'data') this.#entries += header.entryCount;
+    if (header.offset === this.#state?.endOffset && this.#problems.length === 0)
+      this.#state.apply(header, body);
     if (header.kind === 'logs') this.catalogue = withRecords(this.catalogue, body);
     this.#endOffset = batchEnd(header);
     this.#chain = header.chain;

@@ -109,12 +109,12 @@ export class BaseTransfer {
     return undefined;
   }
 
-  /** Puts a base that was fetched in place of the log. */
-  async install(summary: LogSummary, generation: number): Promise<void> {
+  /** Puts a base that was fetched in place of the log. Resolves as `Store.install`. */
+  async install(summary: LogSummary, generation: number): Promise<boolean> {
     const base = this.#fetched.get(summary);
     assert(base !== undefined, 'only a base that was fetched is installed');
     this.#newest = null;
-    await this.#parts.store.install(base, generation);
+    return this.#parts.store.install(base, generation);
   }
 
   /** Gives a peer a piece of this node's base. */

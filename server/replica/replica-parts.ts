@@ -48,6 +48,7 @@ import type { Store } from './store.js';
 import { Trimmer } from './space/trimmer.js';
 import { poolOptions, StagingPool } from './write/staging-pool.js';
 import { Ballast } from './space/ballast.js';
+import { PreviousLogKeeper } from './space/previous-log-keeper.js';
 import type { HistoryPolicy } from './space/history-policy.js';
 import { ClusterHistoryPolicy, inheritedHistoryPolicy } from './space/history-policy.js';
 import { MachineSizes } from './space/machine-sizes.js';
@@ -118,6 +119,7 @@ export class ReplicaParts {
   readonly sizes: MachineSizes;
   readonly usage: SpaceUsage;
   readonly ballast: Ballast;
+  readonly previousLog: PreviousLogKeeper;
   readonly #settings: LogSettings;
   readonly #clock: Clock;
   readonly #logCount: () => number;
@@ -187,6 +189,7 @@ export class ReplicaParts {
     this.removals = new RemovalLoop({ ...this.#spaceParts, policies, onFailed });
     this.usage = this.#createUsage();
     this.ballast = new Ballast(store);
+    this.previousLog = this.#createPreviousLogKeeper(onFailed);
     const node = { directory, processStatus, repairedAtStart: repaired };
     this.service = this.#createService(node, dial);
     this.#export(metrics, raft);
@@ -327,6 +330,16 @@ export class ReplicaParts {
       positions: this.readers.positions,
       matched,
       freeBytes: () => this.capacity.quota.freeBytes,
+    });
+  }
+
+  #createPreviousLogKeeper(onFailed: (error: unknown) => void): PreviousLogKeeper {
+    return new PreviousLogKeeper({
+      clock: this.#clock,
+      store: this.store,
+      isStuck: () => this.orderer.stalled !== null && this.driver.role.leader !== null,
+      logger: this.#settings.logger,
+      onFailed,
     });
   }
 

@@ -399,7 +399,7 @@ export class Replica {
   }
 
   async #installBase(base: LogSummary, generation: number): Promise<void> {
-    await this.#parts.bases.install(base, generation);
+    if (!(await this.#parts.bases.install(base, generation))) this.#parts.previousLog.warnOfLoss();
     const firstOffset = base.endOffset;
     this.#settings.logger.info(
       { firstOffset },
@@ -485,6 +485,7 @@ export class Replica {
     this.#parts.bases.expire();
     this.#parts.archiver.tick();
     this.#parts.removals.tick();
+    this.#parts.previousLog.tick();
     this.#parts.usage.tick();
     this.#parts.readers.positions.expire();
     this.#measure();

@@ -25,6 +25,9 @@ import type { Place } from '../log/scan.js';
 import type { SegmentFormat } from '../log/segment.js';
 import { segmentsIn } from '../log/segment.js';
 import { LogState, needsBody } from '../log/log-state.js';
+import { machineCursors } from '../log/cursors.js';
+import { isCatchingUp } from '../log/machine-coverage.js';
+import { preparePrevious, removePrevious, settlePrevious } from '../log/previous-log.js';
 import { membershipIn } from '../log/membership-body.js';
 import type { Membership } from '../raft/types.js';
 
@@ -34,6 +37,10 @@ const checkpointBatchesMax = 50_000;
 /** Sealed segments whose index is kept in memory. */
 export const indexCacheMax = 64;
 export const preallocateBytes = 8 * 2 ** 20;
+
+/** While a base is installed, the disk holds it three times, and two copies each of the old base and its checkpoints. */
+const installCopies = 7;
+const installOverheadBytes = 64 * 2 ** 10;
 
 const nothing = Buffer.alloc(0);
 
@@ -94,12 +101,16 @@ export class Store {
   /** The committed state before the latest `roll` batch. */
   #rolled: LogState | undefined;
   #isInstalling = false;
+  #hasPrevious = false;
+  /** Settles when the previous log has been removed. */
+  #removing: Promise<void> | undefined;
   /** Since the node was started. */
   committedBatches = 0;
 
   /** Reads the log from the newest checkpoint on. Throws as `Log.open`. */
   static async open(parts: StoreParts, directory: string, options: StoreOptions): Promise<Store> {
     const { base, committed } = await statesIn(parts.disk, directory, options);
+    const hasPrevious = await settlePrevious(parts.disk, directory);
     const { onMembership = () => undefined } = parts;
     committed.memberships.forEach(onMembership);
     const uncommitted: Uncommitted[] = [];
@@ -115,7 +126,9 @@ export class Store {
       },
     );
     try {
-      return new Store(parts, directory, options, log, committed, uncommitted);
+      const store = new Store(parts, directory, options, log, committed, uncommitted);
+      store.#hasPrevious = hasPrevious;
+      return store;
     } catch (error) {
       // The log requires a newer release.
       await log.close();
@@ -256,12 +269,29 @@ export class Store {
     if (due && this.#checkpoint.saving === null) void this.saveCheckpoint();
   }
 
-  /** Puts another node's base in place of the log, which lacks a part of it. */
-  async install(base: FetchedBase, generation: number): Promise<void> {
+  /** Whether the log that a base has replaced is still there (previous-log.ts). False during an installation. */
+  get hasPrevious(): boolean {
+    return this.#hasPrevious && !this.#isInstalling;
+  }
+
+  removePrevious(): Promise<void> {
+    this.#hasPrevious = false;
+    return (this.#removing = removePrevious(this.files.disk, this.files.directory));
+  }
+
+  /**
+   * Puts another node's base in place of the log, which lacks a part of it. The newest log that can rebuild the state
+   * machines is kept. Resolves to false if the disk has no space for that.
+   */
+  async install(base: FetchedBase, generation: number): Promise<boolean> {
     this.#isInstalling = true;
     await this.#checkpoint.saving;
+    await this.#removing;
     const { state } = base;
+    const { firstOffset } = this.log;
+    let isKept = true;
     const replaceFiles = async () => {
+      if (this.#canRebuildMachines(firstOffset)) isKept = await this.#keepAsPrevious(base);
       await this.withReserve((disk) => beginInstall(disk, this.files.directory, base));
       await finishInstall(this.files.disk, this.files.directory);
     };
@@ -271,6 +301,27 @@ export class Store {
     this.#tip = this.#replay();
     this.#checkpoint = { offset: state.endOffset, batches: 0, saving: null };
     this.#isInstalling = false;
+    return isKept;
+  }
+
+  /** Whether the closed log has machines, and their snapshots on disk. */
+  #canRebuildMachines(firstOffset: number): boolean {
+    const { durableOffset, segments } = this.log;
+    const state = this.#tip.endOffset <= durableOffset ? this.#tip : this.#committed;
+    const hasMachines = [...state.cursors.keys()].some((name) => machineCursors.test(name));
+    const isOnDisk =
+      segments.length > 0 && (state.endOffset <= durableOffset || !this.#hasPrevious);
+    return hasMachines && isOnDisk && !isCatchingUp(state, firstOffset);
+  }
+
+  async #keepAsPrevious({ parts }: BaseFile): Promise<boolean> {
+    const { disk, directory } = this.files;
+    await this.removePrevious();
+    const baseBytes = parts.reduce((sum, { length }) => sum + length, 0);
+    if ((await disk.freeBytes(directory)) < installCopies * baseBytes + installOverheadBytes)
+      return false;
+    await preparePrevious(disk, directory);
+    return (this.#hasPrevious = true);
   }
 
   /** Remembers the committed state on disk, so that a restart need not read what is before it. */
@@ -322,6 +373,7 @@ export class Store {
 
   async close(): Promise<void> {
     await this.#reserving;
+    await this.#removing?.catch(() => undefined);
     await this.log.close();
     await this.saveCheckpoint();
   }

@@ -16,7 +16,9 @@ const log = (nodeId: string, lastTerm: number, endOffset: number, ok = true): Ve
   entries: 1,
   chain: '',
   committedOffset: 0,
-  problems: [],
+  missingMachines: [],
+  isPartial: false,
+  problems: ok ? [] : [{ file: 'log', offset: 0, reason: 'damaged' }],
   notes: [],
 });
 
@@ -27,6 +29,15 @@ t.test('the last term decides, then the end, and a corrupt log does not count', 
   t.same(namesOf([log('n1', 4, 500), log('n2', 4, 500), log('n3', 5, 900, false)]), ['n1', 'n2']);
   t.same(namesOf([log('n1', 4, 500, false)]), []);
 });
+
+t.test(
+  'a partial copy does not count, but a log that was trimmed past a snapshot does',
+  async (t) => {
+    const lacking = { ...log('n2', 4, 900, false), missingMachines: ['streams'] };
+    t.same(namesOf([log('n1', 3, 500), { ...lacking, isPartial: true }]), ['n1']);
+    t.same(namesOf([log('n1', 3, 500), lacking]), ['n2']);
+  },
+);
 
 t.test('logs of different clusters or lineages are not compared', async (t) => {
   const other = { ...log('n2', 4, 500), lineage: 2 };

@@ -40,6 +40,8 @@ t.test('an intact directory is reported with its size', async (t) => {
   });
   t.same(report, {
     ok: true,
+    missingMachines: [],
+    isPartial: false,
     clusterId,
     nodeId: 'b',
     clusterName: someIdentity.clusterName,

@@ -103,7 +103,7 @@ t.test('a power cut while a base replaces the log leaves the one or the other', 
   await store.close();
   const points = await atEveryCrash(
     async () => old.crash(),
-    async (copy) => (await opened(copy)).install(base, 1),
+    async (copy) => void (await (await opened(copy)).install(base, 1)),
     async (survivor) => {
       const { log, endOffset, tip } = await opened(survivor);
       const isOld = log.firstOffset === 0 && tip.endChain === others.at(-1)?.header.chain;
