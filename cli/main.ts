@@ -34,6 +34,7 @@ const commands = new Map<string, () => Promise<Command>>([
   ['migrate', async () => (await import('./commands/migrate.js')).migrateCommand()],
   ['survey', async () => (await import('./commands/survey.js')).surveyCommand()],
   ['recover', async () => (await import('./commands/recover.js')).recoverCommand()],
+  ['salvage', async () => (await import('./commands/salvage.js')).salvageCommand()],
   ['certs', async () => (await import('./commands/certs/certs.js')).certsCommand()],
   ['token', async () => (await import('./commands/token.js')).tokenCommand()],
   ['bench', async () => (await import('./commands/bench/bench.js')).benchCommand()],

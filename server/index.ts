@@ -54,3 +54,4 @@ export { archiveEndIfAhead } from './offline/archived-lineages.js';
 export { membersMax } from './raft/types.js';
 export * from './offline/named-logs.js';
 export { applicationEntryMessage } from './replica/space/space-usage.js';
+export { createSeededLog } from './offline/seeded-log.js';

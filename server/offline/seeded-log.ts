@@ -1,0 +1,83 @@
+/** Creates a single-node cluster whose log begins with snapshots of state machines, and has no earlier history. */
+import { batchEnd, buildBatch, genesisChain } from '../../proto/batch.js';
+import type { BatchKind } from '../../proto/batch.js';
+import { encodeEntries } from '../../proto/entries.js';
+import { headerBytes } from '../../proto/limits.js';
+import { encodeBase } from '../log/base.js';
+import { cursorBody } from '../log/cursors.js';
+import { LogState } from '../log/log-state.js';
+import { membershipBody } from '../log/membership-body.js';
+import { spaceBody } from '../log/space-state.js';
+import { trimBody } from '../log/trim.js';
+import { foundedBy } from '../raft/membership.js';
+import { peerVersions } from '../raft/types.js';
+import { ownProposal } from '../replica/proposal.js';
+import { checkName, defaults } from '../settings/options.js';
+import type { LineageEnvironment } from './lineage.js';
+import { beginRestoredLineage } from './lineage.js';
+import type { NodeNames } from './named-logs.js';
+import { OfflineLog } from './offline-log.js';
+import { inRestoreDirectory } from './restore-directory.js';
+
+const clusterIdBytes = 32;
+const term = 1;
+
+export interface Seed {
+  /** The name of the machine. */
+  readonly name: string;
+  /** The offset that its state has reached. Machines use offsets as unique IDs, so the new log begins after it. */
+  readonly applied: number;
+  /** The entries of a snapshot that begins at this offset. */
+  snapshotAt(offset: number): Iterable<Buffer>;
+}
+
+/** Like a restore, it can be repeated after an interruption. Throws DIRECTORY_NOT_EMPTY. */
+export async function createSeededLog(
+  environment: LineageEnvironment,
+  directory: string,
+  { id, clusterName }: NodeNames,
+  seeds: readonly Seed[],
+): Promise<void> {
+  const { disk, clock, random } = environment;
+  checkName('id (--id)', id);
+  checkName('clusterName (--cluster-name)', clusterName);
+  const clusterId = random.bytes(clusterIdBytes).toString('hex');
+  const cluster = { clusterId, clusterName, nodeId: id, segmentBytesMax: defaults.segmentBytesMax };
+  const state = emptyStateAt(clusterId, Math.max(...seeds.map(({ applied }) => applied)));
+  const base = await encodeBase(state);
+  await inRestoreDirectory(disk, directory, async () => {
+    const log = await OfflineLog.open(environment, directory, cluster);
+    const append = async (kind: BatchKind, body: Buffer): Promise<void> => {
+      const { endOffset: offset, endChain, lastTimeMs } = log.store.tip;
+      const timeMs = Math.max(lastTimeMs, clock.wallMs());
+      const batch = buildBatch(
+        { ...ownProposal(kind, body), offset, term, timeMs },
+        body,
+        endChain,
+      );
+      await log.append([batch]);
+      log.store.commit(batchEnd(batch.header));
+    };
+    try {
+      await log.start();
+      await log.store.install({ ...base, state }, 1);
+      const membership = { ...foundedBy([id], new Map()), version: peerVersions.max };
+      await append('membership', membershipBody(membership));
+      await append('trim', trimBody(base));
+      await append('space', spaceBody({ reclaims: true, from: 0, to: 0 }));
+      for (const seed of seeds) {
+        const offset = log.store.endOffset + headerBytes;
+        for (const entry of seed.snapshotAt(offset)) await append('data', encodeEntries([entry]));
+        await append('cursor', cursorBody(`machine/${seed.name}`, offset));
+      }
+    } finally {
+      await log.close();
+    }
+    await beginRestoredLineage(environment, directory, cluster);
+  });
+}
+
+function emptyStateAt(clusterId: string, endOffset: number): LogState {
+  const empty = LogState.empty(genesisChain(clusterId)).toJson() as object;
+  return LogState.fromJson({ ...empty, endOffset, lastTerm: term, terms: [[term, 0]] });
+}
