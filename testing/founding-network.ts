@@ -25,6 +25,11 @@ export class FoundingNetwork {
     };
   }
 
+  /** The nodes are about to form another cluster on purpose. */
+  forget(): void {
+    this.#clusterId = null;
+  }
+
   /** Its process has ended. */
   leave(id: string): void {
     this.#answers.delete(id);

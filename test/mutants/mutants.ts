@@ -7,6 +7,7 @@ import { incarnationMutations } from './incarnations-mutants.js';
 import { jobMutations } from './job-mutants.js';
 import { linkMutations } from './links-mutants.js';
 import { logMutations } from './log-mutants.js';
+import { disasterMutations } from './disaster-mutants.js';
 import { machineMutations } from './machine-mutants.js';
 import { memberMutations } from './members-mutants.js';
 import type { Mutation } from './mutation.js';
@@ -158,6 +159,12 @@ export const areas: readonly Area[] = [
     mutations: machineMutations,
     isCore: false,
     tests: ['machine', 'replica/retention.test.js'],
+  },
+  {
+    name: 'disasters',
+    mutations: disasterMutations,
+    isCore: false,
+    tests: ['replica/previous-log.slow.js', 'disasters/disasters.slow.js'],
   },
   {
     name: 'tiering',
