@@ -98,7 +98,7 @@ export class JobHost implements Endpoint {
       await this.#retiring;
       if (this.#scope.reason !== undefined) throw this.#scope.reason;
       const limits = { [opening]: { signal, timeoutMs: timeoutMsMax } };
-      const replica = await JobReplica.open(log, client.environment, { ...options, ...limits });
+      const replica = await JobReplica.open(log, client, { ...options, ...limits });
       replica.machine.once('stopped', () => this.#retire(replica));
       this.#lastFailure = undefined;
       return (this.#replica = replica);

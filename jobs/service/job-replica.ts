@@ -1,5 +1,6 @@
 /** The job store on one node: its state machine, the readers that wait for it, and the upkeep of an idle log. */
 import { deferred, Scope, sleep } from '../../common/call-scope.js';
+import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Neighbors } from '../../machine/admission.js';
@@ -21,15 +22,21 @@ import { Queues } from '../state/queue.js';
 import { withData } from '../state/reads.js';
 import type { Outcome } from '../state/refusal.js';
 import { Transaction } from '../state/transaction.js';
+import type { JobsVersion } from '../state/versions.js';
+import { jobsVersions } from '../state/versions.js';
 import type { Wait, WriteReply } from './endpoint.js';
 import { isPending, waitMsMax } from './endpoint.js';
 import { LogTime } from './log-time.js';
 import { Topics } from './topics.js';
+import { upgradeIfAllowed } from './upgrade.js';
 
 /** The caller repeats a call that takes longer, here or on another node. */
 const attempt = { timeoutMs: 10_000 };
 
 const upkeepMs = 1000;
+
+/** How often a replica that supports a later version asks whether the upgrade has been finalized. */
+const upgradeCheckMs = 5000;
 
 /** Expired records wait this long for an ordinary command, and are then swept together. */
 const sweepDelayMs = 30_000;
@@ -46,6 +53,8 @@ const lostHistoryMessage =
 export interface ReplicaOptions
   extends Pick<MachineOptions<Applied>, 'directory' | 'store' | 'logger'>, OpeningLimits {
   readonly neighbors?: Neighbors | undefined;
+  /** Tests replace the versions of this release. */
+  readonly versions?: readonly JobsVersion[];
 }
 
 export class JobReplica {
@@ -57,9 +66,10 @@ export class JobReplica {
 
   static async open(
     log: MachineLog,
-    { clock, random }: { readonly clock: Clock; readonly random: RandomSource },
-    { neighbors, ...options }: ReplicaOptions,
+    client: Client,
+    { neighbors, versions = jobsVersions, ...options }: ReplicaOptions,
   ): Promise<JobReplica> {
+    const { clock, random } = client.environment;
     const topics = new Topics(clock);
     const time = new LogTime(clock);
     const onRebuilt = (): void => topics.notifyAll();
@@ -78,10 +88,17 @@ export class JobReplica {
       ...options,
       ...host,
       name: machineName,
+      version: versions.length,
       apply(given) {
         const timeMs = given.time.getTime();
         const term = (given as CommandTerm)[commandTerm] ?? 0;
-        const applied = applyCommand(rawOf(given.store), given.command, timeMs, term);
+        const applied = applyCommand(
+          rawOf(given.store),
+          given.command,
+          timeMs,
+          given.version,
+          term,
+        );
         time.applied(timeMs);
         topics.notify(applied.topics);
         return applied;
@@ -89,6 +106,7 @@ export class JobReplica {
     });
     const replica = new JobReplica(machine, clock, topics, time);
     void replica.#keepUp(random);
+    await replica.#upgrade(client, versions);
     return replica;
   }
 
@@ -152,7 +170,7 @@ export class JobReplica {
     if (this.#scope.reason !== undefined) throw this.#scope.reason;
     if (this.machine[internal].isRebuilding())
       throw new LogLogError('UNAVAILABLE', 'the job store of this node is being rebuilt');
-    return new Transaction(rawOf(this.machine.store), this.#time.nowMs);
+    return new Transaction(rawOf(this.machine.store), this.#time.nowMs, this.machine.version);
   }
 
   async #change(topic: string, timeoutMs: number, signal?: AbortSignal): Promise<void> {
@@ -179,6 +197,16 @@ export class JobReplica {
       const { queue, id } = claim.claimed;
       return { value: { claimed: claim.claimed, found: withData(queues.get(queue), id) } };
     });
+  }
+
+  /** Resolves after the first attempt, so that a new cluster has its version before its first command. */
+  async #upgrade(client: Client, versions: readonly JobsVersion[]): Promise<void> {
+    const { signal } = this.#scope;
+    await upgradeIfAllowed(this.machine, client, versions, signal).catch(() => undefined);
+    if (this.machine.version >= versions.length) return;
+    sleep(this.#clock, upgradeCheckMs, signal)
+      .then(() => this.#upgrade(client, versions))
+      .catch(() => undefined);
   }
 
   /** A sweep is due, or a new term has begun: leases stand still until its first command. */

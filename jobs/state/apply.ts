@@ -1,7 +1,7 @@
 /**
  * The state machine of jobs and locks. A command is a batch of operations from one session, as JSON. The session's last
  * outcomes are stored, so a batch that is sent again after an unknown outcome takes effect once. Nothing in a command
- * can make `apply` throw.
+ * can make `apply` throw. Read versions.ts before you change what it does.
  */
 import type { RawKeyValues } from '../../machine/key-value-store.js';
 import { integer, list, name, optional, shape } from './checks.js';
@@ -11,6 +11,8 @@ import { putExpiring, sweep } from './expiry.js';
 import { prefixes, rootKey } from './keys.js';
 import { operationsMax } from './limits.js';
 import type { Operation } from './operation.js';
+import { operationTraits } from './operation-traits.js';
+import type { OperationName } from './operations.js';
 import { largeReads, operations } from './operations.js';
 import type { QueueEvent } from './queue.js';
 import { Queues } from './queue.js';
@@ -49,9 +51,10 @@ export function applyCommand(
   store: RawKeyValues,
   command: Buffer,
   timeMs: number,
+  version: number,
   term: number,
 ): Applied {
-  const transaction = new Transaction(store, timeMs, term);
+  const transaction = new Transaction(store, timeMs, version, term);
   const { session, sequence = 0, calls = [] } = parsed(command);
   const outcomes = session === undefined ? [] : applyOnce(transaction, session, sequence, calls);
   sweep(transaction);
@@ -97,7 +100,7 @@ export function perform(transaction: Transaction, call: unknown, pending?: Pendi
   const queues = new Queues(transaction);
   try {
     const [operationName, request] = Array.isArray(call) ? (call as unknown[]) : [];
-    const { check, run } = operationNamed(operationName);
+    const { check, run } = operationNamed(operationName, transaction.version);
     if (pending !== undefined && largeReads.has(operationName))
       throw new Refusal('invalid', 'this operation can only be sent as a read');
     const value = transaction.atomically(() => run(queues, check(request)));
@@ -111,10 +114,15 @@ export function perform(transaction: Transaction, call: unknown, pending?: Pendi
   }
 }
 
-function operationNamed(given: unknown): Operation<unknown, unknown> {
-  if (typeof given === 'string' && Object.hasOwn(operations, given))
-    return operations[given as keyof typeof operations] as Operation<unknown, unknown>;
+/** A release that knows a later operation refuses it like one that does not, until the machine has its version. */
+function operationNamed(given: unknown, version: number): Operation<unknown, unknown> {
+  if (isOperationName(given) && operationTraits[given].since <= version)
+    return operations[given] as Operation<unknown, unknown>;
   throw new Refusal('invalid', 'the nodes do not know this operation; upgrade them first');
+}
+
+function isOperationName(given: unknown): given is OperationName {
+  return typeof given === 'string' && Object.hasOwn(operations, given);
 }
 
 function collectEvents(queues: Queues, pending: PendingEvents): void {

@@ -32,6 +32,8 @@ export function rootIn(store: RawKeyValues): Root | undefined {
 export class Transaction {
   /** The time of the log. */
   readonly timeMs: number;
+  /** The version of the machine; see versions.ts. */
+  readonly version: number;
   root: Root;
   /** Queues and locks whose waiting readers must look again. */
   readonly topics = new Set<string>();
@@ -42,9 +44,10 @@ export class Transaction {
   #bytes: number;
 
   /** A read has no term, and an estimate of the time. */
-  constructor(store: RawKeyValues, timeMs: number, term?: number) {
+  constructor(store: RawKeyValues, timeMs: number, version: number, term?: number) {
     const last = rootIn(store) ?? emptyRoot;
     this.#store = store;
+    this.version = version;
     this.#isRead = term === undefined;
     this.#steps = this.#isRead ? readStepsMax : stepsMax;
     this.#bytes = this.#isRead ? readBytesMax : commandBytesMax;

@@ -38,7 +38,7 @@ class Replica {
   apply(command: unknown, { timeMs, term }: Replica = this): readonly Outcome[] {
     const bytes = Buffer.isBuffer(command) ? command : Buffer.from(JSON.stringify(command) ?? '');
     const { store } = this;
-    const { outcomes } = store.transact(() => applyCommand(store, bytes, timeMs, term));
+    const { outcomes } = store.transact(() => applyCommand(store, bytes, timeMs, 1, term));
     void store.advance(store.applied + 1);
     return JSON.parse(JSON.stringify(outcomes)) as Outcome[];
   }
@@ -132,7 +132,7 @@ async function randomRun(seed: number, succeeded: Set<unknown>): Promise<string[
     for (const [index, outcome] of outcomes.entries()) {
       const call = calls[index];
       assert.doesNotMatch(JSON.stringify(outcome), /failed unexpectedly/, JSON.stringify(call));
-      const read = perform(new Transaction(main.store, main.timeMs), call);
+      const read = perform(new Transaction(main.store, main.timeMs, 1), call);
       if (outcome.refused !== undefined && read.refused !== undefined) continue;
       succeeded.add(valid[index]?.[0]);
       const { claimed, fence } = Object(Object(outcome).value) as Claim & { fence?: number };

@@ -1,0 +1,110 @@
+/**
+ * Version 1 of the jobs machine does exactly what LogLog 0.5.0 has recorded in test/vectors/jobs. If a change makes this
+ * fail, it needs a new version of the machine; see jobs/state/versions.ts.
+ */
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { cpSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { brotliDecompressSync } from 'node:zlib';
+import t from 'tap';
+import { applyCommand, perform } from '../../jobs/state/apply.js';
+import * as limits from '../../jobs/state/limits.js';
+import { operationTraits } from '../../jobs/state/operation-traits.js';
+import type { Call } from '../../jobs/state/operations.js';
+import type { Outcome } from '../../jobs/state/refusal.js';
+import { Transaction } from '../../jobs/state/transaction.js';
+import { encoded } from '../../machine/decoded-values.js';
+import { KeyValueStore } from '../../machine/key-value-store.js';
+import { LevelDisk } from '../../machine/level-disk.js';
+import { temporaryDirectory } from '../harness/temporary.js';
+import { repositoryRoot } from '../project/repository.js';
+
+interface Step {
+  readonly timeMs: number;
+  readonly term: number;
+  readonly command: string;
+  readonly outcomes: readonly Outcome[];
+  /** A hash of the keys that the command has written, and of their values. */
+  readonly changes: string;
+  /** The calls of the command that can only be reads, with their outcomes after it. */
+  readonly read: readonly (readonly [Call, Outcome])[];
+}
+
+const vectors = join(repositoryRoot, 'test/vectors/jobs');
+const bytesOf = (name: string): Buffer => readFileSync(join(vectors, name));
+const histories = JSON.parse(brotliDecompressSync(bytesOf('histories.json.br')).toString()) as {
+  name: string;
+  steps: Step[];
+}[];
+const constants = JSON.parse(bytesOf('constants.json').toString()) as {
+  limits: object;
+  operations: string[];
+};
+
+/** Compares JSON as text, because outcomes are stored, and so the order of their fields is part of the state. */
+function replay(store: KeyValueStore, steps: readonly Step[]): void {
+  for (const { timeMs, term, command, outcomes, changes, read } of steps) {
+    const what = `${command.slice(0, 1000)} at ${timeMs}`;
+    const applied = store.transact(() =>
+      applyCommand(store, Buffer.from(command), timeMs, 1, term),
+    );
+    assert.equal(JSON.stringify(applied.outcomes), JSON.stringify(outcomes), `outcomes of ${what}`);
+    const changed = [...store.changedKeys()]
+      .sort()
+      .map((key) => [key, String(encoded(store.cached(key) ?? 'deleted'))]);
+    const hash = createHash('sha256').update(JSON.stringify(changed)).digest('hex');
+    assert.equal(hash.slice(0, changes.length), changes, `changes of ${what}`);
+    for (const [call, outcome] of read) {
+      const answer = perform(new Transaction(store, timeMs, 1), call);
+      assert.deepEqual(JSON.parse(JSON.stringify(answer)), outcome);
+    }
+  }
+}
+
+t.test('commands have the outcomes and the effects that they had in 0.5.0', async (t) => {
+  for (const { name, steps } of histories) {
+    const store = await KeyValueStore.open(null);
+    t.doesNotThrow(() => replay(store, steps), name);
+  }
+});
+
+t.test(
+  'version 1 has the limits and the operations of 0.5.0, and each succeeds in a vector',
+  async (t) => {
+    t.has({ ...limits }, constants.limits);
+    const inFirstVersion = Object.entries(operationTraits).filter(([, { since }]) => since === 1);
+    t.same(inFirstVersion.map(([name]) => name).sort(), constants.operations);
+    const succeeded = new Set<string | undefined>();
+    for (const { command, outcomes, read } of histories.flatMap(({ steps }) => steps)) {
+      const { calls = [] } =
+        outcomes.length === 0 ? {} : (JSON.parse(command) as { calls?: Call[] });
+      const written = outcomes.map((outcome, index) => [calls[index], outcome] as const);
+      for (const [call, { refused }] of [...written, ...read])
+        if (refused === undefined) succeeded.add(call?.[0]);
+    }
+    t.same(
+      constants.operations.filter((name) => !succeeded.has(name)),
+      [],
+    );
+  },
+);
+
+t.test('a snapshot and a store of 0.5.0 have the same state, and continue', async (t) => {
+  const steps = histories.at(-1)?.steps ?? [];
+  const snapshot = bytesOf('snapshot');
+  const directory = await temporaryDirectory(t, () => reopened.close());
+  cpSync(join(vectors, 'store'), directory, { recursive: true });
+  const reopened = await KeyValueStore.open(await LevelDisk.open(directory, 'jobs'));
+  const { applied } = reopened;
+  t.same([applied, reopened.metadata.version], [50, 1]);
+  const restored = await KeyValueStore.open(null);
+  await restored.restore(Readable.from([snapshot]), applied);
+  const replayed = await KeyValueStore.open(null);
+  replay(replayed, steps.slice(0, applied));
+  for (const [name, store] of Object.entries({ reopened, restored, replayed })) {
+    t.ok(Buffer.concat([...store.copy()]).equals(snapshot), `the snapshot of the ${name} store`);
+    t.doesNotThrow(() => replay(store, steps.slice(applied)), `the ${name} store continues`);
+  }
+});
