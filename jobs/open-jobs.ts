@@ -41,7 +41,7 @@ export function openJobs(client: Client, logger: Logger, hosting?: HostingNode):
       neighbors: hosting.neighbors,
       logger,
     });
-  const jobs = new JobClient(client, host);
+  const jobs = new JobClient(client, host, logger);
   return {
     locks: new Locks(jobs),
     async finish(signal) {

@@ -53,10 +53,22 @@ export function bytesInOtherLogs(neighbors: Neighbors, logId: string): number {
   );
 }
 
+/**
+ * Lets a command that completes earlier work pass after the others are refused. It may use the space that is kept for
+ * garbage, because the work has to produce some before a snapshot is due.
+ */
+export interface Allowance {
+  /** The part of the reserve that it may use too. Below one half, a snapshot still fits. */
+  readonly reserveShare: number;
+  /** The size of later commands that must still fit afterwards. */
+  readonly expectedBytes: number;
+}
+
 /** A command that could not pass at once. */
 export interface Applicant {
   /** 0 for a command that frees space. */
   readonly bytes: number;
+  readonly allowance?: Allowance | undefined;
   /** True once its caller has given up. */
   readonly isWithdrawn: () => boolean;
   readonly pass: () => void;
@@ -100,8 +112,9 @@ export class Admission {
    * Whether a command may be sent at once; otherwise call `enqueue`. `bytes` is 0 if it frees space. Call `release` when
    * an admitted command has been applied or given up.
    */
-  admits(bytes: number): boolean {
-    if (this.#queue.length > 0 || bytes > this.#credit.bytes || this.#isPaced(bytes)) return false;
+  admits(bytes: number, allowance?: Allowance): boolean {
+    if (this.#queue.length > 0 || this.#exceedsCredit(bytes, allowance) || this.#isPaced(bytes))
+      return false;
     this.#charge(bytes);
     return true;
   }
@@ -109,7 +122,7 @@ export class Admission {
   enqueue(applicant: Applicant): void {
     const oldest = this.#queue[this.#first];
     if (oldest !== undefined && this.#queue.length - this.#first >= waitingMax) {
-      if (this.#isShort(oldest.bytes))
+      if (this.#isShort(oldest.bytes, oldest.allowance))
         return applicant.refuse(new NoSpace(`${waitingMax} commands are waiting for disk space`));
       this.#dequeue(oldest, false);
     }
@@ -163,11 +176,12 @@ export class Admission {
     let isFresh = false;
     for (let next = this.#queue[this.#first]; next; next = this.#queue[this.#first]) {
       const isMoot = (): boolean => signal.aborted || next.isWithdrawn();
-      if (next.bytes > this.#credit.bytes && !isFresh && !isMoot()) await this.refresh();
+      if (this.#exceedsCredit(next.bytes, next.allowance) && !isFresh && !isMoot())
+        await this.refresh();
       // A full queue may have let it pass meanwhile.
       if (next !== this.#queue[this.#first]) continue;
       const waitedMs = clock.monotonicMs() - next.sinceMs;
-      const isShort = this.#isShort(next.bytes);
+      const isShort = this.#isShort(next.bytes, next.allowance);
       const waits = isShort
         ? waitedMs < reclaimWaitMsMax && this.#isReclaiming
         : waitedMs < pacingWaitMsMax && this.#isPaced(next.bytes);
@@ -196,8 +210,22 @@ export class Admission {
     first.pass();
   }
 
-  #isShort(bytes: number): boolean {
-    return bytes > 0 && costPerByte * bytes > this.#spareBytes;
+  #exceedsCredit(bytes: number, allowance: Allowance | undefined): boolean {
+    return bytes + (allowance?.expectedBytes ?? 0) > this.#credit.bytes;
+  }
+
+  #isShort(bytes: number, allowance?: Allowance): boolean {
+    const spareBytes =
+      this.#spareBytes + (allowance === undefined ? 0 : this.#allowedBytes(allowance));
+    return bytes > 0 && costPerByte * bytes > spareBytes;
+  }
+
+  /** What an allowance adds to the spare space, or takes from it. */
+  #allowedBytes({ reserveShare, expectedBytes }: Allowance): number {
+    const { stateBytes, reports } = this.#parts.snapshots;
+    const { reclaims = false, reserveBytes = 0 } = reports.latest ?? {};
+    const garbageBytes = reclaims ? snapshotReserveBytes(stateBytes) - stateBytes : 0;
+    return garbageBytes + reserveShare * reserveBytes - costPerByte * expectedBytes;
   }
 
   /** The free space that commands may still take; Infinity if the leader does not tell. */

@@ -29,7 +29,7 @@ import type { StateStore } from './state-store.js';
 import type { StateChange, WatchOptions } from './watches.js';
 import { Watches, watchOptionTypes } from './watches.js';
 import { internal } from '../client/internal.js';
-import type { Neighbors } from './admission.js';
+import type { Allowance, Neighbors } from './admission.js';
 import { Admission, bytesInOtherLogs } from './admission.js';
 import { StoreDamaged } from './failures.js';
 import type { HostOptions } from './machine-options.js';
@@ -77,6 +77,8 @@ const remedyDefault =
 export interface MachineInternals<Result> {
   /** Like `submit` with `frees: !grows`, but the timeout starts after the wait for disk space. */
   submit(command: Buffer, grows: boolean, options: CallOptions): Promise<Result>;
+  /** For a growing command that is admitted for longer than the others. */
+  submitWithAllowance(command: Buffer, allowance: Allowance, options: CallOptions): Promise<Result>;
   /** For a command that frees space, and overtakes those that are waiting for some. */
   submitAhead(command: Buffer, options?: CallOptions): Promise<Result>;
   /** While it is, only reads after a barrier are meaningful. */
@@ -130,6 +132,8 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   readonly [internal]: MachineInternals<Result> = {
     submit: (command, grows, options) =>
       this.#submit(command, options, grows ? treatments.ownGrowing : treatments.ownFreeing),
+    submitWithAllowance: (command, allowance, options) =>
+      this.#submit(command, options, { ...treatments.ownGrowing, allowance }),
     submitAhead: (command, options = {}) => this.#submit(command, options, treatments.ahead),
     isRebuilding: () => this.#applier.isRebuilding,
     point: () => (this.#provenance.isVerified ? this.#provenance.point : undefined),

@@ -11,7 +11,7 @@ import { SharedTimers } from '../common/shared-timers.js';
 import { LogLogError, withOutcome } from '../proto/errors.js';
 import { entryBytesMax } from '../proto/limits.js';
 import { machineEntries } from '../proto/buffer-owners.js';
-import type { Admission } from './admission.js';
+import type { Admission, Allowance } from './admission.js';
 import type { CommandCodec } from './command.js';
 
 /** How a command is treated when disk space is short. */
@@ -22,6 +22,7 @@ export interface Treatment {
   readonly isQueued: boolean;
   /** The wait for space, which has limits of its own, counts toward the timeout. */
   readonly timesWait: boolean;
+  readonly allowance?: Allowance;
 }
 
 interface Pending<Result> {
@@ -61,7 +62,8 @@ export class PendingCommands<Result> {
       const bytes = treatment.grows ? entry.length : 0;
       // The client rejects an entry that is too large, whatever the free space.
       if (!treatment.isQueued || bytes > entryBytesMax) this.#send(number, pending, entry, 0);
-      else if (this.#admission.admits(bytes)) this.#send(number, pending, entry, bytes);
+      else if (this.#admission.admits(bytes, treatment.allowance))
+        this.#send(number, pending, entry, bytes);
       else this.#wait(number, pending, entry, limits, treatment);
     });
   }
@@ -81,7 +83,7 @@ export class PendingCommands<Result> {
     pending: Pending<Result>,
     entry: Buffer,
     limits: Limits,
-    { grows, timesWait }: Treatment,
+    { grows, timesWait, allowance }: Treatment,
   ): void {
     const bytes = grows ? entry.length : 0;
     const restart = (next: Limits): void => {
@@ -96,6 +98,7 @@ export class PendingCommands<Result> {
     pending.scope.onAbort(giveUp);
     this.#admission.enqueue({
       bytes,
+      allowance,
       refuse,
       isWithdrawn: () => pending.scope.reason !== undefined,
       pass: () => {

@@ -1,13 +1,15 @@
 /** The part of a BullMQ backend that workers use: claiming, waiting, locks, and the end of an attempt. */
 import type { KeepJobs, MinimalJob, MoveToDelayedOpts, MoveToWaitingChildrenOpts } from 'bullmq';
 import type { RetryJobOpts } from 'bullmq';
+import { SpaceRefusal } from '../service/space-demand.js';
 import type { Claim } from '../state/claiming.js';
-import { flowJobsMax } from '../state/limits.js';
-import type { RequestOf } from '../state/operations.js';
+import type { RequestOf, ResultOf } from '../state/operations.js';
 import type { JobWithData } from '../state/reads.js';
 import { BackendGetters } from './backend-getters.js';
 import { failureOf, jobJsonOf, positive, retentionOf, whole } from './conversions.js';
+import type { ErrorContext } from './errors.js';
 import { closedConnection } from './errors.js';
+import { JobLocks } from './job-locks.js';
 
 type Removal = boolean | number | KeepJobs | undefined;
 type FinishedJob = Pick<MinimalJob, 'id' | 'opts'>;
@@ -15,6 +17,12 @@ type Finished = { result: unknown[]; finishedOn: number };
 
 /** For a backend without a worker's options, whose jobs are moved by hand. */
 const lockMsDefault = 30_000;
+
+/** After a claim was refused for disk space, the worker pauses as for a rate limit. */
+const spacePauseMs = 1000;
+
+/** The size of a large result is forgotten gradually: this part of it remains after each smaller one. */
+const resultSizeDecay = 7 / 8;
 
 /** The longest delay of a timer. */
 const timerMsMax = 2 ** 31 - 1;
@@ -28,6 +36,13 @@ export class BackendWorker extends BackendGetters {
   #started: Promise<unknown> | undefined;
   /** The jobs that this worker is running. */
   readonly #held = new Set<string>();
+  readonly #locks = new JobLocks(
+    this.connection,
+    this.qualifiedName,
+    whole(this.options.lockDuration ?? lockMsDefault),
+  );
+  /** The size of the largest recent result. */
+  #resultBytes = 0;
 
   async moveToActive(token: string, name?: string): Promise<unknown[]> {
     const { running, producers } = this.connection.client;
@@ -40,11 +55,12 @@ export class BackendWorker extends BackendGetters {
     running.add(1);
     try {
       const claim = this.#expectsJob
-        ? connection.write('claim', request)
-        : connection.claimIfAny(request);
+        ? connection.write('claim', request, undefined, this.#expectedBytes)
+        : connection.claimIfAny(request, this.#expectedBytes);
       return await this.#nextJob((await claim) ?? {});
     } catch (error) {
       this.#expectsJob = false;
+      if (error instanceof SpaceRefusal) return [null, 0, spacePauseMs, 0];
       return await this.failSlowly(error);
     } finally {
       running.add(-1);
@@ -114,21 +130,22 @@ export class BackendWorker extends BackendGetters {
       failure: failureOf(opts.fieldsToUpdate),
       next: opts.fetchNext ? this.#claimant(token) : undefined,
     };
-    const moved = this.connection.write('postpone', request, { command: 'moveToDelayed', jobId });
-    return this.#ending(jobId, moved, (claim) => this.#nextJob({ ...claim, dueMs: 0 }));
+    const moved = this.#writeAndClaim('postpone', request, { command: 'moveToDelayed', jobId });
+    return this.#ending(request, moved, (claim) => this.#nextJob({ ...claim, dueMs: 0 }));
   }
 
   retryJob(jobId: string, lifo: boolean, token = '0', opts: RetryJobOpts = {}): Promise<void> {
     const failure = failureOf(opts.fieldsToUpdate);
     const request = { ...this.#attempt(jobId, token), lifo: Boolean(lifo), failure };
     const moved = this.connection.write('retry', request, { command: 'retryJob', jobId });
-    return this.#ending(jobId, moved, () => undefined);
+    return this.#ending(request, moved, () => undefined);
   }
 
   moveJobFromActiveToWait(jobId: string, token = '0'): Promise<number> {
     const context = { command: 'moveJobFromActiveToWait', jobId };
-    const moved = this.connection.write('giveBack', this.#attempt(jobId, token), context);
-    return this.#ending(jobId, moved, (leftMs) => leftMs);
+    const request = this.#attempt(jobId, token);
+    const moved = this.connection.write('giveBack', request, context);
+    return this.#ending(request, moved, (leftMs) => leftMs);
   }
 
   async moveToWaitingChildren(
@@ -141,7 +158,8 @@ export class BackendWorker extends BackendGetters {
       child: child && `${child.queue}:${child.id}`,
     };
     const context = { command: 'moveToWaitingChildren', jobId };
-    const isMoved = await this.connection.write('awaitChildren', request, context);
+    const moved = this.connection.write('awaitChildren', request, context);
+    const isMoved = await this.#locks.keepDuring({ id: jobId, token }, moved);
     if (isMoved) this.#letGo(jobId);
     return isMoved;
   }
@@ -152,13 +170,7 @@ export class BackendWorker extends BackendGetters {
 
   async extendLocks(jobIds: string[], tokens: string[], duration: number): Promise<string[]> {
     const locks = jobIds.map((id, index) => ({ id, token: tokens[index] ?? '' }));
-    const parts: Promise<string[]>[] = [];
-    for (let at = 0; at < locks.length; at += flowJobsMax) {
-      const part = locks.slice(at, at + flowJobsMax);
-      const request = { queue: this.qualifiedName, locks: part, lockMs: whole(duration) };
-      parts.push(this.connection.write('extendLocks', request));
-    }
-    const lost = (await Promise.all(parts)).flat();
+    const lost = await this.#locks.extend(locks, whole(duration));
     for (const id of lost) this.#letGo(id);
     return lost;
   }
@@ -212,21 +224,43 @@ export class BackendWorker extends BackendGetters {
       metricPoints: positive(this.options.metrics?.maxDataPoints),
       next: fetchNext ? this.#claimant(token) : undefined,
     };
-    const moved = this.connection.write('finish', request, { command: 'moveToFinished', jobId });
-    const result = await this.#ending(jobId, moved, (claim) => this.#nextJob(claim));
+    const bytes = (ending.returnValue ?? ending.failure?.stacktrace ?? '').length;
+    this.#resultBytes = Math.max(bytes, this.#resultBytes * resultSizeDecay);
+    const moved = this.#writeAndClaim('finish', request, { command: 'moveToFinished', jobId });
+    const result = await this.#ending(request, moved, (claim) => this.#nextJob(claim));
     return { result, finishedOn: request.nowMs };
+  }
+
+  /** What the running jobs will probably store. A claim must leave space for it. */
+  get #expectedBytes(): number {
+    return Math.ceil(this.#resultBytes * this.#held.size);
+  }
+
+  /** Claims are refused before results are, so the result is then written without its claim of the next job. */
+  async #writeAndClaim<Name extends 'finish' | 'postpone'>(
+    name: Name,
+    request: RequestOf<Name>,
+    context: ErrorContext,
+  ): Promise<ResultOf<Name>> {
+    try {
+      return await this.connection.write(name, request, context, this.#expectedBytes);
+    } catch (error) {
+      if (!(error instanceof SpaceRefusal) || request.next === undefined) throw error;
+      return this.connection.write(name, { ...request, next: undefined }, context);
+    }
   }
 
   /** The process is not idle between the end of one job and the claim that came with it. */
   async #ending<Value, Result>(
-    id: string,
+    { id, token }: { readonly id: string; readonly token: string },
     moved: Promise<Value>,
     then: (value: Value) => Result | Promise<Result>,
   ): Promise<Result> {
     const { running } = this.connection.client;
     running.add(1);
     try {
-      return await then(await moved.finally(() => this.#letGo(id)));
+      const written = this.#locks.keepDuring({ id, token }, moved);
+      return await then(await written.finally(() => this.#letGo(id)));
     } finally {
       running.add(-1);
     }

@@ -13,9 +13,6 @@ import type { Outcome } from '../state/refusal.js';
 import type { ErrorContext } from './errors.js';
 import { closedConnection, errorFor } from './errors.js';
 
-/** Refused while disk space is short. Everything else is needed to work a backlog off. */
-const growing: ReadonlySet<OperationName> = new Set(['add', 'upsertScheduler', 'publishEvent']);
-
 /** How long closing waits to be removed from the list of workers. Otherwise the entry expires. */
 const farewellMs = 500;
 
@@ -36,13 +33,15 @@ export class Connection extends EventEmitter {
     this.#waits = new Scope(client.caller.clock, 'the wait', {});
   }
 
+  /** `expectedBytes` matters if the operation claims a job; see `SpaceDemand`. */
   async write<Name extends OperationName>(
     name: Name,
     request: RequestOf<Name>,
     context?: ErrorContext,
+    expectedBytes?: number,
   ): Promise<ResultOf<Name>> {
     if (this.#isClosed) throw closedConnection();
-    const sent = this.#session.send(callOf(name, request), growing.has(name));
+    const sent = this.#session.send(callOf(name, request), { source: this, expectedBytes });
     this.#lastWrite = sent;
     try {
       return resultOf<Name>(await sent);
@@ -51,6 +50,14 @@ export class Connection extends EventEmitter {
     } finally {
       if (this.#lastWrite === sent) this.#lastWrite = undefined;
     }
+  }
+
+  /** The renewals of a worker do not wait behind its other calls. */
+  async extendLocks(request: RequestOf<'extendLocks'>): Promise<string[]> {
+    const { workers, renewals } = this.client;
+    if (this.#session !== workers) return this.write('extendLocks', request);
+    if (this.#isClosed) throw closedConnection();
+    return resultOf<'extendLocks'>(await renewals.send(callOf('extendLocks', request)));
   }
 
   /** Also for an operation that rarely has an effect: it is written to the log only if it has one. */
@@ -92,10 +99,14 @@ export class Connection extends EventEmitter {
   }
 
   /** Like `read` for a claim, but undefined if waits are interrupted first. A worker can then close during an outage. */
-  async claimIfAny(request: RequestOf<'claim'>): Promise<ResultOf<'claim'> | undefined> {
+  async claimIfAny(
+    request: RequestOf<'claim'>,
+    expectedBytes: number,
+  ): Promise<ResultOf<'claim'> | undefined> {
     await this.#lastWrite?.catch(() => undefined);
     const outcome = await this.#poll(this.client.read(callOf('claim', request)));
-    if (outcome?.refused === 'needsWrite') return this.write('claim', request);
+    if (outcome?.refused === 'needsWrite')
+      return this.write('claim', request, undefined, expectedBytes);
     return outcome && resultOf<'claim'>(outcome);
   }
 

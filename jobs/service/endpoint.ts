@@ -1,6 +1,7 @@
 /** What a process can ask of a replica of the job store, whether that is in the process or behind a relay. */
 import type { Call } from '../state/operations.js';
 import type { Outcome } from '../state/refusal.js';
+import type { SpaceDemand } from './space-demand.js';
 
 /** The name under which a node announces that it serves jobs and locks. */
 export const jobsService = 'jobs';
@@ -28,8 +29,8 @@ export interface Attendance {
 }
 
 export interface Endpoint {
-  /** `grows` marks a command that is refused while disk space is short. */
-  write(command: Buffer, grows: boolean): Promise<WriteReply>;
+  /** A command with a demand is refused while disk space is short. */
+  write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply>;
   /** Linearizable. Answers at least the first call, and the others as far as the size of a reply allows. */
   read(calls: readonly Call[]): Promise<readonly Outcome[]>;
   wait(wait: Wait, signal?: AbortSignal): Promise<Outcome>;

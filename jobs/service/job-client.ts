@@ -1,6 +1,7 @@
 /** How one process uses the job store: through the host in the process, or through the relay to another. */
 import { Scope, sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
+import type { Logger } from '../../common/logger.js';
 import { asLogLogError, LogLogError, withOutcome } from '../../proto/errors.js';
 import { operationsMax } from '../state/limits.js';
 import type { Call, OperationName, RequestOf, ResultOf } from '../state/operations.js';
@@ -18,6 +19,8 @@ import { Session } from './session.js';
 
 /** The interval of a wait that an endpoint has no capacity for. */
 const pollMs = 250;
+
+const spaceWarningIntervalMs = 60_000;
 
 interface Reading {
   readonly call: Call;
@@ -44,6 +47,8 @@ export class JobClient {
   readonly producers: Session;
   /** It outlasts any outage: BullMQ would fail a job whose completion has failed. */
   readonly workers: Session;
+  /** For the locks of the workers' jobs, which must not expire while results wait for disk space. */
+  readonly renewals: Session;
   readonly locks: Session;
   readonly presence: Presence;
   readonly running = new RunningWork();
@@ -51,9 +56,12 @@ export class JobClient {
   readonly #host: JobHost | undefined;
   readonly #relayed: RelayedEndpoint;
   readonly #endpoint: Endpoint;
+  readonly #logger: Logger | undefined;
   #readings: Reading[] = [];
+  #warnedMs = -Infinity;
 
-  constructor(client: Client, host: JobHost | undefined) {
+  constructor(client: Client, host: JobHost | undefined, logger?: Logger) {
+    this.#logger = logger;
     const { clock, random } = client.environment;
     this.#scope = new Scope(clock, 'the jobs', {});
     this.caller = { clock, random, closing: this.#scope.signal };
@@ -61,7 +69,10 @@ export class JobClient {
     this.#relayed = new RelayedEndpoint(client, this.#scope.signal);
     const endpoint = (this.#endpoint = host ?? this.#relayed);
     this.producers = new Session(this.caller, endpoint, holdMs);
-    this.workers = new Session(this.caller, endpoint, Infinity);
+    this.workers = new Session(this.caller, endpoint, Infinity, (reason) =>
+      this.#warnOfSpace(reason),
+    );
+    this.renewals = new Session(this.caller, endpoint, Infinity);
     this.locks = new Session(this.caller, endpoint, holdMs);
     const id = random.bytes(12).toString('base64url');
     this.presence = new Presence(clock, id, (attendance) => endpoint.announce(attendance));
@@ -113,7 +124,9 @@ export class JobClient {
 
   /** Waits up to `timeoutMs` for the writes in progress, whose outcome would otherwise be unknown. */
   async close(timeoutMs: number): Promise<void> {
-    const idle = Promise.all([this.producers, this.workers, this.locks].map((each) => each.idle()));
+    const idle = Promise.all(
+      [this.producers, this.workers, this.renewals, this.locks].map((each) => each.idle()),
+    );
     await Promise.race([idle, sleep(this.caller.clock, timeoutMs, this.#scope.signal)]).catch(
       () => undefined,
     );
@@ -121,6 +134,14 @@ export class JobClient {
       new LogLogError('CLOSED', 'LogLog is closed; close workers and queues first'),
     );
     this.presence.close();
+  }
+
+  /** A worker gets no error, so only this tells why it has stopped. */
+  #warnOfSpace(reason: string): void {
+    const nowMs = this.caller.clock.monotonicMs();
+    if (nowMs - this.#warnedMs < spaceWarningIntervalMs) return;
+    this.#warnedMs = nowMs;
+    this.#logger?.warn({ reason }, 'job workers are waiting for disk space');
   }
 
   readonly #readAll = (): void => {

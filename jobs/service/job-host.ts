@@ -19,6 +19,7 @@ import type { ReplicaOptions } from './job-replica.js';
 import { JobReplica } from './job-replica.js';
 import { Attendees } from './presence.js';
 import { relayHandler } from './relay.js';
+import type { SpaceDemand } from './space-demand.js';
 
 /** How often a host without a replica asks whether the log has the machine. */
 const discoveryMs = 60_000;
@@ -61,8 +62,8 @@ export class JobHost implements Endpoint {
     return (this.#opening ??= this.#open());
   }
 
-  async write(command: Buffer, grows: boolean): Promise<WriteReply> {
-    return (this.#replica ?? (await this.#loaded())).write(command, grows);
+  async write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply> {
+    return (this.#replica ?? (await this.#loaded())).write(command, demand);
   }
 
   async read(calls: readonly Call[]): Promise<readonly Outcome[]> {

@@ -27,11 +27,18 @@ import { jobsVersions } from '../state/versions.js';
 import type { Wait, WriteReply } from './endpoint.js';
 import { isPending, waitMsMax } from './endpoint.js';
 import { LogTime } from './log-time.js';
+import type { SpaceDemand } from './space-demand.js';
 import { Topics } from './topics.js';
 import { upgradeIfAllowed } from './upgrade.js';
 
 /** The caller repeats a call that takes longer, here or on another node. */
 const attempt = { timeoutMs: 10_000 };
+
+/**
+ * The part of the disk reserve that claims and results may use after new work is refused. With the default reserve, the
+ * difference holds one result of the largest size.
+ */
+const reserveShares = { claim: 1 / 6, result: 1 / 3 } as const;
 
 const upkeepMs = 1000;
 
@@ -73,7 +80,8 @@ export class JobReplica {
     const topics = new Topics(clock);
     const time = new LogTime(clock);
     const onRebuilt = (): void => topics.notifyAll();
-    const remedy = 'remove jobs with queue.clean() or queue.drain()';
+    const remedy =
+      'remove jobs with queue.clean() or queue.drain(), and events with queue.trimEvents(0)';
     const host: HostOptions = {
       [internal]: {
         neighbors,
@@ -118,12 +126,9 @@ export class JobReplica {
     this.#scope = new Scope(clock, 'the job store', {});
   }
 
-  async write(command: Buffer, grows: boolean): Promise<WriteReply> {
+  async write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply> {
     try {
-      // Other commands must not queue behind those that wait for disk space: they renew locks and free space.
-      const { outcomes } = await (grows
-        ? this.machine[internal].submit(command, true, attempt)
-        : this.machine[internal].submitAhead(command, attempt));
+      const { outcomes } = await this.#submit(command, demand);
       this.#time.synchronize();
       return { outcomes: this.#withClaimedJobs(outcomes) };
     } catch (error) {
@@ -164,6 +169,16 @@ export class JobReplica {
     this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the job store of this node is closed'));
     this.#topics.notifyAll();
     await this.machine.close();
+  }
+
+  #submit(command: Buffer, demand: SpaceDemand | undefined): Promise<Applied> {
+    const machine = this.machine[internal];
+    // These must not queue behind commands that wait for disk space: they renew locks and free space.
+    if (demand === undefined) return machine.submitAhead(command, attempt);
+    const { use, expectedBytes } = demand;
+    if (use === 'work') return machine.submit(command, true, attempt);
+    const allowance = { reserveShare: reserveShares[use], expectedBytes };
+    return machine.submitWithAllowance(command, allowance, attempt);
   }
 
   #reading(): Transaction {
@@ -222,7 +237,7 @@ export class JobReplica {
     while (this.#scope.reason === undefined) {
       try {
         await sleep(this.#clock, upkeepMs * (0.5 + random.fraction()), this.#scope.signal);
-        while (this.#needsCommand) await this.write(sweepCommand, false);
+        while (this.#needsCommand) await this.write(sweepCommand, undefined);
       } catch {
         // The machine reports its own failures, and the next round tries again.
       }

@@ -1,7 +1,7 @@
 /**
- * An endpoint across the network. A write needs the `append` permission, and its payload is one byte, 1 if it grows the
- * state, followed by the command. Every other request needs `read`, and is JSON with one of the fields of `Request`.
- * Replies are JSON.
+ * An endpoint across the network. A write needs the `append` permission, and its payload is one byte for its demand
+ * of disk space, followed by the command. Every other request needs `read`, and is JSON with one of the fields of
+ * `Request`. Replies are JSON.
  */
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
@@ -14,6 +14,8 @@ import type { Outcome } from '../state/refusal.js';
 import type { Attendance, Endpoint, Wait, WriteReply } from './endpoint.js';
 import { jobsService, waitMsMax } from './endpoint.js';
 import type { Attendees } from './presence.js';
+import type { SpaceDemand } from './space-demand.js';
+import { decodeDemand, encodeDemand } from './space-demand.js';
 
 /** After this long, a call is repeated on another node. A growing write may wait 10 s for disk space. */
 const attemptMs = 5000;
@@ -63,7 +65,7 @@ export function relayHandler(host: Endpoint, attendees: Attendees): RelayHandler
     if (log !== undefined)
       throw new LogLogError('INVALID_ARGUMENT', 'jobs and locks are in the default log');
     const reply = await (right === 'append'
-      ? host.write(payload.subarray(1), payload[0] === 1)
+      ? host.write(payload.subarray(1), decodeDemand(payload[0]))
       : answer(payload, signal));
     return Buffer.from(JSON.stringify(reply));
   };
@@ -88,10 +90,10 @@ export class RelayedEndpoint implements Endpoint {
     this.#closing = closing;
   }
 
-  write(command: Buffer, grows: boolean): Promise<WriteReply> {
+  write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply> {
     if (this.#node !== undefined) this.#node = this.#leadingHost() ?? this.#node;
-    const payload = Buffer.concat([Buffer.of(grows ? 1 : 0), command]);
-    return this.#call('append', payload, grows ? growingAttemptMs : attemptMs);
+    const payload = Buffer.concat([Buffer.of(encodeDemand(demand)), command]);
+    return this.#call('append', payload, demand === undefined ? attemptMs : growingAttemptMs);
   }
 
   read(calls: readonly Call[]): Promise<readonly Outcome[]> {

@@ -1,7 +1,11 @@
 /**
  * Sends operations in order, each exactly once. One batch is in flight, and the calls that arrive meanwhile form the
  * next. A batch is repeated under the same number until it has an answer; the machine recognizes the repetition.
+ *
+ * An operation that is refused for disk space fails. In a session without a timeout, a job's result is postponed and sent
+ * again instead. The later operations of its source wait behind it, and those of other sources continue.
  */
+import { sleep } from '../../common/call-scope.js';
 import { asLogLogError, LogLogError, withOutcome } from '../../proto/errors.js';
 import { operationsMax } from '../state/limits.js';
 import type { Call } from '../state/operations.js';
@@ -9,6 +13,8 @@ import type { Outcome } from '../state/refusal.js';
 import type { Caller } from './attempts.js';
 import { withRetries } from './attempts.js';
 import type { Endpoint, WriteReply } from './endpoint.js';
+import type { SpaceDemand } from './space-demand.js';
+import { demandOf, SpaceRefusal, strictest } from './space-demand.js';
 
 /** One operation, as JSON. It must fit into an entry. */
 export const callBytesMax = 15 * 2 ** 20;
@@ -18,9 +24,22 @@ const batchLengthMax = 2 ** 20;
 
 const waitingMax = 2 ** 20;
 
+/** The average time between two attempts to store a result that was refused for disk space. */
+const spaceRetryMs = 500;
+
+const resultDemand: SpaceDemand = { use: 'result', expectedBytes: 0 };
+
+export interface SendOptions {
+  /** The operations of one source keep their order. */
+  readonly source?: object;
+  /** See `SpaceDemand`. */
+  readonly expectedBytes?: number | undefined;
+}
+
 interface Waiting {
   readonly json: string;
-  readonly grows: boolean;
+  readonly demand: SpaceDemand | undefined;
+  readonly source: object | undefined;
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: LogLogError) => void;
 }
@@ -29,34 +48,43 @@ export class Session {
   readonly #caller: Caller;
   readonly #endpoint: Endpoint;
   readonly #timeoutMs: number;
+  readonly #onNoSpace: (reason: string) => void;
   readonly #id: string;
   #sequence = 0;
   #waiting: Waiting[] = [];
+  /** By source, a result that was refused for disk space, and the operations after it. */
+  readonly #postponed = new Map<object | undefined, Waiting[]>();
   #last: Promise<unknown> | undefined;
   /** Set while operations are waiting or in flight. */
   #sending: Promise<void> | undefined;
 
   /** Operations fail when no batch has been answered for `timeoutMs`. */
-  constructor(caller: Caller, endpoint: Endpoint, timeoutMs: number) {
+  constructor(
+    caller: Caller,
+    endpoint: Endpoint,
+    timeoutMs: number,
+    onNoSpace: (reason: string) => void = () => {},
+  ) {
+    this.#onNoSpace = onNoSpace;
     this.#caller = caller;
     this.#endpoint = endpoint;
     this.#timeoutMs = timeoutMs;
     this.#id = caller.random.bytes(12).toString('base64url');
   }
 
-  /** An operation that `grows` the state is refused while disk space is short. */
-  send(call: Call, grows = false): Promise<Outcome> {
+  /** Rejects with a SpaceRefusal while disk space is too short for this kind of operation. */
+  send(call: Call, { source, expectedBytes }: SendOptions = {}): Promise<Outcome> {
     const outcome = new Promise<Outcome>((resolve, reject) => {
       const json = JSON.stringify(call);
       if (3 * json.length > callBytesMax && Buffer.byteLength(json) > callBytesMax) {
         const message = `a job or flow may take at most ${callBytesMax} bytes as JSON; store large data elsewhere`;
         throw new LogLogError('INVALID_ARGUMENT', message, { limit: callBytesMax });
       }
-      if (this.#waiting.length >= waitingMax) {
+      if ((this.#postponed.get(source) ?? this.#waiting).length >= waitingMax) {
         const message = `${waitingMax} job operations are waiting; await some before starting more`;
         throw new LogLogError('RESOURCE_EXHAUSTED', message, { limit: waitingMax });
       }
-      this.#waiting.push({ json, grows, resolve, reject });
+      this.#enqueue({ json, demand: demandOf(call, expectedBytes), source, resolve, reject });
       this.#sending ??= this.#sendAll();
     });
     return (this.#last = outcome);
@@ -79,7 +107,11 @@ export class Session {
       if (this.#waiting.length === 0) break;
       const batch = this.#nextBatch();
       try {
-        this.#settle(batch, await this.#write(batch));
+        const demand = strictest(batch.map((each) => each.demand));
+        const reply = await this.#write(batch, demand);
+        if ('outcomes' in reply) this.#settle(batch, reply.outcomes);
+        else if (demand === undefined) throw new SpaceRefusal(reply.noSpace);
+        else this.#refused(batch, demand, reply.noSpace);
       } catch (error) {
         const failure = asLogLogError(error);
         for (const { reject } of batch) reject(failure);
@@ -100,30 +132,57 @@ export class Session {
     return this.#waiting.splice(0, count);
   }
 
-  #write(batch: readonly Waiting[]): Promise<WriteReply> {
+  #write(batch: readonly Waiting[], demand: SpaceDemand | undefined): Promise<WriteReply> {
     this.#sequence += 1;
     const calls = batch.map(({ json }) => json).join();
     const command = Buffer.from(
       `{"session":"${this.#id}","sequence":${this.#sequence},"calls":[${calls}]}`,
     );
-    const grows = batch.some((each) => each.grows);
     return withRetries(this.#caller, this.#timeoutMs, async (isUncertain) => {
-      const reply = await this.#endpoint.write(command, grows);
+      // The batch may have been applied, so it cannot be withdrawn, and its claims must not hold back the results.
+      const isRepeatedClaim = isUncertain && demand?.use === 'claim';
+      const reply = await this.#endpoint.write(command, isRepeatedClaim ? resultDemand : demand);
       if (isUncertain && 'noSpace' in reply)
         throw new LogLogError('RESOURCE_EXHAUSTED', reply.noSpace);
       return reply;
     });
   }
 
-  #settle(batch: readonly Waiting[], reply: WriteReply): void {
-    if ('noSpace' in reply) {
-      const refusal = new LogLogError('RESOURCE_EXHAUSTED', reply.noSpace);
-      for (const { grows, reject } of batch) if (grows) reject(refusal);
-      this.#waiting = [...batch.filter(({ grows }) => !grows), ...this.#waiting];
-      return;
+  /** Only the operations that are the reason for the refusal fail or wait. The others are sent again. */
+  #refused(batch: readonly Waiting[], { use }: SpaceDemand, reason: string): void {
+    const later = this.#waiting;
+    this.#waiting = [];
+    for (const each of batch) {
+      if (each.demand?.use !== use) this.#enqueue(each);
+      else if (use === 'result' && this.#timeoutMs === Infinity) this.#postpone(each);
+      else each.reject(new SpaceRefusal(reason));
     }
+    for (const each of later) this.#enqueue(each);
+    this.#onNoSpace(reason);
+  }
+
+  #enqueue(operation: Waiting): void {
+    (this.#postponed.get(operation.source) ?? this.#waiting).push(operation);
+  }
+
+  /** The delay is random, so that a small result does not always share a batch with a large one. */
+  #postpone(operation: Waiting): void {
+    const { source } = operation;
+    if (this.#postponed.has(source)) return this.#enqueue(operation);
+    const { clock, random, closing } = this.#caller;
+    const operations = [operation];
+    this.#postponed.set(source, operations);
+    const resume = (): void => {
+      this.#postponed.delete(source);
+      this.#waiting = this.#waiting.concat(operations);
+      this.#sending ??= this.#sendAll();
+    };
+    sleep(clock, spaceRetryMs * (0.5 + random.fraction()), closing).then(resume, resume);
+  }
+
+  #settle(batch: readonly Waiting[], outcomes: readonly Outcome[]): void {
     for (const [index, { resolve }] of batch.entries()) {
-      const outcome = reply.outcomes[index];
+      const outcome = outcomes[index];
       if (outcome === undefined)
         throw new LogLogError('INTERNAL', 'a job operation has no outcome', { outcome: 'unknown' });
       resolve(outcome);

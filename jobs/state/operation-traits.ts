@@ -20,6 +20,8 @@ export type SpaceUse = 'work' | 'claim' | 'result' | 'frees' | 'bounded' | 'none
 export interface OperationTraits {
   readonly since: number;
   readonly space: SpaceUse;
+  /** With the field `next`, it also claims the worker's next job, and counts as a claim. */
+  readonly canClaim?: true;
 }
 
 export const operationTraits: Readonly<Record<OperationName, OperationTraits>> = {
@@ -29,8 +31,8 @@ export const operationTraits: Readonly<Record<OperationName, OperationTraits>> =
 
   claim: { since: 1, space: 'claim' },
 
-  finish: { since: 1, space: 'result' },
-  postpone: { since: 1, space: 'result' },
+  finish: { since: 1, space: 'result', canClaim: true },
+  postpone: { since: 1, space: 'result', canClaim: true },
   retry: { since: 1, space: 'result' },
   updateData: { since: 1, space: 'result' },
   updateProgress: { since: 1, space: 'result' },

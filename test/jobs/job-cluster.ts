@@ -43,7 +43,7 @@ export class JobProcess {
     request: RequestOf<Name>,
     session: Session = this.jobs.producers,
   ): Promise<ResultOf<Name>> {
-    return resultOf<Name>(await session.send(callOf(name, request), name === 'add'));
+    return resultOf<Name>(await session.send(callOf(name, request)));
   }
 
   /** Writes if the operation turns out to have an effect. */

@@ -88,13 +88,30 @@ t.test('after SIGTERM, the running job finishes and no other starts', async (t) 
   t.match(counts, { completed: 1, active: 0, waiting: 2 });
 });
 
-const mount = ['-rm', 'sh', '-c', 'mount -t tmpfs -o size=128m tmpfs "$0" && exec "$@"'];
+const mount = ['-rm', 'sh', '-c', 'mount -t tmpfs -o size=$1 tmpfs "$0" && shift && exec "$@"'];
 const skip =
-  spawnSync('unshare', [...mount, '/mnt', 'true']).status !== 0 &&
+  spawnSync('unshare', [...mount, '/mnt', '1m', 'true']).status !== 0 &&
   'mount namespaces are unavailable';
 
 t.test('a disk that is full of jobs is emptied by its workers', { skip }, async (t) => {
   const volume = await temporaryDirectory(t);
   const command = [process.execPath, program('full-disk-main.js'), join(volume, 'data')];
-  await t.resolves(run('unshare', [...mount, volume, ...command]));
+  await t.resolves(run('unshare', [...mount, volume, '128m', ...command]));
 });
+
+t.test(
+  'workers stop before their results fill the disk, and resume after clean',
+  { skip },
+  async (t) => {
+    const volume = await temporaryDirectory(t);
+    const command = [
+      process.execPath,
+      program('full-results-main.js'),
+      join(volume, 'data'),
+      '45',
+      '8',
+      'client',
+    ];
+    await t.resolves(run('unshare', [...mount, volume, '200m', ...command]));
+  },
+);

@@ -6,6 +6,27 @@ const once = 'a job operation takes effect once';
 const oneHolder = 'a lock has one holder';
 
 export const jobMutations: readonly Mutation[] = [
+  breaks(
+    'growth is admitted',
+    'job-results-exempt',
+    'stores results without regard to disk space',
+    [
+      "space === 'frees' || space === 'bounded' || space === 'none'",
+      "space !== 'work'",
+      'demandOf',
+    ],
+  ),
+  breaks(once, 'job-lock-lapses', 'lets a lock expire while the result waits for disk space', [
+    'this.extend([...this.#ending], this.#lockMs)',
+    'this.extend([], this.#lockMs)',
+    'JobLocks',
+  ]),
+  breaks(
+    'replicas do not diverge silently',
+    'job-version-ignored',
+    'applies an operation before its version is enabled',
+    ['operationTraits[given].since <= version', 'true', 'operationNamed'],
+  ),
   breaks(once, 'job-batch-repeated', 'applies the repeated batch of a session again', [
     'sequence <= last.sequence',
     'false',

@@ -40,7 +40,7 @@ class History {
   apply(command, reads = []) {
     const { store, timeMs, term } = this;
     const { outcomes } = store.transact(() => applyCommand(store, Buffer.from(command), timeMs, term));
-    const changed = [...store.changedKeys()].sort().map((key) => [key, String(encoded(store.cached(key) ?? 'deleted'))]);
+    const changed = [...store.changedKeys()].map(String).sort().map((key) => [key, String(encoded(store.cached(key) ?? 'deleted'))]);
     const changes = createHash('sha256').update(JSON.stringify(changed)).digest('hex').slice(0, 12);
     const read = reads.map((call) => [call, perform(new Transaction(store, timeMs), call)]);
     this.steps.push(JSON.parse(JSON.stringify({ timeMs, term, command, outcomes, changes, read })));
