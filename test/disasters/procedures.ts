@@ -51,7 +51,7 @@ export interface Procedure extends Partial<SiteOptions> {
 
 const archive = 's3://bucket/site';
 const archiveIntervalMs = 1000;
-const archiveRetainAgeMs = 12_000;
+const archiveRetainAgeMs = 20_000;
 
 /** A store is written within a second of a change. */
 const storeLagMs = 1500;
@@ -171,9 +171,12 @@ async function restoreArchive(
   { site, facts, untilDisaster }: Scene,
   isUndo: boolean,
 ): Promise<void> {
-  for (const endMs = site.nowMs + (isUndo ? 2 * archiveRetainAgeMs : 0); site.nowMs < endMs;) {
+  // Long enough for expired objects to be deleted, which happens once a minute.
+  for (const endMs = site.nowMs + (isUndo ? 65_000 : 0); site.nowMs < endMs;) {
     await facts.churn('default');
-    await site.pass(site.dice.below(6000));
+    facts.stop();
+    await site.pass(site.dice.below(archiveRetainAgeMs));
+    facts.start();
   }
   await untilDisaster();
   const lag = await site.run(site.admin.status({ timeoutMs: 50 }));
@@ -181,7 +184,8 @@ async function restoreArchive(
     ...lag.nodes.map((node) => (node.reachable && node.archive?.archivedOffset) || 0),
   );
   // The clocks of the nodes are up to 2 s ahead.
-  const ageMs = site.dice.below(archiveRetainAgeMs - 3000);
+  const ageMs =
+    archiveRetainAgeMs - 1000 - site.dice.below(site.dice.pick([1, archiveRetainAgeMs - 1000]));
   const [pointMs, timeMs] = [site.nowMs - ageMs, site.cluster.clock.wallMs() - ageMs + 2000];
   endAll(site);
   facts.keepOnly(

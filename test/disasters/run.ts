@@ -105,16 +105,25 @@ class Run {
 
   async #whileCatchingUp(app: App, log: LogName): Promise<void> {
     const site = this.#site;
-    const pattern = log === 'default' ? /^\/data\/base-install/ : /^\/data\/logs\/.*base-install/;
-    await site.pass(100);
-    void app.start().then(() => app.open());
-    const isInstalling = () =>
+    const { dice } = site;
+    const root = log === 'default' ? '/data/' : '/data/logs/\\w+/';
+    const exists = (name: string) =>
       nodeOf(app)
         .disk.files()
-        .some(({ path }) => pattern.test(path));
-    for (let ms = 0; ms < 3000 && !isInstalling(); ms += 2) await site.pass(2);
-    if (isInstalling()) this.met.add('catching up');
-    await site.pass(site.dice.below(site.dice.pick([30, 100, 300])));
+        .some(({ path }) => new RegExp(root + name).test(path));
+    await site.pass(100);
+    void app.start().then(() => app.open());
+    for (let ms = 0; ms < 3000 && !exists('base-install'); ms += 2) await site.pass(2);
+    if (exists('base-install')) this.met.add('catching up');
+    const waitsForInstall = dice.below(3) > 0;
+    for (let ms = 0; waitsForInstall && ms < 3000 && exists('base-install'); ms += 2)
+      await site.pass(2);
+    await site.pass(dice.below(dice.pick([20, 40, 200])));
+    if (dice.below(4) > 0) return;
+    // The node is interrupted, and overtaken again.
+    app.end();
+    await this.facts.churn(log);
+    await this.#whileCatchingUp(app, log);
   }
 
   async #whileSnapshotting(log: LogName): Promise<void> {

@@ -121,10 +121,6 @@ export const machineMutations: readonly Mutation[] = [
     'false',
     'Orderer',
   ]),
-  breaks(proven, 'store-chain-ignored', 'keeps a store from before a revert', [
-    'const verdict = await compareWithLog(log, applied, this.#metadata.point, isOtherLineage);',
-    "const verdict = applied > end || isOtherLineage ? await compareWithLog(log, applied, this.#metadata.point, isOtherLineage) : { name: 'matches' };",
-  ]),
   breaks(proven, 'reader-crosses-revert', 'continues reading in another history', [
     'this.#isReconnected && first && point && !adjoins(first, point)',
     'false',
@@ -142,10 +138,4 @@ export const machineMutations: readonly Mutation[] = [
     'return !(await history.contradicts(point));',
     'return true;',
   ]),
-  breaks(
-    'the last copy is kept',
-    'store-ahead-erased',
-    'rebuilds a store that is ahead of its log',
-    ["provenance.doubt === 'ahead' || (verdict.name === 'ahead' && !isOtherLineage)", 'false'],
-  ),
 ];

@@ -164,7 +164,11 @@ export const areas: readonly Area[] = [
     name: 'disasters',
     mutations: disasterMutations,
     isCore: false,
-    tests: ['replica/previous-log.slow.js', 'disasters/disasters.slow.js'],
+    tests: [
+      'machine/provenance.test.js',
+      'replica/previous-log.slow.js',
+      'disasters/disasters.slow.js',
+    ],
   },
   {
     name: 'tiering',
