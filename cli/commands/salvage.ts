@@ -1,16 +1,8 @@
 /** `loglog salvage`: bootstraps a new cluster from the stores of state machines whose log is lost. */
 import { Command } from 'commander';
-import { readdir, stat } from 'node:fs/promises';
 import { parsePath } from '../../common/paths.js';
 import { printable } from '../../common/printable.js';
-import { systemClock, systemRandom } from '../../common/system.js';
-import type { DetachedStore } from '../../machine/detached-store.js';
-import { openDetached, snapshotOf } from '../../machine/detached-store.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
-import { LogLogError } from '../../proto/errors.js';
-import { createSeededLog, systemDisk } from '../../server/index.js';
-import { tieringKey } from '../../streams/state/packing.js';
-import { machineName as streamsMachine } from '../../streams/state/stream-command.js';
+import { salvage } from '../../embed/salvage.js';
 import type { JsonOption } from '../shared/command-options.js';
 import { examples, jsonOption } from '../shared/command-options.js';
 import { printLines } from '../shared/output.js';
@@ -41,48 +33,15 @@ export function salvageCommand(): Command {
         'loglog salvage damaged/streams damaged/jobs --data loglog-data --id n1 --cluster-name loglog',
       ),
     )
-    .action(salvage);
-}
-
-async function salvage(paths: readonly string[], options: SalvageOptions): Promise<void> {
-  const { data, id, clusterName, json } = options;
-  const opened: DetachedStore[] = [];
-  try {
-    for (const path of paths) {
-      const files = (await stat(path)).isDirectory() ? await readdir(path) : undefined;
-      opened.push(await openDetached(path, files));
-      checkLast(opened, path);
-    }
-    const seeds = opened.map((each) => ({
-      name: each.name,
-      applied: each.store.applied,
-      snapshotAt: (offset: number) => snapshotOf(each, offset),
-    }));
-    const environment = { disk: systemDisk, clock: systemClock, random: systemRandom };
-    await createSeededLog(environment, data, { id, clusterName }, seeds);
-    const lines = seeds.map(({ name, applied }) =>
-      json
-        ? JSON.stringify({ machine: name, applied })
-        : `salvaged machine ${printable(name)} as of offset ${applied}`,
-    );
-    const advice = `start the node with --id ${id} --cluster-name ${clusterName} --data ${data}, and your own machines with empty stores`;
-    await printLines(...lines, ...(json ? [] : [advice]));
-  } finally {
-    for (const { store } of opened) await store.close();
-  }
-}
-
-/** Throws CONFIG_INVALID unless the last store can join those before it. */
-function checkLast(opened: readonly DetachedStore[], path: string): void {
-  const { name, logId, store } = opened.at(-1) as DetachedStore;
-  const others = opened.slice(0, -1);
-  const refuse = (reason: string): never => {
-    throw new LogLogError('CONFIG_INVALID', `${path} ${reason}`);
-  };
-  if (others.some((other) => other.logId !== logId))
-    refuse('belongs to another log than the stores before it; salvage each log separately');
-  if (others.some((other) => other.name === name))
-    refuse(`is a second store of machine ${printable(name)}; pass only the most recent one`);
-  if (name === streamsMachine && store instanceof KeyValueStore && store.has(tieringKey))
-    refuse('has tiered streams, whose data is in the archive; restore the archive instead');
+    .action(async (paths: readonly string[], { data, id, clusterName, json }: SalvageOptions) => {
+      const salvaged = await salvage(paths, data, { id, clusterName });
+      if (json) return printLines(...salvaged.map((each) => JSON.stringify(each)));
+      await printLines(
+        ...salvaged.map(
+          ({ machine, applied }) =>
+            `salvaged machine ${printable(machine)} as of offset ${applied}`,
+        ),
+        `start the node with --id ${id} --cluster-name ${clusterName} --data ${data}, and your own machines with empty stores`,
+      );
+    });
 }

@@ -1,6 +1,6 @@
 /** Each procedure of docs/operations/backup-and-recovery.md, with the facts that the page promises to keep. */
 import assert from 'node:assert/strict';
-import { snapshotOf } from '../../machine/detached-store.js';
+import { snapshotOf } from '../../machine/detached-snapshot.js';
 import { KeyValueStore } from '../../machine/key-value-store.js';
 import {
   restoreAll,
@@ -251,7 +251,7 @@ async function lostSegments({ site, facts, untilDisaster }: Scene): Promise<void
     seeds.push({
       name,
       applied: store.applied,
-      snapshotAt: (offset: number) => snapshotOf({ name, store }, offset),
+      snapshotAt: (offset: number) => snapshotOf(name, store, offset),
     });
   }
   const lostMs = site.nowMs;

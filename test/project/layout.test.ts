@@ -55,7 +55,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^jobs\//, /^(proto|common|client|machine|jobs)\//],
   [
     /^cli\//,
-    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|jobs\/open-jobs|index)\.ts$)/,
+    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|jobs\/open-jobs|embed\/salvage|index)\.ts$)/,
   ],
   [/^console\//, /^((proto|common|client|streams|console\/backend)\/|server\/index\.ts$)/],
   [/^embed\//, /^((proto|common|client|machine|streams|jobs|embed)\/|server\/index\.ts$)/],
