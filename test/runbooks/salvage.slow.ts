@@ -1,0 +1,96 @@
+/** "Salvage the stores" in docs/operations/backup-and-recovery.md, after the only node has lost its log. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import t from 'tap';
+import { quiet } from '../../common/logger.js';
+import { Machine, sqliteStore } from '../../index.js';
+import type { Client, Command } from '../../index.js';
+import { findLibrary } from '../../machine/sqlite-database.js';
+import type { SqliteDatabase } from '../../machine/sqlite-store.js';
+import { until } from '../harness/embedded-cluster.js';
+import { application } from '../jobs/application.js';
+import { addBacklog, backlogOf } from '../jobs/backlog.js';
+import { add } from '../machine/machine-fixture.js';
+import { bytesOf } from '../space/small-cluster.js';
+import { Deployment } from './deployment.js';
+import { Procedure } from './procedure.js';
+
+const hasSqlite = await findLibrary().then(Boolean, () => false);
+
+/** Stores are written within a second of a change. */
+const storeLagMs = 2500;
+
+function insert({ command, store }: Command<SqliteDatabase>): void {
+  store.exec('CREATE TABLE IF NOT EXISTS people (name TEXT)');
+  store.prepare('INSERT INTO people VALUES (?)').run(String(command));
+}
+
+t.test('streams, shards, jobs and machines outlive their log', async (t) => {
+  const site = await Deployment.plan(t, 1, { 'segment-bytes': '64KiB' });
+  const { flags, streamsAddress, address } = site.node('n1');
+  flags['streams'] = streamsAddress;
+  await site.start('n1');
+  const connect = () => application(t, { cluster: [address], logger: quiet });
+  const machines = async (client: Client) => ({
+    counter: await Machine.open(client, {
+      name: 'counter',
+      directory: site.path('counter'),
+      apply: add,
+    }),
+    people: hasSqlite
+      ? await Machine.open(client, {
+          name: 'people',
+          store: sqliteStore(site.path('people.db')),
+          apply: insert,
+        })
+      : undefined,
+  });
+  const paths = [...Array.from({ length: 50 }, (_, i) => `plain/${i}`), 'chats/1/a'];
+  await site.retry('loglog streams shard chats/ --logs 1');
+  const before = await connect();
+  for (const path of paths) {
+    await before.loglog.streams.create(path);
+    await before.loglog.streams.append(path, Buffer.alloc(4000, path));
+  }
+  await addBacklog(before.queue());
+  const backlog = await backlogOf(before.queue());
+  const old = await machines(before.loglog.client);
+  await Promise.all([old.counter.submit('7'), old.people?.submit('Ada')]);
+  await Promise.all([old.counter.close(), old.people?.close(), before.close()]);
+  await sleep(storeLagMs);
+  await site.killAll();
+
+  await site.run('rm "$(ls n1/data/log/*.segment | tail -n 1)"');
+  const listing = 'cd n1/data; find streams jobs log -type f | sort | xargs cksum';
+  const files = await site.run(listing);
+  t.equal((await site.launch('n1').ended).how, 'exit status 1');
+  t.match(site.log('n1'), 'DATA_CORRUPT');
+  t.equal(await site.run(listing), files, 'nothing has changed');
+
+  const salvage = new Procedure(t, site, 'backup-and-recovery.md: Salvage the stores');
+  await salvage.run(1);
+  const mistake = await site.attempt(salvage.commands(2).replace('/jobs', '/log'));
+  t.match(mistake, { status: 2, stderr: 'is not the store of a state machine' });
+  salvage.values.set(' --data', ` counter ${hasSqlite ? 'people.db ' : ''}--data`);
+  t.match(await salvage.run(2), /machine streams .*\n.*machine loglog\/jobs .*\n.*machine counter/);
+  salvage.values.clear();
+  await salvage.run(3);
+  t.match(await site.run('loglog verify n1/data --all'), 'no problems found');
+  Object.assign(flags, { peers: undefined, 'segment-bytes': undefined });
+  await site.start('n1');
+  const after = await connect();
+  await t.rejects(machines(after.loglog.client), { code: 'WRONG_CLUSTER' }, 'old stores are kept');
+  await site.run('rm -rf counter people.db*');
+  await salvage.retry(5);
+  t.match(await salvage.retry(6, /chats\/1\/a/), 'plain/0');
+
+  const { streams, client } = after.loglog;
+  await streams.create('new');
+  await streams.append('new', Buffer.from('after'));
+  await until('the shard', () => streams.inspect('chats/1/a').then(Boolean, () => false));
+  for (const path of paths) t.same(await bytesOf(streams, path), Buffer.alloc(4000, path), path);
+  t.same(await backlogOf(after.queue()), backlog);
+  const { counter, people } = await machines(client);
+  t.equal(await counter.submit('1'), 8);
+  if (people) t.same(people.store.prepare('SELECT name FROM people').all(), [{ name: 'Ada' }]);
+  await Promise.all([counter.close(), people?.close(), after.close()]);
+});
