@@ -34,8 +34,8 @@ import type { RelayCall } from './relay.js';
 import { relay } from './relay.js';
 import { sharedTransport } from './transport/shared-transport.js';
 import type { Appended } from './write/outgoing-batch.js';
-import type { PageOptions } from './read/pages.js';
-import { pageOptionTypes, readPage } from './read/pages.js';
+import type { LookupOption, PageOptions } from './read/pages.js';
+import { asLookup, pageOptionTypes, readPage } from './read/pages.js';
 import { tombstoneOffset } from '../proto/protective-cursors.js';
 import { Cursor, readCursors } from './read/cursor.js';
 import type { ReadOptions } from './read/reader.js';
@@ -324,7 +324,8 @@ export class Client {
     const { offset, waitMs = 0, node } = options;
     const limit = Math.min(options.limit, batchBytesMax);
     const timeoutMs = options.timeoutMs ?? callTimeoutMsDefault + waitMs;
-    const request = { offset, limit, waitMs };
+    const isLookup = (options as LookupOption)[asLookup];
+    const request = { offset, limit, waitMs, ...(isLookup && { isLookup }) };
     return this.#within('reading a page', { ...options, timeoutMs }, (signal) =>
       readPage(this.#cluster, this.#bounds, request, routeTo(node), signal),
     );

@@ -4,7 +4,7 @@
  * commands that could correct it are deleted afterwards.
  */
 import type { Client } from '../client/client.js';
-import { verifyPage } from '../client/read/pages.js';
+import { asLookup, verifyPage } from '../client/read/pages.js';
 import type { Batch } from '../proto/batch.js';
 import type { ChainPoint } from '../proto/chain-point.js';
 import { adjoins, pointAfter } from '../proto/batch.js';
@@ -114,7 +114,8 @@ export async function pointAt(log: LogView, offset: number): Promise<ChainPoint>
 async function batchAt({ client, end, signal }: LogView, wanted: number): Promise<Batch> {
   const offset = wanted === end ? end - 1 : wanted;
   for (;;) {
-    const page = await client.readPage({ offset, limit: 1, waitMs: pageWaitMs, signal });
+    const options = { offset, limit: 1, waitMs: pageWaitMs, signal, [asLookup]: true };
+    const page = await client.readPage(options);
     const [batch] = verifyPage(page, offset);
     if (batch !== undefined) return batch;
   }

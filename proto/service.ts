@@ -163,6 +163,8 @@ export interface ReadRequest {
   readonly limit: number;
   readonly waitMs: number;
   readonly clusterId?: string;
+  /** No further page will be read, so the node need not delay a trim for this reader. */
+  readonly isLookup?: boolean;
 }
 
 /** A reply whose offsets are meaningful within one history of the log. */

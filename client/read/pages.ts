@@ -122,6 +122,13 @@ function corrupt(offset: number, reason: string): LogLogError {
 /** Added to the wait that the request asks for; after that another node is asked. */
 const pageTimeoutMs = 10_000;
 
+/** The key of an option of `readPage` for this package; see `ReadRequest.isLookup`. */
+export const asLookup: unique symbol = Symbol('asLookup');
+
+export interface LookupOption {
+  readonly [asLookup]?: true;
+}
+
 export function readPage(
   cluster: ClusterView,
   bounds: LogBounds,

@@ -115,7 +115,8 @@ export class Readers {
     if (request.offset < end) await waitForCapacity?.();
     const page = await this.page(request.offset, request.limit);
     this.positions.release(request.offset);
-    if (page.next < page.commitOffset) this.positions.hold(page.next, page.next);
+    if (page.next < page.commitOffset && !request.isLookup)
+      this.positions.hold(page.next, page.next);
     return page;
   }
 
