@@ -192,7 +192,13 @@ export const areas: readonly Area[] = [
     name: 'space',
     mutations: spaceMutations,
     isCore: false,
-    tests: ['space/reclaiming.slow.js', 'space/full-disk.slow.js'],
+    tests: [
+      'space/admission.test.js',
+      'space/every-write.test.js',
+      'space/closed-machines.slow.js',
+      'space/reclaiming.slow.js',
+      'space/full-disk.slow.js',
+    ],
   },
   {
     name: 'stores',

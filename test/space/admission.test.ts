@@ -1,37 +1,12 @@
-/** Every machine of a log is admitted against free space, and has space kept for its snapshot. */
+/** Every machine of a log is admitted against free space. */
 import t from 'tap';
 import { internal } from '../../client/internal.js';
-import { quiet } from '../../common/logger.js';
-import type { Command, LogLogError, MachineOptions } from '../../index.js';
+import type { LogLogError } from '../../index.js';
 import { Machine } from '../../index.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
-import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
-import { churn, KiB, MiB, put, SmallCluster } from './small-cluster.js';
+import { apply, openOwn, valueOf } from './own-machine.js';
+import { KiB, MiB, put, SmallCluster } from './small-cluster.js';
 
 const noSpace = { code: 'RESOURCE_EXHAUSTED', message: /not enough disk space/ };
-
-/** `-KEY` deletes a key. Any other command is stored under its first word. */
-function apply({ command, store }: Command): string {
-  const [key = ''] = command.toString('latin1', 0, 16).split(' ');
-  if (key.startsWith('-')) store.delete(key.slice(1));
-  else store.set(key, command);
-  return key;
-}
-
-const valueOf = (key: string): Buffer => Buffer.alloc(64 * KiB, `${key} `);
-
-/** As a remote client, with its store on another disk. */
-function openOwn(
-  small: SmallCluster,
-  options: Partial<MachineOptions<string>> = {},
-): Promise<Machine<string>> {
-  return Machine.open(small.cluster.client('own'), {
-    name: 'own',
-    apply,
-    logger: quiet,
-    ...options,
-  });
-}
 
 /** Returns how many values were stored, and the refusal. */
 async function fill(machine: Machine<string>): Promise<[number, unknown]> {
@@ -108,40 +83,6 @@ t.test('a command is sent without a round trip while space is ample', async (t) 
   await small.run(Promise.all(Array.from({ length: 100 }, (_, i) => machine.submit(`k${i}`))));
   t.equal(reports().length, 0);
 });
-
-const events: Readonly<Record<string, (small: SmallCluster) => Promise<unknown>>> = {
-  nothing: async () => {},
-  async 'an election'({ cluster, admin }) {
-    await cluster.sleep(1500);
-    await admin.transfer();
-  },
-  async 'a power cut on all nodes'(small) {
-    await small.cluster.sleep(3000);
-    for (const id of small.ids) small.crash(id);
-    await Promise.all(small.ids.map((id) => small.restart(id)));
-  },
-};
-
-for (const [name, event] of Object.entries(events)) {
-  t.test(`space is kept for the snapshot of a closed machine, after ${name}`, async (t) => {
-    const small = await SmallCluster.start({ size: 3, volumeBytes: 8 * MiB });
-    let disk: MemoryStateDisk | undefined;
-    const store = () => KeyValueStore.open((disk = new MemoryStateDisk(small.cluster.clock, disk)));
-    const test = async (): Promise<void> => {
-      const machine = await openOwn(small, { store });
-      for (let i = 0; i < 24; i += 1) await machine.submit(valueOf(`k${i}`));
-      await machine.close();
-      await event(small);
-      await t.rejects(churn(small.on(), 8 * MiB), {
-        message: /not enough disk space.*machine\/own/,
-      });
-      await openOwn(small, { store });
-      await small.cluster.sleep(10_000);
-      await t.resolves(churn(small.on(), 8 * MiB, 'more/'), 'also with an idle machine in the log');
-    };
-    await small.run(test());
-  });
-}
 
 t.test('a snapshot that does not fit is reported once, and written when it does', async (t) => {
   const small = await SmallCluster.start({ volumeBytes: 64 * MiB });
