@@ -230,7 +230,12 @@ export const areas: readonly Area[] = [
     name: 'jobs',
     mutations: jobMutations,
     isCore: false,
-    tests: ['jobs/state.test.js', 'jobs/faults.test.js'],
+    tests: [
+      'jobs/state.test.js',
+      'jobs/faults.test.js',
+      'jobs/versions.test.js',
+      'jobs/short-space.test.js',
+    ],
   },
   {
     name: 'embedding',
