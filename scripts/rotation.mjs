@@ -68,6 +68,7 @@ export const groups = [
     files: [
       'compat/first-release.slow',
       'compat/fourth-release.slow',
+      'compat/last-release.slow',
       'compat/migration.slow',
       'node/upgrade.slow',
     ],

@@ -4,9 +4,9 @@ import { temporaryDirectory } from '../harness/temporary.js';
 import { keepsBackgroundWork } from './background-work.js';
 import { keepsJobsEmbedded, refusesJobs, rollsWithJobs } from './jobs-upgrade.js';
 import { keepsNames } from './public-surface.js';
-import { buildLastRelease } from './releases.js';
+import { buildFourthRelease } from './releases.js';
 
-const previous = await buildLastRelease(await temporaryDirectory(t));
+const previous = await buildFourthRelease(await temporaryDirectory(t));
 
 // The first test mostly waits for a timeout.
 t.jobs = 2;

@@ -90,7 +90,7 @@ export async function keepsJobsEmbedded(t: Test, previous: Release): Promise<voi
 }
 
 /** Calls `write` with 0, 1, … while `work` runs, and returns those numbers. */
-async function underLoad(
+export async function underLoad(
   write: (value: number) => Promise<unknown>,
   work: () => Promise<void>,
 ): Promise<number[]> {

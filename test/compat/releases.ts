@@ -59,10 +59,18 @@ export function buildThirdRelease(directory: string): Promise<Release> {
   return buildRelease('0.3.0', 'b4aebd042c3af83bc45d89097f42d87d7555c31e', directory);
 }
 
-/** The release from which users upgrade to the current code. */
-export function buildLastRelease(directory: string): Promise<Release> {
+export function buildFourthRelease(directory: string): Promise<Release> {
   const commit = '2fe909b0b1b527aefb056419241eb0c15a9dbb78';
   return buildRelease('0.4.0', commit, directory, ['test', 'bench', 'examples']);
+}
+
+/** The release from which users upgrade to the current code. */
+export function buildLastRelease(directory: string): Promise<Release> {
+  return buildRelease('0.5.0', '2b1f7018da0034273552cf5b1f36e8d1c5c4a22d', directory, [
+    'test',
+    'bench',
+    'examples',
+  ]);
 }
 
 /** Returns standard output. Rejects if the command fails. */

@@ -1,11 +1,16 @@
-/** The upgrade from 0.3.0, which every run of CI includes. */
+/** The upgrade from the last release, which every run of CI includes. */
 import t from 'tap';
 import { temporaryDirectory } from '../harness/temporary.js';
-import { rollsUnderLoad } from './archived-shop.js';
-import { buildThirdRelease } from './releases.js';
+import { keepsMachines, rollsWithMachines } from './machines-upgrade.js';
+import { keepsNames } from './public-surface.js';
+import { buildLastRelease } from './releases.js';
 
-const previous = await buildThirdRelease(await temporaryDirectory(t));
+const previous = await buildLastRelease(await temporaryDirectory(t));
 
-t.test('a rolling upgrade and rollback lose nothing while both releases write', (t) =>
-  rollsUnderLoad(t, previous),
+t.test('every export, method, command and flag exists', (t) => keepsNames(t, previous));
+t.test('the stores of streams, jobs and a machine open in turns, without a rebuild', (t) =>
+  keepsMachines(t, previous),
+);
+t.test('a rolling upgrade and rollback lose no job, command or append of either release', (t) =>
+  rollsWithMachines(t, previous),
 );

@@ -1,7 +1,7 @@
 /** Release 0.3.0, built from git history, together with the current code. */
 import t from 'tap';
 import { temporaryDirectory } from '../harness/temporary.js';
-import { opensWhole } from './archived-shop.js';
+import { opensWhole, rollsUnderLoad } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
 import { keepsNames, runsGuides } from './public-surface.js';
 import { reclaimsEmbedded, reclaimsOnRequest } from './reclaiming.js';
@@ -20,4 +20,7 @@ t.test('a default open() warns, and reclaims only on request', (t) =>
 );
 t.test('a cluster reclaims only on request, and programs of 0.3.0 keep working', (t) =>
   reclaimsOnRequest(t, previous),
+);
+t.test('a rolling upgrade and rollback lose nothing while both releases write', (t) =>
+  rollsUnderLoad(t, previous),
 );

@@ -11,15 +11,16 @@ export type Application = Awaited<ReturnType<typeof application>>;
 export async function application(
   t: Pick<Test, 'teardown'>,
   options: OpenOptions = { temporary: true },
+  release = { open, createBackend },
 ) {
-  const loglog = await open({ handleSignals: false, ...options });
+  const loglog = await release.open({ handleSignals: false, ...options });
   const opened: { close(): Promise<void> }[] = [];
   const close = async (): Promise<void> => {
     await Promise.all(opened.splice(0).map((each) => each.close()));
     await loglog.close();
   };
   t.teardown(close);
-  const factory = (await createBackend(loglog)) as never;
+  const factory = (await release.createBackend(loglog)) as never;
   const own = <Made extends (typeof opened)[number]>(made: Made): Made => (opened.push(made), made);
   const connection = {};
   return {
