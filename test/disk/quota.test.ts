@@ -4,11 +4,9 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import t from 'tap';
-import { quiet } from '../../common/logger.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import { systemRandom } from '../../common/system.js';
 import { Volume } from '../../common/volume.js';
-import { open } from '../../index.js';
 import { isDiskFull, isLocalFailure, StoreFailure } from '../../machine/failures.js';
 import { localFailureOf } from '../../machine/sqlite-database.js';
 import { attemptSync, toDiskError } from '../../server/disk/system-errors.js';
@@ -71,18 +69,4 @@ t.test('volumeBytes leaves what the files of the directory do not take', async (
   const { freeBytes, totalBytes } = await spaceWith(8 * MiB);
   t.same([Math.round(freeBytes / MiB), totalBytes], [5, 8 * MiB]);
   t.equal((await spaceWith(2 * MiB)).freeBytes, 0);
-});
-
-t.test('streams are refused within volumeBytes, and can be deleted', async (t) => {
-  const directory = await temporaryDirectory(t);
-  const options = { directory, handleSignals: false, segmentBytesMax: 256 * 1024, logger: quiet };
-  await t.rejects(open({ ...options, volumeBytes: 150 }), { message: /--volume-bytes.* at least/ });
-  await using loglog = await open({ ...options, volumeBytes: 12 * MiB });
-  const { streams } = loglog;
-  await streams.create('s');
-  const fill = async (): Promise<void> => {
-    for (let i = 0; i < 48; i += 1) await streams.append('s', systemRandom.bytes(MiB / 4));
-  };
-  await t.rejects(fill(), { code: 'RESOURCE_EXHAUSTED', message: /not enough disk space/ });
-  await t.resolves(streams.delete('s'));
 });

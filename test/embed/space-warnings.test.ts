@@ -1,12 +1,14 @@
 /** What `open` says about disk space. */
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
+import { systemRandom } from '../../common/system.js';
 import { adviceFor } from '../../embed/disk-wait.js';
 import { open } from '../../index.js';
 import { until } from '../harness/embedded-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 
 const KiB = 2 ** 10;
+const MiB = 2 ** 20;
 
 t.test('an entry in the default log causes a warning, whose remedy works', async (t) => {
   const warnings: string[] = [];
@@ -50,4 +52,18 @@ t.test("the advice for a full disk names root's reserve", async (t) => {
     /40.* MiB is free but reserved.*tune2fs -m 0/,
   );
   t.notMatch(adviceFor({ ...full, rootBytes: 0 }), /root/);
+});
+
+t.test('streams are refused within volumeBytes, and can be deleted', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const options = { directory, handleSignals: false, segmentBytesMax: 256 * 1024, logger: quiet };
+  await t.rejects(open({ ...options, volumeBytes: 150 }), { message: /--volume-bytes.* at least/ });
+  await using loglog = await open({ ...options, volumeBytes: 12 * MiB });
+  const { streams } = loglog;
+  await streams.create('s');
+  const fill = async (): Promise<void> => {
+    for (let i = 0; i < 48; i += 1) await streams.append('s', systemRandom.bytes(MiB / 4));
+  };
+  await t.rejects(fill(), { code: 'RESOURCE_EXHAUSTED', message: /not enough disk space/ });
+  await t.resolves(streams.delete('s'));
 });
