@@ -47,6 +47,9 @@ const schema = `
   CREATE TABLE IF NOT EXISTS loglog_machine (id INTEGER PRIMARY KEY, owner TEXT, applied INTEGER);
   CREATE TABLE IF NOT EXISTS loglog_metadata (id INTEGER PRIMARY KEY, metadata TEXT)`;
 
+/** The statements that save what the state reflects. */
+type RecordStatements = Readonly<Record<'offset' | 'metadata', SqliteStatement>>;
+
 /**
  * Keeps the state of a machine in a SQLite database: the option `store` of `Machine.open`.
  *
@@ -85,8 +88,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   #database: SqliteDatabase;
   #hasFileOpen = false;
   readonly #pages: PageChecksums;
-  /** Sets the offset. */
-  #record: SqliteStatement;
+  #record: RecordStatements;
   /** What the database has committed. Entries that are not commands advance the offset only in memory. */
   #saved: { readonly applied: number; readonly metadata: StateMetadata } | undefined;
   /** From `transact` until `advance` commits the command together with its offset. */
@@ -350,12 +352,9 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
 
   #commit(applied: number, metadata: StateMetadata): void {
     try {
-      this.#record.run(this.#owner, applied);
-      if (metadata !== this.#saved?.metadata) {
-        this.#database
-          .prepare('INSERT OR REPLACE INTO loglog_metadata VALUES (1, ?)')
-          .run(metadataPrefix + JSON.stringify(metadata));
-      }
+      this.#record.offset.run(this.#owner, applied);
+      if (metadata !== this.#saved?.metadata)
+        this.#record.metadata.run(metadataPrefix + JSON.stringify(metadata));
       this.#database.exec('COMMIT');
     } catch (cause) {
       throw this.#rollBack(cause) ?? new CommitRejected(String(cause), { cause });
@@ -411,8 +410,11 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     return database;
   }
 
-  #prepareRecord(): SqliteStatement {
-    return this.#database.prepare('INSERT OR REPLACE INTO loglog_machine VALUES (1, ?, ?)');
+  #prepareRecord(): RecordStatements {
+    return {
+      offset: this.#database.prepare('INSERT OR REPLACE INTO loglog_machine VALUES (1, ?, ?)'),
+      metadata: this.#database.prepare('INSERT OR REPLACE INTO loglog_metadata VALUES (1, ?)'),
+    };
   }
 }
 
