@@ -37,7 +37,7 @@ t.test('while space is short', async (t) => {
   const logger = { ...quiet, warn: (_: object, message: string) => void warnings.push(message) };
   const app = await application(t, { temporary: true, logger });
   const queue = app.queue();
-  t.afterEach(async () => {
+  t.beforeEach(async () => {
     await queue.obliterate({ force: true });
     refused = [];
     refusals.length = 0;
