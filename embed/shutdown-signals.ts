@@ -1,6 +1,7 @@
 /** Closes the instances of `open` on SIGTERM and SIGINT, without changing whether the process then exits. */
 import { constants } from 'node:os';
 import { systemClock } from '../common/system.js';
+import { noteTermination } from '../common/termination.js';
 
 export interface Stoppable {
   /** Live readers would keep the host's HTTP server open. */
@@ -45,6 +46,7 @@ export class ShutdownSignals {
   readonly #onSignal = (signal: NodeJS.Signals): void => {
     // This may run again: package managers forward signals, and NestJS raises its signal anew when it is done.
     this.isStopping = true;
+    noteTermination();
     const running = [...this.#running];
     for (const instance of running) instance.endLiveReaders();
     this.#signalledMs ??= systemClock.monotonicMs();

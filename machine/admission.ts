@@ -13,6 +13,7 @@ import { formatSize } from '../common/wording.js';
 import type { ReportStateReply } from '../proto/space.js';
 import { isGettingFull, snapshotReserveBytes } from '../proto/space.js';
 import { NoSpace } from './failures.js';
+import type { Completable } from './snapshot-completion.js';
 import type { Snapshots } from './snapshots.js';
 import type { StateStore } from './state-store.js';
 
@@ -43,7 +44,9 @@ const slowBurstMs = 100;
 const waitingMax = 65_536;
 
 /** The machines of one process whose logs share the disks. */
-export type Neighbors = Set<Pick<Snapshots<unknown>, 'logId' | 'stateBytes' | 'isFreeingSpace'>>;
+export type Neighbors = Set<
+  Completable & Pick<Snapshots<unknown>, 'logId' | 'stateBytes' | 'isFreeingSpace'>
+>;
 
 /** The leader of a log adds up the states in that log itself. */
 export function bytesInOtherLogs(neighbors: Neighbors, logId: string): number {

@@ -24,6 +24,8 @@ import { machineOptionTypes, opening, openStore } from './machine-options.js';
 import type { Treatment } from './pending-commands.js';
 import { PendingCommands } from './pending-commands.js';
 import { Provenance } from './provenance.js';
+import type { Completable } from './snapshot-completion.js';
+import { completeSnapshots } from './snapshot-completion.js';
 import { Snapshots } from './snapshots.js';
 import type { StateStore } from './state-store.js';
 import type { StateChange, WatchOptions } from './watches.js';
@@ -164,6 +166,8 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   readonly #scope: Scope;
   readonly #following: Promise<void>;
   #stopped: Stop | null = null;
+  /** Set when `close` is called. The scope lasts until a snapshot that is due has been written. */
+  #closed: LogLogError | undefined;
 
   /**
    * Opens the state and begins to apply commands. `log` is a node in this process, or a client. Resolves when the
@@ -203,9 +207,11 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       await machine.barrier(limits);
       // With a credit, the first command is sent at once too.
       await machine.#admission.refresh();
+      if (await machine.#snapshots.isOverdue())
+        await completeSnapshots([machine.#snapshots], client.environment.clock, limits?.signal);
       return machine;
     } catch (error) {
-      if (machine !== undefined) await machine.close();
+      if (machine !== undefined) await machine.#close([]);
       else if (client !== log) await client.close();
       throw error;
     }
@@ -448,18 +454,32 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   }
 
   /**
-   * Stops applying commands, and writes the state to its directory. The node goes on.
+   * Stops applying commands, and writes the state to its directory. The node goes on. If a snapshot is due or being
+   * written here, it is completed first, for up to 5 s, or up to a minute after earlier ones were interrupted.
    *
    * ```js
    * await counter.submit('1');
    * await counter.close();
    * ```
    */
-  async close(): Promise<void> {
-    if (this.#scope.reason !== undefined) return;
-    const closed = new LogLogError('CLOSED', `machine ${this.name} is closed`);
-    this.#scope.abort(closed);
+  close(): Promise<void> {
+    const { logId } = this.#snapshots;
+    const inLog = [...this.#neighbors].filter((each) => each.logId === logId);
+    return this.#close(this.#stopped === null ? inLog : []);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  async #close(completed: readonly Completable[]): Promise<void> {
+    if (this.#closed !== undefined) return;
+    const closed = (this.#closed = new LogLogError('CLOSED', `machine ${this.name} is closed`));
     this.#pending.abort(closed);
+    this.#barrier.fail(closed);
+    if (completed.some((each) => each.mayHaveWork))
+      await completeSnapshots(completed, this.#client.environment.clock);
+    this.#scope.abort(closed);
     this.#barrier.fail(closed);
     this.#snapshots.close();
     this.#neighbors.delete(this.#snapshots);
@@ -469,16 +489,12 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     await this.#store.close();
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close();
-  }
-
   #submit(
     command: string | Uint8Array,
     options: CallOptions,
     treatment: Treatment,
   ): Promise<Result> {
-    const reason = this.#scope.reason ?? this.#stopped?.reason;
+    const reason = this.#closed ?? this.#stopped?.reason;
     if (reason !== undefined) return Promise.reject(reason);
     const { timeoutMs = submitTimeoutMsDefault, signal } = options;
     return this.#pending.submit(command, { timeoutMs, signal }, treatment);
@@ -540,7 +556,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   }
 
   #checkRunning(): void {
-    const reason = this.#scope.reason ?? this.#stopped?.reason;
+    const reason = this.#closed ?? this.#stopped?.reason;
     if (reason !== undefined) throw reason;
   }
 

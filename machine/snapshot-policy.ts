@@ -5,13 +5,16 @@
  * If the leader says that a snapshot would let the log shrink, one is due when garbage
  *
  * - exceeds both the state and the minimum,
- * - has exceeded both the state and a sixteenth of the minimum for 30 s, or
+ * - has exceeded both the state and a sixteenth of the minimum for 30 s, or when the machine is closed, or
  * - has taken half of the disk space that was left for appends.
  *
  * Otherwise a snapshot only shortens a replay, and is due when the log has grown by four times the last one. In both
  * cases, one is due when the first change since the last is older than the retention age.
  *
  * An idle log is never due twice: snapshots count neither as changes nor as each other's garbage.
+ *
+ * The log keeps the pieces of an interrupted snapshot until another is complete. Once they amount to two copies of the
+ * state, the next attempt waits 16 s, and four times as long for each further copy.
  */
 import type { Entry } from '../proto/entries.js';
 import type { ReportStateReply } from '../proto/space.js';
@@ -37,12 +40,22 @@ const agedBytesPerMs = 2 ** 20 / 1000;
 /** A policy or a cursor may change without a write to this log. */
 const blockedPollMs = 60_000;
 
+/** A snapshot is overdue when garbage is this multiple of what makes it due. */
+const overdueFactor = 2;
+
+const abandonedCopiesMin = 2;
+const backoffMsMin = 16_000;
+const backoffMsMax = 86_400_000;
+const backoffFactor = 4;
+
 export interface PolicyInputs {
   readonly end: number;
   readonly stateBytes: number | undefined;
   readonly report: ReportStateReply | undefined;
   readonly monotonicMs: number;
   readonly wallMs: number;
+  /** Set if the process may not live until the garbage has settled. */
+  readonly isHurried: boolean;
 }
 
 export class SnapshotPolicy {
@@ -54,6 +67,10 @@ export class SnapshotPolicy {
   readonly #bytesMin: number | undefined;
   /** The latest snapshot of each other machine: its id, its size, and where its last piece is. */
   readonly #others = new Map<string, { id: string; bytes: number; offset: number }>();
+  /** Set after a restart, when `#others` lacks the snapshots that an earlier process has read. */
+  #hasGap = true;
+  /** The snapshot whose pieces are arriving: their size, and when the last one arrived here. */
+  #attempt: Readonly<{ id: string; bytes: number; monotonicMs: number }> | undefined;
   /** The offset of the latest change. */
   #changeOffset = 0;
   #excessSinceMs: number | undefined;
@@ -73,6 +90,8 @@ export class SnapshotPolicy {
     this.#last = { offset, bytes, changedMs: 0 };
     this.#changeOffset = this.foreignEnd = 0;
     this.#others.clear();
+    this.#hasGap = false;
+    this.#attempt = undefined;
   }
 
   /** A snapshot is complete. If this replica has not seen it begin, it may have missed changes since. */
@@ -80,7 +99,39 @@ export class SnapshotPolicy {
     const isChanged = !hasSeenBegin || this.#changeOffset > offset;
     this.#last = { offset, bytes, changedMs: isChanged ? timeMs : 0 };
     this.#excessSinceMs = undefined;
+    this.#hasGap &&= !hasSeenBegin;
     for (const [name, other] of this.#others) if (other.offset < offset) this.#others.delete(name);
+  }
+
+  /** A piece of a snapshot of this machine. One attempt counts as one copy at most, whatever the size is said to be. */
+  attempted(
+    id: string,
+    { offset, end, time }: Entry,
+    stateBytes: number,
+    monotonicMs: number,
+  ): void {
+    const attempt = this.#attempt?.id === id ? this.#attempt : { id, bytes: 0, monotonicMs };
+    const copyBytes = Math.max(stateBytes, bytesMinLowest);
+    const addedBytes = Math.max(0, Math.min(end - offset, copyBytes - attempt.bytes));
+    this.#attempt = { id, bytes: attempt.bytes + addedBytes, monotonicMs };
+    const copies = (this.#last.attempts?.copies ?? 0) + addedBytes / copyBytes;
+    this.#last = { ...this.#last, attempts: { copies, timeMs: time.getTime() } };
+  }
+
+  forgetAttempts(): void {
+    const { attempts: _, ...last } = this.#last;
+    this.#last = last;
+  }
+
+  /** How long the next attempt waits, so that a process that dies during each one does not fill the disk. */
+  backoffMs({ wallMs, monotonicMs }: PolicyInputs): number {
+    const { copies = 0, timeMs = 0 } = this.#last.attempts ?? {};
+    if (copies < abandonedCopiesMin) return 0;
+    const delayMs = backoffMsMin * backoffFactor ** (copies - abandonedCopiesMin);
+    // The wall clock may be behind the log.
+    this.#attempt ??= { id: '', bytes: 0, monotonicMs };
+    const elapsedMs = Math.max(wallMs - timeMs, monotonicMs - this.#attempt.monotonicMs);
+    return Math.max(0, Math.min(delayMs, backoffMsMax) - elapsedMs);
   }
 
   /** The entry has changed this machine, another one, or belongs to the application. */
@@ -109,7 +160,7 @@ export class SnapshotPolicy {
   /** 0 if a snapshot is due now, and Infinity if only new entries can make it so. */
   dueInMs(inputs: PolicyInputs): number {
     const { end, report, monotonicMs } = inputs;
-    const { offset, bytes, changedMs } = this.#last;
+    const { offset, bytes } = this.#last;
     const bytesMin = this.bytesMin(report);
     if (bytesMin === Infinity) return Infinity;
     const frees = report?.snapshotFrees === true;
@@ -117,25 +168,42 @@ export class SnapshotPolicy {
     const grownBytes = Math.max(this.#bytesMin ?? bytesMinDefault, growthMin * bytes);
     if (followsGrowth && end - offset >= grownBytes) return 0;
 
-    const stateBytes = changedMs === 0 ? bytes : (inputs.stateBytes ?? bytes);
-    const otherBytes = [...this.#others.values()].reduce((sum, other) => sum + other.bytes, 0);
-    const garbage = end - offset - otherBytes - stateBytes;
+    const { stateBytes, garbage } = this.#measure(inputs);
     const worthBytes = this.#worthBytes(stateBytes);
     const hasExcess = garbage >= Math.max(bytesMin / settledDivisor, worthBytes);
-    this.#excessSinceMs = hasExcess ? (this.#excessSinceMs ?? monotonicMs) : undefined;
+    // A hurried caller may pass estimates.
+    if (!inputs.isHurried)
+      this.#excessSinceMs = hasExcess ? (this.#excessSinceMs ?? monotonicMs) : undefined;
     const agedInMs = Math.max(0, this.#agedInMs(inputs, stateBytes));
     if (report === undefined || !frees)
       return Math.min(agedInMs, hasExcess ? blockedPollMs : Infinity);
     if (garbage >= Math.max(bytesMin, worthBytes) || isPressed(garbage, stateBytes, report))
       return 0;
+    if (inputs.isHurried) return hasExcess ? 0 : agedInMs;
     const settledInMs = (this.#excessSinceMs ?? Infinity) + settledMs - monotonicMs;
     return Math.max(0, Math.min(settledInMs, agedInMs));
+  }
+
+  /** Whether earlier processes have ended without the snapshot that was due. */
+  isOverdue(inputs: PolicyInputs): boolean {
+    const { stateBytes, garbage } = this.#measure(inputs);
+    const dueBytes = Math.max(this.bytesMin(inputs.report), this.#worthBytes(stateBytes));
+    return inputs.report?.snapshotFrees === true && garbage >= overdueFactor * dueBytes;
   }
 
   /** An estimate of the snapshots that appending so much garbage causes, with the one before and the one after. */
   snapshotBytesFor(garbage: number, stateBytes: number, report?: ReportStateReply): number {
     const intervalBytes = Math.max(this.bytesMin(report), this.#worthBytes(stateBytes));
     return stateBytes * (2 + garbage / intervalBytes);
+  }
+
+  #measure(inputs: PolicyInputs): { readonly stateBytes: number; readonly garbage: number } {
+    const { end, report } = inputs;
+    const { offset, bytes, changedMs } = this.#last;
+    const stateBytes = changedMs === 0 ? bytes : (inputs.stateBytes ?? bytes);
+    const seenBytes = [...this.#others.values()].reduce((sum, other) => sum + other.bytes, 0);
+    const otherBytes = Math.max(seenBytes, this.#hasGap ? (report?.otherStateBytes ?? 0) : 0);
+    return { stateBytes, garbage: end - offset - otherBytes - stateBytes };
   }
 
   #worthBytes(stateBytes: number): number {

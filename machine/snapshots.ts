@@ -15,7 +15,7 @@ import { internal } from '../client/internal.js';
 import type { Appended } from '../client/write/outgoing-batch.js';
 import type { Cursor } from '../client/read/cursor.js';
 import type { Clock, Timer } from '../common/clock.js';
-import { formatSize } from '../common/wording.js';
+import { formatElapsed, formatSize } from '../common/wording.js';
 import type { Entry } from '../proto/entries.js';
 import { asLogLogError, assert, LogLogError } from '../proto/errors.js';
 import type { ReportStateRequest } from '../proto/space.js';
@@ -25,6 +25,7 @@ import { NoSpace } from './failures.js';
 import type { Provenance } from './provenance.js';
 import type { Ending, SnapshotId } from './snapshot-format.js';
 import { endingIn, inPieces, isPartOf } from './snapshot-format.js';
+import type { PolicyInputs } from './snapshot-policy.js';
 import { SnapshotPolicy } from './snapshot-policy.js';
 import type { Reading, Restored } from './snapshot-restore.js';
 import { firstOffsetOf, SnapshotRestore } from './snapshot-restore.js';
@@ -114,6 +115,7 @@ export class Snapshots<State> {
   #hasExplainedDoubt = false;
   /** Set from the warning that a snapshot does not fit until one is complete. */
   #hasExplainedShortage = false;
+  #hasExplainedBackoff = false;
   /** Where the log ended when this replica last caught up; undefined before that, and during a rebuild. */
   #end: number | undefined;
   /** The end of the last `begin` of this replica, which must arrive before it appends another. */
@@ -121,6 +123,12 @@ export class Snapshots<State> {
   #isBeginning = false;
   /** The snapshots that this replica is writing: one, and any that has yet to notice that it was superseded. */
   #authoring = 0;
+  /** The complete snapshots for which the cursor has yet to be saved. */
+  #releasing = 0;
+  /** Since when a caller has been waiting for a snapshot (snapshot-completion.ts). */
+  #hurriedSinceMs: number | undefined;
+  /** Ends the random delay before a `begin`. */
+  #delay: Deferred<void> | undefined;
   /** The cursor was trimmed, removed or moved: a new replica or a backup may lack the state until the next snapshot. */
   #isLost = false;
   #pausedUntilMs = -Infinity;
@@ -192,7 +200,64 @@ export class Snapshots<State> {
     if (this.#authoring > 0 || this.#busyMs > 0 || this.#parts.store.applied < this.#begunEnd)
       return true;
     const { isVerified } = this.#parts.provenance;
-    return isVerified && this.#dueInMs === 0 && snapshotFits(this.stateBytes, report);
+    return isVerified && this.#isDue && snapshotFits(this.stateBytes, report);
+  }
+
+  get applied(): number {
+    return this.#parts.store.applied;
+  }
+
+  /** Where the last complete snapshot begins. */
+  get lastOffset(): number {
+    return this.policy.last.offset;
+  }
+
+  /** An estimate of the pieces that earlier attempts have left in the log since. */
+  get abandonedBytes(): number {
+    const bytes = (this.policy.last.attempts?.copies ?? 0) * this.stateBytes;
+    return Math.max(0, bytes - (this.progress?.bytes ?? 0));
+  }
+
+  /** False if no snapshot can be due, however small the state turns out to be after `measure`. */
+  get mayHaveWork(): boolean {
+    return this.#hasWork(0);
+  }
+
+  /** Whether this replica is writing a snapshot, or a new answer of the leader may make one due. */
+  get hasWork(): boolean {
+    return this.#hasWork(this.#parts.store.bytes);
+  }
+
+  /** A store on disk counts a deletion only when it has written it. The applier reports a failure. */
+  measure(): Promise<void> {
+    return this.#parts.store.flush().catch(() => undefined);
+  }
+
+  async isOverdue(): Promise<boolean> {
+    if (this.#end === undefined) return false;
+    if (!this.policy.isOverdue({ ...this.#inputs, stateBytes: 0 })) return false;
+    await this.measure();
+    return this.policy.isOverdue(this.#inputs);
+  }
+
+  /** Until `relax`, a snapshot waits neither for garbage to settle nor for other replicas to go first. */
+  hurry(): Promise<void> {
+    this.#hurriedSinceMs ??= this.#clock.monotonicMs();
+    this.#delay?.resolve();
+    return this.#isWorking ? Promise.resolve() : this.reports.renew();
+  }
+
+  /** Returns whether this replica is writing a snapshot, or will take over from a silent author within `waitMsMax`. */
+  proceed(waitMsMax: number): boolean {
+    if (this.#parts.signal.aborted) return false;
+    this.#beginIfDue();
+    if (this.#isWorking) return true;
+    const isSilent = (this.#progress?.heardMs ?? Infinity) <= (this.#hurriedSinceMs ?? -Infinity);
+    return isSilent && this.#isDue && this.#busyMs > 0 && this.#busyMs < waitMsMax;
+  }
+
+  relax(): void {
+    this.#hurriedSinceMs = undefined;
   }
 
   close(): void {
@@ -230,7 +295,9 @@ export class Snapshots<State> {
     if (current !== null) current.bytes += sent.data.length;
     this.#progress ??= { offset: entry.offset, bytes: 0, heardMs: 0 };
     this.#progress.bytes += entry.end - entry.offset;
-    this.#progress.heardMs = this.#clock.monotonicMs();
+    this.#progress.heardMs = this.#heardMs(entry.time);
+    const id = `${sent.session.toString('hex')} ${sent.number}`;
+    this.policy.attempted(id, entry, this.stateBytes, this.#progress.heardMs);
   }
 
   /** The state has everything that is in the log up to this offset. */
@@ -271,6 +338,12 @@ export class Snapshots<State> {
     this.#parts.provenance.doubt = undefined;
   }
 
+  /** After a restart, the silence of an author counts from its last entry, and not from when that is replayed. */
+  #heardMs(time: Date): number {
+    const ageMs = this.#end === undefined ? this.#clock.wallMs() - time.getTime() : 0;
+    return this.#clock.monotonicMs() - Math.max(0, ageMs);
+  }
+
   #begun(sent: Sent, { offset, time }: Entry): void {
     const timeMs = time.getTime();
     const current = this.#writing;
@@ -284,7 +357,7 @@ export class Snapshots<State> {
     const { number } = sent;
     const writing = { session: sent.session, number, offset, timeMs, bytes: 0 };
     this.#writing = writing;
-    this.#progress = { offset, bytes: 0, heardMs: this.#clock.monotonicMs() };
+    this.#progress = { offset, bytes: 0, heardMs: this.#heardMs(time) };
     // Pieces of a second attempt would mix with those of the first.
     if (!this.#isOwn(sent) || number <= this.#writtenNumber) return;
     this.#writtenNumber = number;
@@ -308,13 +381,18 @@ export class Snapshots<State> {
       const message = `the snapshot at offset ${offset} has ${current.bytes} bytes instead of ${bytes}, and is ignored`;
       return this.#fail(sent, new LogLogError('DATA_CORRUPT', message));
     }
+    // A store that was rebuilt from this snapshot has just passed its pieces.
+    if (offset === this.policy.last.offset) this.policy.forgetAttempts();
     if (offset <= this.policy.last.offset || offset >= endOffset)
       return this.#requestOf(sent)?.resolve(false);
     this.#isLost = false;
-    this.#hasExplainedShortage = false;
+    this.#hasExplainedShortage = this.#hasExplainedBackoff = false;
     this.policy.completed(offset, bytes, time.getTime(), current !== null);
     const id = { session: sent.session, number: sent.number };
-    this.#release(id, offset, current !== null).catch((error: unknown) => this.#fail(id, error));
+    this.#releasing += 1;
+    this.#release(id, offset, current !== null)
+      .catch((error: unknown) => this.#fail(id, error))
+      .finally(() => (this.#releasing -= 1));
   }
 
   /**
@@ -394,17 +472,60 @@ export class Snapshots<State> {
     return Math.max(0, this.#progress.heardMs + silenceMs - this.#clock.monotonicMs());
   }
 
-  get #dueInMs(): number {
-    const { store } = this.#parts;
-    if (this.#end === undefined) return Infinity;
-    if (this.#isLost) return 0;
-    return this.policy.dueInMs({
-      end: this.#end,
-      stateBytes: store.bytes,
+  #hasWork(stateBytes: number | undefined): boolean {
+    const { signal, provenance } = this.#parts;
+    const report = this.reports.latest;
+    if (signal.aborted || this.#end === undefined) return false;
+    if (this.#isWorking) return true;
+    if (report === undefined || !provenance.isVerified) return false;
+    const best = { ...report, snapshotFrees: report.reclaims, otherStateBytes: 0 };
+    const dueInMs = this.policy.dueInMs({ ...this.#inputsIf(true), stateBytes, report: best });
+    return dueInMs === 0 || this.#isDue;
+  }
+
+  /** Whether this replica is anywhere between deciding on a snapshot and saving the cursor. */
+  get #isWorking(): boolean {
+    const isWriting = this.#authoring > 0 || (this.#writing !== null && this.#isOwn(this.#writing));
+    return this.#isBeginning || this.applied < this.#begunEnd || isWriting || this.#releasing > 0;
+  }
+
+  get #inputs(): PolicyInputs {
+    return this.#inputsIf(this.#hurriedSinceMs !== undefined);
+  }
+
+  /** A machine may be closed right after its last command, before it has noticed that it has caught up again. */
+  #inputsIf(isHurried: boolean): PolicyInputs {
+    return {
+      end: Math.max(this.#end ?? 0, isHurried ? this.applied : 0),
+      stateBytes: this.#parts.store.bytes,
       report: this.reports.latest,
       monotonicMs: this.#clock.monotonicMs(),
       wallMs: this.#clock.wallMs(),
-    });
+      isHurried,
+    };
+  }
+
+  get #dueInMs(): number {
+    if (this.#end === undefined) return Infinity;
+    return this.#isLost ? 0 : this.policy.dueInMs(this.#inputs);
+  }
+
+  get #backoffMs(): number {
+    return this.#isLost ? 0 : this.policy.backoffMs(this.#inputs);
+  }
+
+  get #isDue(): boolean {
+    return this.#dueInMs === 0 && this.#backoffMs === 0;
+  }
+
+  #explainBackoff(backoffMs: number): void {
+    if (this.#hasExplainedBackoff) return;
+    this.#hasExplainedBackoff = true;
+    const message =
+      `several snapshots of machine ${this.#parts.name} were interrupted, and the log cannot be reclaimed until one ` +
+      `is complete; the next starts in ${formatElapsed(backoffMs)}; keep the process running until then, and find out ` +
+      'what ends it, such as a memory limit or a timeout';
+    this.#parts.onFailed(new LogLogError('UNAVAILABLE', message));
   }
 
   #beginIfDue(): void {
@@ -419,6 +540,11 @@ export class Snapshots<State> {
     const pausedMs = this.#pausedUntilMs - this.#clock.monotonicMs();
     const waitMs = Math.max(this.#dueInMs, this.#busyMs, pausedMs);
     if (waitMs > 0) return this.#reviewAfter(waitMs);
+    const backoffMs = this.#backoffMs;
+    if (backoffMs > 0) {
+      this.#explainBackoff(backoffMs);
+      return this.#reviewAfter(backoffMs);
+    }
     const { provenance } = this.#parts;
     if (!provenance.isVerified && !this.#hasExplainedDoubt) onFailed(provenance.refusal);
     this.#hasExplainedDoubt = !provenance.isVerified;
@@ -463,9 +589,15 @@ export class Snapshots<State> {
 
   async #begin(): Promise<void> {
     const { client, signal } = this.#parts;
-    const isDue = (): boolean => this.#dueInMs === 0 && this.#busyMs === 0 && this.#authoring === 0;
-    if (this.reports.latest?.snapshotFrees !== true)
-      await sleep(this.#clock, client.environment.random.fraction() * delayMsMax, signal);
+    const isDue = (): boolean => this.#isDue && this.#busyMs === 0 && this.#authoring === 0;
+    if (this.reports.latest?.snapshotFrees !== true && this.#hurriedSinceMs === undefined) {
+      const delay = (this.#delay = deferred());
+      const timer = this.#clock.after(
+        client.environment.random.fraction() * delayMsMax,
+        () => delay.resolve(),
+      );
+      await untilAborted(delay.promise, signal).finally(() => timer.cancel());
+    }
     if (isDue()) await this.reports.announceSnapshot();
     if (!isDue()) return;
     // An incomplete snapshot would only take the space that deletions need.

@@ -86,6 +86,11 @@ export class SpaceReports {
     await client[internal].reportState(last, limits).catch(() => undefined);
   }
 
+  /** Like `refresh`, but does not share a request that has begun earlier. */
+  renew(): Promise<void> {
+    return this.#send(false);
+  }
+
   /** Like `refresh`, and asks for a new segment. */
   announceSnapshot(): Promise<void> {
     return this.#send(true);

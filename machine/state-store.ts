@@ -20,6 +20,8 @@ export interface StateMetadata {
     readonly bytes: number;
     /** The time of the first change since, or 0 if there is none. Absent before version 0.4.0. */
     readonly changedMs?: number;
+    /** The incomplete snapshots since: their size as a multiple of the state, and the time of their last piece. */
+    readonly attempts?: { readonly copies: number; readonly timeMs: number };
   };
 }
 

@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import pino from 'pino';
 import { printable } from '../../common/printable.js';
+import { noteTermination } from '../../common/termination.js';
 import type { Logger, NodeOptions, Streams } from '../../index.js';
 import { Node } from '../../index.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
@@ -117,6 +118,7 @@ async function runServe(
     throw reason;
   }
   logger.info({ reason }, 'stopping');
+  noteTermination();
   const timer = setTimeout(() => {
     logger.error({ timeoutMs: stopTimeoutMs }, 'node did not stop in time; exiting');
     process.exit(exitCodes.failed);

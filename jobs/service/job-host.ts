@@ -4,6 +4,7 @@
  * writes the snapshots that let the log shrink.
  */
 import { Scope, sleep, timeoutMsMax, untilAborted } from '../../common/call-scope.js';
+import { isTerminating } from '../../common/termination.js';
 import type { Client } from '../../client/client.js';
 import { opening } from '../../machine/machine-options.js';
 import type { MachineLog } from '../../machine/machine.js';
@@ -30,6 +31,9 @@ const reopenMs = 1000;
 /** A call waits this long for the replica to load, and is then repeated. */
 const loadWaitMs = 4000;
 
+/** A host that is closed right after its start waits this long to learn whether the log has the machine. */
+const lookupWaitMs = 500;
+
 export interface HostParts extends ReplicaOptions {
   readonly log: MachineLog;
   /** A client that outlives the host. */
@@ -47,6 +51,8 @@ export class JobHost implements Endpoint {
   /** Settles when the previous replica is closed, and another may be opened. */
   #retiring: Promise<unknown> = Promise.resolve();
   #lastFailure: string | undefined;
+  /** Whether the log has the machine, until the first attempt to open it has ended. */
+  #firstLookup: Promise<boolean> | undefined;
 
   constructor(parts: HostParts) {
     const { clock } = parts.client.environment;
@@ -80,10 +86,25 @@ export class JobHost implements Endpoint {
 
   async close(): Promise<void> {
     this.#unregister?.();
+    if (this.#firstLookup !== undefined && !isTerminating())
+      await this.#completeStart(this.#firstLookup);
     this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the job store of this node is closed'));
     await this.#opening?.catch(() => undefined);
     await this.#retiring;
     await this.#replica?.close();
+  }
+
+  /** A script that does not use jobs may end before they are loaded. Their snapshot would then hold the log forever. */
+  async #completeStart(lookup: Promise<boolean>): Promise<void> {
+    const { clock } = this.#parts.client.environment;
+    const scope = new Scope(clock, 'looking for the job store', { timeoutMs: lookupWaitMs });
+    try {
+      if (await untilAborted(lookup, scope.signal)) await this.#loaded();
+    } catch {
+      // The leader names the cursor if it holds much.
+    } finally {
+      scope.end();
+    }
   }
 
   async #loaded(): Promise<JobReplica> {
@@ -136,12 +157,15 @@ export class JobHost implements Endpoint {
   async #discover(): Promise<void> {
     const { client } = this.#parts;
     const { signal } = this.#scope;
+    this.#firstLookup = this.#hasMachine();
     while (!signal.aborted) {
       try {
-        if (this.#opening === undefined && (await this.#hasMachine())) await this.open();
+        if (this.#opening === undefined && (await (this.#firstLookup ?? this.#hasMachine())))
+          await this.open();
       } catch {
         // There is no leader, or `#open` has reported the failure.
       }
+      this.#firstLookup = undefined;
       await sleep(client.environment.clock, discoveryMs, signal).catch(() => undefined);
     }
   }

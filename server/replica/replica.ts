@@ -7,6 +7,7 @@
  * the next one. Whatever comes back (synced, committed, deposed, truncated) is reported to the replica, which
  * tells the parts that it concerns. In this way the orderer learns of the commit, and acknowledges.
  */
+import { Scope, untilAborted } from '../../common/call-scope.js';
 import type { Clock, Timer } from '../../common/clock.js';
 import { noMetrics } from '../../common/metrics.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
@@ -39,6 +40,9 @@ import { ReplicaParts } from './replica-parts.js';
 
 /** How long a node that stops waits for another one to take over. */
 const handoverMsMax = 2000;
+
+/** How long a single node that stops continues to remove segments. */
+const removalMsMax = 2000;
 
 /** The parts with which a node manages its logs. */
 export type ReplicaControl = Pick<
@@ -250,6 +254,7 @@ export class Replica {
   async stop(): Promise<void> {
     if (this.#state === 'stopped') return;
     if (this.#parts.archiver.isEnabled) await this.#parts.archiver.flush();
+    if (!this.hasFailed && this.#parts.members.ids.length === 1) await this.#finishRemovals();
     const { hasFailed } = this;
     if (
       !hasFailed &&
@@ -265,6 +270,27 @@ export class Replica {
     if (hasFailed) return this.#parts.store.log.close();
     await this.#parts.sizes.close();
     await this.#parts.store.close();
+  }
+
+  /** No other node continues this work, and the process may never run long enough to do it in the background. */
+  async #finishRemovals(): Promise<void> {
+    const { archiver, readers, removals, store, usage } = this.#parts;
+    const { endOffset } = store;
+    const scope = new Scope(this.#clock, 'removing segments', { timeoutMs: removalMsMax });
+    const { signal } = scope;
+    try {
+      await untilAborted(archiver.expire(), signal);
+      // No reader is waited for: their streams are about to end.
+      readers.positions.clear();
+      await removals.finish(signal);
+      if (store.endOffset > endOffset) await untilAborted(archiver.flush(), signal);
+      await untilAborted(usage.warnIfHeld(), signal);
+    } catch (error) {
+      // The next start continues.
+      if (!signal.aborted) throw error;
+    } finally {
+      scope.end();
+    }
   }
 
   #largeWriteBytes({ defaultLog, largeWriteBytes = largeWriteBytesDefault }: Environment): number {

@@ -2,6 +2,7 @@
 import type { Client } from '../../client/client.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
+import { isTerminating } from '../../common/termination.js';
 import type { KeyValues } from '../../machine/key-value-store.js';
 import { KeyValueStore } from '../../machine/key-value-store.js';
 import type { Machine } from '../../machine/machine.js';
@@ -166,6 +167,7 @@ export class Gateway {
   async close(): Promise<void> {
     this.parts.watchers.close();
     this.parts.packer.close();
+    if (!isTerminating() && this.parts.sweeper.hasWork) await this.parts.sweeper.finish();
     this.parts.sweeper.close();
     await this.parts.machine.close();
   }

@@ -3,7 +3,7 @@
  * lacks. Every gateway runs a sweeper that submits them. It waits a random time first, and leaves the work to any other
  * that has begun meanwhile.
  */
-import { Scope, sleep } from '../../common/call-scope.js';
+import { Scope, sleep, untilAborted } from '../../common/call-scope.js';
 import { internal } from '../../client/internal.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
@@ -26,6 +26,10 @@ const deferralMsMax = 1000;
 
 /** After a failure or a command without effect, the pause doubles up to this. */
 const retryMsMax = 60_000;
+
+/** How long a gateway that is being closed continues with work that is due, and how long it waits for a leader. */
+const finishMsMax = 2000;
+const leaderWaitMsMax = 500;
 
 /** A read-only gateway leaves the work to the others, but may be granted the permission. */
 const deniedMs = 3_600_000;
@@ -83,6 +87,31 @@ export class Sweeper {
         .finally(() => this.#touches.delete(path));
     this.#touches.set(path, touch);
     await touch;
+  }
+
+  /** Whether deleted or expired data is waiting for a command. */
+  get hasWork(): boolean {
+    const { machine } = this.#parts;
+    if (this.#isDenied || this.#scope.reason !== undefined || machine[internal].isRebuilding()) return false;
+    try {
+      return nextSweepMs(machine.store) <= this.nowMs;
+    } catch {
+      return false; // the machine reports a failure of its store
+    }
+  }
+
+  /** For a process that ends before its turn comes. Never rejects. */
+  async finish(): Promise<void> {
+    const { machine, clock } = this.#parts;
+    const scope = new Scope(clock, 'sweeping the streams', { timeoutMs: finishMsMax });
+    try {
+      await machine.barrier({ timeoutMs: leaderWaitMsMax });
+      if (this.hasWork) await untilAborted(this.#sweep(), scope.signal);
+    } catch (error) {
+      this.#failed(error);
+    } finally {
+      scope.end();
+    }
   }
 
   close(): void {

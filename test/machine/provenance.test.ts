@@ -156,9 +156,9 @@ t.test('a store without metadata writes snapshots only on request once reopened'
   };
   const first = await open('one', { store });
   await churn(site, first);
+  await run(first.close());
   const position = await run(cursor.position());
   t.not(position, 0, 'it was built from the log in this process');
-  await run(first.close());
   const second = await open('one', { store });
   await churn(site, second);
   t.equal(await run(cursor.position()), position);

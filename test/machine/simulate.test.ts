@@ -40,7 +40,7 @@ const options = {
 t.test('a machine that follows the rules is the same everywhere', async (t) => {
   for (const directory of [{}, { directory: './state' }]) {
     const machine = () => ({ ...bank(), ...directory });
-    const simulated = await simulate({ ...options, machine, runs: runs(1, 20) });
+    const simulated = await simulate({ ...options, machine, runs: runs(2, 20) });
     t.ok(simulated.commands > 250);
     t.ok(simulated.crashes > 0);
     t.ok(simulated.diskFaults > 0);

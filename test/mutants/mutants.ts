@@ -24,7 +24,7 @@ import { archiveMutations } from './archive-mutants.js';
 import { trimmingMutations } from './trimming-mutants.js';
 import { namedLogMutations } from './named-logs-mutants.js';
 import { uploadMutations } from './uploads-mutants.js';
-import { spaceMutations, storeMutations } from './space-mutants.js';
+import { progressMutations, spaceMutations, storeMutations } from './space-mutants.js';
 
 export interface Area {
   readonly name: string;
@@ -199,6 +199,12 @@ export const areas: readonly Area[] = [
       'space/reclaiming.slow.js',
       'space/full-disk.slow.js',
     ],
+  },
+  {
+    name: 'progress',
+    mutations: progressMutations,
+    isCore: false,
+    tests: ['space/short-runs.slow.js'],
   },
   {
     name: 'stores',

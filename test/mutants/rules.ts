@@ -104,6 +104,7 @@ export const rules = {
     'only entries of machines go, after a snapshot, and only if the policy says so',
   'space follows live data':
     'superseded entries go also from an idle log, which then writes nothing',
+  'reclaiming outlasts the processes': 'in short runs and crash loops, or a warning says why not',
   'a full disk can be emptied': 'appends are refused while deletions and a snapshot still fit',
   'growth is admitted': 'for every machine of a log, unless the command is marked as freeing space',
   'a store returns what was written': 'or an error; damage never reaches a snapshot',

@@ -54,12 +54,12 @@ export const spaceMutations: readonly Mutation[] = [
   breaks(bounded, 'deletion-unnoticed', 'takes the last snapshot for the live state', [
     'inputs.stateBytes ?? bytes',
     'bytes',
-    'dueInMs',
+    '#measure',
   ]),
   breaks(bounded, 'snapshots-cause-snapshots', 'counts the snapshots of others as garbage', [
     'end - offset - otherBytes - stateBytes',
     'end - offset - stateBytes',
-    'dueInMs',
+    '#measure',
   ]),
   breaks('a full disk can be emptied', 'no-space-for-snapshot', 'fills the disk with live data', [
     'if (!reclaims) return reserveBytes;',
@@ -90,6 +90,38 @@ export const spaceMutations: readonly Mutation[] = [
     'return isShort && report?.snapshotFrees === true && snapshots.isInterrupted',
     'return false',
     'Admission',
+  ]),
+];
+
+const progress = 'reclaiming outlasts the processes';
+
+export const progressMutations: readonly Mutation[] = [
+  breaks(progress, 'snapshot-abandoned-at-close', 'closes a machine in the middle of a snapshot', [
+    'if (completed.some((each) => each.mayHaveWork))',
+    'if (false)',
+  ]),
+  breaks(progress, 'overdue-snapshot-not-awaited', 'opens a machine that never gets a snapshot', [
+    'if (await machine.#snapshots.isOverdue())',
+    'if (false)',
+  ]),
+  breaks(progress, 'unused-jobs-not-loaded', 'lets unused jobs hold the log of a script', [
+    'if (this.#firstLookup !== undefined && !isTerminating())',
+    'if (false)',
+    'JobHost',
+  ]),
+  breaks(progress, 'attempts-unlimited', 'repeats a killed snapshot until the disk is full', [
+    'if (copies < abandonedCopiesMin) return 0;',
+    'return 0;',
+    'backoffMs',
+  ]),
+  breaks(progress, 'scan-restarts', 'forgets the progress of the scan', [
+    'if (isBehind && isLong && this.#isEnabled)',
+    'if (false)',
+    'Reclaimer',
+  ]),
+  breaks(progress, 'others-forgotten', 'takes snapshots from before a restart for garbage', [
+    'this.#hasGap ? (report?.otherStateBytes ?? 0) : 0',
+    '0',
   ]),
 ];
 

@@ -33,6 +33,8 @@ export class Application {
   /** What the process has logged as warnings and errors. */
   readonly logged: string[] = [];
   hotBytes = Infinity;
+  /** How long a store takes to open. */
+  storeOpenMs = 0;
   /** How far the wall clock has been set forward. */
   #jumpedMs = 0;
   #running: Running | undefined;
@@ -136,6 +138,11 @@ export class Application {
     this.#end();
   }
 
+  /** While the process is not running. */
+  loseStores(): void {
+    this.#disks.clear();
+  }
+
   /** The size of the default log on the disk. */
   get logBytes(): number {
     const files = this.cluster.node(id).disk.files();
@@ -166,7 +173,8 @@ export class Application {
     return disk;
   }
 
-  #store(name: string): Promise<KeyValueStore> {
+  async #store(name: string): Promise<KeyValueStore> {
+    if (this.storeOpenMs > 0) await this.cluster.sleep(this.storeOpenMs);
     return KeyValueStore.open(this.#disk(name));
   }
 }

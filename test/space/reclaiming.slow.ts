@@ -274,7 +274,8 @@ t.test(
       const client = small.cluster.client(name);
       for (const { address } of small.cluster.nodes)
         small.cluster.clients.setDelay(name, address, () => 10);
-      await Machine.open(client, { name, apply: assign }).then(
+      // A snapshot would delay closing, and each of these machines holds the log until it is removed.
+      await Machine.open(client, { name, apply: assign, snapshotBytes: Infinity }).then(
         (machine) => machine.close(),
         (error: LogLogError) => failures.push(error),
       );

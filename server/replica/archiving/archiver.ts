@@ -138,6 +138,11 @@ export class Archiver {
     });
   }
 
+  /** Trims what has expired, for a shutdown that may come before the first `tick`. Never rejects. */
+  async expire(): Promise<void> {
+    await this.#review()?.removal.expire();
+  }
+
   /** Call after the Raft driver has stopped. */
   stop(): void {
     this.#review();

@@ -42,6 +42,10 @@ export class ReadPositions {
     this.#positions.delete(reader);
   }
 
+  clear(): void {
+    this.#positions.clear();
+  }
+
   isAnyBetween(from: number, to: number): boolean {
     this.expire();
     for (const { offset } of this.#positions.values())

@@ -2,7 +2,7 @@
  * The policy that removes the entries that snapshots have superseded. It reads the log behind the commit offset up to
  * the first entry of an application, and proposes the whole segments before that entry and before every cursor to
  * removal-loop.ts. A `space` batch first records that they have no entry of an application, which lets readers and
- * backups skip them.
+ * backups skip them. A scan that is far behind also records its progress that way, and resumes there after a restart.
  */
 import type { Clock } from '../../../common/clock.js';
 import type { Logger } from '../../../common/logger.js';
@@ -22,6 +22,9 @@ import type { Trimmer } from './trimmer.js';
 
 /** A commit starts a scan once this much is unread. It is then still in the cache of recent batches. */
 const scanBytesMin = 2 ** 20;
+
+/** A scan that is behind records its progress after this share of a segment. */
+const recordedShare = 1 / 4;
 
 /** The first thing in the log that must not be reclaimed. */
 export type Hold = { readonly offset: number } & (
@@ -104,7 +107,7 @@ export class Reclaimer implements RemovalPolicy {
 
   get isUrgent(): boolean {
     const { readableOffset, committed } = this.#parts.store;
-    const isBehind = this.#found === undefined && readableOffset - this.#scanned >= scanBytesMin;
+    const isBehind = this.#found === undefined && readableOffset - this.#scanOffset >= scanBytesMin;
     const { cursors, space } = this.#seen;
     return (
       committed.cursors !== cursors || committed.space !== space || (isBehind && this.#isEnabled)
@@ -112,17 +115,13 @@ export class Reclaimer implements RemovalPolicy {
   }
 
   async propose(starts: readonly number[]): Promise<Removal | undefined> {
-    const { store, orderer, logger } = this.#parts;
+    const { store, logger } = this.#parts;
     if (!this.#isEnabled) return undefined;
     const { firstOffset } = store.log;
     const limit = this.#limit;
     const before = starts.findLast((start) => start <= limit) ?? 0;
-    if (before <= firstOffset || before > this.#scanned) return undefined;
-    const space = store.tip.space ?? undefined;
-    if (!coversGap(space, firstOffset, before)) {
-      const from = space && coversGap(space, firstOffset, firstOffset) ? space.from : firstOffset;
-      await orderer.space({ reclaims: true, from, to: before });
-    }
+    if (before <= firstOffset || before > this.#scanOffset) return undefined;
+    if (before > this.#recordedOffset) await this.#record(before);
     return {
       before,
       by: 'reclaiming',
@@ -145,6 +144,26 @@ export class Reclaimer implements RemovalPolicy {
     return this.#parts.policy.mode === 'reclaim' && this.hasMachines;
   }
 
+  /** The log records that it has no entry of an application from its start up to this offset. */
+  get #recordedOffset(): number {
+    const { log, tip } = this.#parts.store;
+    const { space } = tip;
+    return space && coversGap(space, log.firstOffset, log.firstOffset) ? space.to : log.firstOffset;
+  }
+
+  get #scanOffset(): number {
+    return Math.max(this.#scanned, this.#recordedOffset);
+  }
+
+  /** Extends the recorded range, or starts another if a trim has passed it. Requires the policy `reclaim`. */
+  #record(to: number): Promise<void> {
+    const { store, orderer } = this.#parts;
+    const { firstOffset } = store.log;
+    const { space } = store.tip;
+    const from = space && coversGap(space, firstOffset, firstOffset) ? space.from : firstOffset;
+    return orderer.space({ reclaims: true, from, to });
+  }
+
   /** Nothing from this offset on may be reclaimed. */
   get #limit(): number {
     const { store, archiver } = this.#parts;
@@ -164,13 +183,16 @@ export class Reclaimer implements RemovalPolicy {
   /** Returns false if there is nothing to read. */
   async #scan(): Promise<boolean> {
     const { store, clock } = this.#parts;
-    const offset = Math.max(this.#scanned, store.log.firstOffset);
+    const offset = this.#scanOffset;
     if (this.applicationEntry !== undefined || offset >= store.readableOffset) return false;
     const { next, found } = await scanPage(store, offset);
     this.#scanned = next;
     this.#found = found;
     if (found !== undefined) this.#parts.onApplicationEntry(found.offset);
-    if (store.readableOffset - next < scanBytesMin && !this.isTrimming) return false;
+    const isBehind = store.readableOffset - next >= scanBytesMin;
+    if (!isBehind && !this.isTrimming) return false;
+    const isLong = next - this.#recordedOffset >= recordedShare * store.files.format.segmentBytesMax;
+    if (isBehind && isLong && this.#isEnabled) await this.#record(next);
     await new Promise<void>((resolve) => clock.soon(resolve));
     return true;
   }

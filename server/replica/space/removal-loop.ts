@@ -6,6 +6,7 @@
  * idle → deciding ⇄ ordering, and deciding → idle once neither policy has work. No removal is proposed until this node
  * has executed the previous one. A policy whose turn fails is left out for `retryMs`.
  */
+import { sleep } from '../../../common/call-scope.js';
 import type { Clock } from '../../../common/clock.js';
 import type { Logger } from '../../../common/logger.js';
 import { LogLogError } from '../../../proto/errors.js';
@@ -19,7 +20,15 @@ import type { Trimmer } from './trimmer.js';
 /** A trim may read what it removes, and frees nothing before that. */
 const segmentsPerTrimMax = 16;
 
+/**
+ * The first removal after a start takes this much, or one segment. The limit doubles with each, so that a process that
+ * does not live long still completes some.
+ */
+const firstTrimBytesMax = 4 * 2 ** 20;
+
 const retryMs = 5000;
+
+const finishPollMs = 5;
 
 export interface Removal extends RemovalRequest {
   /** The start of a segment. */
@@ -56,6 +65,7 @@ export class RemovalLoop {
   #state: 'idle' | 'deciding' | 'ordering' = 'idle';
   /** Whether the policies need another turn each. */
   #isDue = false;
+  #trimBytesMax = firstTrimBytesMax;
   readonly #pausedUntilMs = new Map<RemovalPolicy, number>();
 
   constructor(parts: RemovalLoopParts) {
@@ -72,6 +82,14 @@ export class RemovalLoop {
   tick(): void {
     this.#isDue = true;
     if (this.#state === 'idle') this.#run().catch(this.#parts.onFailed);
+  }
+
+  /** Before the node stops, completes the removals that are due, until it is aborted. */
+  async finish(signal: AbortSignal): Promise<void> {
+    const { clock, store, trimmer } = this.#parts;
+    this.tick();
+    while (this.#state !== 'idle' || trimmer.firstOffset > store.log.firstOffset)
+      await sleep(clock, finishPollMs, signal);
   }
 
   async #run(): Promise<void> {
@@ -110,7 +128,9 @@ export class RemovalLoop {
     const { store, trimmer, archiver } = this.#parts;
     const { firstOffset, segments } = store.log;
     const end = Math.min(store.readableOffset, archiver.removableOffset);
-    const starts = segments.slice(0, segmentsPerTrimMax + 1).filter((start) => start <= end);
+    const isInReach = (start: number, index: number): boolean =>
+      start <= end && (index <= 1 || start - firstOffset <= this.#trimBytesMax);
+    const starts = segments.slice(0, segmentsPerTrimMax + 1).filter(isInReach);
     if (starts.length < 2 || trimmer.firstOffset > firstOffset) return false;
     const evicts = archiver.isEnabled;
     const removal = await policy.propose(starts);
@@ -120,6 +140,7 @@ export class RemovalLoop {
     else await trimmer.trim(removal.before, removal);
     this.#state = 'deciding';
     if (trimmer.firstOffset < removal.before) return false;
+    this.#trimBytesMax = Math.max(this.#trimBytesMax, 2 * (removal.before - firstOffset));
     removal.onCommitted();
     return true;
   }

@@ -51,6 +51,8 @@ export class SpaceUsage {
   /** Since when the garbage has exceeded its usual bound. */
   #excessSinceMs: number | undefined;
   #hasWarned = false;
+  /** Whether a replica has reported to this process. */
+  #hasReport = false;
   /** The states in other logs on the same disks, as last reported. */
   #neighbors = { bytes: 0, atMs: 0 };
   /** Whether spare space counts as low, and when a measurement last agreed. */
@@ -65,6 +67,8 @@ export class SpaceUsage {
     const { store, clock, sizes } = this.#parts;
     if (!store.tip.cursors.has(cursor)) return;
     sizes.note({ cursor, bytes });
+    if (!this.#hasReport) this.#warnIfLongHeld(cursor);
+    this.#hasReport = true;
     if (neighborBytes > 0) this.#neighbors = { bytes: neighborBytes, atMs: clock.monotonicMs() };
   }
 
@@ -81,10 +85,7 @@ export class SpaceUsage {
       policy.mode === 'undecided'
         ? stateBytes > 0 || this.#excessSinceMs !== undefined
         : clock.monotonicMs() - (this.#excessSinceMs ?? Infinity) >= heldMsMin;
-    const [hold] = reclaimer.holds;
-    // Retention releases the application's entries at the time that the operator has chosen.
-    const isRetained = reclaims && hold?.type === 'entry' && this.#parts.hasRetention();
-    const heldBy = isHeld && !isRetained ? this.heldBy(hold) : undefined;
+    const heldBy = isHeld ? this.#firstHold : undefined;
     return {
       reclaims,
       ...bytes,
@@ -120,20 +121,51 @@ export class SpaceUsage {
 
   /** Called every second. */
   tick(): void {
-    const { store, clock, reclaimer, isLeading, logger } = this.#parts;
+    const { clock, reclaimer, isLeading } = this.#parts;
     this.#warnIfSpareIsLow();
     if (!isLeading() || !reclaimer.hasMachines) return void (this.#excessSinceMs = undefined);
     void this.#sampleIfDue();
-    const { reclaimableBytes, stateBytes } = this.#bytes;
-    const usualBytes = 2 * (stateBytes + store.files.format.segmentBytesMax);
-    if (reclaimableBytes <= usualBytes) this.#excessSinceMs = undefined;
+    if (this.#excess <= 1) this.#excessSinceMs = undefined;
     else this.#excessSinceMs ??= clock.monotonicMs();
-    const reason = this.unwantedHold;
+    this.#warn(this.unwantedHold);
+  }
+
+  /** The warning in `tick` comes too late for a process that runs for a moment. Call it before the node stops. */
+  async warnIfHeld(): Promise<void> {
+    const { policy, reclaimer, isLeading } = this.#parts;
+    if (!isLeading() || !reclaimer.hasMachines || policy.mode === 'keep') return;
+    await this.#sampleIfDue();
+    if (this.#excess > 1 && !reclaimer.isTrimming) this.#warn(this.#firstHold);
+  }
+
+  /** A process may also exit without stopping its node. The other machine may still open, so this needs more garbage. */
+  #warnIfLongHeld(reporter: string): void {
+    const { policy, reclaimer } = this.#parts;
+    const [hold] = reclaimer.holds;
+    const isOther = (hold?.type === 'machine' || hold?.type === 'cursor') && hold.name !== reporter;
+    if (isOther && policy.mode === 'reclaim' && this.#excess > 2) this.#warn(this.#firstHold);
+  }
+
+  #warn(reason: string | undefined): void {
     if (reason !== undefined && !this.#hasWarned) {
-      const reclaimable = formatSize(reclaimableBytes);
-      logger.warn({ reclaimable, reason }, 'disk space is not being reclaimed');
+      const reclaimable = formatSize(this.#bytes.reclaimableBytes);
+      this.#parts.logger.warn({ reclaimable, reason }, 'disk space is not being reclaimed');
     }
     this.#hasWarned = reason !== undefined;
+  }
+
+  /** The garbage, as a multiple of its usual bound. */
+  get #excess(): number {
+    const { reclaimableBytes, stateBytes } = this.#bytes;
+    return reclaimableBytes / (2 * (stateBytes + this.#parts.store.files.format.segmentBytesMax));
+  }
+
+  get #firstHold(): string | undefined {
+    const { policy, reclaimer, hasRetention } = this.#parts;
+    const [hold] = reclaimer.holds;
+    // Retention releases the application's entries at the time that the operator has chosen.
+    const isRetained = policy.mode === 'reclaim' && hold?.type === 'entry' && hasRetention();
+    return isRetained ? undefined : this.heldBy(hold);
   }
 
   #warnIfSpareIsLow(): void {
