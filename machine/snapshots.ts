@@ -113,8 +113,8 @@ export class Snapshots<State> {
   /** The last complete snapshot that this process has seen in the log. One that the store names may be lost. */
   #seen: Seen = { snapshotOffset: 0 };
   #hasExplainedDoubt = false;
-  /** Set from the warning that a snapshot does not fit until one is complete. */
-  #hasExplainedShortage = false;
+  /** Set from when a due snapshot does not fit on the disks until one is complete. */
+  #unfit: { readonly sinceMs: number; isExplained: boolean } | undefined;
   #hasExplainedBackoff = false;
   /** Where the log ended when this replica last caught up; undefined before that, and during a rebuild. */
   #end: number | undefined;
@@ -386,7 +386,8 @@ export class Snapshots<State> {
     if (offset <= this.policy.last.offset || offset >= endOffset)
       return this.#requestOf(sent)?.resolve(false);
     this.#isLost = false;
-    this.#hasExplainedShortage = this.#hasExplainedBackoff = false;
+    this.#unfit = undefined;
+    this.#hasExplainedBackoff = false;
     this.policy.completed(offset, bytes, time.getTime(), current !== null);
     const id = { session: sent.session, number: sent.number };
     this.#releasing += 1;
@@ -592,9 +593,8 @@ export class Snapshots<State> {
     const isDue = (): boolean => this.#isDue && this.#busyMs === 0 && this.#authoring === 0;
     if (this.reports.latest?.snapshotFrees !== true && this.#hurriedSinceMs === undefined) {
       const delay = (this.#delay = deferred());
-      const timer = this.#clock.after(
-        client.environment.random.fraction() * delayMsMax,
-        () => delay.resolve(),
+      const timer = this.#clock.after(client.environment.random.fraction() * delayMsMax, () =>
+        delay.resolve(),
       );
       await untilAborted(delay.promise, signal).finally(() => timer.cancel());
     }
@@ -603,16 +603,23 @@ export class Snapshots<State> {
     // An incomplete snapshot would only take the space that deletions need.
     const shortage = this.#shortage(this.reports.latest?.snapshotFrees === false && !this.#isLost);
     if (shortage !== undefined) {
-      if (!this.#hasExplainedShortage && !this.reports.latest?.isTrimming) {
-        this.#hasExplainedShortage = true;
-        this.#parts.onFailed(shortage);
-      }
+      this.#explainShortage(shortage);
       this.#pausedUntilMs = this.#clock.monotonicMs() + retryMs;
       return;
     }
     this.#lastNumber += 1;
     const superseded = Buffer.from(String(this.#writing?.offset ?? ''));
     this.#begunEnd = (await this.#append('begin', this.#lastNumber, superseded)).end;
+  }
+
+  /** Warns once. A trim in progress gets some time to make the space. */
+  #explainShortage(shortage: NoSpace): void {
+    const nowMs = this.#clock.monotonicMs();
+    const unfit = (this.#unfit ??= { sinceMs: nowMs, isExplained: false });
+    const mayPass = this.reports.latest?.isTrimming === true && nowMs - unfit.sinceMs < checkMs;
+    if (unfit.isExplained || mayPass) return;
+    unfit.isExplained = true;
+    this.#parts.onFailed(shortage);
   }
 
   async #write(writing: Writing): Promise<void> {
