@@ -115,7 +115,14 @@ export const groups = [
       'project/newest-npm.slow',
     ],
   },
-  { files: ['compat/previous-release.slow', 'compat/third-release.slow', 'space/months.slow'] },
+  {
+    files: [
+      'compat/previous-release.slow',
+      'compat/third-release.slow',
+      'space/months.slow',
+      'space/short-runs.slow',
+    ],
+  },
 ];
 
 /** `file` is a compiled test, relative to the repository. */
