@@ -84,8 +84,11 @@ t.test('they share calls although the client connected before the election', asy
   const client = cluster.client();
   await cluster.clock.run(client.ready());
   replace(service, { status });
-  for (const keys of ['a b', 'c d e'])
+  for (const keys of ['a b', 'c d e']) {
     await cluster.clock.run(Promise.all(keys.split(' ').map((key) => client.append(key, { key }))));
+    // The reply that names the leader may be slower than the appends that prompted it.
+    await cluster.clock.pass(100);
+  }
   t.same(sizes, [3]);
 });
 
