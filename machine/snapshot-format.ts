@@ -1,7 +1,7 @@
 /** What the entries of a snapshot contain: `begin`, the pieces of the state as of that offset, and `end`. */
 import { snapshotPieces } from '../proto/buffer-owners.js';
 
-const pieceBytes = 2 ** 20;
+export const pieceBytesMax: number = 2 ** 20;
 
 /** The payload of `end`. */
 export interface Ending {
@@ -32,7 +32,10 @@ export function endingIn(data: Buffer): Ending {
  * Regroups records into pieces of about the same length. A record is copied before the next one is requested, so the
  * store may keep or reuse its memory. A piece is valid until the next one is requested.
  */
-export function* inPieces(records: Iterable<Buffer>): Generator<Buffer, void> {
+export function* inPieces(
+  records: Iterable<Buffer>,
+  pieceBytes: number = pieceBytesMax,
+): Generator<Buffer, void> {
   let memory: Buffer = Buffer.alloc(0);
   let length = 0;
   for (const record of records) {

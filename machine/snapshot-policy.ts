@@ -34,6 +34,9 @@ const growthMin = 4;
 const settledDivisor = 16;
 const settledMs = 30_000;
 
+/** Data that the store has not written yet counts as garbage for up to a second. */
+const crowdedMs = 2000;
+
 /** However short the retention age, snapshots for its sake write no more than this on average. */
 const agedBytesPerMs = 2 ** 20 / 1000;
 
@@ -51,6 +54,8 @@ const backoffFactor = 4;
 export interface PolicyInputs {
   readonly end: number;
   readonly stateBytes: number | undefined;
+  /** The states in other logs on the same disks, for which admission keeps space too. */
+  readonly neighborBytes?: number;
   readonly report: ReportStateReply | undefined;
   readonly monotonicMs: number;
   readonly wallMs: number;
@@ -74,6 +79,7 @@ export class SnapshotPolicy {
   /** The offset of the latest change. */
   #changeOffset = 0;
   #excessSinceMs: number | undefined;
+  #crowdedSinceMs: number | undefined;
 
   constructor(last: LastSnapshot, bytesMin: number | undefined) {
     this.#last = last;
@@ -181,7 +187,20 @@ export class SnapshotPolicy {
       return 0;
     if (inputs.isHurried) return hasExcess ? 0 : agedInMs;
     const settledInMs = (this.#excessSinceMs ?? Infinity) + settledMs - monotonicMs;
-    return Math.max(0, Math.min(settledInMs, agedInMs));
+    const crowdedInMs = this.#crowdedInMs(garbage, stateBytes, report, inputs);
+    return Math.max(0, Math.min(settledInMs, agedInMs, crowdedInMs));
+  }
+
+  /** Garbage also matters when it has taken the space that is left beside the states of other logs. */
+  #crowdedInMs(
+    garbage: number,
+    stateBytes: number,
+    report: ReportStateReply,
+    { neighborBytes = 0, monotonicMs }: PolicyInputs,
+  ): number {
+    const isCrowded = neighborBytes > 0 && isPressed(garbage, stateBytes, report, neighborBytes);
+    this.#crowdedSinceMs = isCrowded ? (this.#crowdedSinceMs ?? monotonicMs) : undefined;
+    return (this.#crowdedSinceMs ?? Infinity) + crowdedMs - monotonicMs;
   }
 
   /** Whether earlier processes have ended without the snapshot that was due. */
@@ -217,8 +236,12 @@ export class SnapshotPolicy {
   }
 }
 
-function isPressed(garbage: number, stateBytes: number, report: ReportStateReply): boolean {
-  return (
-    garbage >= Math.max(report.reserveBytes / 8, stateBytes / 16, spareBytesOf(stateBytes, report))
-  );
+function isPressed(
+  garbage: number,
+  stateBytes: number,
+  report: ReportStateReply,
+  neighborBytes = 0,
+): boolean {
+  const spareBytes = spareBytesOf(stateBytes + neighborBytes, report);
+  return garbage >= Math.max(report.reserveBytes / 8, stateBytes / 16, spareBytes);
 }

@@ -19,12 +19,12 @@ import { formatElapsed, formatSize } from '../common/wording.js';
 import type { Entry } from '../proto/entries.js';
 import { asLogLogError, assert, LogLogError } from '../proto/errors.js';
 import type { ReportStateRequest } from '../proto/space.js';
-import { snapshotFits } from '../proto/space.js';
+import { isGettingFull, snapshotFits } from '../proto/space.js';
 import type { CommandCodec, Sent } from './command.js';
 import { NoSpace } from './failures.js';
 import type { Provenance } from './provenance.js';
 import type { Ending, SnapshotId } from './snapshot-format.js';
-import { endingIn, inPieces, isPartOf } from './snapshot-format.js';
+import { endingIn, inPieces, isPartOf, pieceBytesMax } from './snapshot-format.js';
 import type { PolicyInputs } from './snapshot-policy.js';
 import { SnapshotPolicy } from './snapshot-policy.js';
 import type { Reading, Restored } from './snapshot-restore.js';
@@ -499,11 +499,24 @@ export class Snapshots<State> {
     return {
       end: Math.max(this.#end ?? 0, isHurried ? this.applied : 0),
       stateBytes: this.#parts.store.bytes,
+      neighborBytes: this.#parts.neighborBytes?.() ?? 0,
       report: this.reports.latest,
       monotonicMs: this.#clock.monotonicMs(),
       wallMs: this.#clock.wallMs(),
       isHurried,
     };
+  }
+
+  /**
+   * Each log may fill only its share of the free space at a time. On a nearly full disk, that share is about a segment,
+   * and the leader would reject a larger piece, and every deletion behind it.
+   */
+  get #pieceBytes(): number {
+    const report = this.reports.latest;
+    const neighborBytes = this.#parts.neighborBytes?.() ?? 0;
+    if (report === undefined || neighborBytes === 0) return pieceBytesMax;
+    const isShort = isGettingFull(report.freeBytes ?? Infinity, this.stateBytes + neighborBytes);
+    return isShort ? Math.min(pieceBytesMax, Math.ceil(report.segmentBytes / 2)) : pieceBytesMax;
   }
 
   get #dueInMs(): number {
@@ -635,7 +648,7 @@ export class Snapshots<State> {
     const inFlight: Promise<unknown>[] = [];
     let bytes = 0;
     const records = store instanceof KeyValueStore ? store.lendRecords() : store.copy();
-    for (const piece of inPieces(records)) {
+    for (const piece of inPieces(records, this.#pieceBytes)) {
       hash.update(piece);
       bytes += piece.length;
       const appended = this.#append('piece', number, piece);
