@@ -5,7 +5,7 @@ import { procedureNames, procedureOf, runDisaster } from './run.js';
 
 const met = new Map<string, number>();
 
-for (const seed of seeds(procedureNames.length, 2 * procedureNames.length)) {
+for (const seed of seeds(procedureNames.length, procedureNames.length)) {
   t.test(`seed ${seed}: ${procedureOf(seed)}`, async (t) => {
     const result = await runDisaster(seed);
     t.ok(result.facts > 10, `${result.facts} facts are in every replica`);

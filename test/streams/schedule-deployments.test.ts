@@ -241,12 +241,13 @@ t.test(
         [400, 400, 400, 400, 200],
       );
     }
+    const { nextOffset = '' } = (await streams.inspect(path)) ?? {};
     const calls = [
       streams.append(path, [tick]),
       streams.pipe(path, [[tick]]),
       streams.closeStream(path),
       streams.delete(path),
-      streams.trim(path, (await streams.inspect(path))?.nextOffset ?? ''),
+      streams.trim(path, nextOffset),
       streams.create('__schedules/s/other'),
       streams.fork(path, '__schedules/new/ticks'),
     ];
