@@ -47,8 +47,8 @@ export const spaceMutations: readonly Mutation[] = [
     'return isPeerBehind;',
   ]),
   breaks(bounded, 'garbage-waits-for-write', 'leaves a little garbage for ever', [
-    'return Math.max(0, Math.min(settledInMs, agedInMs));',
-    'return agedInMs;',
+    'return Math.max(0, Math.min(settledInMs, agedInMs, crowdedInMs));',
+    'return Math.min(agedInMs, Math.max(0, crowdedInMs));',
     'dueInMs',
   ]),
   breaks(bounded, 'deletion-unnoticed', 'takes the last snapshot for the live state', [
