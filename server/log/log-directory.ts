@@ -3,9 +3,12 @@ import { join } from 'node:path';
 import type { Disk } from '../disk/disk.js';
 import { replaceFile } from '../disk/json-file.js';
 import { segmentsIn } from './segment.js';
+import { isUnreadable } from './segment-files.js';
 
 /** The files that describe the segments in `log/`. */
 const stateFile = /^(base-(\d{16}-[ab]|install)|checkpoint-\d{16}|durable-end|truncation)$/;
+
+const unfinishedName = 'copy.unfinished';
 
 export async function hasSegments(disk: Disk, directory: string): Promise<boolean> {
   return (await disk.list(segmentsIn(directory))).length > 0;
@@ -17,9 +20,14 @@ export async function moveLog(disk: Disk, from: string, to: string): Promise<voi
   await moveSegments(disk, from, to);
 }
 
+/** A file with a bad sector is left out. Each has a second copy, or the log can be opened without it. */
 export async function copyStateFiles(disk: Disk, from: string, to: string): Promise<void> {
-  for (const name of await disk.list(from))
-    if (stateFile.test(name)) await copyFile(disk, from, to, name);
+  for (const name of (await disk.list(from)).filter((each) => stateFile.test(each))) {
+    const bytes = await readWhole(disk, join(from, name)).catch((error: unknown) => {
+      if (!isUnreadable(error)) throw error;
+    });
+    if (bytes !== undefined) await replaceFile(disk, to, name, [bytes], unfinishedName);
+  }
 }
 
 export async function moveSegments(disk: Disk, from: string, to: string): Promise<void> {
@@ -35,7 +43,7 @@ export async function removeLog(disk: Disk, directory: string): Promise<void> {
 }
 
 export async function copyFile(disk: Disk, from: string, to: string, name: string): Promise<void> {
-  await replaceFile(disk, to, name, [await readWhole(disk, join(from, name))], 'copy.unfinished');
+  await replaceFile(disk, to, name, [await readWhole(disk, join(from, name))], unfinishedName);
 }
 
 export async function readWhole(disk: Disk, path: string): Promise<Buffer> {

@@ -147,6 +147,15 @@ t.test('a disk that cannot hold both logs gives the previous one up, and says so
   t.notOk(has(n3.disk, 'previous'));
 });
 
+t.test('a file that cannot be read does not keep a node from catching up', async (t) => {
+  const { cluster, clock, n3 } = await leftBehind();
+  await clock.run(n3.start());
+  n3.disk.failNextRead(`${directory}/truncation`);
+  await clock.pass(3000);
+  t.equal(n3.failure, null);
+  t.ok((await cluster.settled()).every(({ firstOffset }) => firstOffset > 0));
+});
+
 t.test('a backup and a node whose snapshot was trimmed are reported', async (t) => {
   const cluster = await SimulatedCluster.start({ size: 1 });
   const { clock } = cluster;
