@@ -92,7 +92,8 @@ export class Sweeper {
   /** Whether deleted or expired data is waiting for a command. */
   get hasWork(): boolean {
     const { machine } = this.#parts;
-    if (this.#isDenied || this.#scope.reason !== undefined || machine[internal].isRebuilding()) return false;
+    if (this.#isDenied || this.#scope.reason !== undefined || machine[internal].isRebuilding())
+      return false;
     try {
       return nextSweepMs(machine.store) <= this.nowMs;
     } catch {

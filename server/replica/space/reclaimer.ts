@@ -191,7 +191,8 @@ export class Reclaimer implements RemovalPolicy {
     if (found !== undefined) this.#parts.onApplicationEntry(found.offset);
     const isBehind = store.readableOffset - next >= scanBytesMin;
     if (!isBehind && !this.isTrimming) return false;
-    const isLong = next - this.#recordedOffset >= recordedShare * store.files.format.segmentBytesMax;
+    const isLong =
+      next - this.#recordedOffset >= recordedShare * store.files.format.segmentBytesMax;
     if (isBehind && isLong && this.#isEnabled) await this.#record(next);
     await new Promise<void>((resolve) => clock.soon(resolve));
     return true;
