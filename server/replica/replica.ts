@@ -254,7 +254,7 @@ export class Replica {
   async stop(): Promise<void> {
     if (this.#state === 'stopped') return;
     if (this.#parts.archiver.isEnabled) await this.#parts.archiver.flush();
-    if (!this.hasFailed && this.#parts.members.ids.length === 1) await this.#finishRemovals();
+    if (this.#removesAtStop) await this.#finishRemovals();
     const { hasFailed } = this;
     if (
       !hasFailed &&
@@ -270,6 +270,13 @@ export class Replica {
     if (hasFailed) return this.#parts.store.log.close();
     await this.#parts.sizes.close();
     await this.#parts.store.close();
+  }
+
+  /** False for a log with nothing to remove, which stops within the caller's turn. */
+  get #removesAtStop(): boolean {
+    const { archiver, members, reclaimer, store } = this.#parts;
+    if (this.hasFailed || members.ids.length > 1) return false;
+    return archiver.isEnabled || reclaimer.hasMachines || store.log.segments.length > 1;
   }
 
   /** No other node continues this work, and the process may never run long enough to do it in the background. */
