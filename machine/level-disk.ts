@@ -52,7 +52,7 @@ const batchOptions = {
   valueEncoding: 'buffer',
 };
 
-const reopenedDuringCopy = 'its disk was full, which has interrupted the copy of the state';
+const reopenedDuringCopy = 'a full disk interrupted the snapshot';
 
 type Operation = BatchOperation<Database, string, Buffer>;
 type LevelSnapshot = ReturnType<Database['snapshot']>;

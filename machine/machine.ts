@@ -454,8 +454,8 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   }
 
   /**
-   * Stops applying commands, and writes the state to its directory. The node goes on. If a snapshot is due or being
-   * written here, it is completed first, for up to 5 s, or up to a minute after earlier ones were interrupted.
+   * Stops applying commands, and writes the state to its directory. The node keeps running. If a snapshot is due or
+   * being written here, it is completed first, for up to 5 s, or up to a minute after earlier ones were interrupted.
    *
    * ```js
    * await counter.submit('1');

@@ -110,7 +110,7 @@ t.test('a defective policy cannot order a trim that loses data', async (t) => {
   t.same(ordered, [trim, trim]);
 });
 
-t.test('a committed trim past a machine is executed, whoever has ordered it', async (t) => {
+t.test('a committed trim past a machine is executed regardless of its origin', async (t) => {
   const { clock, store, trimmer, trim, append, receive, settle, failures } = await started();
   append('cursor', cursorBody('machine/orders', 0));
   store.commit(receive(trim));
