@@ -13,7 +13,7 @@ import { formatSize } from '../common/wording.js';
 import type { ReportStateReply } from '../proto/space.js';
 import { isGettingFull, snapshotReserveBytes } from '../proto/space.js';
 import { NoSpace } from './failures.js';
-import type { Completable } from './snapshot-completion.js';
+import type { SnapshotSchedule } from './snapshot-schedule.js';
 import type { Snapshots } from './snapshots.js';
 import type { StateStore } from './state-store.js';
 
@@ -44,9 +44,7 @@ const slowBurstMs = 100;
 const waitingMax = 65_536;
 
 /** The machines of one process whose logs share the disks. */
-export type Neighbors = Set<
-  Completable & Pick<Snapshots<unknown>, 'logId' | 'stateBytes' | 'isFreeingSpace'>
->;
+export type Neighbors = Set<SnapshotSchedule>;
 
 /** The leader of a log adds up the states in that log itself. */
 export function bytesInOtherLogs(neighbors: Neighbors, logId: string): number {
@@ -245,7 +243,7 @@ export class Admission {
     const { snapshots, neighbors } = this.#parts;
     if (!reclaims) return reserveBytes;
     const own = snapshots.stateBytes;
-    const inOtherLogs = bytesInOtherLogs(neighbors, snapshots.logId);
+    const inOtherLogs = bytesInOtherLogs(neighbors, snapshots.schedule.logId);
     const inProcess = [...neighbors].reduce((sum, each) => sum + each.stateBytes, 0);
     // The leader knows every machine of this log, but those in this process may have grown since.
     const stateBytes = Math.max(inProcess, own + otherStateBytes + inOtherLogs);

@@ -24,8 +24,8 @@ import { machineOptionTypes, opening, openStore } from './machine-options.js';
 import type { Treatment } from './pending-commands.js';
 import { PendingCommands } from './pending-commands.js';
 import { Provenance } from './provenance.js';
-import type { Completable } from './snapshot-completion.js';
 import { completeSnapshots } from './snapshot-completion.js';
+import type { SnapshotSchedule } from './snapshot-schedule.js';
 import { Snapshots } from './snapshots.js';
 import type { StateStore } from './state-store.js';
 import type { StateChange, WatchOptions } from './watches.js';
@@ -207,8 +207,9 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       await machine.barrier(limits);
       // With a credit, the first command is sent at once too.
       await machine.#admission.refresh();
-      if (await machine.#snapshots.isOverdue())
-        await completeSnapshots([machine.#snapshots], client.environment.clock, limits?.signal);
+      const { schedule } = machine.#snapshots;
+      if (await schedule.isOverdue())
+        await completeSnapshots([schedule], client.environment.clock, limits?.signal);
       return machine;
     } catch (error) {
       if (machine !== undefined) await machine.#close([]);
@@ -257,7 +258,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       onFailed: (error) => this.#warnUnlessDamage(error),
     });
     const snapshots = this.#snapshots;
-    this.#neighbors = neighbors.add(snapshots);
+    this.#neighbors = neighbors.add(snapshots.schedule);
     this.#admission = new Admission({ clock, store, snapshots, neighbors, remedy, signal });
     this.#pending = new PendingCommands(client, codec, this.#session, this.#admission);
     this.#applier = new Applier({
@@ -463,7 +464,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
    * ```
    */
   close(): Promise<void> {
-    const { logId } = this.#snapshots;
+    const { logId } = this.#snapshots.schedule;
     const inLog = [...this.#neighbors].filter((each) => each.logId === logId);
     return this.#close(this.#stopped === null ? inLog : []);
   }
@@ -472,7 +473,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     await this.close();
   }
 
-  async #close(completed: readonly Completable[]): Promise<void> {
+  async #close(completed: readonly SnapshotSchedule[]): Promise<void> {
     if (this.#closed !== undefined) return;
     const closed = (this.#closed = new LogLogError('CLOSED', `machine ${this.name} is closed`));
     this.#pending.abort(closed);
@@ -482,7 +483,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     this.#scope.abort(closed);
     this.#barrier.fail(closed);
     this.#snapshots.close();
-    this.#neighbors.delete(this.#snapshots);
+    this.#neighbors.delete(this.#snapshots.schedule);
     await this.#following;
     await this.#reportLastSize();
     if (this.#client !== this.#log) await this.#client.close({ timeoutMs: closeTimeoutMs });

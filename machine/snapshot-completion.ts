@@ -8,7 +8,7 @@
 import { Scope, sleep, untilAborted } from '../common/call-scope.js';
 import type { Clock } from '../common/clock.js';
 import { isTerminating } from '../common/termination.js';
-import type { Snapshots } from './snapshots.js';
+import type { SnapshotSchedule } from './snapshot-schedule.js';
 
 /** The wait grows from the first limit to the second with what earlier attempts have written, which was not enough. */
 const waitMsMin = 5000;
@@ -21,22 +21,9 @@ const stalledMs = 2500;
 
 const pollMs = 5;
 
-export type Completable = Pick<
-  Snapshots<unknown>,
-  | 'mayHaveWork'
-  | 'measure'
-  | 'hasWork'
-  | 'abandonedBytes'
-  | 'applied'
-  | 'lastOffset'
-  | 'hurry'
-  | 'proceed'
-  | 'relax'
->;
-
 /** `machines` share a log. Each snapshot can leave another machine as the one that holds it. Never rejects. */
 export async function completeSnapshots(
-  machines: readonly Completable[],
+  machines: readonly SnapshotSchedule[],
   clock: Clock,
   signal?: AbortSignal,
 ): Promise<void> {
@@ -68,7 +55,7 @@ export async function completeSnapshots(
 }
 
 async function runRound(
-  machines: readonly Completable[],
+  machines: readonly SnapshotSchedule[],
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> {

@@ -101,7 +101,7 @@ export const progressMutations: readonly Mutation[] = [
     'if (false)',
   ]),
   breaks(progress, 'overdue-snapshot-not-awaited', 'opens a machine that never gets a snapshot', [
-    'if (await machine.#snapshots.isOverdue())',
+    'if (await schedule.isOverdue())',
     'if (false)',
   ]),
   breaks(progress, 'unused-jobs-not-loaded', 'lets unused jobs hold the log of a script', [
