@@ -168,6 +168,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   #stopped: Stop | null = null;
   /** Set when `close` is called. The scope lasts until a snapshot that is due has been written. */
   #closed: LogLogError | undefined;
+  #closing: Promise<void> | undefined;
 
   /**
    * Opens the state and begins to apply commands. `log` is a node in this process, or a client. Resolves when the
@@ -464,9 +465,11 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
    * ```
    */
   close(): Promise<void> {
+    // Only the first call reports a failure of the store.
+    if (this.#closing !== undefined) return this.#closing.catch(() => undefined);
     const { logId } = this.#snapshots.schedule;
     const inLog = [...this.#neighbors].filter((each) => each.logId === logId);
-    return this.#close(this.#stopped === null ? inLog : []);
+    return (this.#closing = this.#close(this.#stopped === null ? inLog : []));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -474,7 +477,6 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   }
 
   async #close(completed: readonly SnapshotSchedule[]): Promise<void> {
-    if (this.#closed !== undefined) return;
     const closed = (this.#closed = new LogLogError('CLOSED', `machine ${this.name} is closed`));
     this.#pending.abort(closed);
     this.#barrier.fail(closed);

@@ -152,3 +152,17 @@ t.test('a machine on a joining node opens once the node is a member', async (t) 
   );
   t.equal(await cluster.clock.run(machine.submit('')), 7);
 });
+
+t.test('a second close resolves only when the store is closed', async (t) => {
+  const { node, directory } = await oneNode(t);
+  const options = { ...counter, directory: join(directory, 'state') };
+  const machine = await Machine.open(node, options);
+  await machine.submit('5');
+  const events: string[] = [];
+  await Promise.all(
+    ['first', 'second'].map((call) => machine.close().then(() => events.push(call))),
+  );
+  t.same(events, ['first', 'second']);
+  await using reopened = await Machine.open(node, options);
+  t.equal(reopened.store.get('sum'), 5);
+});
