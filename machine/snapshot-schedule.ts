@@ -31,6 +31,13 @@ const unfitPauseMs = 1000;
 /** A trim in progress has this long to make space for a snapshot before that is reported. */
 const trimGraceMs = 5000;
 
+/**
+ * Rather than being refused for disk space, commands wait for a snapshot that is due within the first time, and for
+ * its trim during the second. The leader of their own log does not know about the trims of other logs.
+ */
+const imminentMs = 3000;
+const trimMs = 1000;
+
 /** A long wait is divided, because the wall clock and the retention age may change. */
 const reviewMsMax = 3_600_000;
 
@@ -75,6 +82,7 @@ export class SnapshotSchedule {
   readonly #parts: ScheduleParts;
   #isBeginning = false;
   #pausedUntilMs = -Infinity;
+  #completedMs = -Infinity;
   /** Since when a caller has been waiting for a snapshot (snapshot-completion.ts). */
   #hurriedSinceMs: number | undefined;
   /** Ends the random delay before a `begin`. */
@@ -113,13 +121,14 @@ export class SnapshotSchedule {
     return Math.max(0, bytes - (progress?.bytes ?? 0));
   }
 
-  /** Whether a snapshot that will let the log shrink is being written, or is about to be. */
+  /** Whether a snapshot that lets the log shrink is about to begin, is being written, or has just been completed. */
   get isFreeingSpace(): boolean {
-    const { activity, provenance } = this.#parts;
+    const { activity, provenance, clock } = this.#parts;
     const report = activity.reports.latest;
     if (report?.snapshotFrees !== true) return false;
-    if (!this.#isIdle) return true;
-    return provenance.isVerified && this.#isDue && snapshotFits(this.stateBytes, report);
+    if (!this.#isIdle || clock.monotonicMs() - this.#completedMs < trimMs) return true;
+    const isImminent = this.#dueInMs <= imminentMs && this.#backoffMs === 0;
+    return provenance.isVerified && isImminent && snapshotFits(this.stateBytes, report);
   }
 
   /** False if no snapshot can be due, however small the state turns out to be after `measure`. */
@@ -169,6 +178,7 @@ export class SnapshotSchedule {
 
   /** A snapshot is complete, so any further obstacle is a new one. */
   completed(): void {
+    this.#completedMs = this.#parts.clock.monotonicMs();
     this.isLost = false;
     this.#unfit = undefined;
     this.#hasExplainedBackoff = false;

@@ -168,3 +168,70 @@ for (const [volumeBytes, isSlowed] of [
     await small.run(test());
   });
 }
+
+t.test('a write waits for the snapshot of a shard that is about to begin', async (t) => {
+  const small = await SmallCluster.start({ volumeBytes: 16 * MiB });
+  const streams = small.on();
+  const test = async () => {
+    await streams.shard('sharded/', { logs: 2 });
+    const { paths } = await fill([streams], 'sharded/');
+    for (const path of paths.slice(0, paths.length / 8)) await streams.delete(path);
+    await small.cluster.sleep(10_000);
+    for (let i = 0; i < 30; i += 1) {
+      await put(streams, `sharded/scratch${i}`, streamBytes);
+      await streams.delete(`sharded/scratch${i}`);
+      await small.cluster.sleep(300);
+    }
+  };
+  await t.resolves(small.run(test()));
+});
+
+for (const [size, prefix] of [
+  [3, 's/'],
+  [1, 'sharded/'],
+] as const) {
+  t.test(`deleting half helps after a crash in a snapshot: ${size} nodes, ${prefix}`, async (t) => {
+    const small = await SmallCluster.start({ size, volumeBytes: 16 * MiB });
+    const { cluster, ids } = small;
+    const test = async () => {
+      if (prefix === 'sharded/') await small.on().shard(prefix, { logs: 2 });
+      const { paths } = await fill([small.on()], prefix);
+      const remove = (share: number) => {
+        const deleted = paths.splice(0, Math.ceil(share * paths.length));
+        return Promise.all(deleted.map((path) => small.on().delete(path)));
+      };
+      await remove(1 / 10);
+      await cluster.sleep(10_000);
+      // Only a snapshot adds this much to the disk between two small writes.
+      const { disk } = cluster.node('n1');
+      const isInSnapshot = async (i: number) => {
+        const crashBytes = disk.usedBytes + (prefix === 's/' ? 3 : 1.5) * MiB;
+        const path = `${prefix}scratch${i}`;
+        put(small.on(), path, streamBytes)
+          .then(() => small.on().delete(path))
+          .catch(() => undefined);
+        for (let ms = 0; disk.usedBytes < crashBytes && ms < 1000; ms += 1) await cluster.sleep(1);
+        return disk.usedBytes >= crashBytes;
+      };
+      let writes = 0;
+      while (writes < 60 && !(await isInSnapshot(writes))) writes += 1;
+      t.ok(writes < 60, 'a snapshot is being written');
+      for (const id of ids) small.crash(id);
+      await Promise.all(ids.map((id) => small.restart(id)));
+      await cluster.sleep(20_000);
+      const isRefused = await put(small.on(), `${prefix}first`, streamBytes).then(
+        () => false,
+        () => true,
+      );
+      const hasWarned = small.logged.some((line) => /space for a snapshot.*delete data/.test(line));
+      t.ok(!isRefused || hasWarned, 'a snapshot that no longer fits is reported');
+
+      await remove(1 / 2);
+      await cluster.sleep(20_000);
+      for (const path of paths) t.ok(await isIntact(small.on(), path, streamBytes));
+      const more = await fill([small.on()], `${prefix}more-`);
+      t.ok(more.paths.length > paths.length, `${more.paths.length} streams fit again`);
+    };
+    await small.run(test());
+  });
+}
