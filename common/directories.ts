@@ -1,5 +1,5 @@
-/** Creates directories on a real file system. */
-import { mkdir } from 'node:fs/promises';
+/** Creates and resolves directories on a real file system. */
+import { mkdir, realpath } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { systemCodeOf } from './system-codes.js';
 
@@ -13,4 +13,9 @@ export async function makeDirectories(path: string): Promise<string | undefined>
   const first = await makeDirectories(dirname(path));
   await mkdir(path);
   return first ?? path;
+}
+
+/** The absolute path without symbolic links. If it cannot be resolved, its next use reports why. */
+export function canonicalPath(path: string): Promise<string> {
+  return realpath(path).catch(() => path);
 }

@@ -1,5 +1,6 @@
 /** Opening a LevelDB, and telling its damage from other failures. */
 import type { ClassicLevel } from 'classic-level';
+import { canonicalPath } from '../common/directories.js';
 import { LogLogError } from '../proto/errors.js';
 import { StoreDamaged } from './failures.js';
 
@@ -11,7 +12,9 @@ const tableLimits = { maxOpenFiles: 74, maxFileSize: 2 ** 20 };
 /** Throws StoreDamaged, DIRECTORY_IN_USE, DISK_FAILED and CONFIG_INVALID. */
 export async function openDatabase(directory: string): Promise<Database> {
   const Level = await loadLevel();
-  const database: Database = new Level(directory, {
+  // Within a process, LevelDB compares only the names of lock files.
+  const location = await canonicalPath(directory);
+  const database: Database = new Level(location, {
     keyEncoding: 'utf8',
     valueEncoding: 'buffer',
     ...tableLimits,
@@ -23,7 +26,7 @@ export async function openDatabase(directory: string): Promise<Database> {
     if (isDamage(cause)) throw new StoreDamaged(cause);
     const code = isLocked(cause) ? 'DIRECTORY_IN_USE' : 'DISK_FAILED';
     const remedy = isLocked(cause)
-      ? ''
+      ? '; close the replica that has it open, or give each replica its own directory'
       : '; check its disk space and permissions, or move the directory to another volume to rebuild it from the log';
     const message = `state in ${directory} cannot be opened: ${String(cause)}${remedy}`;
     throw new LogLogError(code, message, { cause });

@@ -29,6 +29,8 @@ import {
   metadataPrefix,
   structuralDamageOf,
 } from './sqlite-integrity.js';
+import type { StoreLock } from './sqlite-lock.js';
+import { lockStore } from './sqlite-lock.js';
 import { PageChecksums } from './sqlite-pages.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
@@ -85,6 +87,8 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   readonly #path: string;
   readonly #isTemporary: boolean;
   readonly #owner: string;
+  /** Absent for an in-memory database. */
+  readonly #lock: StoreLock | undefined;
   #database: SqliteDatabase;
   #hasFileOpen = false;
   readonly #pages: PageChecksums;
@@ -102,18 +106,27 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   /** The last size that could be measured. */
   #bytes = 0;
 
-  /** Throws CONFIG_INVALID without a library, and WRONG_CLUSTER for the state of another machine. */
+  /** Throws CONFIG_INVALID without a library, DIRECTORY_IN_USE, and WRONG_CLUSTER for the state of another machine. */
   static async open(path: string, owner: string): Promise<SqliteStore> {
     const Database = await findLibrary();
+    let lock: StoreLock | undefined;
     try {
-      return new SqliteStore(Database, path, owner);
+      if (path !== inMemory) lock = lockStore(Database, path);
+      return new SqliteStore(Database, path, owner, lock);
     } catch (error) {
+      lock?.close();
       throw localFailureOf(error) ?? error;
     }
   }
 
-  private constructor(Database: SqliteConstructor, path: string, owner: string) {
+  private constructor(
+    Database: SqliteConstructor,
+    path: string,
+    owner: string,
+    lock: StoreLock | undefined,
+  ) {
     this.#Database = Database;
+    this.#lock = lock;
     this.#isTemporary = path === inMemory;
     this.#path = this.#isTemporary
       ? join(mkdtempSync(join(tmpdir(), 'loglog-')), 'state.db')
@@ -285,6 +298,14 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   }
 
   async close(): Promise<void> {
+    try {
+      await this.#closeFiles();
+    } finally {
+      this.#lock?.close();
+    }
+  }
+
+  async #closeFiles(): Promise<void> {
     try {
       await this.flush();
       if (this.#damage === undefined && this.#hasFileOpen) this.#pages.recompute(this.#database);

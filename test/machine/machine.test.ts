@@ -1,6 +1,7 @@
 /** What a machine promises to whoever replicates state with it. */
 import { once } from 'node:events';
-import { join } from 'node:path';
+import { symlink } from 'node:fs/promises';
+import { join, relative } from 'node:path';
 import t from 'tap';
 import type { Command, LogLogError, MachineOptions } from '../../index.js';
 import { Machine, Node } from '../../index.js';
@@ -98,7 +99,12 @@ t.test('state in a directory is there after a restart, without the log before it
   const options = { ...counter, directory: join(directory, 'state') };
   const first = await Machine.open(node, options);
   for (let i = 0; i < 10; i += 1) await first.submit('1');
-  await t.rejects(Machine.open(node, options), { code: 'DIRECTORY_IN_USE' });
+  const link = join(directory, 'link');
+  await symlink(options.directory, link);
+  for (const name of [options.directory, relative('.', options.directory), link])
+    await t.rejects(Machine.open(node, { ...options, directory: name }), {
+      code: 'DIRECTORY_IN_USE',
+    });
   await first.close();
   let applied = 0;
   const apply = (command: Command) => {

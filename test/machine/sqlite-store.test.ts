@@ -1,9 +1,10 @@
 /** State in SQLite, which Node.js has from 22.13 on. */
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import t from 'tap';
 import type { Command, LogLogError, MachineOptions, SqliteDatabase } from '../../index.js';
-import { Machine } from '../../index.js';
+import { Machine, sqliteStore } from '../../index.js';
 import { findLibrary } from '../../machine/sqlite-database.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
@@ -64,6 +65,32 @@ t.test(
     await cluster.close();
   },
 );
+
+t.test('a database has one replica at a time', { skip }, async (t) => {
+  const path = join(await temporaryDirectory(t), 'people.db');
+  const inUse = { code: 'DIRECTORY_IN_USE', message: /give each process its own database/ };
+  const first = await sqliteStore(path)('people');
+  await t.rejects(sqliteStore(relative('.', path))('people'), inUse, 'in this process');
+  first.advance(1);
+  await first.close();
+  await t.rejects(sqliteStore(path)('pets'), { code: 'WRONG_CLUSTER' }, 'which releases the lock');
+
+  const module = new URL('../../machine/sqlite-store.js', import.meta.url).href;
+  const program = `
+    const { sqliteStore } = await import(process.argv[1]);
+    globalThis.store = await sqliteStore(process.argv[2])('people');
+    console.log('open');
+    process.stdin.resume();`;
+  const child = spawn(process.execPath, ['--input-type=module', '-e', program, module, path]);
+  t.teardown(() => child.kill());
+  await once(child.stdout, 'data');
+  await t.rejects(sqliteStore(path)('people'), inUse, 'in another process');
+  child.kill('SIGKILL');
+  await once(child, 'exit');
+  const last = await sqliteStore(path)('people');
+  t.equal(last.applied, 1, 'a crash releases the lock');
+  await last.close();
+});
 
 t.test('a database in memory starts from a snapshot with its tables', { skip }, async (t) => {
   const cluster = await SimulatedCluster.start({ size: 1 });
