@@ -2,7 +2,12 @@
  * Why a command was not applied. A deterministic failure occurs on every replica and can be skipped. A local
  * failure occurs on one: the others have applied the command, so skipping it would make the replicas diverge.
  */
-import { isNoSpaceCode, quotaAdvice, systemCodeOf } from '../common/system-codes.js';
+import {
+  isNoSpaceCode,
+  permissionAdvice,
+  quotaAdvice,
+  systemCodeOf,
+} from '../common/system-codes.js';
 import type { Entry } from '../proto/entries.js';
 import { LogLogError } from '../proto/errors.js';
 
@@ -39,7 +44,7 @@ export class StoreFailure extends LogLogError {
     const remedy = isTransient
       ? 'release the lock or free disk space'
       : 'fix the disk and reopen the machine, or delete the store to rebuild it from the log';
-    const advice = isOverQuota(cause) ? quotaAdvice : remedy;
+    const advice = isOverQuota(cause) ? quotaAdvice : isDenied(cause) ? permissionAdvice : remedy;
     const message = `the state store of this replica failed: ${String(cause)}; ${advice}`;
     super(isTransient ? 'RESOURCE_EXHAUSTED' : 'DISK_FAILED', message, { cause });
     this.isTransient = isTransient;
@@ -83,6 +88,11 @@ function isOverQuota(error: unknown): boolean {
   return withCauses(error).some(
     (each) => systemCodeOf(each) === 'EDQUOT' || quotaText.test(String(each)),
   );
+}
+
+/** As Node.js, LevelDB and SQLite report a file that belongs to another user. */
+export function isDenied(error: unknown): boolean {
+  return /\bEACCES: |: Permission denied|attempt to write a readonly database/.test(String(error));
 }
 
 function withCauses(error: unknown, left = causesMax): unknown[] {

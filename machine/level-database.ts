@@ -1,8 +1,9 @@
 /** Opening a LevelDB, and telling its damage from other failures. */
 import type { ClassicLevel } from 'classic-level';
 import { canonicalPath } from '../common/directories.js';
+import { permissionAdvice } from '../common/system-codes.js';
 import { LogLogError } from '../proto/errors.js';
-import { StoreDamaged } from './failures.js';
+import { isDenied, StoreDamaged } from './failures.js';
 
 export type Database = ClassicLevel<string, Buffer>;
 
@@ -25,10 +26,7 @@ export async function openDatabase(directory: string): Promise<Database> {
     const { cause } = error as Error;
     if (isDamage(cause)) throw new StoreDamaged(cause);
     const code = isLocked(cause) ? 'DIRECTORY_IN_USE' : 'DISK_FAILED';
-    const remedy = isLocked(cause)
-      ? '; close the replica that has it open, or give each replica its own directory'
-      : '; check its disk space and permissions, or move the directory to another volume to rebuild it from the log';
-    const message = `state in ${directory} cannot be opened: ${String(cause)}${remedy}`;
+    const message = `state in ${directory} cannot be opened: ${String(cause)}; ${remedyFor(cause)}`;
     throw new LogLogError(code, message, { cause });
   }
   return database;
@@ -50,6 +48,13 @@ function isDamage(error: unknown): boolean {
   return /Corruption: |Invalid argument: |\.ldb: Invalid argument|IO error: .*(No such file|Not a directory)/s.test(
     String(error),
   );
+}
+
+function remedyFor(cause: unknown): string {
+  if (isLocked(cause))
+    return 'close the replica that has it open, or give each replica its own directory';
+  if (isDenied(cause)) return permissionAdvice;
+  return 'check its disk space and permissions, or move the directory to another volume to rebuild it from the log';
 }
 
 function isLocked(cause: unknown): boolean {

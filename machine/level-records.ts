@@ -4,6 +4,7 @@ import { bodyChecksum } from '../proto/checksum.js';
 import { LogLogError } from '../proto/errors.js';
 import { StoreDamaged } from './failures.js';
 import type { StateMetadata } from './state-store.js';
+import { otherOwnerError } from './store-owner.js';
 import type { ValueLocation } from './value-files.js';
 
 /**
@@ -36,10 +37,7 @@ export function decodeHead(bytes: Buffer, owner: string, directory: string): Hea
     const message = `state in ${directory} has the unknown format ${head.format}; run a later version`;
     throw new LogLogError('FORMAT_UNKNOWN', message);
   }
-  if (head.owner !== owner) {
-    const message = `state in ${directory} belongs to ${head.owner}, and this is ${owner}; check the directory`;
-    throw new LogLogError('WRONG_CLUSTER', message);
-  }
+  if (head.owner !== owner) throw otherOwnerError(`state in ${directory}`, head.owner, owner);
   return head;
 }
 

@@ -34,6 +34,7 @@ import { lockStore } from './sqlite-lock.js';
 import { PageChecksums } from './sqlite-pages.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
+import { otherOwnerError } from './store-owner.js';
 
 export type { SqliteDatabase };
 
@@ -145,8 +146,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     const head = this.#database.prepare(headQuery).get() as Head | undefined;
     if (head !== undefined && head.owner !== owner) {
       this.#database.close();
-      const message = `${path} belongs to ${head.owner}, and this is ${owner}; check the path`;
-      throw new LogLogError('WRONG_CLUSTER', message);
+      throw otherOwnerError(path, head.owner, owner);
     }
     this.applied = head?.applied ?? 0;
     this.metadata = head?.metadata ? (JSON.parse(head.metadata) as StateMetadata) : initialMetadata;

@@ -1,6 +1,11 @@
 /** Converts errors of the operating system to DiskError. */
-import { quotaAdvice, systemCodeOf } from '../../common/system-codes.js';
+import { permissionAdvice, quotaAdvice, systemCodeOf } from '../../common/system-codes.js';
 import { DiskError } from './disk.js';
+
+const adviceByCode: Readonly<Record<string, string>> = {
+  EDQUOT: quotaAdvice,
+  EACCES: permissionAdvice,
+};
 
 /** The result of an operation. A failure becomes a DiskError that names the operation. */
 export async function attempt<T>(operation: string, result: Promise<T>): Promise<T> {
@@ -35,6 +40,6 @@ export async function attemptSync(path: string, result: Promise<unknown>): Promi
 
 export function toDiskError(operation: string, error: unknown): DiskError {
   const code = systemCodeOf(error);
-  const advice = code === 'EDQUOT' ? `; ${quotaAdvice}` : '';
+  const advice = code in adviceByCode ? `; ${adviceByCode[code]}` : '';
   return new DiskError(code, `cannot ${operation}: ${code}${advice}`, error);
 }

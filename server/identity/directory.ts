@@ -49,6 +49,13 @@ const diskIdBytes = 16;
 const emptyDirectory = 'the data directory is empty';
 const missingIdentity = 'there is a log, but the identity is missing';
 
+/** The last resort of a node whose log no other node has. */
+export const salvageAdvice =
+  "keep the directory, and build a new cluster from its stores with 'loglog salvage'";
+
+/** The directories of the stores that an application or gateway keeps in a data directory. */
+const storeNames: ReadonlySet<string> = new Set(['streams', 'jobs']);
+
 /** What an interrupted creation may have left behind. */
 const leftovers = new Set([
   diskIdFormat.fileName,
@@ -186,7 +193,11 @@ async function open(
   await repairIdentity(disk, directory);
   const hardState = await valueOrCorruption(HardState.open(disk, directory));
   if (!(hardState instanceof LogLogError)) return { identity: found, hardState };
-  if (isAlone(settings)) throw hardState;
+  if (isAlone(settings)) {
+    const log = settings.name === undefined ? '' : ` --log ${settings.name}`;
+    const message = `${hardState.message}; the log is not affected; to continue with it, run 'loglog recover${log}'`;
+    throw new LogLogError('DATA_CORRUPT', message, { cause: hardState });
+  }
   const identity = { ...found, incarnation: drawIncarnation(random) };
   warnOfRejoin(settings, identity.incarnation, hardState.message);
   // The new incarnation is on disk before the old promises are given up. The other way round, a
@@ -210,7 +221,8 @@ async function create(
     throw new LogLogError(
       'DATA_CORRUPT',
       `data directory ${directory}: ${loss}; if this is a backup, use loglog restore, ` +
-        'and otherwise restore the file "identity" from a copy of the directory',
+        'and otherwise restore the file "identity" from a copy of the directory; without either, ' +
+        salvageAdvice,
     );
   }
   if (loss === undefined) await checkEmpty(disk, directory, leftovers);
@@ -334,7 +346,10 @@ export async function checkEmpty(
   const kept = names.includes(replicasDirectoryName)
     ? `, and keep ${replicasDirectoryName}/ if it holds named logs`
     : '';
-  const reason = `${directory} contains ${stranger}; use an empty directory${kept}`;
+  const stores = names.some((name) => storeNames.has(name))
+    ? `; if no other node or backup has its streams and jobs, ${salvageAdvice}`
+    : '';
+  const reason = `${directory} contains ${stranger}; use an empty directory${kept}${stores}`;
   throw new LogLogError('DIRECTORY_NOT_EMPTY', reason);
 }
 

@@ -122,7 +122,7 @@ export async function loadBase(disk: Disk, directory: string): Promise<LogState 
   throw new LogLogError(
     'DATA_CORRUPT',
     `both copies of ${join(directory, `base-${offset}`)} are corrupt, and the trimmed log is needed to ` +
-      'rebuild them; copy them from another node of the cluster',
+      'rebuild them; in a cluster, copy them from another node',
     { cause: problem },
   );
 }

@@ -9,6 +9,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { RepairCounters } from '../../proto/service.js';
 import type { Disk } from '../disk/disk.js';
 import type { Directory } from '../identity/directory.js';
+import { salvageAdvice } from '../identity/directory.js';
 import type { LogSettings } from '../settings/log-settings.js';
 import { Corruption } from '../log/corruption.js';
 import type { PeerLinks } from '../peers/peer-links.js';
@@ -46,8 +47,20 @@ export interface OpenedStore {
 }
 
 /** Throws DATA_CORRUPT in a cluster of one node, FORMAT_UNKNOWN and DISK_FAILED. */
-export function openStore(parts: OpeningParts): Promise<OpenedStore> {
-  return new Opening(parts).run();
+export async function openStore(parts: OpeningParts): Promise<OpenedStore> {
+  try {
+    return await new Opening(parts).run();
+  } catch (error) {
+    const isCorrupt = error instanceof LogLogError && error.code === 'DATA_CORRUPT';
+    if (!isCorrupt || parts.members.ids.length > 1) throw error;
+    const { directory, name } = parts.settings;
+    const remedy =
+      name === undefined
+        ? `restore a backup or an archive with 'loglog restore'; without one, ${salvageAdvice}`
+        : `restore a backup or an archive with 'loglog restore --log ${name}'`;
+    const message = `the log in ${directory} is damaged: ${error.message}; if no other node has it, ${remedy}`;
+    throw new LogLogError('DATA_CORRUPT', message, { cause: error });
+  }
 }
 
 /**
