@@ -87,6 +87,10 @@ class Run {
       );
       held.set(app, Math.min(status.commitOffset, status.durableOffset));
     };
+    // After an earlier disaster, a node may still be waiting for disk space to start.
+    await site.cluster.until('the nodes to start', () =>
+      site.apps.every((app) => nodeOf(app).reachable !== undefined),
+    );
     await site.untilOpen();
     await site.pass(dice.below(500));
     this.#copyStores();
