@@ -13,6 +13,8 @@ export function lockStore(Database: SqliteConstructor, path: string): StoreLock 
   const lock = new Database(`${path}.lock`);
   try {
     lock.exec('PRAGMA busy_timeout = 0; PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
+    // A file that is read-only gets a shared lock without an error, so this write must fail. It is never committed.
+    lock.exec('PRAGMA user_version = 1');
     return lock;
   } catch (cause) {
     lock.close();

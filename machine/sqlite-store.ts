@@ -40,6 +40,10 @@ export type { SqliteDatabase };
 
 const inMemory = ':memory:';
 
+/** Temporary files beside the database, for writing and for loading a snapshot. */
+const copySuffix = '.copy';
+const restoredSuffix = '.restored';
+
 const pieceBytes = 2 ** 20;
 
 /** The state is written in order, and a power failure costs the last commands, which the log has. */
@@ -153,6 +157,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     this.#record = this.#prepareRecord();
     if (damage !== undefined) this.#reportDamage(damage);
     else this.#checkPages((pages) => pages.attach(this.#database));
+    if (this.#hasFileOpen && this.#damage === undefined && this.applied > 0) removeLeftovers(path);
   }
 
   get bytes(): number {
@@ -204,7 +209,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     // The original is checked, because VACUUM can turn a damaged table into a valid one with other rows.
     const damage = structuralDamageOf(this.#database);
     if (damage !== undefined) throw this.#reportDamage(damage);
-    const copy = `${this.#path}.copy`;
+    const copy = this.#path + copySuffix;
     rmSync(copy, { force: true });
     try {
       this.#database.prepare('VACUUM INTO ?').run(copy);
@@ -242,7 +247,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     applied: number,
     metadata = initialMetadata,
   ): Promise<void> {
-    const restored = `${this.#path}.restored`;
+    const restored = this.#path + restoredSuffix;
     try {
       await writeFile(restored, pieces, { flush: true });
       this.#checkSnapshot(restored);
@@ -436,6 +441,17 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
       offset: this.#database.prepare('INSERT OR REPLACE INTO loglog_machine VALUES (1, ?, ?)'),
       metadata: this.#database.prepare('INSERT OR REPLACE INTO loglog_metadata VALUES (1, ?)'),
     };
+  }
+}
+
+/** Each is as large as the database, and other replicas may write all further snapshots. */
+function removeLeftovers(path: string): void {
+  for (const suffix of [copySuffix, restoredSuffix]) {
+    try {
+      rmSync(path + suffix, { force: true });
+    } catch {
+      // The next snapshot or rebuild reports it.
+    }
   }
 }
 

@@ -1,11 +1,13 @@
 /** State in SQLite, which Node.js has from 22.13 on. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readdir, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import t from 'tap';
 import type { Command, LogLogError, MachineOptions, SqliteDatabase } from '../../index.js';
 import { Machine, sqliteStore } from '../../index.js';
-import { findLibrary } from '../../machine/sqlite-database.js';
+import { findLibrary, openReadOnly } from '../../machine/sqlite-database.js';
+import { lockStore } from '../../machine/sqlite-lock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { simulatedSqlite } from './machine-fixture.js';
@@ -90,6 +92,29 @@ t.test('a database has one replica at a time', { skip }, async (t) => {
   const last = await sqliteStore(path)('people');
   t.equal(last.applied, 1, 'a crash releases the lock');
   await last.close();
+});
+
+t.test('opening removes the temporary files of interrupted snapshots', { skip }, async (t) => {
+  const directory = await temporaryDirectory(t);
+  const path = join(directory, 'people.db');
+  const first = await sqliteStore(path)('people');
+  first.advance(1);
+  await first.close();
+  const files = await readdir(directory);
+  for (const suffix of ['.copy', '.restored']) await writeFile(path + suffix, 'incomplete');
+  await (await sqliteStore(path)('people')).close();
+  t.same(await readdir(directory), files);
+});
+
+t.test('a lock file that cannot be written is an error', { skip }, async (t) => {
+  const path = join(await temporaryDirectory(t), 'people.db');
+  await writeFile(`${path}.lock`, '');
+  const Database = await findLibrary();
+  // Permissions would not stop root.
+  const ReadOnly = new Proxy(Database, {
+    construct: (_, [file]: string[]) => openReadOnly(Database, file ?? ''),
+  });
+  t.throws(() => lockStore(ReadOnly, path), /readonly database/);
 });
 
 t.test('a database in memory starts from a snapshot with its tables', { skip }, async (t) => {
