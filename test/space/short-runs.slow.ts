@@ -131,6 +131,21 @@ t.test('a process that exits without closing says which machine it lacks', async
   t.match(app.logged.at(-1), heldWarning);
 });
 
+t.test('with small segments, garbage that needs no snapshot yet causes no warning', async (t) => {
+  const app = new Application({ node: { segmentBytesMax: 64 * KiB } });
+  await session(app, async () => (await app.openMachine('own')).submit('key=value'));
+  for (let run = 0; run < 3; run += 1) {
+    await app.run(app.open());
+    await app.run(churn(app, 400 * KiB));
+    app.kill();
+  }
+  await session(app, async () => {});
+  t.same(
+    app.logged.filter((line) => heldWarning.test(line)),
+    [],
+  );
+});
+
 t.test('snapshots that are killed again and again do not fill the disk', async (t) => {
   const app = await start();
   const { clock } = app.cluster;

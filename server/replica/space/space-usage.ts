@@ -19,6 +19,9 @@ const sampleIntervalMs = 10_000;
 /** A snapshot in progress exceeds the usual garbage for a moment. */
 const heldMsMin = 30_000;
 
+/** A machine that has just been written to leaves this much garbage without a snapshot, however small the segments are. */
+const recentGarbageBytes = 2 ** 20;
+
 /** Spare space dips during a snapshot, so it must be low for this long before a warning, and ample before the next. */
 const lowMsMin = 60_000;
 
@@ -125,7 +128,7 @@ export class SpaceUsage {
     this.#warnIfSpareIsLow();
     if (!isLeading() || !reclaimer.hasMachines) return void (this.#excessSinceMs = undefined);
     void this.#sampleIfDue();
-    if (this.#excess <= 1) this.#excessSinceMs = undefined;
+    if (this.#excess() <= 1) this.#excessSinceMs = undefined;
     else this.#excessSinceMs ??= clock.monotonicMs();
     this.#warn(this.unwantedHold);
   }
@@ -135,7 +138,7 @@ export class SpaceUsage {
     const { policy, reclaimer, isLeading } = this.#parts;
     if (!isLeading() || !reclaimer.hasMachines || policy.mode === 'keep') return;
     await this.#sampleIfDue();
-    if (this.#excess > 1 && !reclaimer.isTrimming) this.#warn(this.#firstHold);
+    if (this.#excess(recentGarbageBytes) > 1 && !reclaimer.isTrimming) this.#warn(this.#firstHold);
   }
 
   /** A process may also exit without stopping its node. The other machine may still open, so this needs more garbage. */
@@ -143,7 +146,8 @@ export class SpaceUsage {
     const { policy, reclaimer } = this.#parts;
     const [hold] = reclaimer.holds;
     const isOther = (hold?.type === 'machine' || hold?.type === 'cursor') && hold.name !== reporter;
-    if (isOther && policy.mode === 'reclaim' && this.#excess > 2) this.#warn(this.#firstHold);
+    if (isOther && policy.mode === 'reclaim' && this.#excess(recentGarbageBytes) > 2)
+      this.#warn(this.#firstHold);
   }
 
   #warn(reason: string | undefined): void {
@@ -154,10 +158,11 @@ export class SpaceUsage {
     this.#hasWarned = reason !== undefined;
   }
 
-  /** The garbage, as a multiple of its usual bound. */
-  get #excess(): number {
+  /** The garbage, as a multiple of its usual bound, in which a segment counts as at least `segmentBytesMin`. */
+  #excess(segmentBytesMin = 0): number {
     const { reclaimableBytes, stateBytes } = this.#bytes;
-    return reclaimableBytes / (2 * (stateBytes + this.#parts.store.files.format.segmentBytesMax));
+    const { segmentBytesMax } = this.#parts.store.files.format;
+    return reclaimableBytes / (2 * (stateBytes + Math.max(segmentBytesMax, segmentBytesMin)));
   }
 
   get #firstHold(): string | undefined {
