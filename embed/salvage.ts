@@ -11,7 +11,7 @@ import { findLibrary, headQuery, openReadOnly } from '../machine/sqlite-database
 import { SqliteStore } from '../machine/sqlite-store.js';
 import type { StateStore } from '../machine/state-store.js';
 import { LogLogError } from '../proto/errors.js';
-import type { NodeNames } from '../server/index.js';
+import type { SeededCluster } from '../server/index.js';
 import { createSeededLog, systemDisk } from '../server/index.js';
 import { isTiered } from '../streams/state/packing.js';
 import { machineName as streamsMachine } from '../streams/state/stream-command.js';
@@ -35,7 +35,7 @@ interface Source {
 export async function salvage(
   paths: readonly string[],
   directory: string,
-  names: NodeNames,
+  cluster: SeededCluster,
 ): Promise<Salvaged[]> {
   const sources: Source[] = [];
   try {
@@ -47,7 +47,7 @@ export async function salvage(
       snapshotAt: (offset: number) => snapshotOf(name, store, offset),
     }));
     const environment = { disk: systemDisk, clock: systemClock, random: systemRandom };
-    await createSeededLog(environment, directory, names, seeds);
+    await createSeededLog(environment, directory, cluster, seeds);
     return seeds.map(({ name, applied }) => ({ machine: name, applied }));
   } finally {
     for (const { store } of sources) await store.close();
@@ -80,7 +80,10 @@ function check({ path, name, logId, store }: Source, others: readonly Source[]):
       `${path} is damaged or incomplete; use that of another node, or leave it out`,
     );
   if (others.some((other) => other.logId !== logId))
-    throw invalid('belongs to another log than the stores before it; salvage each log separately');
+    throw invalid(
+      'belongs to another log than the stores before it; pass only stores of the default log, ' +
+        'because the machines of a named log are rebuilt from its replica in logs/',
+    );
   if (others.some((other) => other.name === name))
     throw invalid(`is a second store of machine ${printable(name)}; pass only the most recent one`);
   if (name === streamsMachine && store instanceof KeyValueStore && isTiered(store))

@@ -55,3 +55,4 @@ export { membersMax } from './raft/types.js';
 export * from './offline/named-logs.js';
 export { applicationEntryMessage } from './replica/space/space-usage.js';
 export { createSeededLog } from './offline/seeded-log.js';
+export type { SeededCluster } from './offline/seeded-log.js';

@@ -4,13 +4,14 @@ import { parsePath } from '../../common/paths.js';
 import { printable } from '../../common/printable.js';
 import { salvage } from '../../embed/salvage.js';
 import type { JsonOption } from '../shared/command-options.js';
-import { examples, jsonOption } from '../shared/command-options.js';
+import { examples, jsonOption, parseBytes } from '../shared/command-options.js';
 import { printLines } from '../shared/output.js';
 
 interface SalvageOptions extends JsonOption {
   readonly data: string;
   readonly id: string;
   readonly clusterName: string;
+  readonly segmentBytes?: number;
 }
 
 export function salvageCommand(): Command {
@@ -26,6 +27,7 @@ export function salvageCommand(): Command {
     .requiredOption('--data <directory>', 'new data directory; must be empty', parsePath)
     .requiredOption('--id <id>', 'node id')
     .requiredOption('--cluster-name <name>', 'name of the new cluster')
+    .option('--segment-bytes <bytes>', 'segment file size, if the nodes set one', parseBytes)
     .addOption(jsonOption())
     .addHelpText(
       'after',
@@ -33,8 +35,9 @@ export function salvageCommand(): Command {
         'loglog salvage damaged/streams damaged/jobs --data loglog-data --id n1 --cluster-name loglog',
       ),
     )
-    .action(async (paths: readonly string[], { data, id, clusterName, json }: SalvageOptions) => {
-      const salvaged = await salvage(paths, data, { id, clusterName });
+    .action(async (paths: readonly string[], options: SalvageOptions) => {
+      const { data, id, clusterName, segmentBytes: segmentBytesMax, json } = options;
+      const salvaged = await salvage(paths, data, { id, clusterName, segmentBytesMax });
       if (json) return printLines(...salvaged.map((each) => JSON.stringify(each)));
       await printLines(
         ...salvaged.map(

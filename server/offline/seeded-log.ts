@@ -12,7 +12,7 @@ import { trimBody } from '../log/trim.js';
 import { foundedBy } from '../raft/membership.js';
 import { peerVersions } from '../raft/types.js';
 import { ownProposal } from '../replica/proposal.js';
-import { checkName, defaults } from '../settings/options.js';
+import { checkedSegmentBytes, checkName } from '../settings/options.js';
 import type { LineageEnvironment } from './lineage.js';
 import { beginRestoredLineage } from './lineage.js';
 import type { NodeNames } from './named-logs.js';
@@ -31,18 +31,24 @@ export interface Seed {
   snapshotAt(offset: number): Iterable<Buffer>;
 }
 
+export interface SeededCluster extends NodeNames {
+  readonly segmentBytesMax?: number | undefined;
+}
+
 /** Like a restore, it can be repeated after an interruption. Throws DIRECTORY_NOT_EMPTY. */
 export async function createSeededLog(
   environment: LineageEnvironment,
   directory: string,
-  { id, clusterName }: NodeNames,
+  target: SeededCluster,
   seeds: readonly Seed[],
 ): Promise<void> {
   const { disk, clock, random } = environment;
+  const { id, clusterName } = target;
+  const segmentBytesMax = checkedSegmentBytes(target.segmentBytesMax);
   checkName('id (--id)', id);
   checkName('clusterName (--cluster-name)', clusterName);
   const clusterId = random.bytes(clusterIdBytes).toString('hex');
-  const cluster = { clusterId, clusterName, nodeId: id, segmentBytesMax: defaults.segmentBytesMax };
+  const cluster = { clusterId, clusterName, nodeId: id, segmentBytesMax };
   const state = emptyStateAt(clusterId, Math.max(...seeds.map(({ applied }) => applied)));
   const base = await encodeBase(state);
   await inRestoreDirectory(disk, directory, async () => {

@@ -315,19 +315,31 @@ function checkAdvertised({ listen, advertise }: NodeOptions): void {
   );
 }
 
+function checkedInteger(
+  value: number | undefined,
+  name: keyof typeof defaults,
+  flag: string,
+  [min, max]: readonly [number, number],
+): number {
+  if (value === undefined) return defaults[name];
+  if (!Number.isSafeInteger(value) || value < min || value > max) {
+    const range = max === Infinity ? `of at least ${min}` : `between ${min} and ${max}`;
+    throw invalid(`${name} (${flag}) must be an integer ${range}, got ${value}`);
+  }
+  return value;
+}
+
+/** Returns the default for undefined. Throws CONFIG_INVALID. */
+export function checkedSegmentBytes(bytes: number | undefined): number {
+  return checkedInteger(bytes, 'segmentBytesMax', '--segment-bytes', [64 * 1024, 1024 * mebibyte]);
+}
+
 function checkedNumbers(options: NodeOptions) {
-  const integer = (name: keyof typeof defaults, flag: string, min: number, max = Infinity) => {
-    const value = options[name];
-    if (value === undefined) return defaults[name];
-    if (!Number.isSafeInteger(value) || value < min || value > max) {
-      const range = max === Infinity ? `of at least ${min}` : `between ${min} and ${max}`;
-      throw invalid(`${name} (${flag}) must be an integer ${range}, got ${value}`);
-    }
-    return value;
-  };
+  const integer = (name: keyof typeof defaults, flag: string, min: number, max = Infinity) =>
+    checkedInteger(options[name], name, flag, [min, max]);
   // With less, the largest body would never fit, and its producer would wait forever.
   const stagingMin = bodyBytesMax + stagedOverheadBytes;
-  const segment = integer('segmentBytesMax', '--segment-bytes', 64 * 1024, 1024 * mebibyte);
+  const segment = checkedSegmentBytes(options.segmentBytesMax);
   return {
     segmentBytesMax: options.segmentBytesMax === undefined ? undefined : segment,
     electionTimeoutMs: integer('electionTimeoutMs', '--election-timeout', 20, 600_000),

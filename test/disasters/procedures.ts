@@ -9,7 +9,6 @@ import {
 } from '../../server/offline/restore-logs.js';
 import { createSeededLog } from '../../server/offline/seeded-log.js';
 import { verifyDirectory } from '../../server/offline/verify-directory.js';
-import { defaults } from '../../server/settings/options.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import { directory } from '../../testing/simulated-cluster.js';
 import type { Facts, LogName } from './facts.js';
@@ -52,6 +51,9 @@ export interface Procedure extends Partial<SiteOptions> {
 const archive = 's3://bucket/site';
 const archiveIntervalMs = 1000;
 const archiveRetainAgeMs = 20_000;
+
+/** As the nodes of a simulated cluster set it. */
+const segmentBytesMax = 64 * 1024;
 
 /** A store is written within a second of a change. */
 const storeLagMs = 1500;
@@ -258,12 +260,12 @@ async function lostSegments({ site, facts, untilDisaster }: Scene): Promise<void
   facts.keepOnly('default', ({ ackedMs }) => ackedMs < lostMs - storeLagMs);
   await wipe(site, app);
   const usable = seeds.filter(({ applied }) => applied > 0);
+  const target = { ...targetOn(app), segmentBytesMax };
   await command(site, app, (environment) =>
-    createSeededLog(environment, directory, targetOn(app), usable),
+    createSeededLog(environment, directory, target, usable),
   );
   app.disks.clear();
   site.cluster.founding.forget();
-  site.options = { ...site.options, segmentBytesMax: defaults.segmentBytesMax };
   await site.run(Promise.all([app.start(), site.remote.start()]));
   site.admin = site.cluster.client('admin');
 }

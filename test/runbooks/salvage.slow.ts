@@ -55,6 +55,16 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
   const backlog = await backlogOf(before.queue());
   const old = await machines(before.loglog.client);
   await Promise.all([old.counter.submit('7'), old.people?.submit('Ada')]);
+  await before.loglog.client.logs.create('orders');
+  const openNamed = (client: Client) =>
+    Machine.open(client.log('orders'), {
+      name: 'stock',
+      directory: site.path('stock'),
+      apply: add,
+    });
+  const stock = await openNamed(before.loglog.client);
+  await stock.submit('3');
+  await stock.close();
   await Promise.all([old.counter.close(), old.people?.close(), before.close()]);
   await sleep(storeLagMs);
   await site.killAll();
@@ -70,12 +80,15 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
   await salvage.run(1);
   const mistake = await site.attempt(salvage.commands(2).replace('/jobs', '/log'));
   t.match(mistake, { status: 2, stderr: 'is not the store of a state machine' });
-  salvage.values.set(' --data', ` counter ${hasSqlite ? 'people.db ' : ''}--data`);
+  const named = await site.attempt(salvage.commands(2).replace(' --data', ' stock --data'));
+  t.match(named, { status: 2, stderr: 'pass only stores of the default log' });
+  const stores = hasSqlite ? 'counter people.db' : 'counter';
+  salvage.values.set(' --data', ` ${stores} --segment-bytes 64KiB --data`);
   t.match(await salvage.run(2), /machine streams .*\n.*machine loglog\/jobs .*\n.*machine counter/);
   salvage.values.clear();
   await salvage.run(3);
   t.match(await site.run('loglog verify n1/data --all'), 'no problems found');
-  Object.assign(flags, { peers: undefined, 'segment-bytes': undefined });
+  flags['peers'] = undefined;
   await site.start('n1');
   const after = await connect();
   await t.rejects(machines(after.loglog.client), { code: 'WRONG_CLUSTER' }, 'old stores are kept');
@@ -92,5 +105,8 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
   const { counter, people } = await machines(client);
   t.equal(await counter.submit('1'), 8);
   if (people) t.same(people.store.prepare('SELECT name FROM people').all(), [{ name: 'Ada' }]);
-  await Promise.all([counter.close(), people?.close(), after.close()]);
+  const kept = await openNamed(client);
+  t.equal(await kept.submit('1'), 4);
+  await Promise.all([counter.close(), people?.close(), kept.close()]);
+  await after.close();
 });
