@@ -6,6 +6,7 @@ import { closeSync, mkdtempSync, openSync, readSync, renameSync, rmSync, statSyn
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { canonicalPath } from '../common/directories.js';
 import { LogLogError } from '../proto/errors.js';
 import { CommitRejected, StoreDamaged, StoreFailure } from './failures.js';
 import type {
@@ -116,7 +117,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     const Database = await findLibrary();
     let lock: StoreLock | undefined;
     try {
-      if (path !== inMemory) lock = lockStore(Database, path);
+      if (path !== inMemory) lock = lockStore(Database, await canonicalPath(path));
       return new SqliteStore(Database, path, owner, lock);
     } catch (error) {
       lock?.close();

@@ -1,7 +1,7 @@
 /** State in SQLite, which Node.js has from 22.13 on. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdir, writeFile } from 'node:fs/promises';
+import { readdir, symlink, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import t from 'tap';
 import type { Command, LogLogError, MachineOptions, SqliteDatabase } from '../../index.js';
@@ -73,6 +73,8 @@ t.test('a database has one replica at a time', { skip }, async (t) => {
   const inUse = { code: 'DIRECTORY_IN_USE', message: /give each process its own database/ };
   const first = await sqliteStore(path)('people');
   await t.rejects(sqliteStore(relative('.', path))('people'), inUse, 'in this process');
+  await symlink(path, `${path}.link`);
+  await t.rejects(sqliteStore(`${path}.link`)('people'), inUse, 'through a symbolic link');
   first.advance(1);
   await first.close();
   await t.rejects(sqliteStore(path)('pets'), { code: 'WRONG_CLUSTER' }, 'which releases the lock');
