@@ -1,19 +1,19 @@
 /** The system calls of direct writes. In simulations, the memory disk loses an extension that was not synced. */
 import { constants } from 'node:fs';
 import promises from 'node:fs/promises';
-import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
 import type { DiskFile } from '../../server/disk/disk.js';
 import { blockBytes } from '../../server/disk/disk.js';
 import { systemDisk } from '../../server/disk/system-disk.js';
+import { replaceCalls } from './replace-calls.js';
 
 let syncs = 0;
 let syncFailure: Error | undefined;
 const { open } = promises;
 // O_DIRECT is dropped, so that the result does not depend on the file system of the test directory.
-promises.open = async (path, flags) => {
+const countingOpen: typeof open = async (path, flags) => {
   const handle = await open(path, Number(flags) & ~constants.O_DIRECT);
   const datasync = handle.datasync.bind(handle);
   handle.datasync = async () => {
@@ -23,7 +23,6 @@ promises.open = async (path, flags) => {
   };
   return handle;
 };
-syncBuiltinESMExports();
 
 const onLinux = { skip: process.platform !== 'linux' };
 
@@ -41,6 +40,7 @@ async function syncsOf(file: DiskFile, from: number, to: number): Promise<number
 }
 
 t.test('fdatasync follows every direct write but an overwrite', onLinux, async (t) => {
+  replaceCalls(t, { open: countingOpen });
   const path = join(t.testdir(), 'file');
   const file = await opened(t, path, 'create');
   t.equal(await syncsOf(file, 1, 4), 1, 'an extension');
@@ -57,6 +57,7 @@ t.test('fdatasync follows every direct write but an overwrite', onLinux, async (
 });
 
 t.test('a write fails if its sync does', onLinux, async (t) => {
+  replaceCalls(t, { open: countingOpen });
   const file = await opened(t, join(t.testdir(), 'file'), 'create');
   syncFailure = Object.assign(new Error('EIO'), { code: 'EIO' });
   await t.rejects(syncsOf(file, 0, 1), { code: 'DISK_FAILED', systemCode: 'EIO' });

@@ -26,6 +26,7 @@ t.test('while space is short', async (t) => {
   const refusals: SpaceDemand[] = [];
   let renewals = 0;
   const { write } = Object.getOwnPropertyDescriptors(JobHost.prototype);
+  t.teardown(() => void Object.defineProperty(JobHost.prototype, 'write', write));
   JobHost.prototype.write = async function (command, demand) {
     if (command.includes('"extendLocks"')) renewals += 1;
     if (demand === undefined || !refused.includes(demand.use))

@@ -20,7 +20,9 @@ const place = isMainThread ? undefined : findPlace(readProduct(), mutation);
 
 export const load: LoadHook = async (url, context, nextLoad) => {
   const loaded = await nextLoad(url, context);
+  // A test may import a second instance of a module, with a query.
+  const [path] = url.split('?');
   const isMutated =
-    place !== undefined && url === new URL(`../../${place.module.file}`, import.meta.url).href;
+    place !== undefined && path === new URL(`../../${place.module.file}`, import.meta.url).href;
   return isMutated ? { ...loaded, source: mutate(place, mutation) } : loaded;
 };
