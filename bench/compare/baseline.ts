@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, rename } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { buildRelease } from '../../test/compat/releases.js';
+import { buildCommit } from '../../test/compat/releases.js';
 import { repositoryRoot } from '../../test/project/repository.js';
 import { tell } from '../command.js';
 import { inDirectory } from '../run.js';
@@ -27,7 +27,7 @@ export async function findBaseline(target: string): Promise<Checkout> {
     tell(`building ${name} in ${path}`);
     await mkdir(cache, { recursive: true });
     await inDirectory(cache, name, async (directory) => {
-      await buildRelease(name, commit, directory);
+      await buildCommit(commit, directory);
       // An interrupted build never enters the cache.
       await rename(directory, path);
     });

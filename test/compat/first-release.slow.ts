@@ -20,7 +20,7 @@ import { switchNode } from './rolling-restart.js';
 import { scaleOut } from './scale-out.js';
 
 const commit = '8210172e6c617f08deb304502e139795fcb7011d';
-const previous = await buildRelease('0.1.0', commit, await temporaryDirectory(t));
+const previous = await buildRelease(t, '0.1.0', commit);
 
 async function startCluster(t: Test, { program }: Release, count: number): Promise<ProcessCluster> {
   const cluster = await ProcessCluster.plan(t, count, ['--segment-bytes', '64KiB']);

@@ -1,12 +1,11 @@
 /** Release 0.4.0, built from git history, together with the current code. */
 import t from 'tap';
-import { temporaryDirectory } from '../harness/temporary.js';
 import { keepsBackgroundWork } from './background-work.js';
 import { keepsJobsEmbedded, refusesJobs, rollsWithJobs } from './jobs-upgrade.js';
 import { keepsNames } from './public-surface.js';
 import { buildFourthRelease } from './releases.js';
 
-const previous = await buildFourthRelease(await temporaryDirectory(t));
+const previous = await buildFourthRelease(t);
 
 // The first test mostly waits for a timeout.
 t.jobs = 2;

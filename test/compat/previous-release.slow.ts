@@ -12,7 +12,6 @@ import {
   untilEvicted,
 } from '../archive/archive-processes.js';
 import { Shell } from '../cli/shell.js';
-import { temporaryDirectory } from '../harness/temporary.js';
 import type { Site } from './archived-shop.js';
 import { opensWhole, rollsUnderLoad, startSite, untilClean } from './archived-shop.js';
 import { upgradesToLargeWrites } from './large-writes.js';
@@ -23,7 +22,7 @@ import { patient } from './shop.js';
 import { upgradesStreams } from './streams-upgrade.js';
 
 const commit = '887d993f0c07fa85173298cae539fefdde6113af';
-const previous = await buildRelease('0.2.0', commit, await temporaryDirectory(t));
+const previous = await buildRelease(t, '0.2.0', commit);
 
 t.test('every export, method, command and flag of 0.2.0 exists', (t) => keepsNames(t, previous));
 t.test('the programs in the guides of 0.2.0 run', (t) => runsGuides(t, previous));

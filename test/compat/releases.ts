@@ -3,8 +3,10 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
+import type { Test } from 'tap';
 import { mainFile } from '../../cli/serve/local-cluster.js';
 import * as library from '../../index.js';
+import { sharedFixture } from '../harness/fixtures.js';
 import { repositoryRoot } from '../project/repository.js';
 
 const run = promisify(execFile);
@@ -30,12 +32,11 @@ export const current: Release = {
  * Needs the full git history, and installs the release's locked dependencies into `directory`. The directories in
  * `omitted` are not compiled.
  */
-export async function buildRelease(
-  name: string,
+export async function buildCommit(
   commit: string,
   directory: string,
   omitted: readonly string[] = [],
-): Promise<Release> {
+): Promise<void> {
   const archive = join(directory, 'source.tar');
   const paths = ['.', ...omitted.map((path) => `:!${path}`)];
   await run('git', ['archive', '--output', archive, commit, '--', ...paths], {
@@ -46,6 +47,17 @@ export async function buildRelease(
     cwd: directory,
   });
   await run(process.execPath, ['scripts/build.mjs'], { cwd: directory });
+}
+
+/** Test files share the result, so they must not write below its `root`. */
+export async function buildRelease(
+  t: Pick<Test, 'teardown'>,
+  name: string,
+  commit: string,
+  omitted: readonly string[] = [],
+): Promise<Release> {
+  const key = ['release', commit, ...omitted].join('-');
+  const directory = await sharedFixture(t, key, (into) => buildCommit(commit, into, omitted));
   const entry = pathToFileURL(join(directory, 'dist/index.js')).href;
   return {
     name,
@@ -55,18 +67,18 @@ export async function buildRelease(
   };
 }
 
-export function buildThirdRelease(directory: string): Promise<Release> {
-  return buildRelease('0.3.0', 'b4aebd042c3af83bc45d89097f42d87d7555c31e', directory);
+export function buildThirdRelease(t: Pick<Test, 'teardown'>): Promise<Release> {
+  return buildRelease(t, '0.3.0', 'b4aebd042c3af83bc45d89097f42d87d7555c31e');
 }
 
-export function buildFourthRelease(directory: string): Promise<Release> {
+export function buildFourthRelease(t: Pick<Test, 'teardown'>): Promise<Release> {
   const commit = '2fe909b0b1b527aefb056419241eb0c15a9dbb78';
-  return buildRelease('0.4.0', commit, directory, ['test', 'bench', 'examples']);
+  return buildRelease(t, '0.4.0', commit, ['test', 'bench', 'examples']);
 }
 
 /** The release from which users upgrade to the current code. */
-export function buildLastRelease(directory: string): Promise<Release> {
-  return buildRelease('0.5.0', '2b1f7018da0034273552cf5b1f36e8d1c5c4a22d', directory, [
+export function buildLastRelease(t: Pick<Test, 'teardown'>): Promise<Release> {
+  return buildRelease(t, '0.5.0', '2b1f7018da0034273552cf5b1f36e8d1c5c4a22d', [
     'test',
     'bench',
     'examples',

@@ -1,13 +1,12 @@
 /** Release 0.3.0, built from git history, together with the current code. */
 import t from 'tap';
-import { temporaryDirectory } from '../harness/temporary.js';
 import { opensWhole, rollsUnderLoad } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
 import { keepsNames, runsGuides } from './public-surface.js';
 import { reclaimsEmbedded, reclaimsOnRequest } from './reclaiming.js';
 import { buildThirdRelease } from './releases.js';
 
-const previous = await buildThirdRelease(await temporaryDirectory(t));
+const previous = await buildThirdRelease(t);
 
 t.test('every export, method, command and flag of 0.3.0 exists', (t) => keepsNames(t, previous));
 t.test('the programs in the guides of 0.3.0 run', (t) => runsGuides(t, previous));

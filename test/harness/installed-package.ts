@@ -1,13 +1,16 @@
 /** Temporary projects that have the package installed, as a user's project has. */
 import { execFile } from 'node:child_process';
-import { writeFile } from 'node:fs/promises';
+import { copyFile, cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import { repositoryRoot } from '../project/repository.js';
+import { sharedFixture } from './fixtures.js';
 import { temporaryDirectory } from './temporary.js';
 
 const run = promisify(execFile);
+
+const packReport = 'pack.json';
 
 export interface Packed {
   readonly filename: string;
@@ -26,17 +29,28 @@ export async function installPacked(
   t: Pick<Test, 'teardown'>,
   ...others: string[]
 ): Promise<{ directory: string; packed: Packed }> {
+  const packDirectory = await sharedFixture(t, 'pack', pack);
+  const report = await readFile(join(packDirectory, packReport), 'utf8');
+  const [packed] = JSON.parse(report) as Packed[];
+  if (packed === undefined) throw new Error(`unexpected output of npm pack: ${report}`);
+  const install = async (into: string): Promise<void> => {
+    await copyFile(join(packDirectory, packed.filename), join(into, packed.filename));
+    await installInto(into, join(into, packed.filename), ...others);
+  };
   const directory = await temporaryDirectory(t);
-  const packed = await pack(directory);
-  await installInto(directory, join(directory, packed.filename), ...others);
+  if (others.length > 0) {
+    // npm resolves all packages together, so each combination is installed from the start.
+    await install(directory);
+  } else {
+    const installed = await sharedFixture(t, 'install', install);
+    await cp(installed, directory, { recursive: true, verbatimSymlinks: true });
+  }
   return { directory, packed };
 }
 
-async function pack(into: string): Promise<Packed> {
+async function pack(into: string): Promise<void> {
   // The `prepare` script would rebuild `dist` while other tests run from it.
   const args = ['pack', '--ignore-scripts', '--json', '--pack-destination', into];
   const { stdout } = await run('npm', args, { cwd: repositoryRoot });
-  const [packed] = JSON.parse(stdout) as Packed[];
-  if (packed === undefined) throw new Error(`unexpected output of npm pack: ${stdout}`);
-  return packed;
+  await writeFile(join(into, packReport), stdout);
 }
