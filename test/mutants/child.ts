@@ -10,6 +10,8 @@ export interface Ended {
 }
 
 const hooks = new URL('hooks.js', import.meta.url).href;
+/** Removes tap's overhead, as in `npm test`. It must follow `hooks`, because it disables `module.register`. */
+const plainTests = new URL('../../../scripts/plain-tests.mjs', import.meta.url).href;
 
 /** A simulation takes a fifth less of its core with a large nursery and no threads to collect it. */
 const flags = ['--expose-gc', '--single-threaded-gc', '--max-semi-space-size=64'];
@@ -32,7 +34,8 @@ export function runMutant(
   { silenceMsMax, tests = [] }: RunOptions,
 ): Promise<Ended> {
   const path = fileURLToPath(new URL(program, import.meta.url));
-  const child = spawn(process.execPath, [...flags, '--import', hooks, path, ...args], {
+  const imports = ['--import', hooks, '--import', plainTests];
+  const child = spawn(process.execPath, [...flags, ...imports, path, ...args], {
     env: {
       ...process.env,
       LOGLOG_MUTANT: mutant,
