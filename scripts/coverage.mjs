@@ -1,30 +1,41 @@
 // Runs the tests of the consensus core and demands that they take every branch of it.
-import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
+import { root, testFiles } from './run-tap.mjs';
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const c8 = createRequire(import.meta.url).resolve('c8/bin/c8.js');
-const tests = join(root, 'dist', 'test', 'raft');
 const temporary = mkdtempSync(join(tmpdir(), 'loglog-coverage-'));
 
-function run(...args) {
-  const { status } = spawnSync(process.execPath, args, {
+/**
+ * Runs files in one process, and resolves to whether they passed.
+ *
+ * @param {string[]} files
+ */
+async function run(files) {
+  const program = `
+    import { run } from './scripts/test-process.mjs';
+    await run(${JSON.stringify({ files, shared: 'whole' })});`;
+  const args = ['--import=./scripts/plain-tests.mjs', '--input-type=module', '--eval', program];
+  const child = spawn(process.execPath, args, {
     cwd: root,
     stdio: ['ignore', 'ignore', 'inherit'],
     // Coverage slows the random tests, and tap gives a file 30 s unless it is told otherwise.
     env: { ...process.env, NODE_V8_COVERAGE: join(temporary, 'v8'), TAP_TIMEOUT: '600' },
   });
+  const [status] = await once(child, 'exit');
+  if (status !== 0) console.error(`A test failed. To repeat: npm test -- ${files.join(' ')}`);
   return status === 0;
 }
 
-const failed = readdirSync(tests)
-  .filter((name) => /\.(test|slow)\.js$/.test(name))
-  .filter((name) => !run(join(tests, name)));
-for (const name of failed) console.error(`${name} failed`);
+const passed = await Promise.all(
+  ['.test.js', '.slow.js'].map((ending) =>
+    run(testFiles(ending).filter((file) => file.startsWith('dist/test/raft/'))),
+  ),
+);
 
 const options = [
   ...['--temp-directory', join(temporary, 'v8'), '--reports-dir', temporary],
@@ -36,4 +47,4 @@ const report = spawnSync(process.execPath, [c8, 'report', ...options], {
   stdio: 'inherit',
 });
 rmSync(temporary, { recursive: true });
-process.exit(failed.length === 0 && report.status === 0 ? 0 : 1);
+process.exit(passed.every(Boolean) && report.status === 0 ? 0 : 1);

@@ -6,6 +6,8 @@ import asyncHooks from 'node:async_hooks';
 import module from 'node:module';
 
 module.register = () => undefined;
+// Since Node.js 24.13, the runner uses this instead.
+if ('registerHooks' in module) module.registerHooks = () => undefined;
 
 // tap also hooks every promise, to attribute an uncaught error to its subtest. That slows simulations severely.
 // Without the hook such an error still fails its file; run the file directly to see the subtest.

@@ -1,18 +1,50 @@
 // The longest slow tests. `.ci/run` runs one group, and every file that is not listed here.
 // An entry of `files` is the beginning of a path below test/. A `.test` entry rotates only the file's run with a new seed.
-// `node` repeats `npm test` on that release, which takes as long as 1,000 s of files.
-// Keep a group below 1,400 s, by the times of files that `.ci/run` prints.
-export const groups = [
+// `node` repeats `npm test` on that release.
+// A group should add at most five minutes: 600 s of simulations or 900 s of other files, by the times that `.ci/run` prints.
+const groups = [
+  { files: ['hosts/'] },
+  { files: ['sim/sim.slow'] },
+  { files: ['runbooks/'] },
   {
     files: [
-      'hosts/',
+      'nemesis/nemesis.slow',
+      'nemesis/careless-processes.slow',
+      'soak/',
+      'linearizability/',
+      'jobs/processes.slow',
+    ],
+  },
+  { files: ['compat/last-release.slow', 'compat/fourth-release.slow', 'node/upgrade.slow'] },
+  { node: '20.20.2', files: [] },
+  { node: '22.23.3', files: [] },
+  { node: '26.15.1', files: [] },
+  {
+    files: [
+      'cli/backup-simulation.slow',
+      'cli/bench.slow',
+      'cli/dev.slow',
+      'cli/groups.slow',
+      'cli/logs.slow',
+      'cli/logs-disaster.slow',
+      'cli/serve.slow',
+      'cli/streams.slow',
+      'cli/usage.slow',
+      'cli/commands.slow',
+    ],
+  },
+  {
+    files: [
+      'space/months.slow',
+      'space/closed-machines.slow',
+      'space/short-runs.slow',
+      'machine/simulate.test',
+      'identity/founding.test',
+    ],
+  },
+  {
+    files: [
       'examples/',
-      'interop/ai-sdk.slow',
-      'interop/better-sqlite3.slow',
-      'interop/example-sizes.slow',
-      'interop/failover.slow',
-      'interop/hosts.slow',
-      'interop/nestjs.slow',
       'project/bundles.slow',
       'project/tutorial.slow',
       'console/console-pages.slow',
@@ -20,41 +52,26 @@ export const groups = [
   },
   {
     files: [
-      'sim/sim.slow',
       'sim/blackouts.slow',
       'sim/fan-out.slow',
       'sim/flips.slow',
-      'model/model.slow',
-      'model/found-mutants.slow',
+      'sim/fixed-seeds.slow',
+      'model/',
       'raft/random.slow',
-      'log/log-crash.slow',
-      'logs/simulation.slow',
-      'repair/corrupt-tails.slow',
-      'repair/repair-crash.slow',
       'checker/million.slow',
-      'replica/trim-crash.slow',
     ],
   },
   {
     files: [
-      'runbooks/',
       'operator/',
       'observe/group-metrics.slow',
       'deploy/pods.slow',
       'deploy/kubernetes.slow',
+      'embed/mishaps.slow',
     ],
   },
   {
     files: [
-      'nemesis/nemesis.slow',
-      'nemesis/careless-processes.slow',
-      'soak/',
-      'linearizability/',
-      'fuzz/',
-      'node/killed.slow',
-      'node/liveness.slow',
-      'bench/scale.slow',
-      'jobs/processes.slow',
       'streams/conformance.slow',
       'streams/deployments.slow',
       'streams/group-processes.slow',
@@ -67,43 +84,13 @@ export const groups = [
   {
     files: [
       'compat/first-release.slow',
-      'compat/fourth-release.slow',
-      'compat/last-release.slow',
+      'compat/previous-release.slow',
+      'compat/third-release.slow',
       'compat/migration.slow',
-      'node/upgrade.slow',
-    ],
-  },
-  { node: '20.20.2', files: ['node/client-memory.slow'] },
-  {
-    node: '22.23.3',
-    files: [
-      'machine/simulate.test',
-      'identity/founding.test',
-      'checker/brute-force.test',
-      'sim/fixed-seeds.slow',
-    ],
-  },
-  {
-    node: '26.15.1',
-    files: [
-      'cli/commands.slow',
-      'node/memory.slow',
-      'node/reading.slow',
-      'streams/memory.slow',
-      'embed/mishaps.slow',
     ],
   },
   {
     files: [
-      'cli/backup-simulation.slow',
-      'cli/bench.slow',
-      'cli/dev.slow',
-      'cli/groups.slow',
-      'cli/logs.slow',
-      'cli/logs-disaster.slow',
-      'cli/serve.slow',
-      'cli/streams.slow',
-      'cli/usage.slow',
       'archive/checks.slow',
       'archive/commands.slow',
       'archive/disaster.slow',
@@ -111,6 +98,16 @@ export const groups = [
       'archive/restore-points.slow',
       'archive/s3-failures.slow',
       'archive/s3-store.slow',
+    ],
+  },
+  {
+    files: [
+      'interop/ai-sdk.slow',
+      'interop/better-sqlite3.slow',
+      'interop/example-sizes.slow',
+      'interop/failover.slow',
+      'interop/hosts.slow',
+      'interop/nestjs.slow',
       'project/docstrings.slow',
       'project/oldest-npm.slow',
       'project/newest-npm.slow',
@@ -118,18 +115,62 @@ export const groups = [
   },
   {
     files: [
-      'compat/previous-release.slow',
-      'compat/third-release.slow',
-      'space/months.slow',
-      'space/closed-machines.slow',
-      'space/short-runs.slow',
+      'log/log-crash.slow',
+      'logs/simulation.slow',
+      'repair/corrupt-tails.slow',
+      'repair/repair-crash.slow',
+      'replica/trim-crash.slow',
+    ],
+  },
+  {
+    files: [
+      'fuzz/',
+      'node/killed.slow',
+      'node/liveness.slow',
+      'bench/scale.slow',
+      'node/client-memory.slow',
+      'node/memory.slow',
+      'node/reading.slow',
+      'streams/memory.slow',
     ],
   },
 ];
 
-/** `file` is a compiled test, relative to the repository. */
-export function isInRotation(file, rotation) {
+/** @type {(file: string, rotation: number) => boolean} */
+function isInRotation(file, rotation) {
   const path = file.replaceAll('\\', '/');
   const isIn = ({ files }) => files.some((entry) => path.startsWith(`dist/test/${entry}`));
   return isIn(groups[rotation]) || !groups.some(isIn);
+}
+
+/** @param {string} option */
+function parseRotation(option) {
+  const text = option.slice('--rotation='.length);
+  if (!/^\d+$/.test(text)) {
+    console.error(`--rotation=N needs a whole number, got '${text}'`);
+    process.exit(2);
+  }
+  return Number(text) % groups.length;
+}
+
+/**
+ * Selects the files for `--rotation=N`. Reports what is left out, so that a partial run does not look complete.
+ *
+ * @type {(files: string[], option: string, isBrief: boolean) => string[]}
+ */
+export function rotate(files, option, isBrief) {
+  const rotation = parseRotation(option);
+  console.log(`# Rotation ${rotation} of 0 to ${groups.length - 1}; '.ci/run --all' runs them all`);
+  for (const other of isBrief ? [] : groups.keys()) {
+    const left = files.filter((file) => isInRotation(file, other) && !isInRotation(file, rotation));
+    const names = left.map((file) => file.slice('dist/test/'.length)).join(' ');
+    if (names !== '') console.log(`# Left out; '.ci/run --rotation ${other}' runs them: ${names}`);
+  }
+  return files.filter((file) => isInRotation(file, rotation));
+}
+
+/** @param {string | undefined} option `--rotation=N`, or nothing for all groups. */
+export function nodeVersions(option) {
+  const selected = option === undefined ? groups : [groups[parseRotation(option)]];
+  return selected.flatMap(({ node }) => node ?? []);
 }

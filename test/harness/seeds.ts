@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check';
 
-const { LOGLOG_SEED: first, LOGLOG_SEEDS: count } = process.env;
+const { LOGLOG_SEED: first, LOGLOG_SEEDS: count, QUICK_SEEDS: quick } = process.env;
 
 function parseInteger(text: string): number {
   if (/^\d{1,10}$/.test(text)) return Number(text);
@@ -14,10 +14,10 @@ function parseInteger(text: string): number {
 
 export const firstSeed = parseInteger(first ?? '1');
 
-/** `usual` in `npm test`; `more` where somebody looks for what nobody has found yet. */
+/** `usual` in `npm test` and in its repetition by `test:slow -- --quick`; otherwise `more` with a new seed. */
 export function runs(usual: number, more: number): number {
   if (count !== undefined) return parseInteger(count);
-  return first === undefined ? usual : more;
+  return first === undefined || quick !== undefined ? usual : more;
 }
 
 /** As many seeds in a row. */

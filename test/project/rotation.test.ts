@@ -12,6 +12,7 @@ async function list(...flags: string[]): Promise<string[]> {
 
 const inEveryRun = [
   'sim/fresh-seeds',
+  'disasters/disasters',
   'nemesis/short-run',
   'compat/rolling-upgrade',
   'project/package',

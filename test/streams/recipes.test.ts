@@ -58,7 +58,7 @@ async function load(code: string, streams: Streams, log: (...values: unknown[]) 
   return { consumers, enqueue };
 }
 
-t.ok(recipes.length >= 7, 'the recipes were found');
+t.test('the recipes were found', async (t) => t.ok(recipes.length >= 7));
 
 for (const { page, code } of recipes)
   t.test(

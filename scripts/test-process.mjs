@@ -1,0 +1,103 @@
+// Runs test files inside a process that tap has started (run-tap.mjs).
+import { appendFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { resolve } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+
+/**
+ * A line of the journal. One is written before each file starts, so that a crash or a hang can be attributed.
+ *
+ * @typedef {object} FileRecord
+ * @property {string} file
+ * @property {number} [elapsedMs]
+ * @property {boolean} [passed]
+ */
+
+/** @typedef {Omit<import('./run-tap.mjs').TestProcess, 'name'> & { journal?: string }} Plan */
+
+/** @param {Plan} plan */
+export async function run({ files, shared, env, journal }) {
+  Object.assign(process.env, env);
+  if (shared === undefined) await runAsMain(files[0], journal);
+  else await runAsSubtests(files, shared, journal);
+}
+
+/**
+ * Returns the function that records the end of the file.
+ *
+ * @type {(file: string, journal: string | undefined) => (passed?: boolean) => void}
+ */
+function recordStart(file, journal) {
+  const startMs = performance.now();
+  /** @param {FileRecord} record */
+  const append = (record) => {
+    if (journal !== undefined) appendFileSync(journal, `${JSON.stringify(record)}\n`);
+  };
+  append({ file });
+  return (passed) => append({ file, passed, elapsedMs: Math.round(performance.now() - startMs) });
+}
+
+/** @type {(file: string, journal: string | undefined) => Promise<void>} */
+async function runAsMain(file, journal) {
+  const recordEnd = recordStart(file, journal);
+  process.once('exit', () => recordEnd());
+  process.argv[1] = resolve(file);
+  await import(pathToFileURL(file).href);
+}
+
+/** @type {(files: string[], shared: 'whole' | 'seeded', journal: string | undefined) => Promise<void>} */
+async function runAsSubtests(files, shared, journal) {
+  const { default: root } = await import('tap');
+  const seededTests = shared === 'seeded' ? await import('./seeded-tests.mjs') : undefined;
+  const test = root.test.bind(root);
+  const timeoutMs = root.options.timeout ?? 0;
+  const env = { ...process.env };
+  // All files are queued at once, because tap ends as soon as both its queue and the event loop are empty.
+  for (const file of files) {
+    // `t.testdir()` has the same path as when the file runs alone.
+    const testdir = resolve('.tap', 'fixtures', file.replaceAll('/', '-'));
+    void test(file, { testdir }, async (t) => {
+      const recordEnd = recordStart(file, journal);
+      // The timeout applies to each file.
+      root.setTimeout(timeoutMs);
+      t.teardown(async () => {
+        await drain();
+        root.setTimeout(0);
+        restoreEnv(env);
+        recordEnd(t.passing());
+      });
+      const subtest = t.test.bind(t);
+      const teardown = t.teardown.bind(t);
+      redirect(root, {
+        test: seededTests?.onlySeeded(file, subtest) ?? subtest,
+        teardown,
+        after: teardown,
+      });
+      await import(pathToFileURL(file).href);
+    });
+  }
+}
+
+/**
+ * A test file imports the root test, but its top-level calls belong to its own subtest. After an assignment, tap would bind
+ * the methods to the root again.
+ *
+ * @type {(root: import('tap').Test, methods: Record<string, Function>) => void}
+ */
+function redirect(root, methods) {
+  for (const [name, value] of Object.entries(methods))
+    Object.defineProperty(root, name, { value, configurable: true });
+}
+
+/** Waits until a process of its own would exit. A leaked handle or a late error thus fails the file that caused it. */
+async function drain() {
+  await once(process, 'beforeExit');
+  await setImmediate();
+}
+
+/** @param {NodeJS.ProcessEnv} env */
+function restoreEnv(env) {
+  for (const name of Object.keys(process.env)) if (!(name in env)) delete process.env[name];
+  Object.assign(process.env, env);
+}
