@@ -12,6 +12,9 @@ import { procedures } from './procedures.js';
 import type { App, MachineName } from './site.js';
 import { Site } from './site.js';
 
+/** A procedure may give up most of the facts. The workload then continues until there are so many to check. */
+const factsMin = 20;
+
 export const procedureNames = Object.keys(procedures);
 
 export function procedureOf(seed: number): string {
@@ -59,6 +62,7 @@ class Run {
     facts.start();
     if (this.#procedure.size !== 1 || site.options.archive) await facts.churn('default');
     if (site.hasNamedLog) await facts.churn('orders');
+    await site.cluster.until('enough facts', () => facts.promised.length >= factsMin);
     const app = site.dice.pick(site.apps);
     await this.#restart(app, () => app.disks.clear());
     await this.#check();
