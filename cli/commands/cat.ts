@@ -2,7 +2,7 @@
 import { Command, Option } from 'commander';
 import type { Entry } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
-import { lineOf } from '../../streams/entry-decoder.js';
+import { isRecord, lineOf } from '../../streams/entry-decoder.js';
 import type { ClusterOptions, NodeOption } from '../shared/command-options.js';
 import {
   clusterOption,
@@ -20,7 +20,7 @@ import type { RecordsOption } from '../shared/entry-reading.js';
 import { isShown, operationsOf, readEntries, recordsOption } from '../shared/entry-reading.js';
 import type { OutputFrame } from '../shared/frames.js';
 import { frameEntry, outputFrames } from '../shared/frames.js';
-import { Output } from '../shared/output.js';
+import { Output, warn } from '../shared/output.js';
 
 interface CatCommandOptions extends ClusterOptions, NodeOption, RecordsOption {
   readonly from: number | 'start' | 'end';
@@ -29,6 +29,11 @@ interface CatCommandOptions extends ClusterOptions, NodeOption, RecordsOption {
   readonly frame: OutputFrame;
   readonly verify?: true;
 }
+
+/** Length prefixes mean that the output is meant for `loglog append`. */
+const recordsWarning =
+  'the output includes commands of streams, jobs or state machines, which a log that imports it would apply to its ' +
+  'own data; add --records hide to leave them out, or --records raw to keep them';
 
 export function catCommand(): Command {
   return new Command('cat')
@@ -63,7 +68,7 @@ export function catCommand(): Command {
       'after',
       examples('loglog cat > backup.tar', 'loglog cat --frame u32 --node n2 | sha256sum'),
     )
-    .action((options: CatCommandOptions) =>
+    .action((options: CatCommandOptions, command: Command) =>
       withClient(options, (client) =>
         withinDeadline(options.timeout, async (signal) => {
           const output = new Output();
@@ -72,7 +77,13 @@ export function catCommand(): Command {
             throw new LogLogError('CONFIG_INVALID', `--from ${from} must not be after --to ${to}`);
           }
           const range = { from, lineage, to, node, verify, signal };
+          let warnsOfRecords =
+            options.frame === 'u32' && command.getOptionValueSource('records') === 'default';
           for await (const entry of readEntries(client, range, options)) {
+            if (warnsOfRecords && isRecord(entry.data)) {
+              warn(recordsWarning);
+              warnsOfRecords = false;
+            }
             for (const part of partsOf(entry, options)) await output.write(part);
             if (output.closed) break;
           }
