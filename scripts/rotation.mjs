@@ -134,6 +134,25 @@ const groups = [
       'streams/memory.slow',
     ],
   },
+  {
+    files: [
+      'jobs/differential.slow',
+      'jobs/operations.slow',
+      'jobs/simulation.slow',
+      'api/abandoned-calls.slow',
+      'streams/secure-shards.slow',
+      'deploy/systemd.slow',
+      'socket-io/processes.slow',
+      'cli/demo.slow',
+      'cli/member-commands.slow',
+      'cli/user-input.slow',
+      'cli/configuration.slow',
+      'cli/degraded.slow',
+      'sim/determinism.slow',
+      'archive/stream-expiry.slow',
+      'archive/policy.slow',
+    ],
+  },
 ];
 
 /** @type {(file: string, rotation: number) => boolean} */
