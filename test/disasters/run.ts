@@ -85,11 +85,14 @@ class Run {
         log === 'default'
           ? undefined
           : (await site.run(site.admin.logs.list({ linearizable: false }))).logs[0]?.id;
-      const status = await nodeOf(app).service.status(
-        { ...(clusterId && { clusterId }) },
-        new AbortController().signal,
-      );
-      held.set(app, Math.min(status.commitOffset, status.durableOffset));
+      // The replica of a named log that found the disk full at its start is opened again later.
+      await site.cluster.until(`the replica on ${app.name}`, async () => {
+        const status = await nodeOf(app)
+          .service.status({ ...(clusterId && { clusterId }) }, new AbortController().signal)
+          .catch(() => undefined);
+        if (status) held.set(app, Math.min(status.commitOffset, status.durableOffset));
+        return status !== undefined;
+      });
     };
     // After an earlier disaster, a node may still be waiting for disk space to start.
     await site.cluster.until('the nodes to start', () =>
