@@ -5,7 +5,9 @@
  */
 import fc from 'fast-check';
 
-const { LOGLOG_SEED: first, LOGLOG_SEEDS: count, QUICK_SEEDS: quick } = process.env;
+// The test runner renames the variables (scripts/plain-children.mjs).
+const { TEST_SEED, TEST_SEEDS, QUICK_SEEDS: quick } = process.env;
+const { LOGLOG_SEED: first = TEST_SEED, LOGLOG_SEEDS: count = TEST_SEEDS } = process.env;
 
 function parseInteger(text: string): number {
   if (/^\d{1,10}$/.test(text)) return Number(text);
