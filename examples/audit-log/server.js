@@ -88,7 +88,9 @@ async function stream(request, response) {
   try {
     const entries = log.read({ from, follow: true, signal: closed.signal });
     for await (const { offset, time, data } of entries) {
-      const event = `id: ${offset}\ndata: ${time.toISOString()} ${data.toString()}\n\n`;
+      const text = `id: ${offset}\ndata: ${time.toISOString()} ${data.toString()}\n\n`;
+      // With a string of multi-byte characters, Node.js 24.24 may never emit `drain`.
+      const event = Buffer.from(text);
       // A slow reader slows down only its own stream.
       if (!response.write(event)) await once(response, 'drain', { signal: closed.signal });
     }

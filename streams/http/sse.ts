@@ -174,8 +174,10 @@ export class SseReader {
   }
 
   #write(text: string): void {
-    if (this.#response.write(text)) return;
-    this.#unsent = this.#context.memory.open(text.length, () => this.#destroy());
+    // Given a string, Node.js 24.24 reports backpressure by its bytes but emits `drain` by its characters, so none may come.
+    const bytes = Buffer.from(text);
+    if (this.#response.write(bytes)) return;
+    this.#unsent = this.#context.memory.open(bytes.length, () => this.#destroy());
   }
 
   #releaseUnsent(): void {

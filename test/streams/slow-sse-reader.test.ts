@@ -1,0 +1,31 @@
+/** A real connection that fills up. Node.js 24.24 loses `drain` after a string that is long in bytes but not in characters. */
+import { once } from 'node:events';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { get } from 'node:http';
+import { Readable } from 'node:stream';
+import t from 'tap';
+import { until } from '../harness/embedded-cluster.js';
+import { allEvents, dataOf } from './sse-events.js';
+import { serveListener, serveStreams } from './streams-server.js';
+
+t.test('a reader that falls behind receives all multi-byte text', async (t) => {
+  const [streams] = (await serveStreams(t, 1)).streams;
+  if (streams === undefined) throw new Error('there is one node');
+  const handler = streams.handler();
+  let response: ServerResponse | undefined;
+  const url = await serveListener(t, (request, each) => handler(request, (response = each)));
+  await streams.create('a', { contentType: 'text/plain' });
+  const [reply] = (await once(get(`${url}/v1/stream/a?offset=-1&live=sse`), 'response')) as [
+    IncomingMessage,
+  ];
+  // Each append is an event of its own, with more bytes and fewer characters than the high-water mark.
+  const piece = '€'.repeat((response?.writableHighWaterMark ?? 0) / 2);
+  let count = 0;
+  await until('a full connection', async () => {
+    for (const last = count + 10; count < last; count += 1) await streams.append('a', piece);
+    return (response?.socket?.writableLength ?? 0) > 0;
+  });
+  await streams.append('a', 'end', { close: true });
+  const events = await allEvents(new Response(Readable.toWeb(reply) as ReadableStream));
+  t.ok(dataOf(events) === `${piece.repeat(count)}end`);
+});
