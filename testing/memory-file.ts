@@ -5,6 +5,7 @@ import { PagedBytes } from './paged-bytes.js';
 
 export const sectorBytes = 512;
 
+/** The bytes of a write belong to the file, and never change. */
 export type Change =
   | { readonly type: 'write'; readonly bytes: Buffer; readonly position: number }
   | { readonly type: 'truncate'; readonly length: number };
@@ -168,7 +169,7 @@ function positionBehind({ position, bytes }: Extract<Change, { type: 'write' }>)
 
 function apply(image: PagedBytes, change: Change): void {
   if (change.type === 'truncate') image.truncate(change.length);
-  else image.write(change.bytes, change.position);
+  else image.adopt(change.bytes, change.position);
 }
 
 function keepSectors(image: PagedBytes, bytes: Buffer, position: number, random: RandomSource) {

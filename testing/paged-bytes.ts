@@ -3,8 +3,10 @@ const pageBytes = 4096;
 
 interface SharedBlock {
   readonly bytes: Buffer;
-  /** The only one that may change it. */
-  readonly owner: object;
+  /** The position of the page in `bytes`. */
+  readonly start: number;
+  /** The only one that may change it. An owned page fills `bytes`. */
+  readonly owner: object | undefined;
 }
 
 export class PagedBytes {
@@ -34,7 +36,7 @@ export class PagedBytes {
       const length = Math.min(count - done, pageBytes - start);
       const page = this.#pages[(at - start) / pageBytes];
       if (page === undefined) into.fill(0, done, done + length);
-      else page.bytes.copy(into, done, start, start + length);
+      else page.bytes.copy(into, done, page.start + start, page.start + start + length);
       done += length;
     }
     return count;
@@ -50,6 +52,17 @@ export class PagedBytes {
       bytes.copy(this.#own((at - start) / pageBytes), start, done, done + length);
       done += length;
     }
+  }
+
+  /** Like `write`, but whole pages refer to `bytes`, which must never change. Allocating a page costs far more. */
+  adopt(bytes: Buffer, position: number): void {
+    let start = Math.min(bytes.length, (pageBytes - (position % pageBytes)) % pageBytes);
+    this.write(bytes.subarray(0, start), position);
+    for (; start + pageBytes <= bytes.length; start += pageBytes) {
+      this.#pages[(position + start) / pageBytes] = { bytes, start, owner: undefined };
+      this.grow(position + start + pageBytes);
+    }
+    this.write(bytes.subarray(start), position + start);
   }
 
   grow(length: number): void {
@@ -70,8 +83,11 @@ export class PagedBytes {
   #own(index: number): Buffer {
     const page = this.#pages[index];
     if (page?.owner === this.#owner) return page.bytes;
-    const bytes = page === undefined ? Buffer.alloc(pageBytes) : Buffer.from(page.bytes);
-    this.#pages[index] = { bytes, owner: this.#owner };
+    const bytes =
+      page === undefined
+        ? Buffer.alloc(pageBytes)
+        : Buffer.from(page.bytes.subarray(page.start, page.start + pageBytes));
+    this.#pages[index] = { bytes, start: 0, owner: this.#owner };
     return bytes;
   }
 }
