@@ -12,19 +12,17 @@ const alone = [
   'peers/peer-transport.test',
 ];
 
-/** Longest first, so that the processes that start last are short. A file is in the group with its longest entry. */
+/**
+ * In the order in which they start. Three run at a time, because `jobs` and `network` often wait. A file is in the group with
+ * its longest entry.
+ */
 const groups = {
-  streams: ['streams/'],
-  machine: ['machine/'],
-  space: ['space/', 'streams/reclaiming.', 'streams/sweeper.', 'streams/tiering.'],
-  logs: ['logs/', 'archive/'],
-  jobs: ['jobs/', 'embed/'],
-  'socket-io': ['socket-io/'],
-  storage: ['log/', 'repair/', 'disk/', 'identity/'],
+  jobs: ['jobs/', 'embed/', 'socket-io/'],
+  streams: ['streams/', 'space/'],
+  machine: ['machine/', 'cli/', 'console/'],
   network: ['node/', 'client/', 'api/', 'access/', 'peers/', 'observe/'],
-  cli: ['cli/', 'console/'],
+  logs: ['logs/', 'archive/', 'replica/'],
   others: [''],
-  replica: ['replica/'],
 };
 
 /**
