@@ -51,6 +51,11 @@ function untilLast(page: Page, text: string): Promise<void> {
   return page.locator('tr:last-child .preview').getByText(text, { exact: true }).waitFor();
 }
 
+/** In the default log, the periodic records of the streams can follow any entry. */
+function untilShown(page: Page, text: string): Promise<void> {
+  return page.locator('.preview').getByText(text, { exact: true }).waitFor();
+}
+
 async function showsFailures(t: Test, page: Page, client: Client): Promise<void> {
   await using streams = await Streams.open(client, { replica: false });
   const before = page.url();
@@ -242,7 +247,7 @@ t.test('the console of a development cluster', { skip }, async (t) => {
       await page.goto(`${url}#/log`);
       const texts = Array.from({ length: 60 }, (_, index) => `entry ${index}`);
       for (const text of texts.slice(0, 20)) await client.append(text);
-      await untilLast(page, 'entry 19');
+      await untilShown(page, 'entry 19');
       const { leader, nodes } = await untilLeader(client, timeoutMs);
       const appending = (async () => {
         for (const text of texts.slice(20)) await client.append(text, { timeoutMs });
@@ -250,7 +255,7 @@ t.test('the console of a development cluster', { skip }, async (t) => {
       for (const node of nodes)
         if (node.reachable && node.id === leader) process.kill(node.processId, 'SIGKILL');
       await appending;
-      await untilLast(page, 'entry 59');
+      await untilShown(page, 'entry 59');
       t.same(
         (await previews(page)).filter((text) => text.startsWith('entry')),
         texts,

@@ -11,6 +11,7 @@ import t from 'tap';
 import { connect } from '../../index.js';
 import { hashOf } from '../access/access-fixture.js';
 import { rawSocket } from '../api/raw-http2.js';
+import { until } from '../harness/embedded-cluster.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 import { firstSeed, runs } from '../harness/seeds.js';
 import { temporaryDirectory } from '../harness/temporary.js';
@@ -27,12 +28,12 @@ const inputsPerConnection = 40;
 const residentBytesMax = 600 * 2 ** 20;
 
 /** Sends the bytes, and waits until the node closes the connection or has had some time to read them. */
-async function send(address: string, packets: readonly Buffer[]): Promise<void> {
+async function send(address: string, packets: readonly Buffer[], waitMs = 50): Promise<void> {
   const socket = rawSocket(address);
   const closed = new Promise<void>((resolve) => void socket.once('close', () => resolve()));
   socket.resume();
   socket.end(Buffer.concat(packets));
-  await Promise.race([closed, sleep(50)]);
+  await Promise.race([closed, sleep(waitMs)]);
   socket.destroy();
 }
 
@@ -66,10 +67,10 @@ t.test(`both ports of a node get ${inputCount} hostile inputs each`, async (t) =
   const dice = new Dice(firstSeed);
 
   // The flood can depose a leader on a slow machine before it has accepted any input.
-  for (let sent = 0; sent < inputCount; sent += inputsPerConnection) {
-    await send(target.address, clientPackets(dice, inputsPerConnection, 'stranger'));
-    if ((await client.end()).dataEnd > 0) break;
-  }
+  await until('an input in the log', async () => {
+    await send(target.address, clientPackets(dice, inputsPerConnection, 'stranger'), 500);
+    return (await client.end()).dataEnd > 0;
+  });
 
   let isDone = false;
   const appended: number[] = [];

@@ -2,6 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import { advisoryMagic, startsWith } from '../../proto/machine-entries.js';
 import { shardNames } from '../../streams/state/routes.js';
 import { connect, Streams } from '../../index.js';
 import { hashOf } from '../access/access-fixture.js';
@@ -79,12 +80,19 @@ const denials: Readonly<
   browser: { ...reads, ...writes, schedule },
 };
 
-const ends = (): Promise<unknown[]> =>
-  Promise.all([admin, ...shards.map((name) => admin.log(name))].map((log) => log.end()));
+/** The offsets of the entries of each log, without the digests that the replicas compare periodically. */
+function changes(): Promise<number[][]> {
+  const offsets = [admin, ...shards.map((name) => admin.log(name))].map(async (log) =>
+    (await all(log.read())).flatMap(({ data, offset }) =>
+      startsWith(data, advisoryMagic) ? [] : offset,
+    ),
+  );
+  return Promise.all(offsets);
+}
 
 for (const [name, calls] of Object.entries(denials)) {
   t.test(`${name} is denied, and writes nothing`, async (t) => {
-    const before = [await own.groups.list(), await ends()];
+    const before = [await own.groups.list(), await changes()];
     for (const replica of [false, true]) {
       for (const [what, call] of Object.entries(calls))
         t.equal(
@@ -93,7 +101,7 @@ for (const [name, calls] of Object.entries(denials)) {
           `${what}, replica: ${replica}`,
         );
     }
-    t.same([await own.groups.list(), await ends()], before);
+    t.same([await own.groups.list(), await changes()], before);
   });
 }
 
