@@ -1,6 +1,7 @@
 /** What `status` and `health` report about the archives of all logs, with real processes and a directory. */
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
+import { atQuickSize } from '../harness/sizes.js';
 import { Deployment } from '../runbooks/deployment.js';
 
 const flags = { 'segment-bytes': '64KiB', 'archive-interval': '1s' };
@@ -39,36 +40,40 @@ t.test('an empty mount point is an outage, and leaves no gap', async (t) => {
   await t.resolves(site.run('loglog cat | cmp - all'));
 });
 
-t.test('a move is not complete before every named log has moved', async (t) => {
-  const site = await Deployment.plan(t, 1, flags);
-  const [from, to] = ['old', 'new'].map((name) => pathToFileURL(site.path(name)).href);
-  site.node('n1').flags['archive'] = from;
-  await site.start('n1');
-  await site.run('loglog logs create audit --retain-bytes 128KiB');
-  await site.run(`${Deployment.appendKibibytes(600, 20)} --log audit`);
-  await site.retry("loglog status --log audit | grep 'lag 0 bytes' | grep -v 'from 0$'");
-  const content = await site.run('loglog cat --log audit | cksum');
+t.test(
+  'a move is not complete before every named log has moved',
+  { skip: atQuickSize },
+  async (t) => {
+    const site = await Deployment.plan(t, 1, flags);
+    const [from, to] = ['old', 'new'].map((name) => pathToFileURL(site.path(name)).href);
+    site.node('n1').flags['archive'] = from;
+    await site.start('n1');
+    await site.run('loglog logs create audit --retain-bytes 128KiB');
+    await site.run(`${Deployment.appendKibibytes(600, 20)} --log audit`);
+    await site.retry("loglog status --log audit | grep 'lag 0 bytes' | grep -v 'from 0$'");
+    const content = await site.run('loglog cat --log audit | cksum');
 
-  await site.stop('n1');
-  await site.run('mkdir -p new/logs; touch new/logs/audit');
-  site.node('n1').flags['archive'] = to;
-  await site.start('n1');
-  await site.retry(`(loglog status || true) | grep 'log audit: cannot'`);
-  const { status, stdout } = await site.attempt('loglog status');
-  t.equal(status, 3);
-  t.match(stdout.toString(), `archive ${to}: `);
-  t.notMatch(stdout.toString(), 'lag 0 bytes');
+    await site.stop('n1');
+    await site.run('mkdir -p new/logs; touch new/logs/audit');
+    site.node('n1').flags['archive'] = to;
+    await site.start('n1');
+    await site.retry(`(loglog status || true) | grep 'log audit: cannot'`);
+    const { status, stdout } = await site.attempt('loglog status');
+    t.equal(status, 3);
+    t.match(stdout.toString(), `archive ${to}: `);
+    t.notMatch(stdout.toString(), 'lag 0 bytes');
 
-  await site.run('rm new/logs/audit');
-  await site.retry(drained);
-  const { logs, problems } = JSON.parse(await site.run('loglog status --json'));
-  t.match(logs, [{ name: 'audit', archive: { url: `${to}/logs/audit`, lagBytes: 0 } }]);
-  t.strictSame(problems, []);
-  await site.run(`rm -r old; loglog verify ${to} --all`);
-  t.equal(await site.run('loglog cat --log audit | cksum'), content);
-});
+    await site.run('rm new/logs/audit');
+    await site.retry(drained);
+    const { logs, problems } = JSON.parse(await site.run('loglog status --json'));
+    t.match(logs, [{ name: 'audit', archive: { url: `${to}/logs/audit`, lagBytes: 0 } }]);
+    t.strictSame(problems, []);
+    await site.run(`rm -r old; loglog verify ${to} --all`);
+    t.equal(await site.run('loglog cat --log audit | cksum'), content);
+  },
+);
 
-t.test('a named log without a leader fails status and health', async (t) => {
+t.test('a named log without a leader fails status and health', { skip: atQuickSize }, async (t) => {
   const site = await Deployment.start(t, 1);
   await site.run('loglog logs create audit; loglog append --log audit first; loglog health');
   await site.stop('n1');

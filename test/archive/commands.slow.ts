@@ -4,6 +4,7 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { parseRestorePoint } from '../../cli/commands/restore.js';
 import { connect, Node } from '../../index.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { Deployment } from '../runbooks/deployment.js';
 import { appendEntries, entriesOf, untilArchived, untilEvicted } from './archive-processes.js';
 
@@ -67,23 +68,27 @@ t.test('drills beside a running cluster restore a point in time, and skip a gap'
   );
 });
 
-t.test('recover warns if the archive is ahead of the survivor', async (t) => {
-  const { site } = await start(t, 3);
-  await using client = await connect(site.ids.map((id) => site.node(id).address));
-  await untilArchived(client);
-  await site.healthy();
-  await site.stop('n3');
-  const entries = await appendEntries(client, 2);
-  await untilArchived(client);
-  await site.killAll();
-  const recover = (id: string): string =>
-    `loglog recover --data ${id}/data --id ${id} --accept-loss-of orders`;
-  t.has(await site.attempt(recover('n1')), { status: 0, stderr: '' });
-  const { stderr } = await site.attempt(recover('n3'));
-  t.same(await drill(site, /run '(loglog restore .*)'/.exec(stderr)?.[1] ?? 'false'), entries);
-  await site.run('rm -r archive; touch archive');
-  t.match(await site.attempt(recover('n2')), { status: 0, stderr: /cannot compare .*ENOTDIR/ });
-});
+t.test(
+  'recover warns if the archive is ahead of the survivor',
+  { skip: atQuickSize },
+  async (t) => {
+    const { site } = await start(t, 3);
+    await using client = await connect(site.ids.map((id) => site.node(id).address));
+    await untilArchived(client);
+    await site.healthy();
+    await site.stop('n3');
+    const entries = await appendEntries(client, 2);
+    await untilArchived(client);
+    await site.killAll();
+    const recover = (id: string): string =>
+      `loglog recover --data ${id}/data --id ${id} --accept-loss-of orders`;
+    t.has(await site.attempt(recover('n1')), { status: 0, stderr: '' });
+    const { stderr } = await site.attempt(recover('n3'));
+    t.same(await drill(site, /run '(loglog restore .*)'/.exec(stderr)?.[1] ?? 'false'), entries);
+    await site.run('rm -r archive; touch archive');
+    t.match(await site.attempt(recover('n2')), { status: 0, stderr: /cannot compare .*ENOTDIR/ });
+  },
+);
 
 t.test('invalid arguments change nothing', async (t) => {
   const site = await Deployment.plan(t, 1);
@@ -115,19 +120,23 @@ t.test('invalid arguments change nothing', async (t) => {
   }
 });
 
-t.test('status names the command that gives a shard the archive age', async (t) => {
-  const { site } = await start(t, 1);
-  const restart = async (flags: Record<string, string>): Promise<void> => {
-    await site.stop('n1');
-    Object.assign(site.node('n1').flags, flags);
-    await site.start('n1');
-  };
-  await restart({ streams: '127.0.0.1:0' });
-  await site.run('loglog streams shard chats/ --logs 1');
-  await restart({ 'archive-retain-age': '36h' });
-  const { status, stdout: output } = await site.attempt('loglog status');
-  t.equal(status, 3);
-  const [, remedy = 'false'] = /run '(loglog logs retain [^']+)'/.exec(String(output)) ?? [];
-  t.match(await site.run(remedy), /archive 36h/);
-  await site.run('until loglog status; do sleep 0.5; done');
-});
+t.test(
+  'status names the command that gives a shard the archive age',
+  { skip: atQuickSize },
+  async (t) => {
+    const { site } = await start(t, 1);
+    const restart = async (flags: Record<string, string>): Promise<void> => {
+      await site.stop('n1');
+      Object.assign(site.node('n1').flags, flags);
+      await site.start('n1');
+    };
+    await restart({ streams: '127.0.0.1:0' });
+    await site.run('loglog streams shard chats/ --logs 1');
+    await restart({ 'archive-retain-age': '36h' });
+    const { status, stdout: output } = await site.attempt('loglog status');
+    t.equal(status, 3);
+    const [, remedy = 'false'] = /run '(loglog logs retain [^']+)'/.exec(String(output)) ?? [];
+    t.match(await site.run(remedy), /archive 36h/);
+    await site.run('until loglog status; do sleep 0.5; done');
+  },
+);

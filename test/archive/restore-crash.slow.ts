@@ -9,9 +9,13 @@ import { verifyDirectory } from '../../server/offline/verify-directory.js';
 import { offlineEnvironment } from '../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import { atEveryCrash } from '../disk/crash-points.js';
+import { sized } from '../harness/sizes.js';
 import { ArchivedLogs, request } from './archived-logs.js';
 import { BuiltArchive } from './built-archive.js';
 import { directory, restore } from './restore-built.js';
+
+/** The number of disks that are checked after each power cut. */
+const survivors = sized(2, 8);
 
 t.test('after a power cut, the restore is complete or can be repeated', async (t) => {
   const archive = await BuiltArchive.create();
@@ -28,6 +32,7 @@ t.test('after a power cut, the restore is complete or can be repeated', async (t
       const { ok, batches } = await verifyDirectory(disk, directory);
       assert.deepEqual({ ok, batches }, { ok: true, batches: 5 });
     },
+    survivors,
   );
   t.ok(crashes > 50, `${crashes} crash points`);
 });
@@ -38,7 +43,7 @@ t.test('after a power cut, a restore of all logs is complete or resumes', async 
   logs.site.crash('n1');
   const { data } = request;
   let crashes = 0;
-  for (let isCut = true; isCut; crashes++) {
+  for (let isCut = true; isCut; crashes += sized(5, 1)) {
     const cut = new MemoryDisk();
     cut.cutPowerAt(crashes + 1);
     const restoring = restoreAll(offlineEnvironment(cluster, cut), request);

@@ -10,6 +10,7 @@ import {
   useEndpoint,
   withoutSeaweed,
 } from '../harness/seaweed.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { Deployment } from '../runbooks/deployment.js';
 import {
   appendEntries,
@@ -29,37 +30,41 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
     useEndpoint(proxy.endpoint);
   });
 
-  await t.test('wrong credentials and a missing bucket are named, and lose nothing', async (t) => {
-    const site = await Deployment.plan(t, 1, { ...flags, archive: 's3://created-later' });
-    const check = `loglog ${site.serveArguments('n1').join(' ')} --check`;
-    const restore = 'loglog restore s3://created-later --data new --id n1 --cluster-name new';
-    const expectEverywhere = async (cause: string): Promise<void> => {
-      await site.logged('n1', cause);
-      for (const [command, expected] of [
-        [check, 2],
-        [restore, 2],
-        ['loglog status', 3],
-      ] as const) {
-        const { status, stdout, stderr } = await site.attempt(command);
-        const output = stdout.toString() + stderr;
-        t.match({ status, output }, { status: expected, output: cause });
-        t.notMatch(output + site.log('n1'), secretKey);
-      }
-    };
-    process.env['AWS_SECRET_ACCESS_KEY'] = `${secretKey}-wrong`;
-    await site.start('n1');
-    await using client = await connect(site.node('n1').address);
-    const entries = await appendEntries(client, 20);
-    await expectEverywhere('SignatureDoesNotMatch');
-    await site.stop('n1');
-    useEndpoint(proxy.endpoint, 'admin');
-    await site.start('n1');
-    await expectEverywhere('NoSuchBucket');
-    await admin.createBucket({ Bucket: 'created-later' });
-    t.match(await site.run(check), 'is valid');
-    await untilEvicted(client);
-    t.same(await entriesOf(client), entries);
-  });
+  await t.test(
+    'wrong credentials and a missing bucket are named, and lose nothing',
+    { skip: atQuickSize },
+    async (t) => {
+      const site = await Deployment.plan(t, 1, { ...flags, archive: 's3://created-later' });
+      const check = `loglog ${site.serveArguments('n1').join(' ')} --check`;
+      const restore = 'loglog restore s3://created-later --data new --id n1 --cluster-name new';
+      const expectEverywhere = async (cause: string): Promise<void> => {
+        await site.logged('n1', cause);
+        for (const [command, expected] of [
+          [check, 2],
+          [restore, 2],
+          ['loglog status', 3],
+        ] as const) {
+          const { status, stdout, stderr } = await site.attempt(command);
+          const output = stdout.toString() + stderr;
+          t.match({ status, output }, { status: expected, output: cause });
+          t.notMatch(output + site.log('n1'), secretKey);
+        }
+      };
+      process.env['AWS_SECRET_ACCESS_KEY'] = `${secretKey}-wrong`;
+      await site.start('n1');
+      await using client = await connect(site.node('n1').address);
+      const entries = await appendEntries(client, 20);
+      await expectEverywhere('SignatureDoesNotMatch');
+      await site.stop('n1');
+      useEndpoint(proxy.endpoint, 'admin');
+      await site.start('n1');
+      await expectEverywhere('NoSuchBucket');
+      await admin.createBucket({ Bucket: 'created-later' });
+      t.match(await site.run(check), 'is valid');
+      await untilEvicted(client);
+      t.same(await entriesOf(client), entries);
+    },
+  );
 
   await t.test('in an outage appends continue, and the backlog drains afterwards', async (t) => {
     const archive = `${archiveUrl}/outage`;

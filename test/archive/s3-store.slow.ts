@@ -23,6 +23,7 @@ import {
   useEndpoint,
   withoutSeaweed,
 } from '../harness/seaweed.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { testContract } from './store-contract.js';
 
@@ -182,20 +183,24 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
     await aborted;
   });
 
-  await t.test('a listing spans pages, also if one has to be retried', async (t) => {
-    const names = Array.from({ length: 1010 }, (_, index) => `many/${index % 3}/${index}`).sort();
-    await withStore(store.url, async (direct) => {
-      for (const name of names) await direct.put(name, []);
-    });
-    let continuations = 0;
-    proxy.fault = ({ url = '' }) =>
-      url.includes('continuation-token') && continuations++ === 0 ? 'cutReply' : undefined;
-    t.same(
-      (await store.list('many/')).map(({ name }) => name),
-      names,
-    );
-    t.equal(continuations, 2);
-  });
+  await t.test(
+    'a listing spans pages, also if one has to be retried',
+    { skip: atQuickSize },
+    async (t) => {
+      const names = Array.from({ length: 1010 }, (_, index) => `many/${index % 3}/${index}`).sort();
+      await withStore(store.url, async (direct) => {
+        for (const name of names) await direct.put(name, []);
+      });
+      let continuations = 0;
+      proxy.fault = ({ url = '' }) =>
+        url.includes('continuation-token') && continuations++ === 0 ? 'cutReply' : undefined;
+      t.same(
+        (await store.list('many/')).map(({ name }) => name),
+        names,
+      );
+      t.equal(continuations, 2);
+    },
+  );
 
   t.match(await timedOut, { code: 'UNAVAILABLE', message: /TimeoutError/ });
 });

@@ -2,6 +2,7 @@
 import t from 'tap';
 import { livePacks } from '../../streams/state/extents.js';
 import { enableTiering } from '../../streams/tiering/enable.js';
+import { sized } from '../harness/sizes.js';
 import { Site } from './reclaiming-site.js';
 
 const archive = 's3://bucket/streams';
@@ -24,7 +25,7 @@ async function start(isTiered: boolean, segmentBytesMax = 2 ** 16, hotBytes = 1)
   };
 }
 
-for (const segmentBytes of [2 ** 16, 2 ** 26]) {
+for (const segmentBytes of sized([2 ** 26], [2 ** 16, 2 ** 26])) {
   for (const kind of ['untiered', 'tiered', 'tiered without live packs']) {
     t.test(
       `deleted data leaves a quiet archive: ${kind}, segments of ${segmentBytes}`,

@@ -8,11 +8,12 @@ import { measureReaders } from '../../bench/scale/scale-readers.js';
 import { measureSegments } from '../../bench/scale/segments.js';
 import { measureSizes } from '../../bench/scale/sizes.js';
 import { measureThread } from '../../bench/scale/thread.js';
+import { sized } from '../harness/sizes.js';
 
 /** Long enough for some entries, one after the other, on a disk that is busy with other tests. */
 const small = {
-  seconds: 4,
-  turnSeconds: 4,
+  seconds: sized(2, 4),
+  turnSeconds: sized(2, 4),
   segments: 20,
   counts: [3, 5],
   waiters: 10,
@@ -20,14 +21,9 @@ const small = {
   totalBytes: 2 ** 20,
 };
 
-for (const measure of [
-  measureSegments,
-  measureSizes,
-  measureReaders,
-  measureFailover,
-  measureMemory,
-  measureThread,
-]) {
+const others = [measureSizes, measureReaders, measureFailover, measureMemory, measureThread];
+
+for (const measure of [measureSegments, ...sized([], others)]) {
   t.test(`${measure.name} says what it was asked for, and leaves nothing behind`, async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'loglog-scale-'));
     t.teardown(() => rmSync(directory, { recursive: true, force: true }));

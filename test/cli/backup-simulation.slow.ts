@@ -10,6 +10,7 @@ import type { ClusterOptions } from '../../testing/simulated-cluster.js';
 import { clusterName, directory, SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { Site } from '../archive/reclaiming-site.js';
 import { collect, textsOf } from '../client/helpers.js';
+import { sized } from '../harness/sizes.js';
 
 const backup = '/backup';
 
@@ -103,7 +104,7 @@ t.test('a gap with an entry of the application is an error', async (t) => {
   t.same(await (await restored(site, disk)).contents(), { old: 'one' });
 });
 
-for (const hasOwnEntry of [false, true]) {
+for (const hasOwnEntry of sized([true], [false, true])) {
   const what = hasOwnEntry ? 'set aside' : 'removed';
   t.test(`a crash or a full disk leaves a backup while the old one is ${what}`, async (t) => {
     const { site, disk: original } = await leftBehind(hasOwnEntry);
@@ -127,7 +128,7 @@ for (const hasOwnEntry of [false, true]) {
       const { ok, endOffset } = await verifyDirectory(disk, kept);
       assert.deepEqual([ok, endOffset], [true, ends[0]]);
     };
-    for (let nth = 1, isCut = true; isCut; nth += 1) {
+    for (let nth = 1, isCut = true; isCut; nth += sized(3, 1)) {
       const disk = copy();
       disk.cutPowerAt(nth);
       const saved = backUp(site.admin, backup, 10_000, disk);

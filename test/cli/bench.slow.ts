@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../index.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { stableLeaderFlags } from '../harness/stable-leader.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { resultOf, Shell } from './shell.js';
@@ -48,13 +49,17 @@ t.test('with a running cluster', async (t) => {
     t.ok(batches.staged + batches.inlined > 0, 'followers received batches');
   });
 
-  await t.test('bench append checks entries that are smaller than their counter', async (t) => {
-    const args = ['append', '--seconds', '3', '--size', '1', '--concurrency', 'max'];
-    const { check, ...report } = await shell.json('bench', ...args);
-    t.match(report, { concurrency: 'max', entryBytes: 1 });
-    t.ok(check.appended > 256, 'one byte counts to 256');
-    t.match(check, { found: check.appended, ok: true });
-  });
+  await t.test(
+    'bench append checks entries that are smaller than their counter',
+    { skip: atQuickSize },
+    async (t) => {
+      const args = ['append', '--seconds', '3', '--size', '1', '--concurrency', 'max'];
+      const { check, ...report } = await shell.json('bench', ...args);
+      t.match(report, { concurrency: 'max', entryBytes: 1 });
+      t.ok(check.appended > 256, 'one byte counts to 256');
+      t.match(check, { found: check.appended, ok: true });
+    },
+  );
 
   await t.test('bench tail reads from a follower', async (t) => {
     const report = await shell.json('bench', 'tail', '--seconds', '1', '--rate', '50');
@@ -71,18 +76,22 @@ t.test('with a running cluster', async (t) => {
     t.equal(role, 'follower');
   });
 
-  await t.test('bench fails if the log holds more than it has appended', async (t) => {
-    const client = await connect(addresses);
-    t.teardown(() => client.close());
-    const child = shell.start(['bench', 'append', '--size', '1', '--seconds', '1', '--json']);
-    const result = resultOf(child);
-    // An entry of one byte looks like one of the benchmark.
-    while (child.exitCode === null) await client.append('x');
-    const { status, stdout, stderr } = await result;
-    t.equal(status, 1);
-    t.match(JSON.parse(stdout.toString()), { entries: Number, check: { ok: false } });
-    t.match(JSON.parse(stderr), { error: { code: 'DATA_CORRUPT' } });
-  });
+  await t.test(
+    'bench fails if the log holds more than it has appended',
+    { skip: atQuickSize },
+    async (t) => {
+      const client = await connect(addresses);
+      t.teardown(() => client.close());
+      const child = shell.start(['bench', 'append', '--size', '1', '--seconds', '1', '--json']);
+      const result = resultOf(child);
+      // An entry of one byte looks like one of the benchmark.
+      while (child.exitCode === null) await client.append('x');
+      const { status, stdout, stderr } = await result;
+      t.equal(status, 1);
+      t.match(JSON.parse(stdout.toString()), { entries: Number, check: { ok: false } });
+      t.match(JSON.parse(stderr), { error: { code: 'DATA_CORRUPT' } });
+    },
+  );
 
   await t.test('bench read reads the log once', async (t) => {
     const first = await shell.json('bench', 'read');
@@ -104,7 +113,7 @@ t.test('bench --nodes fills a cluster, reads it and removes it', async (t) => {
   t.same(benchDirectories(), []);
 });
 
-t.test('an interrupted bench removes its cluster', async (t) => {
+t.test('an interrupted bench removes its cluster', { skip: atQuickSize }, async (t) => {
   const child = new Shell().start(['bench', 'append', '--seconds', '60', '--json']);
   const result = resultOf(child);
   const hasStarted = (name: string) => existsSync(join(tmpdir(), name, 'n3', 'identity'));

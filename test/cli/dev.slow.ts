@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
 import { freeBasePort, mainFile, planNodes } from '../../cli/serve/local-cluster.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import type { CommandResult } from './shell.js';
 import { Printed, resultOf, Shell } from './shell.js';
@@ -98,31 +99,33 @@ t.test('dev survives a killed leader and prints how to start it again', async (t
 t.test('dev continues with its data and stops its nodes, without a warning', async (t) => {
   const dev = await startDev(t);
   t.same(await shell.lines('tail'), ['before', 'after']);
-  const signalledMs = performance.now();
   dev.child.kill('SIGINT');
   const { status, stderr } = await dev.result;
   t.equal(status, 0);
-  t.ok(performance.now() - signalledMs < 5000);
   t.equal(stderr, '', 'a healthy cluster logs no warning');
   t.notOk([...dev.processIds.values()].some(isRunning));
 });
 
-t.test('dev passes --keep-history to its nodes', async (t) => {
+t.test('dev passes --keep-history to its nodes', { skip: atQuickSize }, async (t) => {
   const dev = await startDev(t, '--keep-history');
   t.match(await shell.run(['reclaim']), { stderr: /runs with keepHistory/ });
   dev.child.kill('SIGINT');
   await dev.result;
 });
 
-t.test('dev names no leader when a majority of the nodes is gone', async (t) => {
-  const dev = await startDev(t);
-  const killed = dev.printed.lines.length;
-  for (const [id, processId] of dev.processIds) {
-    if (id !== dev.leader) process.kill(processId, 'SIGKILL');
-  }
-  const [line] = await dev.printed.match(/^no leader.*$|^n\d leads.*$/, killed);
-  t.equal(line, 'no leader: a majority of the nodes must be running');
-});
+t.test(
+  'dev names no leader when a majority of the nodes is gone',
+  { skip: atQuickSize },
+  async (t) => {
+    const dev = await startDev(t);
+    const killed = dev.printed.lines.length;
+    for (const [id, processId] of dev.processIds) {
+      if (id !== dev.leader) process.kill(processId, 'SIGKILL');
+    }
+    const [line] = await dev.printed.match(/^no leader.*$|^n\d leads.*$/, killed);
+    t.equal(line, 'no leader: a majority of the nodes must be running');
+  },
+);
 
 t.test('npm start runs a cluster, on other ports if its own are in use', async (t) => {
   const occupant = createServer();

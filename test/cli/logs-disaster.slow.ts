@@ -8,6 +8,7 @@ import type { Client } from '../../index.js';
 import { connect } from '../../index.js';
 import { until } from '../harness/embedded-cluster.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { Shell } from './shell.js';
 
@@ -140,6 +141,7 @@ t.test('the archive restores the current lineage of every log that exists', asyn
 
 t.test(
   'a log that is missing from a backup fails the restore, but not the other logs',
+  { skip: atQuickSize },
   async (t) => {
     const cluster = await ProcessCluster.plan(t, 1);
     const partial = join(safe, 'partial');

@@ -3,6 +3,7 @@ import t from 'tap';
 import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
 import { connect } from '../../index.js';
 import { until } from '../harness/embedded-cluster.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { Printed, resultOf, Shell } from './shell.js';
 
@@ -52,17 +53,21 @@ t.test('mistakes are reported', async (t) => {
   t.match(await failure('logs drain n1,n2'), /^6 .*needs another reachable node/);
 });
 
-t.test('new nodes receive replicas, and an old one is drained', async (t) => {
-  await restartDev(4);
-  t.match(await lines('logs rebalance --dry-run'), ['[1/1] clicks: n1 -> n1,n3,n4']);
-  t.equal((await lines('logs rebalance --json')).at(-1), '{"moved":1}');
-  t.same(await lines('logs move orders n2,n3,n4'), ['log orders is on n2, n3, n4']);
-  t.same(await lines('logs drain n2'), [
-    '[1/1] orders: n2,n3,n4 -> n1,n3,n4',
-    'no replicas are left on n2',
-  ]);
-  await lines('members remove n2');
-  t.same(await lines('tail --log orders'), ['one', 'two']);
-  t.same(await lines('logs delete orders --yes'), ['deleted log orders']);
-  t.match(await failure('tail --log orders'), /^2 error: UNKNOWN_LOG log orders does not exist/);
-});
+t.test(
+  'new nodes receive replicas, and an old one is drained',
+  { skip: atQuickSize },
+  async (t) => {
+    await restartDev(4);
+    t.match(await lines('logs rebalance --dry-run'), ['[1/1] clicks: n1 -> n1,n3,n4']);
+    t.equal((await lines('logs rebalance --json')).at(-1), '{"moved":1}');
+    t.same(await lines('logs move orders n2,n3,n4'), ['log orders is on n2, n3, n4']);
+    t.same(await lines('logs drain n2'), [
+      '[1/1] orders: n2,n3,n4 -> n1,n3,n4',
+      'no replicas are left on n2',
+    ]);
+    await lines('members remove n2');
+    t.same(await lines('tail --log orders'), ['one', 'two']);
+    t.same(await lines('logs delete orders --yes'), ['deleted log orders']);
+    t.match(await failure('tail --log orders'), /^2 error: UNKNOWN_LOG log orders does not exist/);
+  },
+);

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
-import { mainFile } from '../../cli/serve/local-cluster.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { loglogProgram } from '../harness/program.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { Printed, Shell } from './shell.js';
 
@@ -80,7 +80,13 @@ t.test('on a full disk, recover names a remedy that works', { skip }, async (t) 
     "$@" --all`;
   const volume = await temporaryDirectory(t);
   const recover = ['recover', '--data', `${volume}/n1`, '--id', 'n1', '--accept-loss-of', 'test'];
-  const args = [volume, cluster.optionsOf('n1').directory, process.execPath, mainFile, ...recover];
+  const args = [
+    volume,
+    cluster.optionsOf('n1').directory,
+    process.execPath,
+    loglogProgram,
+    ...recover,
+  ];
   const result = spawnSync('unshare', ['-rm', 'sh', '-c', script, ...args], { encoding: 'utf8' });
   const advice = /^error: RESOURCE_EXHAUSTED the disk is full .* free 32 MiB per log .*repeat/gm;
   t.equal(result.stderr.match(advice)?.length, 2, result.stderr);

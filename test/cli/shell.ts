@@ -2,7 +2,7 @@
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { mainFile } from '../../cli/serve/local-cluster.js';
+import { loglogProgram } from '../harness/program.js';
 
 type Input = string | Buffer;
 
@@ -26,10 +26,9 @@ export class Shell {
     variables: NodeJS.ProcessEnv = {},
   ): ChildProcessWithoutNullStreams {
     const env = { ...process.env, ...variables };
-    // `serve` would warn about the variables of the test runner.
-    for (const name of ['LOGLOG_CLUSTER', 'LOGLOG_SEED', 'LOGLOG_SEEDS']) delete env[name];
+    delete env['LOGLOG_CLUSTER'];
     if (this.#cluster !== undefined) env['LOGLOG_CLUSTER'] = this.#cluster.join(',');
-    return spawn(process.execPath, [mainFile, ...args], { env, stdio: 'pipe' });
+    return spawn(process.execPath, [loglogProgram, ...args], { env, stdio: 'pipe' });
   }
 
   async run(args: readonly string[], input: Input = ''): Promise<CommandResult> {

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { Configuration, variableOf } from '../../cli/serve/configuration.js';
-import { freeBasePort, localHost, mainFile } from '../../cli/serve/local-cluster.js';
+import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
 import { nodeOptions, processOptions } from '../../cli/serve/serve-options.js';
 import { connect } from '../../index.js';
 import type { NodeOptions } from '../../server/index.js';
@@ -17,6 +17,7 @@ import { resultOf } from '../cli/shell.js';
 import { TestAuthority } from '../harness/certificates.js';
 import { until } from '../harness/embedded-cluster.js';
 import { owned } from '../harness/processes.js';
+import { loglogProgram } from '../harness/program.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { readText } from '../project/repository.js';
 
@@ -97,7 +98,7 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
       )
       .replace('`:7601', `\`:${portOf(name, 7601)}`);
   const programs = {
-    loglog: `exec "${process.execPath}" "${mainFile}" "$@"`,
+    loglog: `exec "${process.execPath}" "${loglogProgram}" "$@"`,
     hostname: `echo ${localHost}`,
   };
   for (const [name, script] of Object.entries(programs)) {

@@ -11,9 +11,6 @@ import { temporaryDirectory } from '../harness/temporary.js';
 import { HostProcess } from '../hosts/host-process.js';
 import { codeOf } from '../streams/simulated-streams.js';
 
-// `open` would warn about the variables of the test runner.
-for (const name of ['LOGLOG_SEED', 'LOGLOG_SEEDS']) delete process.env[name];
-
 const importOpen = `import { open } from '${new URL('../../index.js', import.meta.url).href}';`;
 const evaluate = (source: string) => [process.execPath, '--input-type=module', '--eval', source];
 

@@ -13,9 +13,6 @@ import { temporaryDirectory } from '../harness/temporary.js';
 import { freePorts, until } from '../hosts/host-process.js';
 import { codeOf, json, request, text, textOf } from '../streams/simulated-streams.js';
 
-// `open` would warn about the variables of the test runner.
-for (const name of ['LOGLOG_SEED', 'LOGLOG_SEEDS']) delete process.env[name];
-
 /** The messages of the process warnings from now on. */
 function warningsOf(t: Test): string[] {
   const messages: string[] = [];

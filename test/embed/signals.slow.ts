@@ -8,9 +8,6 @@ import { owned } from '../harness/processes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { textOf } from '../streams/simulated-streams.js';
 
-// `open` would warn about the variables of the test runner.
-for (const name of ['LOGLOG_SEED', 'LOGLOG_SEEDS']) delete process.env[name];
-
 const hosts = {
   'has no handler': '',
   'closes its worker':

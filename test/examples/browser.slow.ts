@@ -6,6 +6,7 @@ import { Printed } from '../cli/shell.js';
 import { launchBrowser, withoutBrowser } from '../harness/browser.js';
 import { until } from '../harness/embedded-cluster.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { runExample } from './run-example.js';
 
 t.test(
@@ -53,7 +54,7 @@ t.test(
 
 t.test(
   'chat: a reply survives a reload, and the loss of its server',
-  { skip: withoutBrowser },
+  { skip: atQuickSize || withoutBrowser },
   async (t) => {
     const env = { PORT: '0', BASE_PORT: String(await freeBasePort(3)) };
     const printed = new Printed(await runExample(t, 'chat/server.js', { env }));

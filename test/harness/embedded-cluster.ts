@@ -20,6 +20,15 @@ export async function until(
   }
 }
 
+/** For a condition that starts a process. Without the pause, waiting would occupy a core that the nodes need. */
+export function untilCommand(
+  what: string,
+  condition: () => Promise<boolean>,
+  timeoutMs?: number,
+): Promise<void> {
+  return until(what, async () => (await condition()) || sleep(500, false), timeoutMs);
+}
+
 export type ClusterOptions = Partial<
   Omit<NodeOptions, 'id' | 'clusterName' | 'directory' | 'listen' | 'peers'>
 >;

@@ -9,6 +9,7 @@ import {
 } from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
 import { peakResidentBytes } from './peak-memory.js';
+import { loglogProgram } from './program.js';
 import { temporaryDirectory } from './temporary.js';
 
 /** What is waited for comes at once, or on a busy machine late. */
@@ -43,6 +44,14 @@ export class ProcessCluster extends LocalCluster {
     const founders = [1, 3, 5, 7].includes(count) ? count : 3;
     const cluster = new this({ ...common, founders, directory, basePort, count, flags });
     return cluster;
+  }
+
+  override start(program = loglogProgram): Promise<void> {
+    return super.start(program);
+  }
+
+  override restart(id: string, program = loglogProgram): Promise<void> {
+    return super.restart(id, program);
   }
 
   get ids(): string[] {

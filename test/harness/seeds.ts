@@ -1,12 +1,13 @@
 /**
- * What random tests begin with. `npm test` takes the same seeds each time, so that it fails only for
- * what has changed. `npm run test:slow` sets LOGLOG_SEED to one that nobody has tried. To repeat a
- * failure with seed 42: LOGLOG_SEED=42 LOGLOG_SEEDS=1 node dist/test/raft/random.slow.js
+ * The seeds of randomized tests. `npm test` and `.ci/run` use fixed seeds, so that they fail only for what has changed.
+ * `npm run test:slow` sets LOGLOG_SEED to a new one. To repeat a failure with seed 42:
+ * LOGLOG_SEED=42 LOGLOG_SEEDS=1 npm run test:slow -- dist/test/raft/random.slow.js
  */
 import fc from 'fast-check';
+import { sized } from './sizes.js';
 
 // The test runner renames the variables (scripts/plain-children.mjs).
-const { TEST_SEED, TEST_SEEDS, QUICK_SEEDS: quick } = process.env;
+const { TEST_SEED, TEST_SEEDS } = process.env;
 const { LOGLOG_SEED: first = TEST_SEED, LOGLOG_SEEDS: count = TEST_SEEDS } = process.env;
 
 function parseInteger(text: string): number {
@@ -16,15 +17,14 @@ function parseInteger(text: string): number {
 
 export const firstSeed = parseInteger(first ?? '1');
 
-/** `usual` in `npm test` and in its repetition by `test:slow -- --quick`; otherwise `more` with a new seed. */
-export function runs(usual: number, more: number): number {
-  if (count !== undefined) return parseInteger(count);
-  return first === undefined || quick !== undefined ? usual : more;
+/** The number of runs at each size (sizes.ts), unless LOGLOG_SEEDS sets it. */
+export function runs(quick: number, full: number): number {
+  return count === undefined ? sized(quick, full) : parseInteger(count);
 }
 
-/** As many seeds in a row. */
-export function seeds(usual: number, more: number): number[] {
-  return Array.from({ length: runs(usual, more) }, (_, i) => firstSeed + i);
+/** That many consecutive seeds. */
+export function seeds(quick: number, full: number): number[] {
+  return Array.from({ length: runs(quick, full) }, (_, i) => firstSeed + i);
 }
 
 fc.configureGlobal({ seed: firstSeed });

@@ -7,6 +7,7 @@ import t from 'tap';
 import { connect } from '../../index.js';
 import { launchBrowser, withoutBrowser } from '../harness/browser.js';
 import { installPacked } from '../harness/installed-package.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { nextPackages } from '../interop/third-party.js';
 import { readText, repositoryRoot } from '../project/repository.js';
 import { appendText, freePorts, HostProcess, readAll, until, writeRecipe } from './host-process.js';
@@ -63,21 +64,25 @@ t.test('the example has the recipe of the guide', async (t) => {
   t.ok(lines <= 10, `${lines} lines`);
 });
 
-t.test('without the setting, the error names it', async (t) => {
+t.test('without the setting, the error names it', { skip: atQuickSize }, async (t) => {
   await configure({});
   const host = new HostProcess(t, directory, [...next, 'dev', ...address]);
   await until('an error', () => /Error: /.test(host.output));
   t.match(host.output, "serverExternalPackages: ['@loglog/loglog']");
 });
 
-t.test('so does the error of a route, without instrumentation.js', async (t) => {
-  const instrumentation = join(directory, 'instrumentation.js');
-  await rename(instrumentation, `${instrumentation}.off`);
-  t.teardown(() => rename(`${instrumentation}.off`, instrumentation));
-  const host = await serve(t, [...next, 'dev', ...address]);
-  await until('an error', () => /Error\b.*: .*\n/.test(host.output));
-  t.match(host.output, "serverExternalPackages: ['@loglog/loglog']");
-});
+t.test(
+  'so does the error of a route, without instrumentation.js',
+  { skip: atQuickSize },
+  async (t) => {
+    const instrumentation = join(directory, 'instrumentation.js');
+    await rename(instrumentation, `${instrumentation}.off`);
+    t.teardown(() => rename(`${instrumentation}.off`, instrumentation));
+    const host = await serve(t, [...next, 'dev', ...address]);
+    await until('an error', () => /Error\b.*: .*\n/.test(host.output));
+    t.match(host.output, "serverExternalPackages: ['@loglog/loglog']");
+  },
+);
 
 t.test('development, across a hot reload', async (t) => {
   await configure(external);
@@ -131,11 +136,18 @@ t.test('production', async (t) => {
 const withoutNamespaces =
   spawnSync('unshare', ['-rn', 'true']).status !== 0 && 'network namespaces are unavailable';
 
-t.test('a standalone build with webpack includes the addon of the lock', async (t) => {
-  await build(t, { ...external, output: 'standalone' }, '--webpack');
-  const prebuilds = join(directory, '.next/standalone/node_modules/fs-native-extensions/prebuilds');
-  t.same(await readdir(prebuilds), [`${process.platform}-${process.arch}`]);
-});
+t.test(
+  'a standalone build with webpack includes the addon of the lock',
+  { skip: atQuickSize },
+  async (t) => {
+    await build(t, { ...external, output: 'standalone' }, '--webpack');
+    const prebuilds = join(
+      directory,
+      '.next/standalone/node_modules/fs-native-extensions/prebuilds',
+    );
+    t.same(await readdir(prebuilds), [`${process.platform}-${process.arch}`]);
+  },
+);
 
 t.test('standalone', async (t) => {
   await build(t, { ...external, output: 'standalone' });

@@ -6,6 +6,7 @@ import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { linesOf, Printed, resultOf } from '../cli/shell.js';
 import { runExample } from '../examples/run-example.js';
 import { installPacked } from '../harness/installed-package.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { eventsOf } from '../streams/sse-events.js';
 import { callerOf, serveStreams } from '../streams/streams-server.js';
 
@@ -29,32 +30,36 @@ t.test('agent-sessions: no step is repeated when tool results are large', async 
   t.ok(lines.slice(3).join() === plan.map(({ text }) => `tool: ${text}`).join());
 });
 
-t.test('streams-web: counting resumes after five hours of ticks', async (t) => {
-  const { url, cluster } = await serveStreams(t, 1);
-  const call = callerOf(url);
-  const json = { 'content-type': 'application/json' };
-  await call('PUT', 'ticks', json);
-  for (let first = 1; first <= 90_000; first += 1000) {
-    const ticks = Array.from({ length: 1000 }, (_, i) => ({ tick: first + i, leader: 'n1' }));
-    await call('POST', 'ticks', json, JSON.stringify(ticks));
-  }
-  const env = { PORT: '0', LOGLOG_CLUSTER: cluster.addresses.join(',') };
-  const [server] = await new Printed(
-    await runExample(t, example('streams-web/server.js'), { env }),
-  ).match(/http:\S+/);
-  const seen: { tick: number }[] = [];
-  for await (const { event, data = '' } of eventsOf(
-    await callerOf(server)('GET', 'ticks?offset=-1&live=sse'),
-  )) {
-    if (event === 'data') seen.push(...JSON.parse(data));
-    if (seen.length > 90_001) break;
-  }
-  t.ok(seen.length > 90_001);
-  t.equal(
-    seen.findIndex(({ tick }, i) => tick !== i + 1),
-    -1,
-  );
-});
+t.test(
+  'streams-web: counting resumes after five hours of ticks',
+  { skip: atQuickSize },
+  async (t) => {
+    const { url, cluster } = await serveStreams(t, 1);
+    const call = callerOf(url);
+    const json = { 'content-type': 'application/json' };
+    await call('PUT', 'ticks', json);
+    for (let first = 1; first <= 90_000; first += 1000) {
+      const ticks = Array.from({ length: 1000 }, (_, i) => ({ tick: first + i, leader: 'n1' }));
+      await call('POST', 'ticks', json, JSON.stringify(ticks));
+    }
+    const env = { PORT: '0', LOGLOG_CLUSTER: cluster.addresses.join(',') };
+    const [server] = await new Printed(
+      await runExample(t, example('streams-web/server.js'), { env }),
+    ).match(/http:\S+/);
+    const seen: { tick: number }[] = [];
+    for await (const { event, data = '' } of eventsOf(
+      await callerOf(server)('GET', 'ticks?offset=-1&live=sse'),
+    )) {
+      if (event === 'data') seen.push(...JSON.parse(data));
+      if (seen.length > 90_001) break;
+    }
+    t.ok(seen.length > 90_001);
+    t.equal(
+      seen.findIndex(({ tick }, i) => tick !== i + 1),
+      -1,
+    );
+  },
+);
 
 t.test('key-value: a large binary value is returned unchanged', async (t) => {
   const child = await runExample(t, example('key-value/server.js'), { env: { PORT: '0' } });

@@ -1,4 +1,4 @@
-/** A smoke test of the packed package on every supported release line of Node.js. */
+/** A smoke test of the packed package on the oldest supported Node.js, and at full size on every release line. */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { Agent, get } from 'node:https';
@@ -10,6 +10,7 @@ import { Printed, resultOf } from '../cli/shell.js';
 import { runExample } from '../examples/run-example.js';
 import { TestAuthority } from '../harness/certificates.js';
 import { installInto, installPacked } from '../harness/installed-package.js';
+import { sized } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { connectHttp2 } from '../streams/http2-client.js';
 import { copyProgram, nodeVersions } from './third-party.js';
@@ -20,7 +21,7 @@ const cli = join(directory, 'node_modules', '.bin', 'loglog');
 const tls = await (await TestAuthority.create(t, 'smoke')).nodes('n1');
 const serve = ['serve', '--id=n1', '--cluster-name=smoke', '--data=data', '--listen=127.0.0.1:0'];
 
-for (const version of nodeVersions) {
+for (const version of sized(nodeVersions.slice(0, 1), nodeVersions)) {
   t.test(`Node.js ${version}`, async (t) => {
     const cwd = await temporaryDirectory(t);
     await installInto(cwd, `node@${version}`);

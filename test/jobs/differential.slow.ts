@@ -2,11 +2,12 @@
 import t from 'tap';
 import { open } from '../../index.js';
 import { createBackend } from '../../jobs/bullmq/index.js';
+import { sized } from '../harness/sizes.js';
 import { compare } from './comparison.js';
 import { startRedis, withoutRedis } from './redis-server.js';
 
 /** Fixed, because a new seed is more likely to find an accident of Redis's ordering than a defect. */
-const seeds = Array.from({ length: 16 }, (_, index) => index + 1);
+const seeds = Array.from({ length: sized(4, 16) }, (_, index) => index + 1);
 
 t.test('results, jobs and events are the same', { skip: withoutRedis }, async (t) => {
   const redis = await startRedis(t);

@@ -5,9 +5,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { freeBasePort, localHost, mainFile } from '../../cli/serve/local-cluster.js';
+import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
 import { hashOf } from '../access/access-fixture.js';
 import { TestAuthority } from '../harness/certificates.js';
+import { loglogProgram } from '../harness/program.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { baseVariables } from '../hosts/host-process.js';
 import { application, bulkOf } from './application.js';
@@ -48,7 +50,7 @@ t.test('a restored backup has the jobs, and fences keep increasing', async (t) =
   const root = await temporaryDirectory(t);
   const listen = `${localHost}:${await freeBasePort(1)}`;
   const [backup, restored] = [join(root, 'backup'), join(root, 'restored')];
-  const loglog = (...args: string[]) => run(process.execPath, [mainFile, ...args]);
+  const loglog = (...args: string[]) => run(process.execPath, [loglogProgram, ...args]);
   const before = await application(t, { directory: join(root, 'data'), listen });
   const original = before.queue();
   await original.addBulk(bulkOf(3, { saved: true }));
@@ -101,7 +103,7 @@ t.test('a disk that is full of jobs is emptied by its workers', { skip }, async 
 
 t.test(
   'workers stop before their results fill the disk, and resume after clean',
-  { skip },
+  { skip: atQuickSize || skip },
   async (t) => {
     const volume = await temporaryDirectory(t);
     const command = [

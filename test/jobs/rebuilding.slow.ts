@@ -9,6 +9,7 @@ import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
 import { quiet } from '../../common/logger.js';
 import type { OpenOptions } from '../../index.js';
 import { until } from '../harness/embedded-cluster.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import type { Application } from './application.js';
 import { application } from './application.js';
@@ -56,26 +57,31 @@ t.test('a node with a replaced disk has the jobs and the held lock', async (t) =
   await completesWaitingJobs(t, replaced);
 });
 
-t.test('deleted job stores are rebuilt after segments were evicted', async (t) => {
-  const archive = pathToFileURL(await temporaryDirectory(t)).href;
-  const { plans, start, instances } = await startThree(t, { archive, archiveIntervalMs: 1000 });
-  const [first, , third] = instances;
-  const queue = first.queue();
-  await addBacklog(queue);
-  const backlog = await backlogOf(queue);
-  const fence = await nextFence(first);
-  await churnUntilReclaimed(first.loglog.client, first.queue('scratch'));
-  const removeStore = ({ directory }: NodePlan) => rm(join(directory, 'jobs'), { recursive: true });
+t.test(
+  'deleted job stores are rebuilt after segments were evicted',
+  { skip: atQuickSize },
+  async (t) => {
+    const archive = pathToFileURL(await temporaryDirectory(t)).href;
+    const { plans, start, instances } = await startThree(t, { archive, archiveIntervalMs: 1000 });
+    const [first, , third] = instances;
+    const queue = first.queue();
+    await addBacklog(queue);
+    const backlog = await backlogOf(queue);
+    const fence = await nextFence(first);
+    await churnUntilReclaimed(first.loglog.client, first.queue('scratch'));
+    const removeStore = ({ directory }: NodePlan) =>
+      rm(join(directory, 'jobs'), { recursive: true });
 
-  await third.close();
-  await removeStore(plans[2]);
-  const rebuilt = await start(plans[2]);
-  t.same(await backlogOf(rebuilt.queue()), backlog, 'on one node');
+    await third.close();
+    await removeStore(plans[2]);
+    const rebuilt = await start(plans[2]);
+    t.same(await backlogOf(rebuilt.queue()), backlog, 'on one node');
 
-  await Promise.all([...instances, rebuilt].map((instance) => instance.close()));
-  await Promise.all(plans.map(removeStore));
-  const restarted = (await Promise.all(plans.map(start))) as Three<Application>;
-  for (const instance of restarted) t.same(await backlogOf(instance.queue()), backlog, 'on all');
-  t.ok((await nextFence(restarted[0])) > fence);
-  await completesWaitingJobs(t, restarted[0]);
-});
+    await Promise.all([...instances, rebuilt].map((instance) => instance.close()));
+    await Promise.all(plans.map(removeStore));
+    const restarted = (await Promise.all(plans.map(start))) as Three<Application>;
+    for (const instance of restarted) t.same(await backlogOf(instance.queue()), backlog, 'on all');
+    t.ok((await nextFence(restarted[0])) > fence);
+    await completesWaitingJobs(t, restarted[0]);
+  },
+);

@@ -5,6 +5,7 @@ import { sessionMs } from '../../jobs/state/apply.js';
 import type { Dice } from '../../testing/seeded-random.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { firstSeed, seeds } from '../harness/seeds.js';
+import { sized } from '../harness/sizes.js';
 import { FaultRun } from './fault-run.js';
 import type { JobProcess } from './job-cluster.js';
 import { JobCluster, queue } from './job-cluster.js';
@@ -17,7 +18,7 @@ const KiB = 2 ** 10;
 const slowHeartbeats = { electionTimeoutMs: 10_000 };
 
 t.test('under faults, jobs are completed once and locks are exclusive', async (t) => {
-  for (const seed of seeds(2, 2)) {
+  for (const seed of seeds(1, 2)) {
     const counts = await FaultRun.run(seed);
     t.ok(counts.completed > 0 && counts.grants > 0, `seed ${seed}: ${JSON.stringify(counts)}`);
   }
@@ -76,7 +77,7 @@ async function liveThroughDay(jobs: JobCluster, { below }: Dice, day: number): P
   return 9 * data.length;
 }
 
-for (const hasStreams of [false, true]) {
+for (const hasStreams of sized([true], [false, true])) {
   const shared = hasStreams ? ', in a log shared with streams' : '';
   t.test(`keys and the log follow the live jobs of relayed clients${shared}`, async (t) => {
     const dice = diceOf(seededRandom(firstSeed));

@@ -2,7 +2,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { firstSeed } from '../harness/seeds.js';
+import { seeds } from '../harness/seeds.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { buildChecker, checkHistory } from './porcupine.js';
 import { runHistory } from './run-history.js';
@@ -55,7 +55,7 @@ for (const { story, verdict, calls } of stories) {
   });
 }
 
-for (const seed of [firstSeed, firstSeed + 1]) {
+for (const seed of seeds(1, 2)) {
   t.test(`machines are linearizable with seed ${seed}`, { skip }, async (t) => {
     const own = join(directory, String(seed));
     await mkdir(own);

@@ -1,5 +1,6 @@
 import t from 'tap';
 import type { Log } from '../../server/log/log.js';
+import { sized } from '../harness/sizes.js';
 import type { OpenedLog } from './log-fixture.js';
 import { groupBytesMax } from '../../proto/limits.js';
 import { appendingLog, durableEndOn, idle, runOf, writeEach } from './appending-fixture.js';
@@ -134,12 +135,15 @@ async function countOperations(story: Story): Promise<number> {
   return disk.operations;
 }
 
+/** The quick size cuts the power at every third operation. */
+const stride = sized(3, 1);
+
 for (const story of ['fill', 'changeModes'] as const) {
   t.test(`${story}: a power cut at any operation loses nothing durable`, async (t) => {
     const operations = await countOperations(story);
     t.ok(operations > 150, `${operations} operations`);
-    const crashes = runs(story === 'fill' ? 1 : 2, 3);
-    for (let operation = 1; operation <= operations; operation += 1) {
+    const crashes = runs(1, 3);
+    for (let operation = 1; operation <= operations; operation += stride) {
       const { life, disk } = await lifeUntil(story, operation);
       for (let seed = 1; seed <= crashes; seed += 1) {
         const survivor = disk.crash(1000 * operation + seed);
@@ -154,7 +158,7 @@ for (const story of ['fill', 'changeModes'] as const) {
 
   t.test(`${story}: a power cut during recovery loses nothing durable`, async (t) => {
     const operations = await countOperations(story);
-    const step = runs(29, 7);
+    const step = runs(101, 7);
     for (let operation = 1; operation <= operations; operation += step) {
       const { life, disk } = await lifeUntil(story, operation);
       for (const first of [() => disk.crash(operation), () => disk.kill()]) {
@@ -178,7 +182,7 @@ for (const story of ['fill', 'changeModes'] as const) {
     `${story}: after any power cut, a flipped bit in the last durable batch is found`,
     async (t) => {
       const operations = await countOperations(story);
-      for (let operation = 1; operation <= operations; operation += 1) {
+      for (let operation = 1; operation <= operations; operation += stride) {
         const { life, disk } = await lifeUntil(story, operation);
         const durable = life.log?.durableOffset ?? 0;
         if (durable === 0) continue;

@@ -209,7 +209,7 @@ class Run {
 }
 
 t.test('logs keep their entries while they are created, moved and deleted', async (t) => {
-  for (const seed of [fullDiskSeed, ...seeds(4, 8)]) {
+  for (const seed of [fullDiskSeed, ...seeds(1, 8)]) {
     const site = await LogsCluster.start(6, { seed, node: { retainBytes: 65_536 } });
     await t.resolves(new Run(site, seed).all(), `seed ${seed}`);
   }

@@ -12,7 +12,7 @@ import { Visited } from './visited.js';
 import type { World } from './cluster-state.js';
 
 /** For each scope. `npm run model` looks at millions. */
-const statesMax = runs(7_000, 100_000);
+const statesMax = runs(2_000, 100_000);
 
 for (const scope of scopes) {
   t.test(`no promise is broken in the scope "${scope.name}"`, async (t) => {

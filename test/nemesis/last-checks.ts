@@ -2,12 +2,12 @@
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { verifyPage } from '../../client/read/pages.js';
-import { mainFile } from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
 import { LogLogError } from '../../index.js';
 import { batchEnd } from '../../proto/batch.js';
 import { entriesOf } from '../../proto/entries.js';
 import type { FinalBatch } from '../checker/history.js';
+import { loglogProgram } from '../harness/program.js';
 import type { NemesisCluster } from './nemesis-cluster.js';
 import type { Contents } from './content.js';
 import type { Story } from './run-log.js';
@@ -88,7 +88,7 @@ function runCommand(
   args: readonly string[],
 ): Promise<{ readonly status: number | string; readonly output: string }> {
   return new Promise((resolve) => {
-    execFile(process.execPath, [mainFile, ...args], (error, stdout, stderr) => {
+    execFile(process.execPath, [loglogProgram, ...args], (error, stdout, stderr) => {
       resolve({ status: error?.code ?? 0, output: `${stdout}${stderr}`.trimEnd() });
     });
   });

@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { until } from '../harness/embedded-cluster.js';
 import { seededRandom } from '../../testing/seeded-random.js';
+import { sized } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { NemesisCluster } from './nemesis-cluster.js';
 import { damageFile } from './faults/damage.js';
@@ -60,7 +61,7 @@ t.test('a node that ends by itself is a problem, and is started again', async (t
   t.match(story.problems[0], /n1 ended by itself while running: SIGKILL/);
 });
 
-for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
+for (const signal of sized<NodeJS.Signals[]>(['SIGKILL'], ['SIGTERM', 'SIGKILL'])) {
   const skip = process.platform !== 'linux' && 'processes are looked up in /proc';
   t.test(`no node outlives a run that ends by ${signal}`, { skip }, async (t) => {
     const directory = await temporaryDirectory(t);

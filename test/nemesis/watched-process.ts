@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process';
 import type { NodePlan } from '../../cli/serve/local-cluster.js';
 import { NodeProcess } from '../../cli/serve/local-cluster.js';
 import { lastLinesOf } from '../harness/processes.js';
+import { loglogProgram } from '../harness/program.js';
 
 export interface ProcessEnd {
   /** `exit status 1`, `SIGKILL`. */
@@ -24,7 +25,7 @@ export class WatchedProcess {
 
   /** What it logs is added to `logFile`. */
   constructor(plan: NodePlan, args: readonly string[], logFile: string) {
-    this.#node = new NodeProcess(plan, args, { file: logFile });
+    this.#node = new NodeProcess(plan, args, { file: logFile }, loglogProgram);
     this.ended = this.#node.ended.then((how) => {
       this.#isRunning = false;
       return { how, isUnexpected: !this.#isExpectedToEnd, lastLines: lastLinesOf(logFile) };

@@ -1,9 +1,10 @@
-/** As unread-replies.slow.ts, with every kind of call alone and all together, for longer, on more connections. */
+/** Clients that read nothing: the node keeps to its memory, and serves the others. */
 import type { Test } from 'tap';
 import t from 'tap';
 import { connect } from '../../index.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 import { loglogMethods } from '../../proto/methods.js';
+import { atQuickSize } from '../harness/sizes.js';
 import {
   allLoads,
   GreedyClient,
@@ -30,9 +31,31 @@ async function loadedCluster(t: Test, count: number) {
   return { cluster, client, check };
 }
 
+t.test('a node stays below 512 MiB and serves others while clients read nothing', async (t) => {
+  const cluster = await ProcessCluster.start(t, 1);
+  const client = await connect(cluster.addresses);
+  t.teardown(() => client.close());
+  const entry = Buffer.alloc(2 ** 20, 'entry');
+  for (let i = 0; i < 12; i += 1) await client.append(entry);
+  const greedy = overload(cluster, allLoads, 4, 4000);
+  const { offset } = await client.append('from a client that reads');
+  for await (const { data } of client.read({ from: offset })) {
+    t.equal(data.toString(), 'from a client that reads');
+    break;
+  }
+  await greedy;
+  // The peak includes the cancellation of their calls, which this read has to wait for.
+  for await (const { data } of client.read()) {
+    t.ok(data.equals(entry));
+    break;
+  }
+  const highest = await highestResidentBytes(cluster);
+  t.ok(highest < residentBytesMax, `it took ${Math.round(highest / 2 ** 20)} MiB`);
+});
+
 t.test(
-  'a node stays below 512 MiB, whatever its clients leave unread',
-  { timeout: 900_000 },
+  'so it does with each kind of call alone, for longer and on more connections',
+  { skip: atQuickSize, timeout: 900_000 },
   async (t) => {
     const { cluster, client, check } = await loadedCluster(t, 1);
     for (const [name, load] of Object.entries(loads)) {
@@ -54,15 +77,19 @@ t.test(
   },
 );
 
-t.test('so do three nodes, which also send to each other', { timeout: 600_000 }, async (t) => {
-  const { cluster, check } = await loadedCluster(t, 3);
-  await overload(
-    cluster,
-    (client) => [loads.writes, loads.stages].forEach((load) => load(client)),
-    4,
-    30_000,
-  );
-  await check('writes and bodies on 4 connections to each node');
-  await overload(cluster, allLoads, 16, 30_000);
-  await check('everything on 16 connections to each node');
-});
+t.test(
+  'so do three nodes, which also send to each other',
+  { skip: atQuickSize, timeout: 600_000 },
+  async (t) => {
+    const { cluster, check } = await loadedCluster(t, 3);
+    await overload(
+      cluster,
+      (client) => [loads.writes, loads.stages].forEach((load) => load(client)),
+      4,
+      30_000,
+    );
+    await check('writes and bodies on 4 connections to each node');
+    await overload(cluster, allLoads, 16, 30_000);
+    await check('everything on 16 connections to each node');
+  },
+);

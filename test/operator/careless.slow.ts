@@ -3,7 +3,7 @@ import t from 'tap';
 import { seeds } from '../harness/seeds.js';
 import { CarelessOperator } from './careless-operator.js';
 
-for (const seed of seeds(2, 3)) {
+for (const seed of seeds(1, 3)) {
   t.test(`no mistake of the operator loses an entry, seed ${seed}`, async (t) => {
     await t.resolves(new CarelessOperator(seed, (step) => t.comment(step)).run());
   });

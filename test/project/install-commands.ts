@@ -20,9 +20,6 @@ const clone = /^git clone .*/m.exec(readme)?.[0];
 /** Without the settings that `npm run` passes on from this repository. */
 const variables = Object.entries(process.env).filter(([name]) => !name.startsWith('npm_'));
 
-// `open` warns about this variable, and the examples must print no warning.
-delete process.env['LOGLOG_SEED'];
-
 export function testInstallCommands(version: string): void {
   t.test(`npm ${version}`, async (t) => {
     const home = await temporaryDirectory(t);

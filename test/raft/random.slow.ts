@@ -283,7 +283,7 @@ const clusters: Readonly<Record<string, Members>> = {
 
 for (const [name, members] of Object.entries(clusters)) {
   t.test(`${name} keep every promise in any weather, and agree when it is over`, async (t) => {
-    for (const seed of seeds(80, 600)) {
+    for (const seed of seeds(10, 600)) {
       const chaos = new Chaos(seed, members);
       const { network } = chaos;
       await t.test(`seed ${seed}`, async (t) => {

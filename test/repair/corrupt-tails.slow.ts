@@ -13,7 +13,7 @@ import { directory, SimulatedCluster } from '../../testing/simulated-cluster.js'
 
 const rounds = 3;
 
-for (const seed of seeds(15, 150)) {
+for (const seed of seeds(5, 150)) {
   t.test(`no acknowledged entry is lost with seed ${seed}`, async (t) => {
     const dice = new Dice(seed);
     const size = dice.pick([3, 5, 5, 7]);

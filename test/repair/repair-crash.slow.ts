@@ -7,6 +7,7 @@ import {
   sectorBytes,
 } from '../../server/log/segment.js';
 import { atEveryCrash } from '../disk/crash-points.js';
+import { sized } from '../harness/sizes.js';
 import { clusterId, openLog, readAll } from '../log/log-fixture.js';
 import {
   baseOf,
@@ -22,6 +23,9 @@ import {
   TestDonor,
   write,
 } from './repair-fixture.js';
+
+/** The number of disks that are checked after each power cut. */
+const survivors = sized(2, 8);
 
 t.test('a power cut at any point of a repair loses nothing', async (t) => {
   const log = await closedLog(34, 2500);
@@ -41,6 +45,7 @@ t.test('a power cut at any point of a repair loses nothing', async (t) => {
     prepare,
     async (disk) => (await repairedLog(disk, copyOf(log))).log.close(),
     (survivor) => isRestored(t, log, survivor),
+    survivors,
   );
   t.ok(crashes > 60, `${crashes} crashes`);
 });
@@ -66,6 +71,7 @@ t.test('a power cut during the repair of a running log loses nothing', async (t)
       await opened.close();
     },
     (survivor) => isRestored(t, log, survivor),
+    survivors,
   );
   t.ok(crashes > 40, `${crashes} crashes`);
 });
@@ -92,6 +98,7 @@ t.test('a power cut does not make corruption look like a torn write', async (t) 
     prepare,
     async (disk) => (await repairedLog(disk, copyOf(log))).log.close(),
     (survivor) => isRestored(t, log, survivor),
+    survivors,
   );
   t.ok(crashes > 10, `${crashes} crashes`);
 });

@@ -12,6 +12,7 @@ import { trimBody } from '../../server/log/trim.js';
 import { atEveryCrash } from '../disk/crash-points.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import { directory } from '../../testing/simulated-cluster.js';
+import { sized } from '../harness/sizes.js';
 import { Batches, clusterId } from '../log/log-fixture.js';
 
 const ignore = () => undefined;
@@ -70,6 +71,9 @@ async function trim(store: Store): Promise<void> {
   });
 }
 
+/** The number of disks that are checked after each power cut. */
+const survivors = sized(2, 8);
+
 t.test('a power cut while the log is trimmed costs nothing that is kept', async (t) => {
   const { disk, offset } = await withTrim();
   const whole = (await opened(disk.crash())).tip.toBase();
@@ -89,6 +93,7 @@ t.test('a power cut while the log is trimmed costs nothing that is kept', async 
       if (JSON.stringify(tip.toBase()) !== JSON.stringify(whole)) t.fail('the state has changed');
       await store.close();
     },
+    survivors,
   );
   t.ok(points > 10, `${points} crashes`);
 });
@@ -110,6 +115,7 @@ t.test('a power cut while a base replaces the log leaves the one or the other', 
       const isNew = log.firstOffset === base.offset && tip.endChain === base.state.endChain;
       if (!isOld && !isNew) t.fail(`the log has ${log.firstOffset} to ${endOffset}`);
     },
+    survivors,
   );
   t.ok(points > 10, `${points} crashes`);
 });

@@ -11,6 +11,7 @@ import { internal } from '../../client/internal.js';
 import { connect, Streams } from '../../index.js';
 import { parseHostPort } from '../../server/settings/host-port.js';
 import { until } from '../harness/embedded-cluster.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { open, Proxy } from '../nemesis/proxy.js';
 import { get } from '../observe/metrics.js';
 import { readText } from '../project/repository.js';
@@ -470,12 +471,22 @@ const remedies: Readonly<Record<string, Remedy>> = {
   },
 };
 
+/** One each for the disk, reclaiming, consumer groups and the archive. */
+const quickAlerts = new Set([
+  'LogLogSpareSpaceLow',
+  'LogLogSpaceHeld',
+  'LogLogGroupParked',
+  'LogLogArchiveFailing',
+]);
+
 export function testRemedies(canMount: boolean): void {
   const { groups } = parse(readText('deploy/alerts.yml')) as { groups: { rules: Rule[] }[] };
   for (const { alert, expr } of groups.flatMap(({ rules }) => rules)) {
-    const skip = !canMount && alert in onVolumes && 'needs user namespaces';
+    const remedy = remedies[alert];
+    const skip =
+      (remedy !== undefined && !quickAlerts.has(alert) && atQuickSize) ||
+      (!canMount && alert in onVolumes && 'needs user namespaces');
     root.test(alert, { skip }, async (t) => {
-      const remedy = remedies[alert];
       if (remedy === undefined) t.fail('the alert has no executed remedy');
       else await remedy(t, /loglog_\w+/.exec(expr)?.[0] ?? expr);
     });

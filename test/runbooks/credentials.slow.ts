@@ -8,6 +8,7 @@ import { audience, issuer, TestIssuer } from '../access/access-fixture.js';
 import { Printed, Shell } from '../cli/shell.js';
 import { serialNumberAt, serialNumberIn } from '../harness/certificates.js';
 import { until } from '../harness/embedded-cluster.js';
+import { atQuickSize } from '../harness/sizes.js';
 import type { Deployment } from './deployment.js';
 import { filesOf, issueAll, planWithTls } from './tls-deployment.js';
 
@@ -39,7 +40,7 @@ t.test('certificates of a running cluster', async (t) => {
     await t.resolves(client.append('after the renewal'));
   });
 
-  await t.test('files are garbled or missing', async (t) => {
+  await t.test('files are garbled or missing', { skip: atQuickSize }, async (t) => {
     const before = await presentedBy(site, 'n2');
     await site.run('cp -a certs old; echo garbled > certs/n2.pem; rm certs/n2-key.pem');
     t.same(await presentedBy(site, 'n2'), before);
@@ -47,7 +48,7 @@ t.test('certificates of a running cluster', async (t) => {
     await site.run('cp old/n2*.pem certs/');
   });
 
-  await t.test('rotate the CA', async (t) => {
+  await t.test('rotate the CA', { skip: atQuickSize }, async (t) => {
     await site.run(`loglog certs ca orders --directory new; ${issueAll(site, '--directory new')}`);
     for (const step of [
       'cat new/ca.pem >> certs/ca.pem',
@@ -116,21 +117,25 @@ t.test('access control', async (t) => {
     );
   });
 
-  await t.test('the access file is garbled, missing or unreachable', async (t) => {
-    for (const fault of [
-      'echo "clients: [" > new; mv new access.yml',
-      'rm access.yml',
-      'ln -s access.yml access.yml',
-    ]) {
-      const from = site.log('n1').length;
-      await site.run(fault);
-      await until('a warning', () =>
-        site.log('n1').includes('cannot reload the changed files', from),
-      );
-      t.match(await site.run(readWith(second)), 'secret', fault);
-    }
-    await site.run('rm access.yml');
-  });
+  await t.test(
+    'the access file is garbled, missing or unreachable',
+    { skip: atQuickSize },
+    async (t) => {
+      for (const fault of [
+        'echo "clients: [" > new; mv new access.yml',
+        'rm access.yml',
+        'ln -s access.yml access.yml',
+      ]) {
+        const from = site.log('n1').length;
+        await site.run(fault);
+        await until('a warning', () =>
+          site.log('n1').includes('cannot reload the changed files', from),
+        );
+        t.match(await site.run(readWith(second)), 'secret', fault);
+      }
+      await site.run('rm access.yml');
+    },
+  );
 
   await t.test('revoke a permission from a connected client', async (t) => {
     const variables = { LOGLOG_TOKEN: second, LOGLOG_TLS_CA: filesOf(site, 'app').ca };

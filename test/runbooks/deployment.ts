@@ -4,10 +4,11 @@ import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import type { NodePlan } from '../../cli/serve/local-cluster.js';
-import { freeBasePort, mainFile, planNodes } from '../../cli/serve/local-cluster.js';
+import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
 import type { CommandResult } from '../cli/shell.js';
 import { resultOf } from '../cli/shell.js';
-import { until } from '../harness/embedded-cluster.js';
+import { until, untilCommand } from '../harness/embedded-cluster.js';
+import { loglogProgram } from '../harness/program.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { WatchedProcess } from '../nemesis/watched-process.js';
 import { get, valuesOf } from '../observe/metrics.js';
@@ -186,7 +187,7 @@ export class Deployment {
 
   /** Runs a bash script in the directory of the deployment. It ends at the first command that fails. */
   attempt(script: string): Promise<CommandResult> {
-    const env = { ...process.env, ...this.variables, NODE: process.execPath, MAIN: mainFile };
+    const env = { ...process.env, ...this.variables, NODE: process.execPath, MAIN: loglogProgram };
     const program = `set -eo pipefail; loglog() { "$NODE" "$MAIN" "$@"; }\n${script}`;
     const child = spawn('bash', ['--norc', '-c', program], { cwd: this.directory, env });
     child.stdin.end();
@@ -204,13 +205,13 @@ export class Deployment {
   async retry(script: string): Promise<void> {
     const succeeds = async (): Promise<boolean> => (await this.attempt(script)).status === 0;
     // The last attempt reports the error of the command.
-    await until(script, succeeds).catch(() => this.run(script));
+    await untilCommand(script, succeeds).catch(() => this.run(script));
   }
 
   /** Waits until all members answer, are admitted, have committed the same log, and satisfy `isWanted`. */
   async healthy(isWanted: (node: NodeJson) => boolean = () => true): Promise<StatusJson> {
     let json = '';
-    await until('a healthy cluster', async () => {
+    await untilCommand('a healthy cluster', async () => {
       const { status, stdout } = await this.attempt('loglog status --json');
       json = stdout.toString();
       if (status !== 0) return false;

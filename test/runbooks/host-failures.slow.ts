@@ -5,15 +5,19 @@ import t from 'tap';
 import { connect } from '../../index.js';
 import { Shell } from '../cli/shell.js';
 import { until } from '../harness/embedded-cluster.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { get } from '../observe/metrics.js';
 import { Deployment } from './deployment.js';
 
 const skip = !existsSync('/dev/full') && 'needs Linux';
 
-t.test('stdout and stderr are closed, or on a full disk', { skip }, async (t) => {
-  const site = await Deployment.plan(t, 1);
-  for (const redirection of ['>/dev/full 2>&1', '>&- 2>&-', '> >(true) 2>&1']) {
-    const result = await site.attempt(`
+t.test(
+  'stdout and stderr are closed, or on a full disk',
+  { skip: atQuickSize || skip },
+  async (t) => {
+    const site = await Deployment.plan(t, 1);
+    for (const redirection of ['>/dev/full 2>&1', '>&- 2>&-', '> >(true) 2>&1']) {
+      const result = await site.attempt(`
       "$NODE" "$MAIN" ${site.serveArguments('n1').join(' ')} ${redirection} &
       node=$!
       trap 'kill -9 $node' EXIT
@@ -21,11 +25,12 @@ t.test('stdout and stderr are closed, or on a full disk', { skip }, async (t) =>
       trap - EXIT
       kill $node
       wait $node`);
-    t.match(result, { status: 0 }, redirection);
-  }
-});
+      t.match(result, { status: 0 }, redirection);
+    }
+  },
+);
 
-t.test('the log collector stops reading, and then exits', async (t) => {
+t.test('the log collector stops reading, and then exits', { skip: atQuickSize }, async (t) => {
   const site = await Deployment.plan(t, 1);
   await site.run('echo "clients: { app: { rights: [read] } }" > access.yml');
   const { flags, httpAddress } = site.node('n1');
@@ -70,7 +75,7 @@ t.test('connections use up all file descriptors', { skip }, async (t) => {
   t.match((await site.healthy()).nodes, [{ pid }]);
 });
 
-t.test('DNS fails while a peer restarts', async (t) => {
+t.test('DNS fails while a peer restarts', { skip: atQuickSize }, async (t) => {
   const site = await Deployment.plan(t, 3);
   const { flags, httpAddress } = site.node('n1');
   flags['peers'] = flags['peers']?.replace('n2=127.0.0.1', 'n2=localhost');

@@ -4,13 +4,14 @@ import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../index.js';
 import { until } from '../harness/embedded-cluster.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { get } from '../observe/metrics.js';
 import { Deployment } from './deployment.js';
 import { Procedure } from './procedure.js';
 
 const nextRelease = new URL('../harness/next-release.js', import.meta.url).href;
 
-t.test('restart and upgrade one node at a time', async (t) => {
+t.test('restart and upgrade one node at a time', { skip: atQuickSize }, async (t) => {
   const site = await Deployment.start(t, 3);
   await site.retry('loglog upgrade finalize');
   const { clusterVersion } = await site.healthy();
@@ -97,7 +98,7 @@ t.test('back up, trim, restore, and export entries', async (t) => {
   t.match(await site.attempt('loglog cat --frame u32 | cmp - backup.u32'), { status: 0 });
 });
 
-t.test('remove an abandoned cursor that holds back retention', async (t) => {
+t.test('remove an abandoned cursor that holds back retention', { skip: atQuickSize }, async (t) => {
   const site = await Deployment.start(t, 1, { 'segment-bytes': '64KiB', 'retain-bytes': '1MiB' });
   await using client = await connect(site.node('n1').address);
   await client.cursor('billing').save(0);
@@ -108,31 +109,35 @@ t.test('remove an abandoned cursor that holds back retention', async (t) => {
   await t.resolves(site.healthy(({ firstOffset }) => firstOffset > 0));
 });
 
-t.test('--retain-bytes holds on every node while a client writes at full speed', async (t) => {
-  const site = await Deployment.start(t, 3, {
-    'segment-bytes': '4MiB',
-    'retain-bytes': '32MiB',
-    'election-timeout': '3s',
-  });
-  await site.healthy();
-  let usedMax = 0;
-  let isWriting = true;
-  const writing = site
-    .run(Deployment.appendKibibytes(192 * 1024))
-    .finally(() => (isWriting = false));
-  const measure = (): boolean => {
-    for (const id of site.ids) {
-      const log = join(site.node(id).directory, 'log');
-      const sizes = readdirSync(log).map(
-        (name) => statSync(join(log, name), { throwIfNoEntry: false })?.size ?? 0,
-      );
-      usedMax = Math.max(
-        usedMax,
-        sizes.reduce((sum, size) => sum + size, 0),
-      );
-    }
-    return !isWriting;
-  };
-  await Promise.all([writing, until('the last append', measure, 600_000)]);
-  t.ok(usedMax <= (32 + 3 * 4) * 2 ** 20, `${usedMax} bytes`);
-});
+t.test(
+  '--retain-bytes holds on every node while a client writes at full speed',
+  { skip: atQuickSize },
+  async (t) => {
+    const site = await Deployment.start(t, 3, {
+      'segment-bytes': '4MiB',
+      'retain-bytes': '32MiB',
+      'election-timeout': '3s',
+    });
+    await site.healthy();
+    let usedMax = 0;
+    let isWriting = true;
+    const writing = site
+      .run(Deployment.appendKibibytes(192 * 1024))
+      .finally(() => (isWriting = false));
+    const measure = (): boolean => {
+      for (const id of site.ids) {
+        const log = join(site.node(id).directory, 'log');
+        const sizes = readdirSync(log).map(
+          (name) => statSync(join(log, name), { throwIfNoEntry: false })?.size ?? 0,
+        );
+        usedMax = Math.max(
+          usedMax,
+          sizes.reduce((sum, size) => sum + size, 0),
+        );
+      }
+      return !isWriting;
+    };
+    await Promise.all([writing, until('the last append', measure, 600_000)]);
+    t.ok(usedMax <= (32 + 3 * 4) * 2 ** 20, `${usedMax} bytes`);
+  },
+);

@@ -1,6 +1,6 @@
 /** The numbered steps of a procedure in docs/operations, run on a deployment. */
 import type { Test } from 'tap';
-import { until } from '../harness/embedded-cluster.js';
+import { untilCommand } from '../harness/embedded-cluster.js';
 import { readText } from '../project/repository.js';
 import type { Deployment } from './deployment.js';
 
@@ -64,7 +64,7 @@ export class Procedure {
   async retry(step: number, expected = /^/): Promise<string> {
     let last = { status: null as number | null, stdout: '', stderr: '' };
     const commands = this.commands(step);
-    await until(commands, async () => {
+    await untilCommand(commands, async () => {
       const { status, stdout, stderr } = await this.#site.attempt(commands);
       last = { status, stdout: stdout.toString().trim(), stderr };
       return status === 0 && expected.test(last.stdout);

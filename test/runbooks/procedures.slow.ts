@@ -1,6 +1,7 @@
 /** The destructive procedures for named logs and the archive, with the commands of the manual. */
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
+import { atQuickSize } from '../harness/sizes.js';
 import { Deployment } from './deployment.js';
 import { Procedure } from './procedure.js';
 
@@ -41,7 +42,7 @@ t.test('named logs', async (t) => {
     t.match(await recovery.retry(4, /^orders .*n1,n2,n3/m), /first$/);
   });
 
-  await t.test('replace a failed replica', async (t) => {
+  await t.test('replace a failed replica', { skip: atQuickSize }, async (t) => {
     const repair = new Procedure(t, site, 'troubleshooting.md: Failed replica of a named log');
     const { logs } = JSON.parse(await repair.run(1)) as { logs: { key: string }[] };
     repair.values.set('KEY', logs[0]?.key ?? '');
@@ -52,7 +53,7 @@ t.test('named logs', async (t) => {
     t.equal(await site.run('loglog cat --log orders --node n3 --timeout 1m'), 'first');
   });
 
-  await t.test('scale in', async (t) => {
+  await t.test('scale in', { skip: atQuickSize }, async (t) => {
     const scaling = new Procedure(t, site, 'named-logs.md: Scale in');
     await site.add('n1', 'n4');
     await site.retry('loglog logs move orders n2,n3,n4');
@@ -62,7 +63,7 @@ t.test('named logs', async (t) => {
     t.notMatch(await scaling.retry(3), /^orders .*n4/m);
   });
 
-  await t.test('restore the whole cluster', async (t) => {
+  await t.test('restore the whole cluster', { skip: atQuickSize }, async (t) => {
     const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore the cluster');
     await site.run('rm -r backup; loglog backup backup --all');
     await restore.run(1);
@@ -119,7 +120,7 @@ t.test('the archive', async (t) => {
     t.match(await revert.retry(4, /archive-2: .*lag 0 bytes/), /last$/);
   });
 
-  await t.test('switch it off', async (t) => {
+  await t.test('switch it off', { skip: atQuickSize }, async (t) => {
     const off = new Procedure(t, site, 'archive.md: Switch the archive off');
     await off.run(1);
     await site.stop('n1');

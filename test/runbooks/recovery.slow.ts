@@ -1,5 +1,6 @@
 /** Procedures after a failure of a process, a disk, a majority or a clock. */
 import t from 'tap';
+import { atQuickSize } from '../harness/sizes.js';
 import { canMount } from '../nemesis/namespace.js';
 import { Deployment } from './deployment.js';
 import { Procedure } from './procedure.js';
@@ -61,12 +62,16 @@ t.test('one node fails at a time', async (t) => {
     t.equal(await entriesOn('n3'), 'first\nsecond\nthird\nfourth');
   });
 
-  await t.test('hard-state is deleted, as advised for the last possible term', async (t) => {
-    await site.stop('n1');
-    await site.run('rm n1/data/hard-state');
-    await site.start('n1');
-    t.not((await site.healthy()).nodes[0]?.incarnation, 1);
-  });
+  await t.test(
+    'hard-state is deleted, as advised for the last possible term',
+    { skip: atQuickSize },
+    async (t) => {
+      await site.stop('n1');
+      await site.run('rm n1/data/hard-state');
+      await site.start('n1');
+      t.not((await site.healthy()).nodes[0]?.incarnation, 1);
+    },
+  );
 });
 
 t.test('a majority is lost permanently', async (t) => {
@@ -100,7 +105,7 @@ t.test('a majority is lost permanently', async (t) => {
   t.equal(await site.run(`loglog cat --frame line --from ${offset}`), 'kept\nnew\nwithout-n2');
 });
 
-t.test('the clock of a single node was a year ahead', async (t) => {
+t.test('the clock of a single node was a year ahead', { skip: atQuickSize }, async (t) => {
   const site = await Deployment.plan(t, 1, { 'segment-bytes': '64KiB', 'retain-age': '2s' });
   await site.inject('n1', { clockAheadMs: 365 * 86_400_000 });
   await site.start('n1');
@@ -111,7 +116,7 @@ t.test('the clock of a single node was a year ahead', async (t) => {
   await t.resolves(site.healthy(({ firstOffset }) => firstOffset > 0));
 });
 
-t.test('two containers mount one volume', { skip }, async (t) => {
+t.test('two containers mount one volume', { skip: atQuickSize || skip }, async (t) => {
   const site = await Deployment.start(t, 1);
   const container = 'unshare --user --map-root-user --net --mount';
   const second = `${container} "$NODE" "$MAIN" ${site.serveArguments('n1').join(' ')}`;

@@ -6,6 +6,7 @@ import { connect } from '../../index.js';
 import { Shell } from '../cli/shell.js';
 import { until } from '../harness/embedded-cluster.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { Deployment } from './deployment.js';
 import { Procedure } from './procedure.js';
 
@@ -74,25 +75,29 @@ class ZonedCluster extends ProcessCluster {
   }
 }
 
-t.test('nine nodes in three zones lose any one zone, and every log stays available', async (t) => {
-  const patient = { timeoutMs: 60_000 };
-  const cluster = await ZonedCluster.start(t, layout.length);
-  await using client = await connect(cluster.addresses, patient);
-  const shell = new Shell(cluster.addresses);
-  const logs = [client];
-  for (let index = 0; index < 6; index++)
-    logs.push(client.log((await client.logs.create(`log-${index}`, patient)).name));
-  for (const zone of 'abc') {
-    await until('a clean status', async () => (await shell.run(['status'])).status === 0);
-    const ids = cluster.ids.filter((id) => cluster.zoneOf(id) === zone);
-    await cluster.killNodes(ids);
-    await Promise.all(logs.map((log) => log.append(zone, patient)));
-    await Promise.all(ids.map((id) => cluster.restart(id)));
-  }
-  for (const log of logs) {
-    const { end: to } = await log.end(patient);
-    let text = '';
-    for await (const { data } of log.read({ to, follow: true })) text += data.toString();
-    t.equal(text, 'abc');
-  }
-});
+t.test(
+  'nine nodes in three zones lose any one zone, and every log stays available',
+  { skip: atQuickSize },
+  async (t) => {
+    const patient = { timeoutMs: 60_000 };
+    const cluster = await ZonedCluster.start(t, layout.length);
+    await using client = await connect(cluster.addresses, patient);
+    const shell = new Shell(cluster.addresses);
+    const logs = [client];
+    for (let index = 0; index < 6; index++)
+      logs.push(client.log((await client.logs.create(`log-${index}`, patient)).name));
+    for (const zone of 'abc') {
+      await until('a clean status', async () => (await shell.run(['status'])).status === 0);
+      const ids = cluster.ids.filter((id) => cluster.zoneOf(id) === zone);
+      await cluster.killNodes(ids);
+      await Promise.all(logs.map((log) => log.append(zone, patient)));
+      await Promise.all(ids.map((id) => cluster.restart(id)));
+    }
+    for (const log of logs) {
+      const { end: to } = await log.end(patient);
+      let text = '';
+      for await (const { data } of log.read({ to, follow: true })) text += data.toString();
+      t.equal(text, 'abc');
+    }
+  },
+);

@@ -3,7 +3,7 @@ import t from 'tap';
 import { firstSeed, runs } from '../harness/seeds.js';
 import { runBlackouts } from './blackouts.js';
 
-const count = runs(100, 1000);
+const count = runs(20, 1000);
 
 t.test('all nodes lose power at once, and nothing that was acknowledged is lost', async (t) => {
   const { acknowledged, whileAppending, lost } = await runBlackouts(firstSeed, count);

@@ -6,6 +6,7 @@ import { FanOut, pauseMsMax } from '../../client/write/fan-out.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { SlowLink } from '../client/slow-link.js';
+import { sized } from '../harness/sizes.js';
 import { Dice } from './dice.js';
 
 const faults = ['leader crash', 'follower crash', 'follower pause', 'follower cut off'] as const;
@@ -87,7 +88,7 @@ async function inject(
 
 t.setTimeout(300_000);
 
-for (let seed = 1; seed <= 8; seed += 1) {
+for (const seed of sized([1, 5], [1, 2, 3, 4, 5, 6, 7, 8])) {
   const size = seed <= 4 ? 3 : 5;
   t.test(`appends are exact and do not stall on ${size} nodes, seed ${seed}`, async (t) => {
     const { levels, written, stallMs, acknowledged, stored, chains } = await run(seed, size);

@@ -1,10 +1,11 @@
 /** `npm run sim -- --flips 1` does the same with every byte. */
 import t from 'tap';
 import { firstSeed } from '../harness/seeds.js';
+import { sized } from '../harness/sizes.js';
 import { flipBytes } from './flips.js';
 
 /** A prime, so that all kinds of bytes are met. */
-const step = 331;
+const step = sized(997, 331);
 
 for (const appending of [false, true]) {
   t.test(

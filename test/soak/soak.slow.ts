@@ -1,15 +1,17 @@
 import t from 'tap';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { firstSeed } from '../harness/seeds.js';
+import { sized } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { runSoak } from './run-soak.js';
 
 t.test('a cluster whose nodes are all replaced keeps every entry, and to its disk', async (t) => {
   const result = await runSoak({
     directory: await temporaryDirectory(t),
-    seconds: 30,
+    // The quick size ends after one round of faults.
+    seconds: sized(1, 30),
     retainBytes: 64 * 2 ** 20,
-    writtenPerSecond: 1000,
+    writtenPerSecond: sized(250, 1000),
     isCalm: false,
     random: seededRandom(firstSeed),
     signal: new AbortController().signal,

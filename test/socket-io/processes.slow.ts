@@ -9,6 +9,7 @@ import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
 import type { OpenOptions } from '../../index.js';
 import { connect } from '../../index.js';
 import { owned } from '../harness/processes.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { baseVariables } from '../hosts/host-process.js';
 import { StreamsProcesses } from '../streams/streams-processes.js';
@@ -87,28 +88,32 @@ t.test('three embedded nodes lose their leader, and then restart together', asyn
   t.equal(await moved.socket.emitWithAck('fetch'), 4);
 });
 
-t.test('applications without a disk lose the leader, and close in any order', async (t) => {
-  const cluster = await StreamsProcesses.start(t, 3);
-  const addresses = cluster.nodes.map(({ address }) => address);
-  const all = await Promise.all(range(4).map(() => start(t, { cluster: addresses })));
-  const [stays, ioFirst, loglogFirst, signalled] = all;
-  if (!stays || !ioFirst || !loglogFirst || !signalled) throw new Error('four were started');
-  await using admin = await connect(addresses);
-  const leader = await cluster.leader(admin);
-  const clients = all.map(({ client }) => client);
-  await checkCounting(t, stays.client, clients, () => cluster.killNodes([leader]));
-  t.equal(await stays.client.socket.emitWithAck('fetch'), 4);
+t.test(
+  'applications without a disk lose the leader, and close in any order',
+  { skip: atQuickSize },
+  async (t) => {
+    const cluster = await StreamsProcesses.start(t, 3);
+    const addresses = cluster.nodes.map(({ address }) => address);
+    const all = await Promise.all(range(4).map(() => start(t, { cluster: addresses })));
+    const [stays, ioFirst, loglogFirst, signalled] = all;
+    if (!stays || !ioFirst || !loglogFirst || !signalled) throw new Error('four were started');
+    await using admin = await connect(addresses);
+    const leader = await cluster.leader(admin);
+    const clients = all.map(({ client }) => client);
+    await checkCounting(t, stays.client, clients, () => cluster.killNodes([leader]));
+    t.equal(await stays.client.socket.emitWithAck('fetch'), 4);
 
-  ioFirst.client.socket.emit('close', 'io');
-  loglogFirst.client.socket.emit('close', 'loglog');
-  signalled.child.kill('SIGTERM');
-  t.same(await ioFirst.ended, { code: 0, signal: null, errors: '' });
-  t.same(await loglogFirst.ended, { code: 0, signal: null, errors: '' });
-  t.same(await signalled.ended, { code: null, signal: 'SIGTERM', errors: '' });
-  await stays.client.received('farewell', 2);
-  for (const { client } of [ioFirst, loglogFirst, signalled])
-    t.equal(await client.reconnect(stays), true);
-  t.equal(await stays.client.socket.emitWithAck('fetch'), 4);
-  stays.child.kill('SIGTERM');
-  t.has(await stays.ended, { errors: '' }, 'no instance had to be evicted');
-});
+    ioFirst.client.socket.emit('close', 'io');
+    loglogFirst.client.socket.emit('close', 'loglog');
+    signalled.child.kill('SIGTERM');
+    t.same(await ioFirst.ended, { code: 0, signal: null, errors: '' });
+    t.same(await loglogFirst.ended, { code: 0, signal: null, errors: '' });
+    t.same(await signalled.ended, { code: null, signal: 'SIGTERM', errors: '' });
+    await stays.client.received('farewell', 2);
+    for (const { client } of [ioFirst, loglogFirst, signalled])
+      t.equal(await client.reconnect(stays), true);
+    t.equal(await stays.client.socket.emitWithAck('fetch'), 4);
+    stays.child.kill('SIGTERM');
+    t.has(await stays.ended, { errors: '' }, 'no instance had to be evicted');
+  },
+);

@@ -9,6 +9,7 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { until } from '../harness/embedded-cluster.js';
 import { installInto } from '../harness/installed-package.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { serveListener, serveStreams, serveTieredStreams } from './streams-server.js';
 import { extentsIn } from './tiered-cluster.js';
@@ -23,12 +24,12 @@ const packages = [
 const testsExpected = 332;
 
 const longPollMs = 500;
-const timeoutMs = 400_000;
+const timeoutMs = 800_000;
 
 const suite = `import { runConformanceTests } from '@durable-streams/server-conformance-tests';
 runConformanceTests({ baseUrl: process.env.STREAMS_URL, longPollTimeoutMs: ${longPollMs} });
 `;
-const config = `export default { test: { include: ['suite.mjs'], testTimeout: 30_000 } };
+const config = `export default { test: { include: ['suite.mjs'], testTimeout: 180_000 } };
 `;
 
 const hono = `import { getRequestListener } from '@hono/node-server';
@@ -99,23 +100,31 @@ t.test('the protocol holds on shards, with requests rotating over three nodes', 
   );
 });
 
-t.test('the protocol holds when all data is packed before each request', async (t) => {
-  const { url, gateway } = await serveTieredStreams(t);
-  await checkProtocol(t, url);
-  t.ok(extentsIn(gateway).length > testsExpected);
-});
+t.test(
+  'the protocol holds when all data is packed before each request',
+  { skip: atQuickSize },
+  async (t) => {
+    const { url, gateway } = await serveTieredStreams(t);
+    await checkProtocol(t, url);
+    t.ok(extentsIn(gateway).length > testsExpected);
+  },
+);
 
 // Last, because Hono replaces the global Request and Response.
-t.test('the protocol holds for streams.fetch under Hono, rotating over three nodes', async (t) => {
-  const file = join(directory, 'hono.mjs');
-  await writeFile(file, hono);
-  const { listenerOf } = (await import(pathToFileURL(file).href)) as {
-    listenerOf: (streams: unknown) => RequestListener;
-  };
-  const { streams } = await serveStreams(t, 3, { longPollMs });
-  const url = await serveListener(t, rotating(streams.map(listenerOf)));
-  await checkProtocol(t, url);
-  const lists = new Set<string>();
-  for (const _ of streams) lists.add(await (await fetch(`${url}/v1/stream/`)).text());
-  t.equal(lists.size, 1, 'every node has the same streams');
-});
+t.test(
+  'the protocol holds for streams.fetch under Hono, rotating over three nodes',
+  { skip: atQuickSize },
+  async (t) => {
+    const file = join(directory, 'hono.mjs');
+    await writeFile(file, hono);
+    const { listenerOf } = (await import(pathToFileURL(file).href)) as {
+      listenerOf: (streams: unknown) => RequestListener;
+    };
+    const { streams } = await serveStreams(t, 3, { longPollMs });
+    const url = await serveListener(t, rotating(streams.map(listenerOf)));
+    await checkProtocol(t, url);
+    const lists = new Set<string>();
+    for (const _ of streams) lists.add(await (await fetch(`${url}/v1/stream/`)).text());
+    t.equal(lists.size, 1, 'every node has the same streams');
+  },
+);

@@ -1,4 +1,4 @@
-/** Three worker processes drain 1,000 sharded streams while they and the leader are killed. */
+/** Three worker processes drain sharded streams while they and the leader are killed. */
 import type { ChildProcess } from 'node:child_process';
 import { fork } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
@@ -6,13 +6,14 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { connect, Streams } from '../../index.js';
+import { sized } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import type { Handled } from './deliveries.js';
 import { checkDeliveries } from './deliveries.js';
 import { all, json } from './simulated-streams.js';
 import { StreamsProcesses } from './streams-processes.js';
 
-const paths = Array.from({ length: 1000 }, (_, i) => `orders/${i}`);
+const paths = Array.from({ length: sized(20, 1000) }, (_, i) => `orders/${i}`);
 const appendsPerStream = 100;
 
 t.test('nothing is missed or reordered, and only the poisoned stream is parked', async (t) => {

@@ -84,7 +84,7 @@ t.test(
         }
       },
       seed: firstSeed,
-      runs: runs(4, 4),
+      runs: runs(1, 4),
     });
     t.same([...seen].sort(), ['letter', 'parked', 'ready', 'suspect']);
   },
@@ -233,7 +233,7 @@ class Run {
 t.test(
   'workers miss and reorder nothing while they crash and stall, nodes fail, and shards move',
   async (t) => {
-    for (const seed of seeds(2, 2)) {
+    for (const seed of seeds(1, 2)) {
       const archive = { archive: 's3://bucket/groups', archiveIntervalMs: 1000 };
       const sharded = await ShardedCluster.start(seed, { hotBytes: 100 }, archive);
       await t.resolves(sharded.cluster.clock.run(new Run(sharded, seed).all()), `seed ${seed}`);

@@ -5,9 +5,10 @@ import t from 'tap';
 import type { Client, ClusterStatus } from '../../index.js';
 import { connect } from '../../index.js';
 import { hasLeader, untilStatus } from '../../cli/serve/local-cluster.js';
+import { sized } from '../harness/sizes.js';
 import { StreamsProcesses } from './streams-processes.js';
 
-const messages = 5000;
+const messages = sized(500, 5000);
 const pauseMs = 500;
 const timeoutMs = 60_000;
 

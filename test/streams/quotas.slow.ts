@@ -6,11 +6,11 @@ import { Agent, request } from 'node:https';
 import { join } from 'node:path';
 import { text as textOf } from 'node:stream/consumers';
 import t from 'tap';
-import { mainFile } from '../../cli/serve/local-cluster.js';
 import { readCertificates } from '../../common/certificates.js';
 import { Printed } from '../cli/shell.js';
 import { runExample } from '../examples/run-example.js';
 import { TestAuthority } from '../harness/certificates.js';
+import { loglogProgram } from '../harness/program.js';
 import { connectHttp2 } from './http2-client.js';
 
 const text = { 'content-type': 'text/plain' };
@@ -40,7 +40,7 @@ const args = [
   ['--streams=127.0.0.1:0', `--tls-cert=${tls.cert}`, `--tls-key=${tls.key}`],
   [`--tls-ca=${tls.ca}`, `--access=${file}`],
 ].flat();
-const child = await runExample(t, mainFile, { args });
+const child = await runExample(t, loglogProgram, { args });
 const [url] = await new Printed(child).match(/https:\S+\/v1\/stream\//);
 
 /** Sends bodies in chunks, without Content-Length. */

@@ -7,11 +7,12 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
 import { readCertificates } from '../../common/certificates.js';
-import { mainFile } from '../../cli/serve/local-cluster.js';
 import { Printed, Shell } from '../cli/shell.js';
 import { runExample } from '../examples/run-example.js';
 import { launchBrowser, withoutBrowser } from '../harness/browser.js';
 import { TestAuthority } from '../harness/certificates.js';
+import { loglogProgram } from '../harness/program.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { connectHttp2 } from './http2-client.js';
 import { serveListener } from './streams-server.js';
 
@@ -23,11 +24,13 @@ const tls = await authority.nodes('n1');
 async function serve(t: Test, ...flags: string[]): Promise<string> {
   const node = ['--id=n1', '--cluster-name=test', '--data=data', '--listen=127.0.0.1:0'];
   const streams = ['--streams=127.0.0.1:0', `--tls-cert=${tls.cert}`, `--tls-key=${tls.key}`];
-  const child = await runExample(t, mainFile, { args: ['serve', ...node, ...streams, ...flags] });
+  const child = await runExample(t, loglogProgram, {
+    args: ['serve', ...node, ...streams, ...flags],
+  });
   return (await new Printed(child).match(/https:\S+\/v1\/stream\//))[0];
 }
 
-t.test('seven tabs follow a stream', { skip: withoutBrowser }, async (t) => {
+t.test('seven tabs follow a stream', { skip: atQuickSize || withoutBrowser }, async (t) => {
   const url = await serve(t);
   const call = connectHttp2(t, url, tls);
   await call('PUT', 'a', text, 'one');

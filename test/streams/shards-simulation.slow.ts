@@ -126,7 +126,7 @@ class Run {
 }
 
 t.test('nothing is lost, duplicated or reordered', async (t) => {
-  for (const seed of seeds(2, 2)) {
+  for (const seed of seeds(1, 2)) {
     const archive = { archive: 's3://bucket/shards', archiveIntervalMs: 1000 };
     const sharded = await ShardedCluster.start(seed, { hotBytes: 100 }, archive);
     await t.resolves(sharded.cluster.clock.run(new Run(sharded, seed).all()), `seed ${seed}`);

@@ -91,7 +91,7 @@ t.test('streams are the same on every node, and complete', async (t) => {
     command,
     check,
     seed: firstSeed,
-    runs: runs(10, 10),
+    runs: runs(2, 10),
   });
   t.ok(commands > 100);
 });

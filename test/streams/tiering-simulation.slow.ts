@@ -136,7 +136,7 @@ class Run {
 
 t.test('tiered streams equal untiered ones', async (t) => {
   let extents = 0;
-  for (const seed of seeds(6, 6)) {
+  for (const seed of seeds(1, 6)) {
     const run = new Run(seed, await tieredCluster(seed, { archiveRetainAgeMs: 10_000 }));
     await t.resolves(run.all(), `seed ${seed}`);
     extents += run.extents;
