@@ -7,8 +7,6 @@ import { countRange, number, secondsRange, seedRange } from '../harness/command-
 import type { FaultKind } from './faults/table.js';
 import { faultKinds } from './faults/table.js';
 import { canMount, runInNamespace } from './namespace.js';
-import type { Mistake } from './run-careless.js';
-import { mistakes, runCareless } from './run-careless.js';
 import type { NemesisResult } from './run-nemesis.js';
 import { runNemesis } from './run-nemesis.js';
 import { writtenPerSecondDefault } from './nemesis-workload.js';
@@ -23,7 +21,6 @@ interface Flags {
   readonly seed: number;
   readonly json?: true;
   readonly faults?: readonly FaultKind[];
-  readonly careless?: true | readonly Mistake[];
   readonly keep?: string;
   readonly rate?: number;
   /** Where this process, in a namespace of its own, is to work. */
@@ -36,17 +33,7 @@ const command = new Command('nemesis')
   .addOption(number('--seconds <count>', 'how long faults are injected', secondsRange, 60))
   .addOption(number('--seed <number>', 'decides on the faults', seedRange, Date.now() % 1_000_000))
   .addOption(
-    new Option('--faults <kind,...>', `of ${faultKinds.join(', ')}`).argParser(
-      listOf(faultKinds, 'fault'),
-    ),
-  )
-  .addOption(
-    new Option(
-      '--careless [mistake,...]',
-      `instead of faults, all or some of ${mistakes.join(', ')}`,
-    )
-      .argParser(listOf(mistakes, 'mistake'))
-      .conflicts(['nodes', 'seconds', 'faults', 'rate']),
+    new Option('--faults <kind,...>', `of ${faultKinds.join(', ')}`).argParser(parseFaults),
   )
   .option('--keep <directory>', 'leave history, logs and data there')
   .addOption(
@@ -67,8 +54,7 @@ async function prepare(flags: Flags): Promise<number> {
   const directory = await makeDirectory(flags.keep);
   try {
     const faults = flags.faults ?? faultKinds;
-    if (flags.careless !== undefined || !faults.includes('full-disk'))
-      return await run({ ...flags, within: directory });
+    if (!faults.includes('full-disk')) return await run({ ...flags, within: directory });
     if (await canMount()) {
       const args = ['--seed', String(flags.seed), '--within', directory];
       return await runInNamespace([...process.argv.slice(2), ...args]);
@@ -97,10 +83,7 @@ async function run(flags: Flags): Promise<number> {
   process.once('SIGTERM', interrupt);
   process.once('disconnect', interrupt);
   try {
-    return await (flags.careless === undefined ? runUntil : runMistakes)(
-      flags,
-      interruption.signal,
-    );
+    return await runUntil(flags, interruption.signal);
   } finally {
     // A caller that waits for it would wait forever.
     if (process.connected) process.disconnect();
@@ -129,22 +112,6 @@ async function runUntil(flags: Flags, signal: AbortSignal): Promise<number> {
   return full.ok ? 0 : 1;
 }
 
-async function runMistakes(flags: Flags, signal: AbortSignal): Promise<number> {
-  const { seed, careless, within = '' } = flags;
-  const selected = typeof careless === 'object' ? careless : mistakes;
-  tell(`seed ${seed}: ${selected.join(', ')}`);
-  const onProgress = (line: string) => tell(`${Math.round(process.uptime())} s: ${line}`);
-  const result = await runCareless({
-    directory: within,
-    seed,
-    mistakes: selected,
-    signal,
-    onProgress,
-  });
-  process.stdout.write(flags.json === true ? `${JSON.stringify(result)}\n` : readable(result));
-  return result.ok ? 0 : 1;
-}
-
 function shortfalls({ acknowledged, unknown, seconds }: NemesisResult): string[] {
   const perMinute = Math.round((acknowledged / seconds) * 60);
   const share = unknown / (acknowledged + unknown);
@@ -165,17 +132,12 @@ function tell(line: string): void {
   process.stderr.write(`${line}\n`);
 }
 
-/** A parser for a comma-separated list of `kinds`. */
-function listOf<Kind extends string>(
-  kinds: readonly Kind[],
-  noun: string,
-): (text: string) => Kind[] {
-  return (text) =>
-    text.split(',').map((name) => {
-      const kind = kinds.find((known) => known === name);
-      if (kind === undefined) throw new InvalidArgumentError(`${name} is no kind of ${noun}.`);
-      return kind;
-    });
+function parseFaults(text: string): FaultKind[] {
+  return text.split(',').map((name) => {
+    const kind = faultKinds.find((known) => known === name);
+    if (kind === undefined) throw new InvalidArgumentError(`${name} is no kind of fault.`);
+    return kind;
+  });
 }
 
 try {

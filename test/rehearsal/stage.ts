@@ -1,10 +1,9 @@
 /** Three voters and two learners with mTLS, streams and an archive in SeaweedFS. */
 import assert from 'node:assert/strict';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import type { LogInfo } from '../../index.js';
 import { connect } from '../../index.js';
-import { until } from '../harness/embedded-cluster.js';
+import { untilCommand } from '../harness/embedded-cluster.js';
 import { archiveUrl, startSeaweed } from '../harness/seaweed.js';
 import type { Deployment } from '../runbooks/deployment.js';
 import { filesOf, planWithTls } from '../runbooks/tls-deployment.js';
@@ -15,11 +14,6 @@ export const learners = ['n4', 'n5'];
 export const everyNode = [...voters, ...learners];
 
 const waitMsMax = 300_000;
-
-/** Each attempt starts a process, so they are a second apart. */
-function poll(what: string, isDone: () => Promise<boolean>, timeoutMs: number): Promise<void> {
-  return until(what, async () => (await isDone()) || sleep(1000, false), timeoutMs);
-}
 
 /** Runs a procedure as written, and with a step omitted or interrupted. It leaves the same members behind. */
 export type Procedure = (stage: Stage) => Promise<void>;
@@ -86,7 +80,7 @@ export class Stage {
   /** For commands that the manual says to repeat, and for waiting. */
   async retry(script: string): Promise<void> {
     const succeeds = async (): Promise<boolean> => (await this.site.attempt(script)).status === 0;
-    await poll(script, succeeds, waitMsMax).catch(() => this.run(script));
+    await untilCommand(script, succeeds, waitMsMax).catch(() => this.run(script));
   }
 
   /** Kills a command after this many seconds, unless it has ended. */
@@ -112,7 +106,9 @@ export class Stage {
       const { status, stdout, stderr } = await this.site.attempt('loglog status');
       return status === 3 && problem.test(`${stdout.toString()}${stderr}`);
     };
-    await poll(String(problem), says, 90_000).catch(() => this.refused('loglog status', problem));
+    await untilCommand(String(problem), says, 90_000).catch(() =>
+      this.refused('loglog status', problem),
+    );
   }
 
   clean(): Promise<void> {

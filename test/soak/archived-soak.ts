@@ -226,7 +226,7 @@ class ArchivedSoak {
     await this.#cluster.shell.output(['verify', archiveUrl, '--all']);
     onProgress('restoring the archive');
     await mkdir(join(directory, 'restored'));
-    const fleet = new Fleet(join(directory, 'restored'), commonFlags, { clusterName: 'restored' });
+    const fleet = new Fleet(join(directory, 'restored'), commonFlags, 'restored');
     const restored = new OperatedCluster(fleet, signal);
     try {
       await fleet.foundAlone(async (plan) => {

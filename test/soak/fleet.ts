@@ -10,14 +10,9 @@ import {
 } from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
 import { lastLinesOf } from '../harness/processes.js';
+import { loglogProgram } from '../harness/program.js';
 
 const size = 3;
-
-export interface FleetOptions {
-  readonly clusterName?: string;
-  /** The entry point of the nodes; by default `loglog`. */
-  readonly program?: string;
-}
 
 export interface Usage {
   readonly residentBytes: number;
@@ -34,19 +29,17 @@ interface Member {
 
 export class Fleet {
   readonly clusterName: string;
-  /** Further flags of `serve`, for every start that names none. */
-  flags: readonly string[];
+  /** Further flags of `serve`. */
+  readonly #flags: readonly string[];
   readonly #directory: string;
-  readonly #program: string | undefined;
   /** The oldest first. */
   readonly #members = new Map<string, Member>();
   #started = 0;
 
-  constructor(directory: string, flags: readonly string[], options: FleetOptions = {}) {
-    this.clusterName = options.clusterName ?? 'soak';
-    this.flags = flags;
+  constructor(directory: string, flags: readonly string[], clusterName = 'soak') {
+    this.clusterName = clusterName;
+    this.#flags = flags;
     this.#directory = directory;
-    this.#program = options.program;
   }
 
   get ids(): readonly string[] {
@@ -108,21 +101,13 @@ export class Fleet {
     await this.#member(id).process.kill();
   }
 
-  async stop(id: string): Promise<void> {
-    await this.#member(id).process.stop();
-  }
-
-  async restart(id: string, flags = this.flags): Promise<void> {
+  async restart(id: string): Promise<void> {
     const { plan, args } = this.#member(id);
-    await this.#start(plan, args, flags)
+    await this.#start(plan, args)
       .serving()
       .catch((error: unknown) => {
         throw new Error([String(error), ...lastLinesOf(`${plan.directory}.log`)].join('\n'));
       });
-  }
-
-  directoryOf(id: string): string {
-    return this.#member(id).plan.directory;
   }
 
   /** The resource usage of a running node, as Linux reports it. */
@@ -165,13 +150,13 @@ export class Fleet {
   }
 
   /** The node logs to `<id>.log`. */
-  #start(plan: NodePlan, args: readonly string[], flags = this.flags): NodeProcess {
+  #start(plan: NodePlan, args: readonly string[]): NodeProcess {
     const log = { file: `${plan.directory}.log` };
     const process = new NodeProcess(
       plan,
-      [...args, ...flags, '--log-level', 'info'],
+      [...args, ...this.#flags, '--log-level', 'info'],
       log,
-      this.#program,
+      loglogProgram,
     );
     this.#members.set(plan.id, { plan, args, process });
     return process;
