@@ -9,7 +9,7 @@ import type { Client } from '../../index.js';
 import { connect } from '../../index.js';
 import { untilArchived, untilEvicted } from '../archive/archive-processes.js';
 import { Shell } from '../cli/shell.js';
-import { until } from '../harness/embedded-cluster.js';
+import { until, untilCommand } from '../harness/embedded-cluster.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import type { Release } from './releases.js';
@@ -18,7 +18,7 @@ import { lead, switchNode } from './rolling-restart.js';
 import type { Contents } from './shop.js';
 import { emptyContents, patient, Shop } from './shop.js';
 
-const streamFlags = ['--streams', '127.0.0.1:0', '--streams-hot-bytes', '64KiB'];
+export const streamFlags = ['--streams', '127.0.0.1:0', '--streams-hot-bytes', '64KiB'];
 
 export interface Site {
   readonly cluster: ProcessCluster;
@@ -44,7 +44,7 @@ export async function startSite(
   return { cluster, flags, root, url };
 }
 
-async function allLogs(client: Client): Promise<Client[]> {
+export async function allLogs(client: Client): Promise<Client[]> {
   const { logs } = await client.logs.list(patient);
   return [client, ...logs.map(({ name }) => client.log(name))];
 }
@@ -57,7 +57,7 @@ export async function untilClean({ addresses }: ProcessCluster): Promise<void> {
     output = `${stdout.toString()}${stderr}`;
     return status === 0 && output.includes('lag 0 bytes');
   };
-  await until('a clean status', isClean, patient.timeoutMs).catch((cause: unknown) => {
+  await untilCommand('a clean status', isClean, patient.timeoutMs).catch((cause: unknown) => {
     throw new Error(output, { cause });
   });
 }
@@ -97,7 +97,7 @@ async function fill(shop: Shop, written: Contents, release: Release, { cluster }
 }
 
 /** Restores every log with `release`, and reads them through a new application. */
-async function restored(
+export async function restored(
   t: Test,
   release: Release,
   source: string,

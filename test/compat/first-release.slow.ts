@@ -11,6 +11,7 @@ import { entriesOf, untilArchive, untilEvicted } from '../archive/archive-proces
 import { archiveUrl, startSeaweed, withoutSeaweed } from '../harness/seaweed.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
+import { skipFileAtQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import type { Application } from './application.js';
 import { messagesOf, nextOffset, openApplication, snapshotBytes } from './application.js';
@@ -19,8 +20,10 @@ import { buildRelease, current, loglog } from './releases.js';
 import { switchNode } from './rolling-restart.js';
 import { scaleOut } from './scale-out.js';
 
-const commit = '8210172e6c617f08deb304502e139795fcb7011d';
-const previous = await buildRelease(t, '0.1.0', commit);
+// Every run checks the stored data and the names of this release, in stored-releases.slow.ts.
+skipFileAtQuickSize(t);
+
+const previous = await buildRelease(t, '0.1.0');
 
 async function startCluster(t: Test, { program }: Release, count: number): Promise<ProcessCluster> {
   const cluster = await ProcessCluster.plan(t, count, ['--segment-bytes', '64KiB']);

@@ -1,16 +1,18 @@
 /** Release 0.4.0, built from git history, together with the current code. */
 import t from 'tap';
+import { skipFileAtQuickSize } from '../harness/sizes.js';
 import { keepsBackgroundWork } from './background-work.js';
 import { keepsJobsEmbedded, refusesJobs, rollsWithJobs } from './jobs-upgrade.js';
-import { keepsNames } from './public-surface.js';
-import { buildFourthRelease } from './releases.js';
+import { buildRelease } from './releases.js';
 
-const previous = await buildFourthRelease(t);
+// Every run checks the stored data and the names of this release, in stored-releases.slow.ts.
+skipFileAtQuickSize(t);
+
+const previous = await buildRelease(t, '0.4.0');
 
 // The first test mostly waits for a timeout.
 t.jobs = 2;
 t.test('jobs and locks fail clearly while no node is upgraded', (t) => refusesJobs(t, previous));
-t.test('every export, method, command and flag of 0.4.0 exists', (t) => keepsNames(t, previous));
 t.test('groups and schedules of 0.4.0 continue', (t) => keepsBackgroundWork(t, previous));
 t.test('a data directory of 0.4.0 opens whole, and keeps its jobs in a rollback', (t) =>
   keepsJobsEmbedded(t, previous),

@@ -1,7 +1,9 @@
-/** The programs and the archive of the last release, built from git history, together with the current code. */
+/** The upgrade from the last release, built from git history. stored-releases.slow.ts checks its public names. */
 import t from 'tap';
+import { atQuickSize } from '../harness/sizes.js';
 import { opensWhole, rollsUnderLoad } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
+import { keepsMachines, rollsWithMachines } from './machines-upgrade.js';
 import { runsGuides } from './public-surface.js';
 import { buildLastRelease } from './releases.js';
 
@@ -11,7 +13,17 @@ t.test('the programs in its guides run', (t) => runsGuides(t, previous));
 t.test('its data directory, stores, backup and archive open whole', async (t) => {
   await opensWhole(t, previous);
 });
+t.test('the stores of streams, jobs and a machine open in turns, without a rebuild', (t) =>
+  keepsMachines(t, previous),
+);
+
+t.test('a rolling upgrade and rollback lose no job, command or append of either release', (t) =>
+  rollsWithMachines(t, previous),
+);
+
 t.test('its groups and schedules continue', (t) => keepsBackgroundWork(t, previous));
-t.test('a rolling upgrade and rollback lose nothing of an archive with tiering and shards', (t) =>
-  rollsUnderLoad(t, previous),
+t.test(
+  'a rolling upgrade and rollback lose nothing of an archive with tiering and shards',
+  { skip: atQuickSize },
+  (t) => rollsUnderLoad(t, previous),
 );

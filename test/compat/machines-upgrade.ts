@@ -22,10 +22,8 @@ const json = { contentType: 'application/json' };
 
 async function start(t: Test, { library, root }: Release, options: OpenOptions, store: string) {
   const warnings: string[] = [];
-  const log = (fields: object, message: string) => {
-    // The slow suite sets that variable.
-    if (!message.includes('LOGLOG_SEED')) warnings.push(`${message} ${JSON.stringify(fields)}`);
-  };
+  const log = (fields: object, message: string) =>
+    void warnings.push(`${message} ${JSON.stringify(fields)}`);
   const logger = { ...quiet, warn: log, error: log };
   const { createBackend } = await import(
     pathToFileURL(join(root, 'dist/jobs/bullmq/index.js')).href

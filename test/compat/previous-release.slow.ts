@@ -12,19 +12,21 @@ import {
   untilEvicted,
 } from '../archive/archive-processes.js';
 import { Shell } from '../cli/shell.js';
+import { skipFileAtQuickSize } from '../harness/sizes.js';
 import type { Site } from './archived-shop.js';
 import { opensWhole, rollsUnderLoad, startSite, untilClean } from './archived-shop.js';
 import { upgradesToLargeWrites } from './large-writes.js';
 import { mixedZones } from './mixed-zones.js';
-import { keepsNames, runsGuides } from './public-surface.js';
+import { runsGuides } from './public-surface.js';
 import { buildRelease, current, loglog } from './releases.js';
 import { patient } from './shop.js';
 import { upgradesStreams } from './streams-upgrade.js';
 
-const commit = '887d993f0c07fa85173298cae539fefdde6113af';
-const previous = await buildRelease(t, '0.2.0', commit);
+// Every run checks the stored data and the names of this release, in stored-releases.slow.ts.
+skipFileAtQuickSize(t);
 
-t.test('every export, method, command and flag of 0.2.0 exists', (t) => keepsNames(t, previous));
+const previous = await buildRelease(t, '0.2.0');
+
 t.test('the programs in the guides of 0.2.0 run', (t) => runsGuides(t, previous));
 t.test('gateways of 0.2.0 work until the streams are upgraded', (t) =>
   upgradesStreams(t, previous),

@@ -2,18 +2,22 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { isDeepStrictEqual } from 'node:util';
 import type { Test } from 'tap';
+import type { Snippet } from '../project/snippets.js';
 import { runSnippet, snippetsIn } from '../project/snippets.js';
 import type { Release } from './releases.js';
 import { current, loglog } from './releases.js';
 
-const entryPoints = ['index.js', 'client/index.js', 'testing/index.js'];
-
 /** The exports of every entry point, with their static and instance members. */
-async function namesOf({ root }: Release): Promise<string[]> {
-  const names: string[] = [];
-  for (const entry of entryPoints) {
-    const exported: object = await import(pathToFileURL(join(root, 'dist', entry)).href);
+async function exportsOf({ root }: Release): Promise<string[]> {
+  const manifest = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as {
+    readonly exports: Record<string, string | { readonly default: string }>;
+  };
+  const names = Object.keys(manifest.exports);
+  for (const [entry, target] of Object.entries(manifest.exports)) {
+    if (typeof target === 'string') continue;
+    const exported: object = await import(pathToFileURL(join(root, target.default)).href);
     for (const [name, value] of Object.entries(exported)) {
       const members = [value, value.prototype ?? {}].flatMap(Object.getOwnPropertyNames);
       names.push(`${entry} ${name}`, ...members.map((member) => `${entry} ${name}.${member}`));
@@ -30,24 +34,24 @@ async function flagsOf(release: Release): Promise<string[]> {
   );
 }
 
-export async function keepsNames(t: Test, previous: Release): Promise<void> {
-  for (const list of [namesOf, flagsOf]) {
-    const [before, after] = await Promise.all([list(previous), list(current)]);
-    t.ok(before.length > 100, list.name);
-    t.same(
-      before.filter((name) => !after.includes(name)),
-      [],
-    );
-  }
+/** Every entry point, export, member, command and flag. */
+export async function publicNamesOf(release: Release): Promise<string[]> {
+  return [...new Set([...(await exportsOf(release)), ...(await flagsOf(release))])].toSorted();
 }
 
-export async function runsGuides(t: Test, { root }: Release): Promise<void> {
+async function programsIn(root: string): Promise<Snippet[]> {
   const guides = (await readdir(join(root, 'docs/guide'))).map((name) => `docs/guide/${name}`);
   const texts = await Promise.all(
     ['README.md', ...guides].map((path) => readFile(join(root, path), 'utf8')),
   );
-  const programs = texts.flatMap(snippetsIn).filter(({ language }) => language === 'js');
-  t.ok(programs.length > 10);
+  return texts.flatMap(snippetsIn).filter(({ language }) => language === 'js');
+}
+
+/** Omits the programs that are unchanged in the current guides, which project/package.slow.ts runs. */
+export async function runsGuides(t: Test, { root }: Release): Promise<void> {
+  const [before, after] = await Promise.all([programsIn(root), programsIn(current.root)]);
+  t.ok(before.length > 10, `${before.length} programs`);
+  const programs = before.filter((old) => !after.some((each) => isDeepStrictEqual(each, old)));
   for (const [index, program] of programs.entries()) {
     await t.test(`program ${index + 1}`, async (t) => {
       // Inside the repository, the package's name resolves to the current code.

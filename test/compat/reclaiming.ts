@@ -18,9 +18,6 @@ import { current, loglog } from './releases.js';
 import { switchNode } from './rolling-restart.js';
 import { patient } from './shop.js';
 
-// `open` warns about these variables.
-for (const name of ['LOGLOG_SEED', 'LOGLOG_SEEDS']) delete process.env[name];
-
 const mebibyte = 2 ** 20;
 
 /** A leader looks for reclaimable segments every second. */

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
-import { mainFile } from '../../cli/serve/local-cluster.js';
 import * as library from '../../index.js';
 import { sharedFixture } from '../harness/fixtures.js';
+import { loglogProgram } from '../harness/program.js';
 import { repositoryRoot } from '../project/repository.js';
 
 const run = promisify(execFile);
@@ -24,7 +24,7 @@ export interface Release {
 export const current: Release = {
   name: 'current',
   library,
-  program: mainFile,
+  program: loglogProgram,
   root: repositoryRoot,
 };
 
@@ -49,15 +49,29 @@ export async function buildCommit(
   await run(process.execPath, ['scripts/build.mjs'], { cwd: directory });
 }
 
+/** The commit of each release, oldest first. */
+const commits = {
+  '0.1.0': '8210172e6c617f08deb304502e139795fcb7011d',
+  '0.2.0': '887d993f0c07fa85173298cae539fefdde6113af',
+  '0.3.0': 'b4aebd042c3af83bc45d89097f42d87d7555c31e',
+  '0.4.0': '2fe909b0b1b527aefb056419241eb0c15a9dbb78',
+  '0.5.0': '2b1f7018da0034273552cf5b1f36e8d1c5c4a22d',
+};
+
+export type Version = keyof typeof commits;
+
+export const versions = Object.keys(commits) as Version[];
+
+export function isAtLeast(version: Version, oldest: Version): boolean {
+  return versions.indexOf(version) >= versions.indexOf(oldest);
+}
+
 /** Test files share the result, so they must not write below its `root`. */
-export async function buildRelease(
-  t: Pick<Test, 'teardown'>,
-  name: string,
-  commit: string,
-  omitted: readonly string[] = [],
-): Promise<Release> {
-  const key = ['release', commit, ...omitted].join('-');
-  const directory = await sharedFixture(t, key, (into) => buildCommit(commit, into, omitted));
+export async function buildRelease(t: Pick<Test, 'teardown'>, name: Version): Promise<Release> {
+  const omitted = isAtLeast(name, '0.4.0') ? ['test', 'bench', 'examples'] : [];
+  const directory = await sharedFixture(t, `release-${name}`, (into) =>
+    buildCommit(commits[name], into, omitted),
+  );
   const entry = pathToFileURL(join(directory, 'dist/index.js')).href;
   return {
     name,
@@ -67,22 +81,9 @@ export async function buildRelease(
   };
 }
 
-export function buildThirdRelease(t: Pick<Test, 'teardown'>): Promise<Release> {
-  return buildRelease(t, '0.3.0', 'b4aebd042c3af83bc45d89097f42d87d7555c31e');
-}
-
-export function buildFourthRelease(t: Pick<Test, 'teardown'>): Promise<Release> {
-  const commit = '2fe909b0b1b527aefb056419241eb0c15a9dbb78';
-  return buildRelease(t, '0.4.0', commit, ['test', 'bench', 'examples']);
-}
-
 /** The release from which users upgrade to the current code. */
 export function buildLastRelease(t: Pick<Test, 'teardown'>): Promise<Release> {
-  return buildRelease(t, '0.5.0', '2b1f7018da0034273552cf5b1f36e8d1c5c4a22d', [
-    'test',
-    'bench',
-    'examples',
-  ]);
+  return buildRelease(t, '0.5.0');
 }
 
 /** Returns standard output. Rejects if the command fails. */

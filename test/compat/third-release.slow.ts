@@ -1,14 +1,17 @@
 /** Release 0.3.0, built from git history, together with the current code. */
 import t from 'tap';
+import { skipFileAtQuickSize } from '../harness/sizes.js';
 import { opensWhole, rollsUnderLoad } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
-import { keepsNames, runsGuides } from './public-surface.js';
+import { runsGuides } from './public-surface.js';
 import { reclaimsEmbedded, reclaimsOnRequest } from './reclaiming.js';
-import { buildThirdRelease } from './releases.js';
+import { buildRelease } from './releases.js';
 
-const previous = await buildThirdRelease(t);
+// Every run checks the stored data and the names of this release, in stored-releases.slow.ts.
+skipFileAtQuickSize(t);
 
-t.test('every export, method, command and flag of 0.3.0 exists', (t) => keepsNames(t, previous));
+const previous = await buildRelease(t, '0.3.0');
+
 t.test('the programs in the guides of 0.3.0 run', (t) => runsGuides(t, previous));
 t.test('the data directory, stores, backup and archive of 0.3.0 open whole', async (t) => {
   await opensWhole(t, previous);

@@ -1,0 +1,106 @@
+/** The directory of `open()` in stored-release.ts: background work from 0.3.0, reclaiming from 0.4.0, jobs from 0.5.0. */
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { Test } from 'tap';
+import { quiet } from '../../common/logger.js';
+import type { LogLog } from '../../index.js';
+import { open } from '../../index.js';
+import { until } from '../harness/embedded-cluster.js';
+import { application } from '../jobs/application.js';
+import { addBacklog, backlogOf, nextFence } from '../jobs/backlog.js';
+import { all, text } from '../streams/simulated-streams.js';
+import type { Release, Version } from './releases.js';
+import { isAtLeast } from './releases.js';
+
+const options = { segmentBytesMax: 256 * 1024, handleSignals: false, logger: quiet };
+const billing = { prefix: 'orders/', attempts: 1, onError() {} };
+
+interface Jobs {
+  readonly backlog: string;
+  readonly fence: number;
+}
+
+async function firstOffsetOf({ node }: LogLog): Promise<number> {
+  return (await node?.status())?.firstOffset ?? 0;
+}
+
+/** Leaves a group with one parked stream and one pending append, and a schedule. */
+async function storeBackgroundWork({ streams }: LogLog): Promise<void> {
+  for (const path of ['orders/good', 'orders/bad']) {
+    await streams.create(path, text);
+    await streams.append(path, `first of ${path}`);
+  }
+  const worker = await streams.consume('billing', billing, ({ path }) => {
+    // The stack would be stored, with the paths of this host.
+    if (path === 'orders/bad') throw Object.assign(new Error('card declined'), { stack: '' });
+  });
+  await until('the backlog', async () => {
+    const [group] = await streams.groups.list();
+    return group?.parked === 1 && group.pending + group.leased === 0 && !group.scanning;
+  });
+  await worker.close();
+  await streams.append('orders/good', ', second');
+  await (await streams.schedule('report', '@yearly', () => {})).close();
+}
+
+async function reclaim(loglog: LogLog): Promise<void> {
+  const { streams } = loglog;
+  await until('reclaiming', async () => {
+    await streams.create('scratch');
+    await streams.append('scratch', Buffer.alloc(2 ** 18));
+    await streams.delete('scratch');
+    return (await firstOffsetOf(loglog)) > 0;
+  });
+}
+
+export async function storeEmbedded(
+  t: Test,
+  { name, library, root }: Release,
+  directory: string,
+): Promise<Jobs | null> {
+  {
+    await using loglog = await library.open({ ...options, directory });
+    await storeBackgroundWork(loglog);
+    if (isAtLeast(name as Version, '0.4.0')) await reclaim(loglog);
+  }
+  if (!isAtLeast(name as Version, '0.5.0')) return null;
+  const { createBackend } = await import(
+    pathToFileURL(join(root, 'dist/jobs/bullmq/index.js')).href
+  );
+  const app = await application(
+    t,
+    { ...options, directory },
+    { open: library.open, createBackend },
+  );
+  await addBacklog(app.queue());
+  const jobs = {
+    backlog: JSON.stringify(await backlogOf(app.queue())),
+    fence: await nextFence(app),
+  };
+  await app.close();
+  return jobs;
+}
+
+export async function checkEmbedded(
+  t: Test,
+  version: Version,
+  directory: string,
+  jobs: Jobs | null,
+): Promise<void> {
+  {
+    await using loglog = await open({ ...options, directory });
+    const { streams } = loglog;
+    t.equal((await firstOffsetOf(loglog)) > 0, isAtLeast(version, '0.4.0'), 'reclaimed history');
+    t.match(await streams.groups.list(), [{ name: 'billing', parked: 1 }, { name: 'report' }]);
+    t.match(await all(streams.groups.failures('billing')), [{ error: /card declined/ }]);
+    await streams.groups.retry('billing');
+    const delivered: string[] = [];
+    await streams.consume('billing', billing, ({ data }) => delivered.push(data.toString()));
+    await until('the deliveries', () => delivered.length >= 2);
+    t.same(delivered.toSorted(), [', second', 'first of orders/bad']);
+  }
+  if (jobs === null) return;
+  const app = await application(t, { ...options, directory });
+  t.equal(JSON.stringify(await backlogOf(app.queue())), jobs.backlog);
+  t.ok((await nextFence(app)) > jobs.fence);
+}
