@@ -18,14 +18,15 @@ const listedMsMin = 10_000;
  * @property {string[]} files
  * @property {'whole' | 'seeded'} [shared] Runs the files as subtests: all their tests, or those that use a seed. Without
  *   it, the only file runs as the main program.
- * @property {Record<string, string>} [env]
+ * @property {Record<string, string>} [env] An empty value removes a variable.
+ * @property {number} [startBeforeMs] After this wall-clock time, the remaining files are skipped.
  */
 
 /**
  * @typedef {object} RunOptions
  * @property {string[]} args For tap.
  * @property {NodeJS.ProcessEnv} env
- * @property {(file: string) => string} repeatFile The command that repeats a file.
+ * @property {(file: string, testProcess: TestProcess) => void} onFailure Prints how to repeat a file.
  * @property {(name: string) => string} repeatProcess The command that repeats a process.
  */
 
@@ -118,12 +119,13 @@ function printTimes(records) {
 }
 
 /** @type {(testProcess: TestProcess, records: FileRecord[], options: RunOptions) => void} */
-function printFailures({ name, files }, records, { repeatFile, repeatProcess }) {
+function printFailures(testProcess, records, { onFailure, repeatProcess }) {
+  const { name, files } = testProcess;
   const isAlone = files.length === 1;
   const failed = isAlone ? files : records.filter(({ passed }) => !passed).map(({ file }) => file);
   for (const file of failed) {
     console.log(`# Failed: ${file}`);
-    console.log(`# To repeat it: ${repeatFile(file)}`);
+    onFailure(file, testProcess);
   }
   if (isAlone) return;
   const left = files.slice(records.length);

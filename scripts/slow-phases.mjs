@@ -1,5 +1,6 @@
 // The order of the slow tests. Simulations use a core each, and would starve the clusters that run in real time, so the
 // two kinds never run together. An entry is the beginning of a path below test/.
+import { createHash } from 'node:crypto';
 import { groupFiles, matches } from './fast-groups.mjs';
 
 /** The files that run in virtual time, or only compute. Longest first. */
@@ -7,7 +8,6 @@ const simulations = [
   'sim/sim.',
   'space/months.',
   'disasters/',
-  'sim/fresh-seeds.',
   'space/full-disk.',
   'model/',
   'operator/',
@@ -37,11 +37,14 @@ const simulations = [
 
 /** The longest of the other files, which start first. */
 const longInRealTime = [
-  'compat/',
   'project/package.',
   'project/oldest-npm.',
   'project/newest-npm.',
+  'compat/',
+  'streams/conformance.',
+  'streams/deployments.',
   'hosts/',
+  'rehearsal/',
   'runbooks/',
   'nemesis/',
   'linearizability/',
@@ -57,12 +60,29 @@ const longInRealTime = [
   'api/abandoned-calls.',
   'streams/',
   'socket-io/',
+  'console/',
+  'archive/',
+  'node/killed.',
+  'node/upgrade.',
 ];
 
-/** These check totals over all their seeds, or search deeper, so a smaller run would fail or add nothing. */
-const neverQuick = ['identity/founding.', 'jobs/state.', 'machine/simulate.'];
+/** Exploration omits these. They check totals that a few arbitrary seeds may miss, or a seed hardly changes them. */
+const unexplored = [
+  'identity/founding.',
+  'jobs/state.',
+  'log/log-crash.',
+  'machine/simulate.',
+  'model/',
+  'sim/blackouts.',
+  'sim/flips.',
+  'space/months.',
+  'streams/groups-simulation.',
+  'streams/tiering-simulation.',
+];
 
-/** @typedef {import('./run-tap.mjs').TestProcess} TestProcess */
+/** @typedef {import('./failed-seeds.mjs').FailedSeed} FailedSeed */
+/** @typedef {import('./run-tap.mjs').TestProcess & { replayed?: FailedSeed }} TestProcess */
+/** @typedef {{ name: string, jobs: number, processes: TestProcess[] }} Phase */
 
 /** @type {(entries: string[], file: string) => boolean} */
 const isIn = (entries, file) => entries.some((entry) => matches(file, entry));
@@ -82,26 +102,73 @@ function inOrder(files, entries) {
     .map((file) => ({ name: nameOf(file), files: [file] }));
 }
 
+/** @param {string} file */
+const isSlow = (file) => file.endsWith('.slow.js');
+
+/** @param {string} file */
+const isSimulated = (file) => !isSlow(file) || isIn(simulations, file);
+
+/**
+ * The variables that test/harness/seeds.ts and sizes.ts read.
+ *
+ * @param {import('./failed-seeds.mjs').SeededRun} run
+ */
+export function variablesOf({ size, seed, count }) {
+  return { TEST_SIZE: size, TEST_SEED: seed, TEST_SEEDS: count };
+}
+
+/** @type {(failed: FailedSeed) => TestProcess} */
+function replayOf(failed) {
+  const { file, seed, size, count = '' } = failed;
+  return {
+    name: `${nameOf(file)}-seed-${seed}-${size}${count}`,
+    files: [file],
+    // An empty value removes the variable of the run.
+    env: variablesOf({ seed, size, count }),
+    replayed: failed,
+    ...(!isSlow(file) && { shared: 'seeded' }),
+  };
+}
+
 /**
  * @param {string[]} files Slow tests, and the files of `npm test` that use a seed.
- * @param {boolean} isQuick Whether the latter keep the sizes of `npm test`.
- * @returns {{ name: string, jobs: number, processes: TestProcess[] }[]}
+ * @param {FailedSeed[]} failedSeeds
+ * @returns {Phase[]}
  */
-export function phasesOf(files, isQuick) {
-  const slow = files.filter((file) => file.endsWith('.slow.js'));
-  const seeded = files.filter((file) => !slow.includes(file));
-  const quick = seeded.filter((file) => isQuick && !isIn(neverQuick, file));
-  const full = seeded.filter((file) => !quick.includes(file));
-  const simulated = slow.filter((file) => isIn(simulations, file));
-  const real = slow.filter((file) => !simulated.includes(file));
+export function phasesOf(files, failedSeeds) {
+  const [slow, seeded] = [files.filter(isSlow), files.filter((file) => !isSlow(file))];
   const computing = [
-    ...inOrder(full, []).map((each) => ({ ...each, shared: 'seeded' })),
-    ...inOrder(simulated, simulations),
-    ...groupFiles(quick).map((each) => ({ ...each, shared: 'seeded', env: { QUICK_SEEDS: '1' } })),
+    ...inOrder(seeded, []).map((each) => ({ ...each, shared: 'seeded' })),
+    ...inOrder(slow.filter(isSimulated), simulations),
+    ...failedSeeds.filter(({ file }) => isSimulated(file)).map(replayOf),
+  ];
+  const real = [
+    ...failedSeeds.filter(({ file }) => !isSimulated(file)).map(replayOf),
+    ...inOrder(
+      slow.filter((file) => !isSimulated(file)),
+      longInRealTime,
+    ),
   ];
   return [
-    { name: 'simulations and new seeds', jobs: 2, processes: computing },
+    { name: 'simulations', jobs: 2, processes: computing },
     // These often wait.
-    { name: 'real processes', jobs: 3, processes: inOrder(real, longInRealTime) },
-  ].filter(({ processes }) => processes.length > 0);
+    { name: 'real processes', jobs: 3, processes: real },
+  ];
+}
+
+/**
+ * The simulations among `files`, in an order that depends on the seed, so that short explorations differ.
+ *
+ * @type {(files: string[], seed: number, durationMs: number) => Phase}
+ */
+export function explorationOf(files, seed, durationMs) {
+  const explored = files.filter((file) => isSimulated(file) && !isIn(unexplored, file));
+  const seeded = groupFiles(explored.filter((file) => !isSlow(file)));
+  const rankOf = ({ name }) =>
+    createHash('sha256').update(`${seed} ${name}`).digest().readUInt32BE();
+  const startBeforeMs = Date.now() + durationMs;
+  const processes = [...inOrder(explored.filter(isSlow), []), ...seeded]
+    .toSorted((a, b) => rankOf(a) - rankOf(b))
+    .map((each) => ({ ...each, shared: 'seeded', startBeforeMs }));
+  return { name: 'new seeds', jobs: 2, processes };
 }

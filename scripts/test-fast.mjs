@@ -22,7 +22,7 @@ function runGroups(args) {
     {
       args: args.filter((each) => !each.startsWith(groupOption)),
       env,
-      repeatFile: (file) => `npm test -- ${file}`,
+      onFailure: (file) => console.log(`# To repeat it: npm test -- ${file}`),
       repeatProcess: (group) => `npm test -- ${groupOption}${group}`,
     },
   );

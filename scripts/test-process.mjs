@@ -17,10 +17,13 @@ import { pathToFileURL } from 'node:url';
 /** @typedef {Omit<import('./run-tap.mjs').TestProcess, 'name'> & { journal?: string }} Plan */
 
 /** @param {Plan} plan */
-export async function run({ files, shared, env, journal }) {
-  Object.assign(process.env, env);
-  if (shared === undefined) await runAsMain(files[0], journal);
-  else await runAsSubtests(files, shared, journal);
+export async function run(plan) {
+  for (const [name, value] of Object.entries(plan.env ?? {})) {
+    if (value === '') delete process.env[name];
+    else process.env[name] = value;
+  }
+  if (plan.shared === undefined) await runAsMain(plan.files[0], plan.journal);
+  else await runAsSubtests(plan);
 }
 
 /**
@@ -46,8 +49,8 @@ async function runAsMain(file, journal) {
   await import(pathToFileURL(file).href);
 }
 
-/** @type {(files: string[], shared: 'whole' | 'seeded', journal: string | undefined) => Promise<void>} */
-async function runAsSubtests(files, shared, journal) {
+/** @param {Plan} plan */
+async function runAsSubtests({ files, shared, journal, startBeforeMs = Infinity }) {
   const { default: root } = await import('tap');
   const seededTests = shared === 'seeded' ? await import('./seeded-tests.mjs') : undefined;
   const test = root.test.bind(root);
@@ -58,6 +61,7 @@ async function runAsSubtests(files, shared, journal) {
     // `t.testdir()` has the same path as when the file runs alone.
     const testdir = resolve('.tap', 'fixtures', file.replaceAll('/', '-'));
     void test(file, { testdir }, async (t) => {
+      if (Date.now() > startBeforeMs) return t.plan(0, 'the time is over');
       const recordEnd = recordStart(file, journal);
       // The timeout applies to each file.
       root.setTimeout(timeoutMs);

@@ -1,47 +1,114 @@
-// Runs the slow tests (*.slow.ts), and the randomized tests of `npm test` with a new seed.
-// LOGLOG_SEED=N npm run test:slow [-- FILE …] repeats a run, or some files of it.
-// --quick gives the tests of `npm test` their usual sizes, and --group=NAME runs one process of slow-phases.mjs.
-// --rotation=N leaves out all groups of rotation.mjs but one, and --list only prints the files.
-// --node-versions only prints the other releases of Node.js on which `.ci/run` repeats `npm test`.
+// Runs the slow tests (*.slow.ts). Without options, it runs them and the randomized tests of `npm test` at full size, with
+// a new seed or with LOGLOG_SEED. Files as arguments run alone. Other options go to tap.
+//
+//   --quick            the gate: quick size, fixed seeds, and only the host tests that changed paths select
+//   --hosts            only the host tests, all of them (host-tests.mjs)
+//   --explore=SECONDS  only randomized tests, at quick size and with a new seed; none starts after that time
+//   --record           adds the seed of each randomized test that fails to test/failed-seeds.txt
+//   --group=NAME       only this process of the run (slow-phases.mjs)
+//   --list             prints the files of the run
+//   --node-versions    prints the other releases of Node.js on which `.ci/run` repeats `npm test`
 import { randomInt } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { nodeVersions, rotate } from './rotation.mjs';
+import { bundleCli } from './bundle-cli.mjs';
+import { lineOf, readFailedSeeds, recordFailedSeed } from './failed-seeds.mjs';
+import * as hosts from './host-tests.mjs';
 import { root, runProcesses, runTap, testFiles } from './run-tap.mjs';
-import { phasesOf } from './slow-phases.mjs';
+import { explorationOf, phasesOf, variablesOf } from './slow-phases.mjs';
 
-const seed = process.env.LOGLOG_SEED ?? String(randomInt(2 ** 31));
-const command = `LOGLOG_SEED=${seed} npm run test:slow`;
+/** @typedef {import('./failed-seeds.mjs').SeededRun} SeededRun */
+/** @typedef {import('./slow-phases.mjs').Phase} Phase */
+
+const failedSeedsFile = 'test/failed-seeds.txt';
 const timeoutSeconds = 900;
 
 const args = process.argv.slice(2);
-const ownOptions = args.filter((each) => /^--(quick|group|rotation|list|node-versions)/.test(each));
+const selection = args.filter((each) => /^--(quick$|hosts$|explore)/.test(each));
+const isOwn = (each) =>
+  selection.includes(each) || /^--(record$|group=|list$|node-versions$)/.test(each);
 const tapOptions = [
   `--timeout=${timeoutSeconds}`,
-  ...args.filter((each) => each.startsWith('-') && !ownOptions.includes(each)),
+  ...args.filter((each) => each.startsWith('-') && !isOwn(each)),
 ];
 const given = args.filter((each) => !each.startsWith('-'));
-const rotation = args.find((each) => each.startsWith('--rotation'));
 const group = args.find((each) => each.startsWith('--group='))?.slice('--group='.length);
+const exploreMs = parseExplore(args.find((each) => each.startsWith('--explore')));
+const isGate = args.includes('--quick') && exploreMs === undefined;
+
+/** @type {SeededRun} */
+const ownRun = {
+  size: isGate || exploreMs !== undefined ? 'quick' : 'full',
+  seed: process.env.LOGLOG_SEED ?? (isGate ? undefined : String(randomInt(2 ** 31))),
+  count: process.env.LOGLOG_SEEDS,
+};
+
+/** @param {string | undefined} option */
+function parseExplore(option) {
+  if (option === undefined) return undefined;
+  const seconds = /^--explore=([1-9]\d{0,5})$/.exec(option)?.[1];
+  if (seconds !== undefined) return 1000 * Number(seconds);
+  console.error(`--explore=SECONDS needs a positive whole number, got '${option}'`);
+  process.exit(2);
+}
 
 /** @param {string} file */
 function isRandom(file) {
   return readFileSync(join(root, file), 'utf8').includes("/harness/seeds.js'");
 }
 
-/** @type {(files: string[], env: NodeJS.ProcessEnv) => boolean} */
-function runPhases(files, env) {
-  const selection = ownOptions.filter((each) => !each.startsWith('--group='));
-  const results = phasesOf(files, args.includes('--quick')).flatMap(({ name, jobs, processes }) => {
+function selectFiles() {
+  if (given.length > 0) return given;
+  const slow = testFiles('.slow.js');
+  if (args.includes('--hosts')) return slow.filter(hosts.isHostTest);
+  if (isGate) return hosts.selectByPaths(slow, hosts.changedPaths());
+  const all = [...slow, ...testFiles('.test.js').filter(isRandom)];
+  return exploreMs === undefined ? all : all.filter(isRandom);
+}
+
+/** @type {(files: string[]) => Phase[]} */
+function selectPhases(files) {
+  if (exploreMs !== undefined) return [explorationOf(files, Number(ownRun.seed), exploreMs)];
+  return phasesOf(
+    files,
+    args.includes('--hosts') ? [] : readFailedSeeds(join(root, failedSeedsFile)),
+  );
+}
+
+/** @type {(run: SeededRun, words: string[]) => string} */
+function commandOf({ seed, count }, words) {
+  const variables = [seed && `LOGLOG_SEED=${seed}`, count && `LOGLOG_SEEDS=${count}`];
+  return [...variables, 'npm run test:slow --', ...words].filter(Boolean).join(' ');
+}
+
+/** @type {(file: string, run: SeededRun) => string} */
+function repeatFile(file, run) {
+  return commandOf(run, run.size === 'quick' ? ['--quick', file] : [file]);
+}
+
+/** @param {string} file A test that failed with the seed of this run. */
+function reportSeed(file) {
+  if (ownRun.seed === undefined || !isRandom(file)) return;
+  const failed = { ...ownRun, file };
+  if (args.includes('--record')) recordFailedSeed(join(root, failedSeedsFile), failed);
+  console.log(`# To repeat it in every run, ${failedSeedsFile} needs: ${lineOf(failed)}`);
+}
+
+/** @type {(phases: Phase[], env: NodeJS.ProcessEnv) => boolean} */
+function runPhases(phases, env) {
+  const results = phases.flatMap(({ name, jobs, processes }) => {
     const selected = processes.filter((each) => group === undefined || each.name === group);
     if (selected.length === 0) return [];
     console.log(`# Phase: ${name}, ${jobs} at a time`);
     return runProcesses(selected, {
       args: [`--jobs=${jobs}`, ...tapOptions],
       env,
-      repeatFile: (file) => `${command} -- ${file}`,
-      repeatProcess: (each) => [command, '--', ...selection, `--group=${each}`].join(' '),
+      onFailure(file, { replayed }) {
+        console.log(`# To repeat it: ${repeatFile(file, replayed ?? ownRun)}`);
+        if (replayed === undefined) reportSeed(file);
+      },
+      repeatProcess: (each) => commandOf(ownRun, [...selection, `--group=${each}`]),
     });
   });
   if (results.length === 0) console.error(`--group=${group} names no process of this run`);
@@ -49,27 +116,34 @@ function runPhases(files, env) {
 }
 
 /** @param {string[]} files */
-function run(files) {
-  console.log(`# To repeat this run: ${[command, '--', ...ownOptions, ...given].join(' ')}`);
-  // See test/harness/fixtures.ts. Each run has its own directory, so no fixture is ever stale.
-  const fixtures = mkdtempSync(join(tmpdir(), 'loglog-fixtures-'));
+async function run(files) {
+  console.log(`# To repeat this run: ${commandOf(ownRun, [...selection, ...given])}`);
+  if (isGate && given.length === 0) {
+    const omitted = testFiles('.slow.js').filter((file) => !files.includes(file));
+    for (const file of omitted) console.log(`# Not selected by any changed path: ${file}`);
+  }
+  // Each run has its own directory, so no fixture (test/harness/fixtures.ts) is ever stale.
+  const directory = mkdtempSync(join(tmpdir(), 'loglog-fixtures-'));
   try {
-    const env = { LOGLOG_SEED: seed, SHARED_FIXTURES: fixtures };
-    return given.length > 0 ? runTap([...tapOptions, ...files], env) : runPhases(files, env);
+    const env = {
+      ...variablesOf(ownRun),
+      SHARED_FIXTURES: directory,
+      NODE_COMPILE_CACHE: join(directory, 'compile-cache'),
+      TEST_PROGRAM: isGate ? await bundleCli(join(directory, 'cli')) : undefined,
+    };
+    if (given.length > 0) return runTap([...tapOptions, ...files], env);
+    return runPhases(selectPhases(files), env);
   } finally {
-    rmSync(fixtures, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
 if (args.includes('--node-versions')) {
-  console.log(nodeVersions(rotation).join('\n'));
+  console.log(
+    (isGate ? hosts.nodeVersionsFor(hosts.changedPaths()) : hosts.nodeVersions).join('\n'),
+  );
+} else if (args.includes('--list')) {
+  console.log(selectFiles().join('\n'));
 } else {
-  const isListing = args.includes('--list');
-  const all =
-    given.length > 0
-      ? given
-      : [...testFiles('.slow.js'), ...testFiles('.test.js').filter(isRandom)];
-  const files = rotation === undefined ? all : rotate(all, rotation, isListing);
-  if (isListing || files.length === 0) console.log(files.join('\n'));
-  else process.exitCode = run(files) ? 0 : 1;
+  process.exitCode = (await run(selectFiles())) ? 0 : 1;
 }

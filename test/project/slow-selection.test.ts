@@ -1,0 +1,99 @@
+/** Which slow tests `.ci/run` selects, and which seeds it replays. */
+import { spawnSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { isDeepStrictEqual } from 'node:util';
+import t from 'tap';
+import { filesBelow, readText, repositoryRoot } from './repository.js';
+
+const script = (name: string) => import(pathToFileURL(join(repositoryRoot, 'scripts', name)).href);
+const { hostTests, selectByPaths, nodeVersionsFor } = await script('host-tests.mjs');
+const { readFailedSeeds, recordFailedSeed } = await script('failed-seeds.mjs');
+const { phasesOf } = await script('slow-phases.mjs');
+
+const slow = filesBelow('test', '.slow.ts').map((file) => `dist/${file.replace(/ts$/, 'js')}`);
+const hosts = Object.keys(hostTests).map((name) => `dist/test/${name}.slow.js`);
+
+function omittedAfter(changed: string[] | 'unknown'): string[] {
+  const selected = selectByPaths(slow, changed);
+  return slow.filter((file) => !selected.includes(file)).toSorted();
+}
+
+t.test('only the tests of third-party hosts depend on the changed paths', async (t) => {
+  t.same(omittedAfter([]), hosts.toSorted());
+  t.same(omittedAfter(['server/raft/raft.ts']), hosts.toSorted());
+  t.same(omittedAfter('unknown'), []);
+  const selectedBy = (path: string) => hosts.filter((file) => !omittedAfter([path]).includes(file));
+  t.same(selectedBy('machine/sqlite-wal.ts'), ['dist/test/interop/better-sqlite3.slow.js']);
+  t.same(selectedBy('test/hosts/next.slow.ts'), ['dist/test/hosts/next.slow.js']);
+  t.same(nodeVersionsFor(['docs/guide/streams.md']), []);
+  t.match(nodeVersionsFor(['scripts/run-tap.mjs']), [/^20\./]);
+});
+
+t.test('every guarantee has a check that every run includes', async (t) => {
+  const sectionOf = (page: string, heading: string): string =>
+    readText(page)
+      .split(/^## /m)
+      .find((text) => text.startsWith(heading)) ?? '';
+  const guaranteed = sectionOf('docs/guide/guarantees.md', 'What is guaranteed');
+  const guarantees = [...guaranteed.matchAll(/^- \*\*(.+?)\.?\*\*/gm)].map(([, name = '']) => name);
+  const rows = sectionOf('docs/internals/testing.md', 'Checks of the guarantees').split('\n');
+  t.ok(guarantees.length > 10);
+  for (const name of [...guarantees, 'Programs keep working', 'Stored data opens whole']) {
+    const row = rows.find((each) => each.startsWith(`| ${name} `)) ?? '';
+    const checks = [...row.matchAll(/\(\.\.\/\.\.\/(test\/\S+)\.ts\)/g)].map(([, path]) => path);
+    const isOmitted = (path?: string): boolean =>
+      hosts.includes(`dist/${path}.js`) || readText(`${path}.ts`).includes('skipFileAtQuickSize');
+    t.ok(checks.length > 0 && !checks.some(isOmitted), name);
+  }
+});
+
+t.test('every path that selects a host test exists', async (t) => {
+  const exists = (prefix: string): boolean => {
+    if (existsSync(join(repositoryRoot, prefix))) return true;
+    const directory = prefix.replace(/\/[^/]*$/, '');
+    return filesBelow(directory, '').some((file) => file.startsWith(prefix));
+  };
+  const prefixes = [...new Set(Object.values<string[]>(hostTests).flat())];
+  t.same(
+    prefixes.filter((prefix) => !exists(prefix)),
+    [],
+  );
+});
+
+t.test('every slow file and every failed seed has a process', async (t) => {
+  const failed = readFailedSeeds(join(repositoryRoot, 'test', 'failed-seeds.txt'));
+  const processes = phasesOf(slow, failed).flatMap((phase: { processes: [] }) => phase.processes);
+  const own = processes.filter((each: { replayed?: object }) => each.replayed === undefined);
+  t.same(own.flatMap(({ files }: { files: [] }) => files).toSorted(), slow.toSorted());
+  t.equal(processes.length, slow.length + failed.length);
+  for (const { file, seed, size, count = '' } of failed) {
+    t.match(readText(file), '/harness/seeds.js', `${file} uses a seed`);
+    const env = { TEST_SEED: seed, TEST_SIZE: size, TEST_SEEDS: count };
+    t.ok(processes.some((each: { env: object }) => isDeepStrictEqual(each.env, env)));
+  }
+});
+
+t.test('a failed seed is recorded once, and a mistyped line is an error', async (t) => {
+  const directory = t.testdir({
+    edited: '\ufeff# comment\r\n\r\nsim/sim.slow\t42  full 1 # a reason\r\nraft/a.test 7 quick',
+    mistyped: 'sim/sim.slow 1 full\nsim/sim.slow 42\n',
+  });
+  const path = join(directory, 'edited');
+  const failed = { file: 'dist/test/logs/simulation.slow.js', seed: '9', size: 'quick' };
+  for (let count = 0; count < 2; count++) recordFailedSeed(path, failed);
+  t.same(readFailedSeeds(path), [
+    { file: 'dist/test/sim/sim.slow.js', seed: '42', size: 'full', count: '1' },
+    { file: 'dist/test/raft/a.test.js', seed: '7', size: 'quick', count: undefined },
+    { ...failed, count: undefined },
+  ]);
+  t.match(readFileSync(path, 'utf8'), /7 quick\nlogs\/simulation.slow 9 quick\n$/);
+  t.throws(() => readFailedSeeds(join(directory, 'mistyped')), /mistyped:2: expected 'FILE SEED/);
+});
+
+t.test('the exploration needs a number of seconds', async (t) => {
+  const args = ['scripts/test-slow.mjs', '--explore', '60'];
+  const result = spawnSync(process.execPath, args, { cwd: repositoryRoot, encoding: 'utf8' });
+  t.match(result, { status: 2, stderr: /needs a positive whole number/ });
+});
