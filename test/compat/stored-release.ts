@@ -30,8 +30,8 @@ const tar = (...args: string[]): Promise<unknown> => promisify(execFile)('tar', 
 interface Part {
   readonly name: string;
   readonly isIn: (version: Version) => boolean;
-  store(t: Test, release: Release, directory: string): Promise<unknown>;
-  check(t: Test, version: Version, directory: string, expected: never): Promise<void>;
+  readonly store: (t: Test, release: Release, directory: string) => Promise<unknown>;
+  readonly check: (t: Test, version: Version, directory: string, expected: never) => Promise<void>;
 }
 
 const parts: readonly Part[] = [
