@@ -13,16 +13,16 @@ const alone = [
 ];
 
 /**
- * In the order in which they start. Three run at a time, because `jobs` and `network` often wait. A file is in the group with
+ * Longest first. Three run at a time, because `jobs` and `network` often wait. A file is in the group with
  * its longest entry.
  */
 const groups = {
-  jobs: ['jobs/', 'embed/', 'socket-io/'],
   streams: ['streams/', 'space/'],
+  jobs: ['jobs/', 'embed/', 'socket-io/'],
+  others: [''],
+  logs: ['logs/', 'archive/', 'replica/'],
   machine: ['machine/', 'cli/', 'console/'],
   network: ['node/', 'client/', 'api/', 'access/', 'peers/', 'observe/'],
-  logs: ['logs/', 'archive/', 'replica/'],
-  others: [''],
 };
 
 /**

@@ -66,13 +66,14 @@ const longInRealTime = [
   'node/upgrade.',
 ];
 
-/** Exploration omits these. They check totals that a few arbitrary seeds may miss, or a seed hardly changes them. */
+/** Exploration omits these: one seed takes too long or hardly matters, or they check totals that a few seeds may miss. */
 const unexplored = [
   'identity/founding.',
   'jobs/state.',
   'log/log-crash.',
   'machine/simulate.',
   'model/',
+  'operator/',
   'sim/blackouts.',
   'sim/flips.',
   'space/months.',
