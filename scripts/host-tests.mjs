@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { root } from './run-tap.mjs';
 
 /** The last commit on which all host tests passed (`npm run test:slow -- --hosts`), and `npm test` on Node.js 20. */
-const verifiedCommit = '2b1f7018da0034273552cf5b1f36e8d1c5c4a22d';
+const verifiedCommit = '4add000ff7f8fcec8e2ceaff5b7894d305ea5c89';
 
 const pinnedVersions = 'test/interop/third-party.ts';
 const embedding = [pinnedVersions, 'test/hosts/host-process.ts', 'embed/', 'server/node/thread'];
