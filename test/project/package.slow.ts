@@ -8,6 +8,7 @@ import t from 'tap';
 import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
 import { s3Variables } from '../harness/seaweed.js';
 import { installPacked } from '../harness/installed-package.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { linksIn } from './markdown.js';
 import { filesBelow, readText } from './repository.js';
 import { runSnippet, snippetsIn } from './snippets.js';
@@ -59,31 +60,38 @@ t.test('the packed package installs, and the examples in the documents run with 
   }
 });
 
-t.test('without the AWS SDK, the package bundles and names the install command', async (t) => {
-  const { directory: cwd } = await installPacked(t);
-  const contents = `
+t.test(
+  'without the AWS SDK, the package bundles and names the install command',
+  { skip: atQuickSize },
+  async (t) => {
+    const { directory: cwd } = await installPacked(t);
+    const contents = `
     import { Node } from '@loglog/loglog';
     const options = { id: 'n1', clusterName: 'example', directory: './data', thread: false };
     Node.start({ ...options, archive: 's3://logs' }).then(
       (node) => node.stop(),
       (error) => console.log(error.code, error.message),
     );`;
-  const stdin = { contents, resolveDir: cwd };
-  await build({
-    stdin,
-    bundle: true,
-    platform: 'node',
-    logLevel: 'error',
-    outfile: join(cwd, 'app.cjs'),
-  });
-  const env = s3Variables(`http://${localHost}:${await freeBasePort(1)}`);
-  const { stdout } = await run(process.execPath, ['app.cjs'], { cwd, env });
-  t.match(stdout, /^CONFIG_INVALID .*npm install .*@aws-sdk\/client-s3/);
-});
+    const stdin = { contents, resolveDir: cwd };
+    await build({
+      stdin,
+      bundle: true,
+      platform: 'node',
+      logLevel: 'error',
+      outfile: join(cwd, 'app.cjs'),
+    });
+    const env = s3Variables(`http://${localHost}:${await freeBasePort(1)}`);
+    const { stdout } = await run(process.execPath, ['app.cjs'], { cwd, env });
+    t.match(stdout, /^CONFIG_INVALID .*npm install .*@aws-sdk\/client-s3/);
+  },
+);
 
-t.test('its types compile with TypeScript 5.1, which looks into every one of them', async (t) => {
-  const { directory } = await installPacked(t, 'typescript@5.1', '@types/node@20');
-  const program = `
+t.test(
+  'its types compile with TypeScript 5.1, which looks into every one of them',
+  { skip: atQuickSize },
+  async (t) => {
+    const { directory } = await installPacked(t, 'typescript@5.1', '@types/node@20');
+    const program = `
     import { connect } from '@loglog/loglog/client';
     import { Machine, Node, Streams } from '@loglog/loglog';
     import { simulate } from '@loglog/loglog/testing';
@@ -95,11 +103,12 @@ t.test('its types compile with TypeScript 5.1, which looks into every one of the
       for await (const { data } of client.read()) found.push(data.length);
       return found;
     }`;
-  await writeFile(join(directory, 'program.mts'), program);
-  const options = ['--strict', '--noEmit', '--target', 'es2022', '--module', 'nodenext'];
-  const tsc = join(directory, 'node_modules', 'typescript', 'bin', 'tsc');
-  const checked = await run(process.execPath, [tsc, ...options, 'program.mts'], {
-    cwd: directory,
-  }).catch((error: { stdout: string }) => error);
-  t.equal(checked.stdout, '');
-});
+    await writeFile(join(directory, 'program.mts'), program);
+    const options = ['--strict', '--noEmit', '--target', 'es2022', '--module', 'nodenext'];
+    const tsc = join(directory, 'node_modules', 'typescript', 'bin', 'tsc');
+    const checked = await run(process.execPath, [tsc, ...options, 'program.mts'], {
+      cwd: directory,
+    }).catch((error: { stdout: string }) => error);
+    t.equal(checked.stdout, '');
+  },
+);

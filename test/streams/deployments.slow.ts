@@ -1,5 +1,5 @@
 /**
- * Three application instances with a group, schedules and resumable replies go through rolling deployments under load.
+ * Three application instances with a group, schedules and resumable replies go through 20 rolling deployments under load.
  * The first half crosses the start of daylight saving time. During a loss of quorum all clocks move to just before its end.
  */
 import type { ChildProcess } from 'node:child_process';
@@ -13,7 +13,7 @@ import t from 'tap';
 import { connect, Streams } from '../../index.js';
 import { createResumableStreamContext } from '../../streams/resumable.js';
 import { until } from '../harness/embedded-cluster.js';
-import { sized } from '../harness/sizes.js';
+import { skipFileAtQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import type { Fields } from './calendar-oracle.js';
 import { expectedTicks, readingsOf } from './calendar-oracle.js';
@@ -21,8 +21,11 @@ import type { AppEvent, AppMessage, AppSettings, Job } from './deployed-app-main
 import { all, json } from './simulated-streams.js';
 import { StreamsProcesses } from './streams-processes.js';
 
-const deployments = sized(6, 20);
-const [killedIn, outageAfter] = sized([1, 3], [4, 10]);
+// Every run simulates these deployments, in deployments.test.ts and schedule-deployments.test.ts.
+skipFileAtQuickSize(t);
+
+const deployments = 20;
+const [killedIn, outageAfter] = [4, 10];
 const lanes = 16;
 const springMs = Date.parse('2027-03-28T01:00Z');
 const autumnMs = Date.parse('2027-10-31T01:00Z');
@@ -126,19 +129,13 @@ async function enqueue(streams: Streams, signal: AbortSignal): Promise<Job[]> {
   const jobs: Job[] = [];
   for (let id = 1; !signal.aborted; id += 1) {
     const kind =
-      id % sized(60, 300) === 0
-        ? 'slow'
-        : id % 41 === 0
-          ? 'poison'
-          : id % 7 === 0
-            ? 'flaky'
-            : 'plain';
+      id % 300 === 0 ? 'slow' : id % 41 === 0 ? 'poison' : id % 7 === 0 ? 'flaky' : 'plain';
     const job: Job = { id, kind };
     await streams.append(`jobs/${id % lanes}`, job).then(
       () => jobs.push(job),
       () => {},
     );
-    await sleep(sized(100, 20));
+    await sleep(20);
   }
   return jobs;
 }
