@@ -230,7 +230,11 @@ export const areas: readonly Area[] = [
     name: 'schedules',
     mutations: scheduleMutations,
     isCore: false,
-    tests: ['streams/calendar.test.js', 'streams/schedule-deployments.test.js'],
+    tests: [
+      'streams/ticker.test.js',
+      'streams/calendar.test.js',
+      'streams/schedule-deployments.test.js',
+    ],
   },
   {
     name: 'jobs',

@@ -44,8 +44,7 @@ const deployments = fc.array(
   { minLength: 10, maxLength: 10 },
 );
 
-// With the first fixed seed, an expression catches up after another has skipped ticks. With the second, a tick is
-// appended concurrently with a reservation, just before an outage.
+// Both fixed seeds have found a fault. With the first, an expression catches up after another has skipped ticks.
 for (const seed of [...seeds(3, 30), 59_153_862, 176_725_517])
   t.test(
     `instances with different expressions and options lose no tick, seed ${seed}`,
