@@ -40,14 +40,23 @@ export function readRecord(sequence: string | undefined, own: Calendar): TickRec
   return { timeMs, digest: hex.slice(-digestLength), progress: progressIn(json, own) };
 }
 
+/** The calendars of the record that each calendar has read last. Parsing one costs far more than a tick. */
+const lastRead = new WeakMap<Calendar, readonly Calendar[]>();
+
 function progressIn(json: string, own: Calendar): Progress[] {
+  const parsed = [own, ...(lastRead.get(own) ?? [])];
   const read = ([expression, zone, fromMs, untilMs, keepUntilMs]: Stored): Progress[] => {
-    const isOwn = expression === own.expression && zone === own.timeZone;
+    const known = parsed.find((each) => each.expression === expression && each.timeZone === zone);
     // Another release of Node.js may know more zones.
-    const calendar = isOwn ? own : attempt(() => new Calendar(expression, zone));
+    const calendar = known ?? attempt(() => new Calendar(expression, zone));
     return calendar === undefined ? [] : [{ calendar, fromMs, untilMs, keepUntilMs }];
   };
-  return attempt(() => (JSON.parse(json) as Stored[]).flatMap(read)) ?? [];
+  const progress = attempt(() => (JSON.parse(json) as Stored[]).flatMap(read)) ?? [];
+  lastRead.set(
+    own,
+    progress.map(({ calendar }) => calendar),
+  );
+  return progress;
 }
 
 function attempt<Value>(work: () => Value): Value | undefined {
