@@ -8,13 +8,13 @@
  *
  * A sealed segment ends with its last batch. Details: docs/reference/format.md.
  */
+import { hash } from 'node:crypto';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { Bad, BatchHeader, Chain } from '../../proto/batch.js';
 import { bad, batchEnd, chainBytes } from '../../proto/batch.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import { blockBytes } from '../disk/disk.js';
-import { createHash } from 'node:crypto';
 
 export const fileHeaderBytes = 4096;
 
@@ -191,8 +191,8 @@ export class Preallocation {
   constructor(clusterId: string, baseOffset: number) {
     const sector = Buffer.alloc(sectorBytes);
     for (let at = 0; at < sectorBytes; at += digestBytes) {
-      const digest = createHash('sha256').update(`loglog fill 1 ${clusterId} ${baseOffset} ${at}`);
-      sector.set(digest.digest(), at);
+      const digest = hash('sha256', `loglog fill 1 ${clusterId} ${baseOffset} ${at}`);
+      sector.write(digest, at, 'hex');
     }
     for (let at = sector.indexOf(batchFirstByte); at >= 0; at = sector.indexOf(batchFirstByte)) {
       sector[at] = ~batchFirstByte & 0xff;
