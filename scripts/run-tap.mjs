@@ -19,6 +19,7 @@ const listedMsMin = 10_000;
  * @property {'whole' | 'seeded'} [shared] Runs the files as subtests: all their tests, or those that use a seed. Without
  *   it, the only file runs as the main program.
  * @property {Record<string, string>} [env] An empty value removes a variable.
+ * @property {boolean} [collectsRarely] Trades memory for speed.
  * @property {number} [startBeforeMs] After this wall-clock time, the remaining files are skipped.
  */
 

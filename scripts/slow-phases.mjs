@@ -151,7 +151,11 @@ export function phasesOf(files, failedSeeds) {
     ),
   ];
   return [
-    { name: 'simulations', jobs: 2, processes: computing },
+    {
+      name: 'simulations',
+      jobs: 2,
+      processes: computing.map((each) => ({ ...each, collectsRarely: true })),
+    },
     // These often wait.
     { name: 'real processes', jobs: 3, processes: real },
   ];

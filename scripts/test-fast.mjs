@@ -18,7 +18,7 @@ function runGroups(args) {
     process.exit(2);
   }
   return runProcesses(
-    groups.map((group) => ({ ...group, shared: 'whole' })),
+    groups.map((group) => ({ ...group, shared: 'whole', collectsRarely: group.files.length > 1 })),
     {
       args: args.filter((each) => !each.startsWith(groupOption)),
       env,

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import { setFlagsFromString } from 'node:v8';
 
 /**
  * A line of the journal. One is written before each file starts, so that a crash or a hang can be attributed.
@@ -22,8 +23,18 @@ export async function run(plan) {
     if (value === '') delete process.env[name];
     else process.env[name] = value;
   }
+  if (plan.collectsRarely) collectRarely();
   if (plan.shared === undefined) await runAsMain(plan.files[0], plan.journal);
   else await runAsSubtests(plan);
+}
+
+/** By default, the buffers of simulated disks cause a major collection per second, which takes a sixth of the time. */
+function collectRarely() {
+  setFlagsFromString('--heap-growing-percent=500');
+  setFlagsFromString('--no-flush-bytecode');
+  // Node.js 24 and later.
+  if (Number.parseInt(process.versions.v8, 10) >= 13)
+    setFlagsFromString('--external-memory-accounted-in-global-limit');
 }
 
 /**
