@@ -25,9 +25,8 @@ t.test('the young generation of a node stays at 32 MiB unless its size is given'
     import { limitGarbage } from '${module}';
     limitGarbage();
     const kept = [];
-    const json = JSON.stringify(Array.from({ length: 100_000 }, (_, a) => ({ a })));
     for (let round = 0; round < 45; round += 1) {
-      kept[round % 8] = JSON.parse(json);
+      kept[round % 8] = Array.from({ length: 1000 }, () => Array(1000).fill(0.5));
       await sleep(26);
     }
     console.log(getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size);`;

@@ -13,6 +13,8 @@ interface Token {
   readonly index: number;
   /** Whether it names a member, as in `log.offset`. A local variable may have the same name. */
   readonly isMember: boolean;
+  /** Whether it stands for any name. */
+  readonly isName: boolean;
 }
 
 interface Module {
@@ -110,7 +112,7 @@ export function unknownNames(
   const tokens = tokensOf(replacement);
   const declared = tokens.filter((_, i) => tokens[i - 1]?.text === 'const').map(keyOf);
   const isKnown = (one: Token) =>
-    !isName(one) ||
+    !one.isName ||
     names.has(keyOf(one)) ||
     declared.includes(keyOf(one)) ||
     product.some(({ positions }) => positions.has(one.text));
@@ -124,17 +126,24 @@ function tokensOf(source: string): Token[] {
     const before = tokens.at(-1)?.text;
     // The formatter adds a comma after the last argument when it breaks a line.
     if (before === ',' && /^[)\]}]$/.test(text)) tokens.pop();
-    tokens.push({ text, index, isMember: before === '.' || before === '?.' });
+    const isMember = before === '.' || before === '?.';
+    const isName = /^[#A-Za-z_$]/.test(text) && !fixedNames.has(keyOf({ text, isMember }));
+    tokens.push({ text, index, isMember, isName });
   }
   return tokens;
 }
 
 /** Only where the rarest of its fixed tokens occurs can a pattern begin. */
 function startsIn({ positions }: Module, pattern: readonly Token[]): number[] {
-  const occurrences = pattern.flatMap((one, i) =>
-    isName(one) ? [] : [(positions.get(one.text) ?? []).map((position) => position - i)],
-  );
-  return occurrences.toSorted((a, b) => a.length - b.length)[0] ?? [];
+  let rarest: readonly number[] | undefined;
+  let distance = 0;
+  for (const [i, { text, isName }] of pattern.entries()) {
+    if (isName) continue;
+    const found = positions.get(text);
+    if (found === undefined) return [];
+    if (found.length < (rarest?.length ?? Infinity)) [rarest, distance] = [found, i];
+  }
+  return rarest?.map((position) => position - distance) ?? [];
 }
 
 function matchAt(module: Module, from: number, pattern: readonly Token[]): Names | undefined {
@@ -142,8 +151,8 @@ function matchAt(module: Module, from: number, pattern: readonly Token[]): Names
   const taken = new Set<string>();
   for (const [i, wanted] of pattern.entries()) {
     const found = module.tokens[from + i];
-    if (found === undefined || isName(wanted) !== isName(found)) return undefined;
-    if (!isName(wanted)) {
+    if (found === undefined || wanted.isName !== found.isName) return undefined;
+    if (!wanted.isName) {
       if (found.text !== wanted.text) return undefined;
       continue;
     }
@@ -175,10 +184,6 @@ function endOfDeclaration(tokens: readonly Token[], begin: number): number {
   return tokens.length;
 }
 
-function isName(one: Token): boolean {
-  return /^[#A-Za-z_$]/.test(one.text) && !fixedNames.has(keyOf(one));
-}
-
-function keyOf({ text, isMember }: Token): string {
+function keyOf({ text, isMember }: Pick<Token, 'text' | 'isMember'>): string {
   return isMember ? `.${text}` : text;
 }

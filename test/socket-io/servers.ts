@@ -69,7 +69,8 @@ export class Servers {
       if (message.startsWith('Socket.IO')) warnings.push(`${message}: ${reason ?? err?.message}`);
     };
     const logger = { debug() {}, info() {}, warn, error: warn };
-    const servers = new Servers(await open({ temporary: true, logger }), warnings);
+    // A thread takes longer to start than most tests do. processes.slow.ts uses the default.
+    const servers = new Servers(await open({ temporary: true, thread: false, logger }), warnings);
     t.teardown(async () => {
       await Promise.all(servers.#started.map((io) => io.close()));
       await servers.loglog.close();

@@ -63,8 +63,8 @@ class LimitsRun {
     const { below, pick } = this.#dice;
     const streams = this.#streams;
     streams.timeMs += below(pick([2, 50, 50, 50, 500, below(10) === 0 ? 20_000 : 1]));
-    streams.sweep();
-    this.#check();
+    if (streams.sweep() > 0) this.#check();
+    else this.#checkLimits();
     const [path, model] = this.#models.size === 0 ? [] : pick([...this.#models]);
     const kind = below(40);
     if (path === undefined || model === undefined || (kind === 0 && this.#models.size < 4))
@@ -132,7 +132,18 @@ class LimitsRun {
   }
 
   #check(): void {
-    const { data, timeMs } = this.#streams;
+    this.#checkLimits();
+    for (const [path, { appends }] of this.#models) {
+      const stream = recordOf(this.#streams, path);
+      assert.equal(
+        readBytes(this.#streams.data, stream, stream.start, stream.tail).toString('latin1'),
+        appends.map(({ text }) => text).join(''),
+      );
+    }
+  }
+
+  #checkLimits(): void {
+    const { timeMs } = this.#streams;
     for (const [path, model] of this.#models) {
       const { appends, maxBytes = Infinity, maxAgeSeconds = Infinity } = model;
       const stream = recordOf(this.#streams, path);
@@ -152,10 +163,6 @@ class LimitsRun {
       model.start = stream.start;
       model.appends = appends.filter(({ end }) => end > stream.start);
       assert.equal(stream.tail, tail);
-      assert.equal(
-        readBytes(data, stream, stream.start, tail).toString(),
-        model.appends.map(({ text }) => text).join(''),
-      );
     }
   }
 }
