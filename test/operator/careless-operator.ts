@@ -147,7 +147,9 @@ export class CarelessOperator {
   async #changeFlag(): Promise<void> {
     const site = this.#site;
     const id = this.#dice.pick(voters);
-    const wrong = this.#dice.pick(wrongFlags);
+    const wrong = this.#dice.pick(
+      wrongFlags.filter(({ archive }) => archive !== site.flags.archive),
+    );
     this.#tell(`start ${id} with ${JSON.stringify(wrong)}`);
     await site.restart(id, { ...site.flags, ...wrong });
     await this.#lead(id);
