@@ -7,7 +7,8 @@ import { root } from './run-tap.mjs';
 const verifiedCommit = '4add000ff7f8fcec8e2ceaff5b7894d305ea5c89';
 
 const pinnedVersions = 'test/interop/third-party.ts';
-const embedding = [pinnedVersions, 'test/hosts/host-process.ts', 'embed/', 'server/node/thread'];
+const hostProcess = 'test/hosts/host-process.ts';
+const embedding = [pinnedVersions, hostProcess, 'embed/', 'server/node/thread'];
 const frameworks = [...embedding, 'docs/guide/frameworks.md'];
 const packaging = ['package.json', 'scripts/build.mjs', 'scripts/setup.mjs'];
 const npm = [pinnedVersions, ...packaging, 'README.md', 'test/project/install-commands.ts'];
@@ -22,11 +23,14 @@ export const hostTests = {
   'hosts/servers': frameworks,
   'hosts/test-runners': frameworks,
   'hosts/windows': [...embedding, 'server/disk/', 'cli/serve/'],
-  'interop/ai-sdk': [...http, 'streams/resumable', 'docs/guide/background-work.md'],
+  'interop/ai-sdk': [...http, hostProcess, 'streams/resumable', 'docs/guide/background-work.md'],
   'interop/better-sqlite3': [pinnedVersions, 'machine/sqlite'],
   'interop/failover': http,
   'interop/hosts': [...http, 'test/interop/nginx.ts'],
   'interop/nestjs': [
+    pinnedVersions,
+    hostProcess,
+    'test/interop/programs/',
     'examples/nestjs/',
     'jobs/bullmq/',
     'streams/socket-io/',
@@ -45,6 +49,7 @@ const nodeVersionPaths = [
   '.taprc',
   'scripts/plain-',
   'scripts/run-tap.mjs',
+  'scripts/test-arguments.mjs',
   'scripts/test-fast.mjs',
   'scripts/test-process.mjs',
 ];
@@ -58,14 +63,17 @@ export function isHostTest(file) {
 }
 
 /**
- * The tracked files that differ from the verified commit. Without Git or that commit, any file may have changed.
+ * The files that differ from the verified commit, or are untracked. Without Git or that commit, any file may have changed.
  *
  * @returns {string[] | 'unknown'}
  */
 export function changedPaths() {
-  const args = ['diff', '--name-only', '--no-renames', '-z', verifiedCommit, '--'];
-  const { status, stdout } = spawnSync('git', args, { cwd: root, encoding: 'utf8' });
-  return status === 0 ? stdout.split('\0').filter(Boolean) : 'unknown';
+  const results = [
+    ['diff', '--name-only', '--no-renames', '-z', verifiedCommit, '--'],
+    ['ls-files', '--others', '--exclude-standard', '-z'],
+  ].map((args) => spawnSync('git', args, { cwd: root, encoding: 'utf8' }));
+  if (results.some(({ status }) => status !== 0)) return 'unknown';
+  return results.flatMap(({ stdout }) => stdout.split('\0')).filter(Boolean);
 }
 
 /** @type {(prefixes: string[], changed: string[] | 'unknown') => boolean} */

@@ -1,7 +1,7 @@
 /** Which slow tests `.ci/run` selects, and which seeds it replays. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, posix } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
@@ -60,6 +60,23 @@ t.test('every path that selects a host test exists', async (t) => {
     prefixes.filter((prefix) => !exists(prefix)),
     [],
   );
+});
+
+t.test('a module that only host tests import selects each of them', async (t) => {
+  const importsOf = (file: string): string[] =>
+    Array.from(readText(file).matchAll(/ from '(\.[^']+)\.js'/g), ([, path]) =>
+      posix.join(posix.dirname(file), `${path}.ts`),
+    );
+  const sourceOf = (file: string): string => file.replace(/^dist\/(.*)js$/, '$1ts');
+  const others = slow.filter((file) => !hosts.includes(file)).map(sourceOf);
+  const checkedAnyway = new Set(others.flatMap(importsOf));
+  const missed = hosts.flatMap((host) =>
+    importsOf(sourceOf(host))
+      .filter((path) => path.startsWith('test/') && !checkedAnyway.has(path))
+      .filter((path) => omittedAfter([path]).includes(host))
+      .map((path) => `${path} for ${host}`),
+  );
+  t.same(missed, []);
 });
 
 t.test('every slow file and every failed seed has a process', async (t) => {
