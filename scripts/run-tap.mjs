@@ -1,5 +1,6 @@
-// Starts tap, either on files or on processes that it runs in a given order.
-import { spawnSync } from 'node:child_process';
+// Starts tap on processes that it runs in a given order.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -43,20 +44,60 @@ export function testFiles(ending) {
     .toSorted();
 }
 
+/** @type {(file: string) => TestProcess} */
+export function ownProcess(file) {
+  return { name: file.replace(/^dist\/test\/|\.m?js$/g, ''), files: [file] };
+}
+
+/**
+ * A contributor's LOGLOG_CLUSTER would make `open` use that cluster. A filter of tap would skip tests unnoticed, and a proxy
+ * cannot reach the loopback servers.
+ */
+function inheritedVariables() {
+  const harmful = /^(LOGLOG_|TAP_(GREP|ONLY|INVERT)$|NODE_USE_ENV_PROXY$)/;
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !harmful.test(name)));
+}
+
+const interruptionGraceMs = 1000;
+
+/** The signal that has ended a run of tap. No later phase starts after one. */
+let interruption;
+
 /**
  * @param {string[]} args
  * @param {NodeJS.ProcessEnv} env
- * @returns {boolean} Whether all tests passed.
+ * @returns {Promise<boolean>} Whether it succeeded.
  */
-export function runTap(args, env) {
+async function runTap(args, env) {
+  if (interruption !== undefined) return false;
   // npm has put the programs of the packages on the path.
-  const { status } = spawnSync('tap', args, {
+  const tap = spawn('tap', args, {
     cwd: root,
     stdio: 'inherit',
-    env: { ...process.env, ...env, NODE_OPTIONS: `--import=${plainTests}` },
+    env: { ...inheritedVariables(), ...env },
     shell: process.platform === 'win32',
   });
-  return status === 0;
+  // This process outlives tap, so that it can remove its files.
+  const forward = (signal) => {
+    interruption = signal;
+    tap.kill(signal);
+    // Tap restores the terminal, but then waits for its tests, which end only when it has.
+    setTimeout(() => tap.kill('SIGKILL'), interruptionGraceMs).unref();
+  };
+  process.on('SIGINT', forward).on('SIGTERM', forward);
+  const [status] = await once(tap, 'exit');
+  process.off('SIGINT', forward).off('SIGTERM', forward);
+  return status === 0 && interruption === undefined;
+}
+
+/** Tap would notice a change of its plugins only after it has loaded the old ones. Building takes longer than most tests. */
+async function buildTap() {
+  const settings = readFileSync(join(root, '.taprc'), 'utf8');
+  const stamp = join(root, 'node_modules', '@tapjs', 'test', '.built-for');
+  if (existsSync(stamp) && readFileSync(stamp, 'utf8') === settings) return true;
+  if (!(await runTap(['build'], {}))) return false;
+  writeFileSync(stamp, settings);
+  return true;
 }
 
 /**
@@ -64,15 +105,18 @@ export function runTap(args, env) {
  *
  * @param {TestProcess[]} processes
  * @param {RunOptions} options
- * @returns {boolean} Whether all tests passed.
+ * @returns {Promise<boolean>} Whether all tests passed.
  */
-export function runProcesses(processes, options) {
+export async function runProcesses(processes, options) {
+  if (!(await buildTap())) return false;
   mkdirSync(join(root, '.tap'), { recursive: true });
   const directory = `.tap/${basename(mkdtempSync(join(root, '.tap', 'run-')))}`;
   try {
     const entries = processes.map((each, index) => writeEntry(directory, index, each));
     const failures = `${directory}/failures`;
-    const passed = runTap([`--save=${failures}`, ...options.args, ...entries], options.env);
+    const env = { ...options.env, NODE_OPTIONS: `--import=${plainTests}` };
+    const passed = await runTap([`--save=${failures}`, ...options.args, ...entries], env);
+    if (interruption !== undefined) return false;
     const failed = linesOf(failures);
     const journals = entries.map(readJournal);
     printTimes(journals.flat());

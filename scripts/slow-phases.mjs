@@ -2,6 +2,7 @@
 // two kinds never run together. An entry is the beginning of a path below test/.
 import { createHash } from 'node:crypto';
 import { groupFiles, matches } from './fast-groups.mjs';
+import { ownProcess } from './run-tap.mjs';
 
 /** The files that run in virtual time, or only compute. Longest first. */
 const simulations = [
@@ -88,9 +89,6 @@ const unexplored = [
 /** @type {(entries: string[], file: string) => boolean} */
 const isIn = (entries, file) => entries.some((entry) => matches(file, entry));
 
-/** @param {string} file */
-const nameOf = (file) => file.slice('dist/test/'.length, -'.js'.length);
-
 /**
  * One process for each file, in the order of the entries. Other files come last.
  *
@@ -98,9 +96,7 @@ const nameOf = (file) => file.slice('dist/test/'.length, -'.js'.length);
  */
 function inOrder(files, entries) {
   const rankOf = (file) => [...entries, ''].findIndex((entry) => matches(file, entry));
-  return files
-    .toSorted((a, b) => rankOf(a) - rankOf(b))
-    .map((file) => ({ name: nameOf(file), files: [file] }));
+  return files.toSorted((a, b) => rankOf(a) - rankOf(b)).map(ownProcess);
 }
 
 /** @param {string} file */
@@ -122,7 +118,7 @@ export function variablesOf({ size, seed, count }) {
 function replayOf(failed) {
   const { file, seed, size, count = '' } = failed;
   return {
-    name: `${nameOf(file)}-seed-${seed}-${size}${count}`,
+    name: `${ownProcess(file).name}-seed-${seed}-${size}${count}`,
     files: [file],
     // An empty value removes the variable of the run.
     env: variablesOf({ seed, size, count }),

@@ -1,35 +1,45 @@
 // `npm test`: runs the *.test.ts files, in the shared processes of fast-groups.mjs.
 // `npm test -- FILE …` gives each file its own process, and `npm test -- --group=NAME` runs one shared process.
 import { groupFiles } from './fast-groups.mjs';
-import { runProcesses, runTap, testFiles } from './run-tap.mjs';
-
-// These tests use no network. With extra CAs, every process parses all root certificates at startup.
-const env = { NODE_EXTRA_CA_CERTS: undefined };
+import { ownProcess, runProcesses, testFiles } from './run-tap.mjs';
+import { commandWith, refuse, seedsFromVariables, splitArguments } from './test-arguments.mjs';
 
 const groupOption = '--group=';
 
-/** @param {string[]} args */
-function runGroups(args) {
+const { files, options } = splitArguments(process.argv.slice(2), '.test.js');
+const seeds = seedsFromVariables();
+
+function selectGroups() {
   const all = groupFiles(testFiles('.test.js'));
-  const name = args.find((each) => each.startsWith(groupOption))?.slice(groupOption.length);
+  const name = options.find((each) => each.startsWith(groupOption))?.slice(groupOption.length);
   const groups = all.filter((group) => name === undefined || group.name === name);
-  if (groups.length === 0) {
-    console.error(`--group needs one of ${all.map((each) => each.name).join(', ')}; got '${name}'`);
-    process.exit(2);
-  }
-  return runProcesses(
-    groups.map((group) => ({ ...group, shared: 'whole', collectsRarely: group.files.length > 1 })),
-    {
-      args: args.filter((each) => !each.startsWith(groupOption)),
-      env,
-      onFailure: (file) => console.log(`# To repeat it: npm test -- ${file}`),
-      repeatProcess: (group) => `npm test -- ${groupOption}${group}`,
-    },
-  );
+  if (groups.length > 0) return groups;
+  return refuse(`--group needs one of ${all.map((each) => each.name).join(', ')}; got '${name}'`);
 }
 
-const args = process.argv.slice(2);
-// Tap's filters apply to top-level tests, which in a shared process are the files.
-const selectsTests = args.some((each) => /^([^-]|-[gO]|--grep|--only)/.test(each));
-const passed = selectsTests ? runTap(args, env) : runGroups(args);
+/** @returns {import('./run-tap.mjs').TestProcess[]} */
+function selectProcesses() {
+  if (files.length > 0) return files.map(ownProcess);
+  const groups = selectGroups();
+  // Tap's filters apply to top-level tests, which in a shared process are the files.
+  if (options.some((each) => /^(-[gO]|--grep|--only)/.test(each)))
+    return groups.flatMap((group) => group.files).map(ownProcess);
+  return groups.map((group) => ({
+    ...group,
+    shared: 'whole',
+    collectsRarely: group.files.length > 1,
+  }));
+}
+
+const passed = await runProcesses(selectProcesses(), {
+  args: options.filter((each) => !each.startsWith(groupOption)),
+  env: {
+    TEST_SEED: seeds.seed,
+    TEST_SEEDS: seeds.count,
+    // These tests use no network. With extra CAs, every process parses all root certificates at startup.
+    NODE_EXTRA_CA_CERTS: undefined,
+  },
+  onFailure: (file) => console.log(`# To repeat it: ${commandWith(seeds, ['npm test --', file])}`),
+  repeatProcess: (group) => commandWith(seeds, [`npm test -- ${groupOption}${group}`]),
+});
 process.exitCode = passed ? 0 : 1;

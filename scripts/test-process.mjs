@@ -52,26 +52,51 @@ function recordStart(file, journal) {
   return (passed) => append({ file, passed, elapsedMs: Math.round(performance.now() - startMs) });
 }
 
+/** Two runs may share a checkout. */
+const testdirOf = (file) =>
+  resolve('.tap', 'fixtures', `${file.replaceAll('/', '-')}-${process.pid}`);
+
+async function startTap() {
+  const { default: root } = await import('tap');
+  // This installs tap's signal handlers. They cannot run during an endless loop, which would then outlive the run.
+  root.pipe(process.stdout);
+  process.removeAllListeners('SIGINT').removeAllListeners('SIGTERM');
+  // Tap passes no signal on to its processes.
+  process.once('disconnect', () => process.exit(1));
+  process.channel?.unref();
+  return root;
+}
+
 /** @type {(file: string, journal: string | undefined) => Promise<void>} */
 async function runAsMain(file, journal) {
   const recordEnd = recordStart(file, journal);
-  process.once('exit', () => recordEnd());
   process.argv[1] = resolve(file);
+  const root = await startTap();
+  root.testdirName = testdirOf(file);
+  let isLoaded = false;
+  process.once('exit', () => {
+    recordEnd();
+    // Tap would report both as a success. A file that skips itself gives a reason.
+    const { planEnd, planComment } = root.parser;
+    const isSkipped = planEnd === 0 && !['', 'no tests found'].includes(planComment);
+    if (isSkipped || (isLoaded && root.count > 0)) return;
+    console.error(`${file} ${isLoaded ? 'has no tests' : 'ended while it was loading'}`);
+    process.exitCode ||= 1;
+  });
   await import(pathToFileURL(file).href);
+  isLoaded = true;
 }
 
 /** @param {Plan} plan */
 async function runAsSubtests({ files, shared, journal, startBeforeMs = Infinity }) {
-  const { default: root } = await import('tap');
+  const root = await startTap();
   const seededTests = shared === 'seeded' ? await import('./seeded-tests.mjs') : undefined;
   const test = root.test.bind(root);
   const timeoutMs = root.options.timeout ?? 0;
   const env = { ...process.env };
   // All files are queued at once, because tap ends as soon as both its queue and the event loop are empty.
   for (const file of files) {
-    // `t.testdir()` has the same path as when the file runs alone.
-    const testdir = resolve('.tap', 'fixtures', file.replaceAll('/', '-'));
-    void test(file, { testdir }, async (t) => {
+    void test(file, { testdir: testdirOf(file) }, async (t) => {
       if (Date.now() > startBeforeMs) return t.plan(0, 'the time is over');
       const recordEnd = recordStart(file, journal);
       // The timeout applies to each file.
@@ -84,12 +109,18 @@ async function runAsSubtests({ files, shared, journal, startBeforeMs = Infinity 
       });
       const subtest = t.test.bind(t);
       const teardown = t.teardown.bind(t);
+      const selected = seededTests?.onlySeeded(file, subtest) ?? subtest;
+      let hasTests = false;
       redirect(root, {
-        test: seededTests?.onlySeeded(file, subtest) ?? subtest,
+        test(...args) {
+          hasTests = true;
+          return selected(...args);
+        },
         teardown,
         after: teardown,
       });
       await import(pathToFileURL(file).href);
+      if (!hasTests) t.fail('the file has no tests');
     });
   }
 }

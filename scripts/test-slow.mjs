@@ -11,37 +11,38 @@
 import { randomInt } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { bundleCli } from './bundle-cli.mjs';
 import { lineOf, readFailedSeeds, recordFailedSeed } from './failed-seeds.mjs';
 import * as hosts from './host-tests.mjs';
-import { root, runProcesses, runTap, testFiles } from './run-tap.mjs';
+import { ownProcess, root, runProcesses, testFiles } from './run-tap.mjs';
 import { explorationOf, phasesOf, variablesOf } from './slow-phases.mjs';
+import { commandWith, refuse, seedsFromVariables, splitArguments } from './test-arguments.mjs';
 
 /** @typedef {import('./failed-seeds.mjs').SeededRun} SeededRun */
 /** @typedef {import('./slow-phases.mjs').Phase} Phase */
 
 const failedSeedsFile = 'test/failed-seeds.txt';
-const timeoutSeconds = 900;
 
-const args = process.argv.slice(2);
+const commandLine = process.argv.slice(2);
+const exploreMs = parseExplore(commandLine.find((each) => each.startsWith('--explore')));
+const { files: given, options: args } = splitArguments(commandLine, '.slow.js');
 const selection = args.filter((each) => /^--(quick$|hosts$|explore)/.test(each));
 const isOwn = (each) =>
   selection.includes(each) || /^--(record$|group=|list$|node-versions$)/.test(each);
 const tapOptions = [
-  `--timeout=${timeoutSeconds}`,
-  ...args.filter((each) => each.startsWith('-') && !isOwn(each)),
+  `--timeout=${args.includes('--quick') ? 900 : 1800}`,
+  ...args.filter((each) => !isOwn(each)),
 ];
-const given = args.filter((each) => !each.startsWith('-'));
 const group = args.find((each) => each.startsWith('--group='))?.slice('--group='.length);
-const exploreMs = parseExplore(args.find((each) => each.startsWith('--explore')));
 const isGate = args.includes('--quick') && exploreMs === undefined;
+const chosen = seedsFromVariables();
 
 /** @type {SeededRun} */
 const ownRun = {
   size: isGate || exploreMs !== undefined ? 'quick' : 'full',
-  seed: process.env.LOGLOG_SEED ?? (isGate ? undefined : String(randomInt(2 ** 31))),
-  count: process.env.LOGLOG_SEEDS,
+  seed: chosen.seed ?? (isGate ? undefined : String(randomInt(2 ** 31))),
+  count: chosen.count,
 };
 
 /** @param {string | undefined} option */
@@ -49,13 +50,18 @@ function parseExplore(option) {
   if (option === undefined) return undefined;
   const seconds = /^--explore=([1-9]\d{0,5})$/.exec(option)?.[1];
   if (seconds !== undefined) return 1000 * Number(seconds);
-  console.error(`--explore=SECONDS needs a positive whole number, got '${option}'`);
-  process.exit(2);
+  return refuse(`--explore=SECONDS needs a positive whole number, got '${option}'`);
 }
 
 /** @param {string} file */
 function isRandom(file) {
   return readFileSync(join(root, file), 'utf8').includes("/harness/seeds.js'");
+}
+
+/** @param {string} file A test that is random, or that leaves its seeds to a module in its directory. */
+function dependsOnSeed(file) {
+  const imports = readFileSync(join(root, file), 'utf8').matchAll(/ from '(\.\/[^']+)'/g);
+  return [file, ...Array.from(imports, ([, path]) => join(dirname(file), path))].some(isRandom);
 }
 
 function selectFiles() {
@@ -69,6 +75,7 @@ function selectFiles() {
 
 /** @type {(files: string[]) => Phase[]} */
 function selectPhases(files) {
+  if (given.length > 0) return [{ name: 'files', jobs: 3, processes: files.map(ownProcess) }];
   if (exploreMs !== undefined) return [explorationOf(files, Number(ownRun.seed), exploreMs)];
   return phasesOf(
     files,
@@ -77,9 +84,8 @@ function selectPhases(files) {
 }
 
 /** @type {(run: SeededRun, words: string[]) => string} */
-function commandOf({ seed, count }, words) {
-  const variables = [seed && `LOGLOG_SEED=${seed}`, count && `LOGLOG_SEEDS=${count}`];
-  return [...variables, 'npm run test:slow --', ...words].filter(Boolean).join(' ');
+function commandOf(seeds, words) {
+  return commandWith(seeds, ['npm run test:slow --', ...words]);
 }
 
 /** @type {(file: string, run: SeededRun) => string} */
@@ -89,19 +95,20 @@ function repeatFile(file, run) {
 
 /** @param {string} file A test that failed with the seed of this run. */
 function reportSeed(file) {
-  if (ownRun.seed === undefined || !isRandom(file)) return;
+  if (ownRun.seed === undefined || !dependsOnSeed(file)) return;
   const failed = { ...ownRun, file };
   if (args.includes('--record')) recordFailedSeed(join(root, failedSeedsFile), failed);
   console.log(`# To repeat it in every run, ${failedSeedsFile} needs: ${lineOf(failed)}`);
 }
 
-/** @type {(phases: Phase[], env: NodeJS.ProcessEnv) => boolean} */
-function runPhases(phases, env) {
-  const results = phases.flatMap(({ name, jobs, processes }) => {
+/** @type {(phases: Phase[], env: NodeJS.ProcessEnv) => Promise<boolean>} */
+async function runPhases(phases, env) {
+  const results = [];
+  for (const { name, jobs, processes } of phases) {
     const selected = processes.filter((each) => group === undefined || each.name === group);
-    if (selected.length === 0) return [];
+    if (selected.length === 0) continue;
     console.log(`# Phase: ${name}, ${jobs} at a time`);
-    return runProcesses(selected, {
+    const passed = await runProcesses(selected, {
       args: [`--jobs=${jobs}`, ...tapOptions],
       env,
       onFailure(file, { replayed }) {
@@ -110,14 +117,16 @@ function runPhases(phases, env) {
       },
       repeatProcess: (each) => commandOf(ownRun, [...selection, `--group=${each}`]),
     });
-  });
+    results.push(passed);
+  }
   if (results.length === 0) console.error(`--group=${group} names no process of this run`);
   return results.length > 0 && results.every(Boolean);
 }
 
 /** @param {string[]} files */
 async function run(files) {
-  console.log(`# To repeat this run: ${commandOf(ownRun, [...selection, ...given])}`);
+  const words = [...selection, ...(group === undefined ? given : [`--group=${group}`])];
+  console.log(`# To repeat this run: ${commandOf(ownRun, words)}`);
   if (isGate && given.length === 0) {
     const omitted = testFiles('.slow.js').filter((file) => !files.includes(file));
     for (const file of omitted) console.log(`# Not selected by any changed path: ${file}`);
@@ -131,8 +140,7 @@ async function run(files) {
       NODE_COMPILE_CACHE: join(directory, 'compile-cache'),
       TEST_PROGRAM: isGate ? await bundleCli(join(directory, 'cli')) : undefined,
     };
-    if (given.length > 0) return runTap([...tapOptions, ...files], env);
-    return runPhases(selectPhases(files), env);
+    return await runPhases(selectPhases(files), env);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

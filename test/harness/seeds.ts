@@ -6,7 +6,7 @@
 import fc from 'fast-check';
 import { sized } from './sizes.js';
 
-// The test runner renames the variables (scripts/plain-children.mjs).
+// The test runner renames the variables, because `open` warns of any LOGLOG_* variable that it does not know.
 const { TEST_SEED, TEST_SEEDS } = process.env;
 const { LOGLOG_SEED: first = TEST_SEED, LOGLOG_SEEDS: count = TEST_SEEDS } = process.env;
 

@@ -4,7 +4,7 @@
  */
 import type { Test } from 'tap';
 
-// The test runner renames LOGLOG_SEED (scripts/plain-children.mjs).
+// The test runner renames LOGLOG_SEED.
 const { TEST_SIZE, TEST_SEED, LOGLOG_SEED = TEST_SEED } = process.env;
 
 const isFullSize = TEST_SIZE === undefined ? LOGLOG_SEED !== undefined : TEST_SIZE === 'full';

@@ -53,9 +53,10 @@ t.test('each file has its own result, teardown and environment', async (t) => {
       ${passing}`,
     failing: `t.test('fails', async (t) => t.fail());`,
     throwing: `throw new Error('at the top level');`,
+    empty: '',
     last: `t.test('is clean', async (t) => t.equal(process.env.LEAKED, undefined));`,
   });
-  t.same(passed, { leaking: true, failing: false, throwing: false, last: true });
+  t.same(passed, { leaking: true, failing: false, throwing: false, empty: false, last: true });
   t.equal(status, 1);
 });
 

@@ -1,0 +1,104 @@
+/** What `npm test` and `npm run test:slow` do with mistaken tests, arguments and variables. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import type { Test } from 'tap';
+import t from 'tap';
+import { owned } from '../harness/processes.js';
+import { until } from '../hosts/host-process.js';
+import { repositoryRoot } from './repository.js';
+
+const passing = `t.test('passes', async (t) => t.pass());`;
+
+/** Returns the paths. */
+function writeTests(t: Test, sources: Record<string, string>): string[] {
+  const files = Object.entries(sources).map(([name, code]) => [
+    `${name}.mjs`,
+    `import t from 'tap';\n${code}`,
+  ]);
+  const directory = t.testdir(Object.fromEntries(files));
+  return files.map(([name = '']) => join(directory, name));
+}
+
+function start(t: Test, script: 'fast' | 'slow', args: string[], variables = {}) {
+  const inherited = Object.entries(process.env).filter(([name]) => !/^(_?TAP|TEST_)/.test(name));
+  const bin = join(repositoryRoot, 'node_modules', '.bin');
+  const env = { ...Object.fromEntries(inherited), PATH: `${bin}:${process.env['PATH']}` };
+  const child = spawn(process.execPath, [`scripts/test-${script}.mjs`, '-R', 'tap', ...args], {
+    cwd: repositoryRoot,
+    env: { ...env, ...variables },
+    detached: true,
+  });
+  owned(t, child);
+  const ended = Promise.all([once(child, 'exit'), text(child.stdout), text(child.stderr)]).then(
+    ([[status], stdout, stderr]) => ({ status: status as number, stdout, stderr }),
+  );
+  return { child, ended };
+}
+
+t.test('a file fails unless it has run its tests, or says why not', async (t) => {
+  const files = writeTests(t, {
+    empty: '',
+    exiting: `process.exit(0); ${passing}`,
+    'exiting-later': `await ${passing} process.exit(0);`,
+    skipping: `t.plan(0, 'a reason'); process.exit(0);`,
+    passing,
+  });
+  const { status, stdout } = await start(t, 'fast', files, { LOGLOG_SEED: '42' }).ended;
+  t.equal(status, 1);
+  t.same(stdout.match(/(?<=^# Failed: .*\/)[\w-]+(?=\.mjs)/gm), [
+    'empty',
+    'exiting',
+    'exiting-later',
+  ]);
+  t.match(stdout, /^# To repeat it: LOGLOG_SEED=42 npm test -- \S+empty\.mjs$/m);
+});
+
+t.test("a contributor's variables neither reach nor skip a test", async (t) => {
+  const variables = { LOGLOG_CLUSTER: '127.0.0.1:1', TAP_GREP: 'none', NODE_USE_ENV_PROXY: '1' };
+  const names = JSON.stringify(Object.keys(variables));
+  const files = writeTests(t, {
+    clean: `t.test('is clean', async (t) => t.same(${names}.filter((name) => process.env[name]), []));`,
+  });
+  const { ended } = start(t, 'fast', files, { ...variables, LOGLOG_SEED: '' });
+  t.match(await ended, { status: 0, stdout: /^# \{ total: 1, pass: 1 \}$/m });
+});
+
+t.test('a mistyped file or seed is refused', async (t) => {
+  const files = writeTests(t, { passing });
+  for (const script of ['fast', 'slow'] as const) {
+    t.match(await start(t, script, [...files, 'dist/test/raft/none.test.js']).ended, {
+      status: 2,
+      stderr: /none\.test\.js' is not a compiled test/,
+    });
+    for (const variables of [{ LOGLOG_SEED: '4 2' }, { LOGLOG_SEEDS: '0' }])
+      t.match(await start(t, script, files, variables).ended, { status: 2, stderr: /needs a/ });
+  }
+});
+
+const interruptions = [
+  ['SIGTERM to the runner ends a waiting test', 'SIGTERM', 1, 'await setTimeout(100)'],
+  ['Ctrl-C ends a test in an endless loop', 'SIGINT', -1, ''],
+] as const;
+
+for (const [name, signal, pidSign, wait] of interruptions)
+  t.test(name, async (t) => {
+    const [file = ''] = writeTests(t, {
+      endless: `
+        import { writeFileSync } from 'node:fs';
+        import { setTimeout } from 'node:timers/promises';
+        t.test('lasts', async () => {
+          writeFileSync(new URL('pid', import.meta.url), String(process.pid));
+          for (const endMs = Date.now() + 120_000; Date.now() < endMs; ) ${wait};
+        });`,
+    });
+    const { child, ended } = start(t, 'fast', [file]);
+    const pid = await until('the test', () => readFileSync(join(file, '..', 'pid'), 'utf8'));
+    // A negative ID addresses the process group, as a terminal does.
+    process.kill(pidSign * Number(child.pid), signal);
+    const stat = `/proc/${pid}/stat`;
+    await until('its end', () => !existsSync(stat) || readFileSync(stat, 'utf8').includes(') Z'));
+    t.equal((await ended).status, 1);
+  });
