@@ -156,7 +156,8 @@ export const disasters: Record<string, Procedure> = {
     stage.load.acknowledged = acknowledged;
     await loseAllNodes(stage);
     const restore = `restore ${stage.url} --all --until ${time.toISOString()} ${target}`;
-    await stage.refused(`loglog ${restore}`, /--lineage/);
+    if (stage.urlsWithSeveralLineages.has(stage.url))
+      await stage.refused(`loglog ${restore}`, /--lineage/);
     await stage.interrupt(4, `${restore} --lineage ${lineage}`);
     await stage.run(`loglog ${restore} --lineage ${lineage}`);
     await stage.startAlone();

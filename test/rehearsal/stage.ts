@@ -23,6 +23,8 @@ export class Stage {
   readonly load: Load;
   /** The location that the cluster is supposed to archive to. */
   url = `${archiveUrl}/0`;
+  /** The locations to which a restored or recovered cluster has added its lineage. */
+  readonly urlsWithSeveralLineages = new Set<string>();
   readonly #t: Test;
   #urlCount = 1;
   readonly #deleteObjects: (url: string) => Promise<void>;
@@ -144,6 +146,7 @@ export class Stage {
     const { flags, peerAddress } = this.site.node('n1');
     Object.assign(flags, { peers: `n1=${peerAddress}`, join: undefined, 'peer-listen': undefined });
     await this.site.start('n1');
+    this.urlsWithSeveralLineages.add(this.url);
   }
 
   /** Adds the other nodes to a restored or recovered n1. */
