@@ -16,14 +16,19 @@ export async function canMount(): Promise<boolean> {
   return (await endOf(probe)) === 0;
 }
 
+/** The command that runs this program again with other arguments, in a namespace. */
+export function commandInNamespace(args: readonly string[]): [command: string, args: string[]] {
+  const [command, ...flags] = unshare;
+  const again = [process.execPath, ...process.execArgv, process.argv[1] ?? '', ...args];
+  return [command, [...flags, ...again]];
+}
+
 /**
- * Runs this program again with other arguments, in a namespace; resolves with its exit status.
+ * Runs that command, and resolves with its exit status.
  * Signals are passed on; the IPC channel between the two tells the other one when this one dies.
  */
 export async function runInNamespace(args: readonly string[]): Promise<number> {
-  const [command, ...flags] = unshare;
-  const again = [process.execPath, ...process.execArgv, process.argv[1] ?? '', ...args];
-  const child = spawn(command, [...flags, ...again], {
+  const child = spawn(...commandInNamespace(args), {
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   });
   const pass = (signal: NodeJS.Signals) => void child.kill(signal);
