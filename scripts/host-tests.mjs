@@ -3,8 +3,8 @@
 import { spawnSync } from 'node:child_process';
 import { root } from './run-tap.mjs';
 
-/** The last commit on which all host tests passed (`npm run test:slow -- --hosts`), and `npm test` on Node.js 20. */
-const verifiedCommit = '4add000ff7f8fcec8e2ceaff5b7894d305ea5c89';
+/** Each host test, and `npm test` on Node.js 20, has passed with its paths as they are in this commit. */
+const verifiedCommit = '67af527bfeae5f3cf41c3bc5d87d66a732af93e0';
 
 const pinnedVersions = 'test/interop/third-party.ts';
 const hostProcess = 'test/hosts/host-process.ts';
