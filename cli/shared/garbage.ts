@@ -12,6 +12,10 @@ const heapBytesMax = 128 * 2 ** 20;
 const heapGrowthMax = 2;
 /** A smaller process can afford that garbage. */
 const residentBytesMax = 320 * 2 ** 20;
+/** The most calls that a node accepts fill this much heap. A larger heap holds state, and is slow to collect. */
+const callsHeapBytesMax = 256 * 2 ** 20;
+/** In a process of this size, such a heap may not double: that would take the node beyond 512 MiB. */
+const crowdedBytesMin = 416 * 2 ** 20;
 /** The default of Node.js 20 and 22. Later releases allow four times as much, and only a startup option lowers that. */
 const youngBytesMax = 32 * 2 ** 20;
 /** A node is busy if its heap changes by this much between two checks, so many times in a row. */
@@ -46,6 +50,13 @@ export function youngGrowthFlag(grows: boolean): string {
   return `--semi-space-growth-factor=${grows ? 2 : 1}`;
 }
 
+/** Whether a heap may keep its garbage. `residentBytes` is a system call, which most checks avoid. */
+export function heapFits(bytes: number, liveBytes: number, residentBytes: () => number): boolean {
+  if (bytes < Math.max(heapBytesMax, liveBytes * (1 + garbageShareMax))) return true;
+  if (bytes >= liveBytes * heapGrowthMax) return residentBytes() < residentBytesMax;
+  return liveBytes > callsHeapBytesMax || residentBytes() < crowdedBytesMin;
+}
+
 /** V8 allows garbage in proportion to the heap. Without this, a node takes 845 MiB under greedy clients. */
 function garbageCheck(collect: Collect): () => void {
   let usedBytes = 0;
@@ -56,8 +67,7 @@ function garbageCheck(collect: Collect): () => void {
     usedBytes = Math.min(usedBytes, bytes);
     liveHeapBytes = Math.min(liveHeapBytes, heapBytes);
     const buffersFit = bytes < Math.max(buffersBytesMax, usedBytes * (1 + garbageShareMax));
-    const heapFits = heapBytes < Math.max(heapBytesMax, liveHeapBytes * heapGrowthMax);
-    if (buffersFit && (heapFits || process.memoryUsage.rss() < residentBytesMax)) return;
+    if (buffersFit && heapFits(heapBytes, liveHeapBytes, process.memoryUsage.rss)) return;
     collect();
     usedBytes = bytes;
     liveHeapBytes = heapBytes;

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
-import { youngGrowthFlag } from '../../cli/shared/garbage.js';
+import { heapFits, youngGrowthFlag } from '../../cli/shared/garbage.js';
 import { v8Flags } from '../../cli/shared/v8.js';
 
 t.test('this Node.js knows every flag that it is given', async (t) => {
@@ -36,6 +36,19 @@ t.test('the young generation of a node stays at 32 MiB unless its size is given'
   };
   t.ok(youngBytes() < 64 * 2 ** 20);
   t.ok(youngBytes('--min-semi-space-size=32', '--max-semi-space-size=64') >= 64 * 2 ** 20);
+});
+
+t.test('the larger a process is, the less garbage its heap may keep', async (t) => {
+  const fits = (heap: number, live: number, resident: number) =>
+    heapFits(heap * 2 ** 20, live * 2 ** 20, () => resident * 2 ** 20);
+  t.ok(fits(120, 30, 500), 'a small heap');
+  t.ok(fits(200, 30, 300), 'a small process');
+  t.notOk(fits(200, 30, 330));
+  t.ok(fits(200, 150, 400), 'many calls');
+  t.notOk(fits(200, 150, 420), 'many calls, or what is left of them, near the limit');
+  t.ok(fits(160, 150, 420), 'a collection would gain little');
+  t.ok(fits(1900, 1000, 3000), 'a large state');
+  t.notOk(fits(2000, 1000, 3000));
 });
 
 t.test('a node frees the old generation after a burst', async (t) => {
