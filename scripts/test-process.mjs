@@ -94,18 +94,22 @@ async function runAsSubtests({ files, shared, journal, startBeforeMs = Infinity 
   const test = root.test.bind(root);
   const timeoutMs = root.options.timeout ?? 0;
   const env = { ...process.env };
+  // Tap reports an uncaught error as a failure of the root, after the last file.
+  let uncaughtErrors = 0;
+  process.on('uncaughtExceptionMonitor', () => (uncaughtErrors += 1));
   // All files are queued at once, because tap ends as soon as both its queue and the event loop are empty.
   for (const file of files) {
     void test(file, { testdir: testdirOf(file) }, async (t) => {
       if (Date.now() > startBeforeMs) return t.plan(0, 'the time is over');
       const recordEnd = recordStart(file, journal);
+      const errorsBefore = uncaughtErrors;
       // The timeout applies to each file.
       root.setTimeout(timeoutMs);
       t.teardown(async () => {
         await drain();
         root.setTimeout(0);
         restoreEnv(env);
-        recordEnd(t.passing());
+        recordEnd(t.passing() && uncaughtErrors === errorsBefore);
       });
       const subtest = t.test.bind(t);
       const teardown = t.teardown.bind(t);

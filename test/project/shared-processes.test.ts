@@ -1,7 +1,8 @@
 /** Test files that share a process: scripts/test-process.mjs. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { basename, join, relative } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import t from 'tap';
 import { repositoryRoot } from './repository.js';
@@ -26,12 +27,14 @@ function runTogether(t: Test, sources: Record<string, string>, shared = 'whole')
   });
   const files = modules.map(([name = '']) => relative(repositoryRoot, join(directory, name)));
   const journal = join(directory, 'journal');
-  const program = `
-    import { run } from './scripts/test-process.mjs';
-    await run(${JSON.stringify({ files, shared, journal })});`;
+  // A file, as in a real run. With --eval, Node.js 24 loads `domain`, which makes tap crash at an uncaught error.
+  const entry = join(directory, 'entry.mjs');
+  const runner = pathToFileURL(join(repositoryRoot, 'scripts/test-process.mjs'));
+  const plan = JSON.stringify({ files, shared, journal });
+  writeFileSync(entry, `import { run } from '${runner.href}';\nawait run(${plan});`);
   const { status, stdout } = spawnSync(
     process.execPath,
-    ['--import=./scripts/plain-tests.mjs', '--input-type=module', '--eval', program],
+    ['--import=./scripts/plain-tests.mjs', entry],
     { cwd: repositoryRoot, encoding: 'utf8', env: { ...process.env, TAP_BAIL: '0' } },
   );
   const records = readFileSync(journal, 'utf8')
@@ -62,6 +65,12 @@ t.test('each file has its own result, teardown and environment', async (t) => {
 
 const fatal = {
   'an error after the last test': `${passing} setTimeout(() => Promise.reject(new Error()), 50);`,
+  'an exception after the last test': `${passing} setTimeout(() => { throw new Error(); }, 50);`,
+  'a rejection during a test': `t.test('rejects', async (t) => {
+    void Promise.reject(new Error());
+    await new Promise((resolve) => setTimeout(resolve, 50));
+    t.pass();
+  });`,
   'a test that never ends': `t.test('waits', () => new Promise(() => {}));`,
   'an early exit': `t.test('exits', async () => process.exit(0));`,
 };
