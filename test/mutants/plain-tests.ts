@@ -8,6 +8,9 @@ import { passedComment } from './tap-output.js';
 
 const files = JSON.parse(process.env['LOGLOG_TESTS'] ?? '') as readonly string[];
 
+// A file may ask for concurrent tests. They would still be running when the next file blocks the event loop, and time out.
+Object.defineProperty(t, 'jobs', { get: () => 1, set() {} });
+
 for (const file of files) {
   const beganMs = performance.now();
   await import(`../${file}`);
