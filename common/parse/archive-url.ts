@@ -1,5 +1,5 @@
 /** The location of an archive: `s3://bucket/prefix` or `file:///path`. */
-import { resolve } from 'node:path';
+import { dirname, resolve, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { LogLogError } from '../../proto/errors.js';
 
@@ -65,8 +65,9 @@ function parseFile(text: string): ArchiveLocation {
   } catch {
     throw invalid('has invalid percent-encoding; write % as %25');
   }
-  const url = pathToFileURL(path).href;
-  if (url.endsWith('/')) throw invalid('must name a directory below the root');
+  if (dirname(path) === path) throw invalid('must name a directory below the root');
+  // Node.js drops the control characters at the end of a path, and 20.15 also drops the spaces.
+  const url = pathToFileURL(path + sep).href.slice(0, -1);
   return { scheme: 'file', url, path };
 }
 

@@ -66,6 +66,7 @@ t.test('archive URLs have one canonical form, and errors do not repeat them', as
   for (const text of invalid) {
     t.throws(() => parseArchiveUrl(text), { code: 'CONFIG_INVALID', message: /^(?!.*hidden)/ });
   }
+  for (const url of ['file:///a%20', 'file:///a%01']) t.equal(parseArchiveUrl(url).url, url);
   const unit = fc.constantFrom('a', 'é', '/', '.', ' ', '%20', '%25', '%23', '%2f', '\\', '~');
   fc.assert(
     fc.property(fc.constantFrom('s3://logs/', 'file:///'), fc.string({ unit }), (start, rest) => {
