@@ -42,7 +42,7 @@ export const hostTests = {
 };
 
 /** `.ci/run --all` repeats `npm test` on these releases of Node.js. Otherwise the paths select only the first. */
-export const nodeVersions = ['20.20.2', '22.23.3', '26.15.1'];
+export const nodeVersions = ['20.15.1', '20.20.2', '22.23.3', '26.15.1'];
 const nodeVersionPaths = [
   ...packaging,
   'tsconfig.json',
