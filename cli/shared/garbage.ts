@@ -67,7 +67,7 @@ function garbageCheck(collect: Collect): () => void {
     usedBytes = Math.min(usedBytes, bytes);
     liveHeapBytes = Math.min(liveHeapBytes, heapBytes);
     const buffersFit = bytes < Math.max(buffersBytesMax, usedBytes * (1 + garbageShareMax));
-    if (buffersFit && heapFits(heapBytes, liveHeapBytes, process.memoryUsage.rss)) return;
+    if (buffersFit && heapFits(heapBytes, liveHeapBytes, () => process.memoryUsage.rss())) return;
     collect();
     usedBytes = bytes;
     liveHeapBytes = heapBytes;
