@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { root } from './run-tap.mjs';
 
 /** Each host test, and `npm test` on Node.js 20, has passed with its paths as they are in this commit. */
-const verifiedCommit = '67af527bfeae5f3cf41c3bc5d87d66a732af93e0';
+const verifiedCommit = '42e435e8b05ef2b298a247479032d69c52dd470e';
 
 const pinnedVersions = 'test/interop/third-party.ts';
 const hostProcess = 'test/hosts/host-process.ts';
