@@ -34,10 +34,12 @@ t.test('appends and reads are spans of the application, and the node continues t
     await t.rejects(client.append('late', { expect: 0 }), { code: 'CONDITION_FAILED' });
     return appended;
   });
+  // The node has failed spans too, if it refused the first append during its election.
   const failed = exporter
     .getFinishedSpans()
-    .find(({ status }) => status.code === SpanStatusCode.ERROR);
-  t.match(failed, { name: 'loglog append', parentSpanContext: { spanId } });
+    .filter(({ kind, status }) => kind === SpanKind.CLIENT && status.code === SpanStatusCode.ERROR);
+  t.equal(failed.length, 1);
+  t.match(failed[0], { name: 'loglog append', parentSpanContext: { spanId } });
   const spans = spansOf(traceId);
   t.match(spans.get('loglog read'), { kind: SpanKind.CLIENT, parentSpanContext: { spanId } });
   const served = spans.get('loglog.v1.LogLogService/Append');
