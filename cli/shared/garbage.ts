@@ -12,7 +12,7 @@ const heapBytesMax = 128 * 2 ** 20;
 const heapGrowthMax = 2;
 /** A smaller process can afford that garbage. */
 const residentBytesMax = 320 * 2 ** 20;
-/** The most calls that a node accepts fill this much heap. A larger heap holds state, and is slow to collect. */
+/** An upper bound of the heap that accepted calls occupy. A larger heap holds state, and is slow to collect. */
 const callsHeapBytesMax = 256 * 2 ** 20;
 /** In a process of this size, such a heap may not double: that would take the node beyond 512 MiB. */
 const crowdedBytesMin = 416 * 2 ** 20;
