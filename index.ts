@@ -9,7 +9,7 @@ export type { OpenOptions } from './embed/open-settings.js';
 export type { LogLog } from './embed/open.js';
 export { open } from './embed/open.js';
 export type { Lock, LockOptions, Locks } from './jobs/locks.js';
-export type { Entries, KeyValues, Value } from './machine/key-value-store.js';
+export type { Entries, KeyValues, Value } from './machine/store/key-value-store.js';
 export type { Divergence } from './machine/comparison.js';
 export type {
   Command,
@@ -19,10 +19,10 @@ export type {
 } from './machine/machine-options.js';
 export type { MachineEvents, MachineLog, SubmitOptions } from './machine/machine.js';
 export { Machine } from './machine/machine.js';
-export { sqliteStore } from './machine/sqlite-store.js';
-export type { SqliteStatement } from './machine/sqlite-database.js';
-export type { SqliteDatabase, SqliteStore } from './machine/sqlite-store.js';
-export type { StateMetadata, StateStore } from './machine/state-store.js';
+export { sqliteStore } from './machine/sqlite/sqlite-store.js';
+export type { SqliteStatement } from './machine/sqlite/sqlite-database.js';
+export type { SqliteDatabase, SqliteStore } from './machine/sqlite/sqlite-store.js';
+export type { StateMetadata, StateStore } from './machine/store/state-store.js';
 export type { NodeOptions, VerifyReport } from './server/index.js';
 export type { StateChange, WatchOptions } from './machine/watches.js';
 export type {

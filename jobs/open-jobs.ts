@@ -4,7 +4,7 @@ import { Scope, untilAborted } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
 import type { Logger } from '../common/logger.js';
-import type { Neighbors } from '../machine/admission.js';
+import type { Neighbors } from '../machine/space/admission.js';
 import type { RelayHost } from '../proto/relay.js';
 import { Locks } from './locks.js';
 import { JobClient } from './service/job-client.js';

@@ -28,9 +28,9 @@ import { commandTerm } from './machine-options.js';
 import type { HostOptions, MachineOptions } from './machine-options.js';
 import type { Provenance } from './provenance.js';
 import { aheadError, compareWithLog, pointAt } from './provenance.js';
-import type { Snapshots } from './snapshots.js';
-import type { StateMetadata, StateStore } from './state-store.js';
-import { initialMetadata } from './state-store.js';
+import type { Snapshots } from './snapshots/snapshots.js';
+import type { StateMetadata, StateStore } from './store/state-store.js';
+import { initialMetadata } from './store/state-store.js';
 import type { Watches } from './watches.js';
 import type {
   BorrowOption,

@@ -9,7 +9,7 @@
 import type { Clock, RandomSource, Timer } from '../common/clock.js';
 import type { Sent } from './command.js';
 import type { Provenance } from './provenance.js';
-import type { StateStore } from './state-store.js';
+import type { StateStore } from './store/state-store.js';
 
 /** Two replicas had different states after the same commands. Either may be the wrong one. */
 export interface Divergence {

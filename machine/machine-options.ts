@@ -4,12 +4,12 @@ import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { optionTypes } from '../common/option-types.js';
 import { LogLogError } from '../proto/errors.js';
-import type { KeyValues } from './key-value-store.js';
-import { KeyValueStore } from './key-value-store.js';
-import { LevelDisk } from './level-disk.js';
-import type { StateStore } from './state-store.js';
+import type { KeyValues } from './store/key-value-store.js';
+import { KeyValueStore } from './store/key-value-store.js';
+import { LevelDisk } from './level/level-disk.js';
+import type { StateStore } from './store/state-store.js';
 import type { internal } from '../client/internal.js';
-import type { Neighbors } from './admission.js';
+import type { Neighbors } from './space/admission.js';
 
 /** One command, as every node sees it. */
 export interface Command<State = KeyValues> {

@@ -11,7 +11,7 @@ import { SharedTimers } from '../common/shared-timers.js';
 import { LogLogError, withOutcome } from '../proto/errors.js';
 import { entryBytesMax } from '../proto/limits.js';
 import { machineEntries } from '../proto/buffer-owners.js';
-import type { Admission, Allowance } from './admission.js';
+import type { Admission, Allowance } from './space/admission.js';
 import type { CommandCodec } from './command.js';
 
 /** How a command is treated when disk space is short. */

@@ -10,7 +10,7 @@ import type { ChainPoint } from '../proto/chain-point.js';
 import { adjoins, pointAfter } from '../proto/batch.js';
 import { entriesOf } from '../proto/entries.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
-import type { StateMetadata, StateStore } from './state-store.js';
+import type { StateMetadata, StateStore } from './store/state-store.js';
 
 /** A node that lags returns an empty page after this long, and the request is repeated. */
 const pageWaitMs = 1000;

@@ -2,8 +2,8 @@
 import type { OptionTypes } from '../common/option-types.js';
 import { optionTypes } from '../common/option-types.js';
 import { LogLogError } from '../proto/errors.js';
-import { KeyValueStore } from './key-value-store.js';
-import type { StateStore } from './state-store.js';
+import { KeyValueStore } from './store/key-value-store.js';
+import type { StateStore } from './store/state-store.js';
 
 /** Keys in one notification. */
 export const changedKeysMax = 10_000;

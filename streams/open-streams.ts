@@ -5,7 +5,7 @@ import { streamsDirectory } from '../client/internal.js';
 import { checkOptions } from '../common/option-types.js';
 import { systemClock } from '../common/system.js';
 import { isDiskFull } from '../machine/failures.js';
-import { LevelDisk } from '../machine/level-disk.js';
+import { LevelDisk } from '../machine/level/level-disk.js';
 import type { OpeningLimits } from '../machine/machine-options.js';
 import { opening } from '../machine/machine-options.js';
 import type { MachineLog } from '../machine/machine.js';
@@ -20,7 +20,7 @@ import { StreamService } from './service/stream-service.js';
 import type { ShardDisks } from './shards/hosted-shards.js';
 import type { StreamsOptions } from './streams-options.js';
 import { streamsOptionTypes } from './streams-options.js';
-import type { Neighbors } from '../machine/admission.js';
+import type { Neighbors } from '../machine/space/admission.js';
 
 /** A missing addon, a second `Streams` on the node, or a directory that the application uses for another machine. */
 const unusableStore: ReadonlySet<string> = new Set([

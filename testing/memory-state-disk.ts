@@ -1,8 +1,8 @@
 /** Keeps the state of a machine while its process ends and begins again. */
 import type { Clock } from '../common/clock.js';
-import type { DiskSnapshot, StateDisk, StoredValue } from '../machine/state-disk.js';
-import type { StateMetadata } from '../machine/state-store.js';
-import { initialMetadata } from '../machine/state-store.js';
+import type { DiskSnapshot, StateDisk, StoredValue } from '../machine/store/state-disk.js';
+import type { StateMetadata } from '../machine/store/state-store.js';
+import { initialMetadata } from '../machine/store/state-store.js';
 import { StoreDamaged } from '../machine/failures.js';
 import type { SpaceOperation } from './space-faults.js';
 import { SpaceFaults } from './space-faults.js';

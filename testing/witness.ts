@@ -2,10 +2,10 @@
  * Sees what every replica does with each command, and what its submitter is told. All replicas must do the same, and to
  * everybody outside it must look as if one machine had done each command once, between question and answer.
  */
-import type { CachedValue, DecodedJson } from '../machine/decoded-values.js';
-import { encoded } from '../machine/decoded-values.js';
-import type { Entries, KeyValues, RawKeyValues, Value } from '../machine/key-value-store.js';
-import { rawOf } from '../machine/key-value-store.js';
+import type { CachedValue, DecodedJson } from '../machine/store/decoded-values.js';
+import { encoded } from '../machine/store/decoded-values.js';
+import type { Entries, KeyValues, RawKeyValues, Value } from '../machine/store/key-value-store.js';
+import { rawOf } from '../machine/store/key-value-store.js';
 import type { MachineOptions, VersionedCommand } from '../machine/machine-options.js';
 
 /** Before each command: which one it is, since two may have the same bytes. */

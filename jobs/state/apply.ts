@@ -3,7 +3,7 @@
  * outcomes are stored, so a batch that is sent again after an unknown outcome takes effect once. Nothing in a command
  * can make `apply` throw. Read versions.ts before you change what it does.
  */
-import type { RawKeyValues } from '../../machine/key-value-store.js';
+import type { RawKeyValues } from '../../machine/store/key-value-store.js';
 import { integer, list, name, optional, shape } from './checks.js';
 import { storeEvents } from './events.js';
 import type { Expiring } from './expiry.js';

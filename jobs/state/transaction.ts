@@ -2,9 +2,9 @@
  * The store as one command sees it. Each operation of the command is atomic: a journal undoes its writes if it throws.
  * A read runs the same operations without permission to write, which also tells whether one would change anything.
  */
-import type { CachedValue } from '../../machine/decoded-values.js';
-import { DecodedJson, encoded } from '../../machine/decoded-values.js';
-import type { RawKeyValues } from '../../machine/key-value-store.js';
+import type { CachedValue } from '../../machine/store/decoded-values.js';
+import { DecodedJson, encoded } from '../../machine/store/decoded-values.js';
+import type { RawKeyValues } from '../../machine/store/key-value-store.js';
 import { endOf, rootKey } from './keys.js';
 import { commandBytesMax, readBytesMax, readStepsMax, stepsMax } from './limits.js';
 import { Refusal } from './refusal.js';

@@ -13,7 +13,7 @@ import { limitsVersion, machineName } from '../state/stream-command.js';
 import { ColdReads } from '../tiering/cold-reads.js';
 import { Packer } from '../tiering/packer.js';
 import { internal } from '../../client/internal.js';
-import type { Neighbors } from '../../machine/admission.js';
+import type { Neighbors } from '../../machine/space/admission.js';
 import type { HostOptions } from '../../machine/machine-options.js';
 
 export interface GatewaySettings {

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../common/clock.js';
 import { canonicalName } from '../../common/stream-names.js';
-import { ValueCache } from '../../machine/value-cache.js';
+import { ValueCache } from '../../machine/store/value-cache.js';
 import { LogLogError } from '../../proto/errors.js';
 import { asArray } from '../state/json-messages.js';
 import { hasCode, Rejected } from '../state/rejected.js';

@@ -9,7 +9,7 @@ import { internal } from '../../client/internal.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import { isPlainName } from '../../common/stream-names.js';
-import type { Neighbors } from '../../machine/admission.js';
+import type { Neighbors } from '../../machine/space/admission.js';
 import type { MachineLog } from '../../machine/machine.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { RelayHandler, RelayHost } from '../../proto/relay.js';

@@ -2,9 +2,9 @@
 import { deferred, Scope, sleep, timeoutMsMax, untilAborted } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
-import type { StateDisk } from '../../machine/state-disk.js';
+import type { StateDisk } from '../../machine/store/state-disk.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { LogInfo } from '../../proto/logs.js';
 import type { Gateway } from '../service/gateway.js';

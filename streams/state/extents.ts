@@ -11,8 +11,8 @@
  * | 4     | length of the encoded chunk                           |
  * | 4     | its CRC-32                                            |
  */
-import type { KeyValues } from '../../machine/key-value-store.js';
-import { rawOf } from '../../machine/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-value-store.js';
+import { rawOf } from '../../machine/store/key-value-store.js';
 import { padded } from './stream-record.js';
 
 const marker = 0xffff_ffff;

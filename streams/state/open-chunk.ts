@@ -1,5 +1,5 @@
 /** The last chunk of a stream while small appends are added to it. Encoding it for each would copy all earlier ones. */
-import type { DecodedValue } from '../../machine/decoded-values.js';
+import type { DecodedValue } from '../../machine/store/decoded-values.js';
 
 /**
  * Successive values share their buffer and their list of ends, and each uses a prefix of both. So a value stays intact

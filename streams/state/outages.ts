@@ -6,8 +6,8 @@
  * In an idle log this overestimates, which delays a takeover by at most one lease. The sweeper therefore submits a
  * command when a term begins. A log that has never had a lease records nothing.
  */
-import type { KeyValues } from '../../machine/key-value-store.js';
-import { rawOf } from '../../machine/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-value-store.js';
+import { rawOf } from '../../machine/store/key-value-store.js';
 
 const outagesKey = 'outages';
 

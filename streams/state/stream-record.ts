@@ -18,9 +18,9 @@
  * | `outages`                  | the time without a leader (outages.ts)                    |
  * | `tiering`                  | true once tiering is enabled                              |
  */
-import { DecodedJson } from '../../machine/decoded-values.js';
-import type { KeyValues } from '../../machine/key-value-store.js';
-import { rawOf } from '../../machine/key-value-store.js';
+import { DecodedJson } from '../../machine/store/decoded-values.js';
+import type { KeyValues } from '../../machine/store/key-value-store.js';
+import { rawOf } from '../../machine/store/key-value-store.js';
 
 export interface ProducerRequest {
   readonly id: string;

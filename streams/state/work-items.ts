@@ -31,9 +31,9 @@
  * - `removedTail`: the stream was removed while the item was leased. The item is never leased again, and is removed
  *   when its worker ends the lease or a claim finds it expired.
  */
-import { DecodedJson } from '../../machine/decoded-values.js';
-import type { KeyValues } from '../../machine/key-value-store.js';
-import { rawOf } from '../../machine/key-value-store.js';
+import { DecodedJson } from '../../machine/store/decoded-values.js';
+import type { KeyValues } from '../../machine/store/key-value-store.js';
+import { rawOf } from '../../machine/store/key-value-store.js';
 import type { Group } from './groups.js';
 import { groupChange, groupsCovering, hasScanned, schedulesPrefix } from './groups.js';
 import { noAttempts } from './retry-policy.js';

@@ -5,7 +5,7 @@ import { verifyPage } from '../../client/read/pages.js';
 import { Semaphore } from '../../common/semaphore.js';
 import { CommandCodec } from '../../machine/command.js';
 import type { Machine } from '../../machine/machine.js';
-import { ValueCache } from '../../machine/value-cache.js';
+import { ValueCache } from '../../machine/store/value-cache.js';
 import { entriesOf } from '../../proto/entries.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { StreamData } from '../state/chunks.js';

@@ -1,6 +1,6 @@
 /** Streams with default options on a simulated cluster that reclaims space. */
 import type { Client } from '../../client/client.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import type { Gateway } from '../../streams/service/gateway.js';
 import { openGateway } from '../../streams/service/open-gateway.js';
 import { readBytes } from '../../streams/state/stream-page.js';

@@ -1,7 +1,7 @@
 /** Writes facts to every machine, remembers which must survive, and checks the replicas against them. */
 import assert from 'node:assert/strict';
 import type { Timer } from '../../common/clock.js';
-import type { KeyValueStore } from '../../machine/key-value-store.js';
+import type { KeyValueStore } from '../../machine/store/key-value-store.js';
 import type { MachineName, Site } from './site.js';
 import { machineNames } from './site.js';
 

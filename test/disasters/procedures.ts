@@ -1,7 +1,7 @@
 /** Each procedure of docs/operations/backup-and-recovery.md, with the facts that the page promises to keep. */
 import assert from 'node:assert/strict';
-import { snapshotOf } from '../../machine/detached-snapshot.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { snapshotOf } from '../../machine/snapshots/detached-snapshot.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import {
   restoreAll,
   restoreDefaultLog,

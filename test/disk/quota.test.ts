@@ -8,7 +8,7 @@ import { systemCodeOf } from '../../common/system-codes.js';
 import { systemRandom } from '../../common/system.js';
 import { Volume } from '../../common/volume.js';
 import { isDiskFull, isLocalFailure, StoreFailure } from '../../machine/failures.js';
-import { localFailureOf } from '../../machine/sqlite-database.js';
+import { localFailureOf } from '../../machine/sqlite/sqlite-database.js';
 import { attemptSync, toDiskError } from '../../server/disk/system-errors.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
 import { temporaryDirectory } from '../harness/temporary.js';

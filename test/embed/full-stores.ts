@@ -11,7 +11,7 @@ import { quiet } from '../../common/logger.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import type { Command, KeyValues, SqliteDatabase } from '../../index.js';
 import { Machine, Node, sqliteStore } from '../../index.js';
-import { findLibrary } from '../../machine/sqlite-database.js';
+import { findLibrary } from '../../machine/sqlite/sqlite-database.js';
 
 const [volume = '', directory = ''] = process.argv.slice(2);
 const filler = join(volume, 'filler');

@@ -12,7 +12,7 @@ import { JobHost } from '../../jobs/service/job-host.js';
 import type { Session } from '../../jobs/service/session.js';
 import type { OperationName, RequestOf, ResultOf } from '../../jobs/state/operations.js';
 import { StoreDamaged } from '../../machine/failures.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import type { RelayedCall, RelayHost } from '../../proto/relay.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import { ProcessClock } from '../../testing/process-clock.js';

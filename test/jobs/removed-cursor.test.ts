@@ -2,7 +2,7 @@
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { JobHost } from '../../jobs/service/job-host.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';

@@ -11,8 +11,8 @@ import type { OperationName, RequestOf, ResultOf } from '../../jobs/state/operat
 import type { Outcome } from '../../jobs/state/refusal.js';
 import { Refusal } from '../../jobs/state/refusal.js';
 import { Transaction } from '../../jobs/state/transaction.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
-import { LevelDisk } from '../../machine/level-disk.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
+import { LevelDisk } from '../../machine/level/level-disk.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { seeds } from '../harness/seeds.js';
 import { temporaryDirectory } from '../harness/temporary.js';

@@ -5,8 +5,8 @@ import type { Job } from '../../jobs/state/job-record.js';
 import { jobStates, numberAt, prefixes, sections, sortable } from '../../jobs/state/keys.js';
 import type { QueueRecord } from '../../jobs/state/queue.js';
 import type { Scheduler } from '../../jobs/state/scheduler-record.js';
-import { encoded } from '../../machine/decoded-values.js';
-import type { RawKeyValues } from '../../machine/key-value-store.js';
+import { encoded } from '../../machine/store/decoded-values.js';
+import type { RawKeyValues } from '../../machine/store/key-value-store.js';
 
 export function keysOf({ index, size }: RawKeyValues, prefix = ''): string[] {
   return index.slice(prefix, 0, size).filter((key) => key.startsWith(prefix));

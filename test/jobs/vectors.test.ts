@@ -15,9 +15,9 @@ import { operationTraits } from '../../jobs/state/operation-traits.js';
 import type { Call } from '../../jobs/state/operations.js';
 import type { Outcome } from '../../jobs/state/refusal.js';
 import { Transaction } from '../../jobs/state/transaction.js';
-import { encoded } from '../../machine/decoded-values.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
-import { LevelDisk } from '../../machine/level-disk.js';
+import { encoded } from '../../machine/store/decoded-values.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
+import { LevelDisk } from '../../machine/level/level-disk.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { repositoryRoot } from '../project/repository.js';
 

@@ -1,8 +1,8 @@
 /** Binary values have two forms in memory, depending on their size and on whether the store has a disk. */
 import t from 'tap';
-import { KeyValueStore } from '../../machine/key-value-store.js';
-import { LevelDisk } from '../../machine/level-disk.js';
-import { encodeRecord } from '../../machine/state-records.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
+import { LevelDisk } from '../../machine/level/level-disk.js';
+import { encodeRecord } from '../../machine/store/state-records.js';
 
 const values = [0, 1, 128, 129, 256, 4096, 4097].map((length, index): [string, Buffer] => [
   `key ${index}`,

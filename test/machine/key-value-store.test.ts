@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import t from 'tap';
-import type { Value } from '../../machine/key-value-store.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
-import type { StateDisk } from '../../machine/state-disk.js';
-import { LevelDisk } from '../../machine/level-disk.js';
+import type { Value } from '../../machine/store/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
+import type { StateDisk } from '../../machine/store/state-disk.js';
+import { LevelDisk } from '../../machine/level/level-disk.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { firstSeed } from '../harness/seeds.js';
 import { temporaryDirectory } from '../harness/temporary.js';

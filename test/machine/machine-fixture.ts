@@ -3,7 +3,7 @@ import { Readable } from 'node:stream';
 import { quiet } from '../../common/logger.js';
 import type { Command, Divergence, MachineOptions } from '../../index.js';
 import { Machine, sqliteStore } from '../../index.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import type { VirtualClock } from '../../testing/virtual-clock.js';

@@ -3,7 +3,7 @@ import t from 'tap';
 import { internal } from '../../client/internal.js';
 import type { Command, Machine, StateStore } from '../../index.js';
 import { CommandCodec } from '../../machine/command.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { copyAll } from '../../testing/disaster-recovery.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import { add, counters } from './machine-fixture.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { Machine } from '../../index.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 

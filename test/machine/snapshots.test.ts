@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import t from 'tap';
 import { Scope } from '../../common/call-scope.js';
 import { CommandCodec, sessionBytes } from '../../machine/command.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { Machine } from '../../machine/machine.js';
 import type { Command, MachineOptions } from '../../machine/machine-options.js';
 import { Provenance } from '../../machine/provenance.js';
-import { Snapshots } from '../../machine/snapshots.js';
+import { Snapshots } from '../../machine/snapshots/snapshots.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { SortedKeys } from '../../machine/sorted-keys.js';
+import { SortedKeys } from '../../machine/store/sorted-keys.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { firstSeed } from '../harness/seeds.js';
 

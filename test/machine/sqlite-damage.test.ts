@@ -17,8 +17,8 @@ import { quiet } from '../../common/logger.js';
 import type { Command, LogLogError, SqliteDatabase } from '../../index.js';
 import { Machine, Node, sqliteStore } from '../../index.js';
 import { StoreDamaged } from '../../machine/failures.js';
-import { findLibrary } from '../../machine/sqlite-database.js';
-import { SqliteStore } from '../../machine/sqlite-store.js';
+import { findLibrary } from '../../machine/sqlite/sqlite-database.js';
+import { SqliteStore } from '../../machine/sqlite/sqlite-store.js';
 import { below, seededRandom } from '../../testing/seeded-random.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 

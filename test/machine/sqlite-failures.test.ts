@@ -6,7 +6,7 @@ import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import type { Command, LogLogError, SqliteDatabase } from '../../index.js';
 import { Machine, Node, sqliteStore } from '../../index.js';
-import { findLibrary } from '../../machine/sqlite-database.js';
+import { findLibrary } from '../../machine/sqlite/sqlite-database.js';
 import { backUp, restore, startAlone } from '../../testing/disaster-recovery.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';

@@ -6,8 +6,8 @@ import { join, relative } from 'node:path';
 import t from 'tap';
 import type { Command, LogLogError, MachineOptions, SqliteDatabase } from '../../index.js';
 import { Machine, sqliteStore } from '../../index.js';
-import { findLibrary, openReadOnly } from '../../machine/sqlite-database.js';
-import { lockStore } from '../../machine/sqlite-lock.js';
+import { findLibrary, openReadOnly } from '../../machine/sqlite/sqlite-database.js';
+import { lockStore } from '../../machine/sqlite/sqlite-lock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { simulatedSqlite } from './machine-fixture.js';
@@ -79,7 +79,7 @@ t.test('a database has one replica at a time', { skip }, async (t) => {
   await first.close();
   await t.rejects(sqliteStore(path)('pets'), { code: 'WRONG_CLUSTER' }, 'which releases the lock');
 
-  const module = new URL('../../machine/sqlite-store.js', import.meta.url).href;
+  const module = new URL('../../machine/sqlite/sqlite-store.js', import.meta.url).href;
   const program = `
     const { sqliteStore } = await import(process.argv[1]);
     globalThis.store = await sqliteStore(process.argv[2])('people');

@@ -22,7 +22,7 @@ const files = [
   'client/logs.ts',
   'client/write/writer.ts',
   'machine/machine.ts',
-  'machine/sqlite-store.ts',
+  'machine/sqlite/sqlite-store.ts',
   'proto/errors.ts',
   'streams/streams.ts',
   'jobs/locks.ts',

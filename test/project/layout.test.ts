@@ -139,7 +139,7 @@ t.test('nor does it import what does', async (t) => {
         .map(({ target }) => `${path} -> ${target}`),
     );
   // The option `directory` asks for a real disk. Simulations pass `store` instead.
-  t.same(found, ['machine/machine-options.ts -> machine/level-disk.ts']);
+  t.same(found, ['machine/machine-options.ts -> machine/level/level-disk.ts']);
 });
 
 t.test('no line is left for later', async (t) => {

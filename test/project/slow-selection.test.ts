@@ -25,7 +25,7 @@ t.test('only the tests of third-party hosts depend on the changed paths', async 
   t.same(omittedAfter(['server/raft/raft.ts']), hosts.toSorted());
   t.same(omittedAfter('unknown'), []);
   const selectedBy = (path: string) => hosts.filter((file) => !omittedAfter([path]).includes(file));
-  t.same(selectedBy('machine/sqlite-wal.ts'), ['dist/test/interop/better-sqlite3.slow.js']);
+  t.same(selectedBy('machine/sqlite/sqlite-wal.ts'), ['dist/test/interop/better-sqlite3.slow.js']);
   t.same(selectedBy('test/hosts/next.slow.ts'), ['dist/test/hosts/next.slow.js']);
   t.same(nodeVersionsFor(['docs/guide/streams.md']), []);
   t.match(nodeVersionsFor(['scripts/run-tap.mjs']), [/^20\./]);

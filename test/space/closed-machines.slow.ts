@@ -1,6 +1,6 @@
 /** A machine that is not running still needs disk space for its next snapshot. */
 import t from 'tap';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import { openOwn, valueOf } from './own-machine.js';
 import { churn, MiB, SmallCluster } from './small-cluster.js';

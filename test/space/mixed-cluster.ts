@@ -6,7 +6,7 @@ import { quiet } from '../../common/logger.js';
 import type { Client, Command } from '../../index.js';
 import { Machine } from '../../index.js';
 import { JobHost } from '../../jobs/service/job-host.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import type { SpaceFaults } from '../../testing/space-faults.js';

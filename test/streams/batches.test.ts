@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream';
 import t from 'tap';
 import { Machine } from '../../index.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import type { BatchedAppend } from '../../streams/state/append-batch.js';
 import { encodeBatch } from '../../streams/state/append-batch.js';
 import { applyCommand } from '../../streams/state/apply.js';

@@ -1,6 +1,6 @@
 /** Replicas remember different last chunks, so what they remember must never affect the state. */
 import t from 'tap';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import {
   appendBytes,
   chunkKey,

@@ -2,7 +2,7 @@
 import t from 'tap';
 import type { ConsumeOptions, Delivery } from '../../index.js';
 import { Streams } from '../../index.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { applyCommand } from '../../streams/state/apply.js';
 import { groupsIn } from '../../streams/state/groups.js';
 import type { Settlement } from '../../streams/state/leases.js';

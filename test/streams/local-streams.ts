@@ -1,6 +1,6 @@
 /** The streams machine on a store in memory, without a log. */
 import assert from 'node:assert/strict';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { commandTerm } from '../../machine/machine-options.js';
 import type { Applied } from '../../streams/state/apply.js';
 import { applyCommand } from '../../streams/state/apply.js';

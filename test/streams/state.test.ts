@@ -1,6 +1,6 @@
 /** What commands do to streams, without a log and a network. */
 import t from 'tap';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import type { Reply } from '../../streams/state/rejected.js';
 import { applyCommand } from '../../streams/state/apply.js';
 import type { StreamCommand } from '../../streams/state/stream-command.js';

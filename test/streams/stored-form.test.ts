@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import t from 'tap';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { applyCommand } from '../../streams/state/apply.js';
 import { groupsIn } from '../../streams/state/groups.js';
 import { encodeCommand } from '../../streams/state/stream-command.js';

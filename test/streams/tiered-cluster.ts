@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { quiet } from '../../common/logger.js';
 import type { NodeOptions } from '../../index.js';
 import { CommandCodec } from '../../machine/command.js';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import type { Entry } from '../../proto/entries.js';
 import type { StreamData } from '../../streams/state/chunks.js';
 import { extentIn } from '../../streams/state/extents.js';

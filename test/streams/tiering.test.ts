@@ -1,6 +1,6 @@
 /** Stream tiering on a simulated cluster, one behaviour at a time. */
 import t from 'tap';
-import { KeyValueStore } from '../../machine/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { restoreArchive } from '../../server/offline/archive-restore.js';
 import { livePacks } from '../../streams/state/extents.js';
 import type { Gateway } from '../../streams/service/gateway.js';

@@ -1,7 +1,7 @@
 /**
  * Tells when a node keeps trimmed segments on a disk that is getting full, usually for a replica or follower that is
  * catching up (trim-grace.ts). Those are no faster than writers at full speed. If the disk fills first, they lose their
- * position and start again, perhaps forever, so machines slow their writes down meanwhile (machine/admission.ts).
+ * position and start again, perhaps forever, so machines slow their writes down meanwhile (machine/space/admission.ts).
  */
 import type { Clock } from '../../../common/clock.js';
 import { isGettingFull } from '../../../proto/space.js';

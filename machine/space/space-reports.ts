@@ -1,11 +1,11 @@
 /** Reports the size of a state to the leader, and keeps its latest answer about disk space. */
-import type { CallOptions } from '../common/call-scope.js';
-import type { Timer } from '../common/clock.js';
-import type { Client } from '../client/client.js';
-import { internal } from '../client/internal.js';
-import { asLogLogError } from '../proto/errors.js';
-import type { ReportStateReply, ReportStateRequest } from '../proto/space.js';
-import { spareBytesOf } from '../proto/space.js';
+import type { CallOptions } from '../../common/call-scope.js';
+import type { Timer } from '../../common/clock.js';
+import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
+import { asLogLogError } from '../../proto/errors.js';
+import type { ReportStateReply, ReportStateRequest } from '../../proto/space.js';
+import { spareBytesOf } from '../../proto/space.js';
 
 const timeoutMs = 2000;
 

@@ -7,17 +7,17 @@
  *
  * Any obstacle that does not pass automatically is reported once.
  */
-import type { Deferred } from '../common/call-scope.js';
-import { deferred, untilAborted } from '../common/call-scope.js';
-import type { Clock, RandomSource, Timer } from '../common/clock.js';
-import { formatElapsed, formatSize } from '../common/wording.js';
-import { LogLogError } from '../proto/errors.js';
-import { snapshotFits } from '../proto/space.js';
-import { NoSpace } from './failures.js';
-import type { Provenance } from './provenance.js';
+import type { Deferred } from '../../common/call-scope.js';
+import { deferred, untilAborted } from '../../common/call-scope.js';
+import type { Clock, RandomSource, Timer } from '../../common/clock.js';
+import { formatElapsed, formatSize } from '../../common/wording.js';
+import { LogLogError } from '../../proto/errors.js';
+import { snapshotFits } from '../../proto/space.js';
+import { NoSpace } from '../failures.js';
+import type { Provenance } from '../provenance.js';
 import type { PolicyInputs, SnapshotPolicy } from './snapshot-policy.js';
-import type { SpaceReports } from './space-reports.js';
-import type { StateStore } from './state-store.js';
+import type { SpaceReports } from '../space/space-reports.js';
+import type { StateStore } from '../store/state-store.js';
 
 /** Unless disk space depends on the snapshot, replicas wait a random time, so that most need not append a `begin`. */
 export const delayMsMax = 2000;

@@ -9,8 +9,8 @@ import { closeSync, openSync, readSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { open, readdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { makeDirectories } from '../common/directories.js';
-import { fileValues } from '../proto/buffer-owners.js';
+import { makeDirectories } from '../../common/directories.js';
+import { fileValues } from '../../proto/buffer-owners.js';
 
 /** A file is continued until it has this size. */
 const fileBytes = 8 * 2 ** 20;

@@ -1,6 +1,6 @@
 /** Finds damage in the files of a SQLite store: by page checksums where it has them, and by SQLite's structural check. */
 import { existsSync, statSync } from 'node:fs';
-import { StoreFailure } from './failures.js';
+import { StoreFailure } from '../failures.js';
 import type { Head, SqliteConstructor, SqliteDatabase } from './sqlite-database.js';
 import { headQuery, isCorruption, openReadOnly, openTimeoutMs } from './sqlite-database.js';
 import type { PageChecksums } from './sqlite-pages.js';

@@ -10,9 +10,9 @@
  */
 import { join } from 'node:path';
 import type { BatchOperation } from 'classic-level';
-import { assert } from '../proto/errors.js';
+import { assert } from '../../proto/errors.js';
 import { ChecksumIndex } from './checksum-index.js';
-import { isDiskFull, StoreDamaged, StoreFailure } from './failures.js';
+import { isDiskFull, StoreDamaged, StoreFailure } from '../failures.js';
 import { LevelCompaction } from './level-compaction.js';
 import type { Database } from './level-database.js';
 import { destroyDatabase, explainedByDamage, openDatabase } from './level-database.js';
@@ -26,9 +26,9 @@ import {
   formats,
 } from './level-records.js';
 import { createDirectory, hasSpaceToOpen } from './level-space.js';
-import type { Change, DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
-import type { StateMetadata } from './state-store.js';
-import { initialMetadata } from './state-store.js';
+import type { Change, DiskSnapshot, StateDisk, StoredValue } from '../store/state-disk.js';
+import type { StateMetadata } from '../store/state-store.js';
+import { initialMetadata } from '../store/state-store.js';
 import type { Pin } from './value-files.js';
 import { ValueFiles } from './value-files.js';
 import { verifyTables } from './level-tables.js';

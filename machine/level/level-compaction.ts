@@ -3,7 +3,7 @@
  * so deleted data would otherwise stay.
  */
 import type { Database } from './level-database.js';
-import type { SortedKeys } from './sorted-keys.js';
+import type { SortedKeys } from '../store/sorted-keys.js';
 
 /** Tables may exceed twice the live data by this much. */
 const slackBytes = 4 * 2 ** 20;

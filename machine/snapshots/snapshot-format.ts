@@ -1,5 +1,5 @@
 /** What the entries of a snapshot contain: `begin`, the pieces of the state as of that offset, and `end`. */
-import { snapshotPieces } from '../proto/buffer-owners.js';
+import { snapshotPieces } from '../../proto/buffer-owners.js';
 
 export const pieceBytesMax: number = 2 ** 20;
 

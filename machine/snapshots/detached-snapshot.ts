@@ -1,10 +1,10 @@
 /** A snapshot of a store that no machine is running on, for a new log. */
 import { createHash } from 'node:crypto';
-import type { Sent } from './command.js';
-import { CommandCodec, sessionBytes } from './command.js';
+import type { Sent } from '../command.js';
+import { CommandCodec, sessionBytes } from '../command.js';
 import type { Ending } from './snapshot-format.js';
 import { inPieces } from './snapshot-format.js';
-import type { StateStore } from './state-store.js';
+import type { StateStore } from '../store/state-store.js';
 
 /** The entries of a snapshot whose first entry is at `offset`. */
 export function* snapshotOf(

@@ -8,14 +8,14 @@
  * they take at most a third of the log's throughput. While a disk is getting full and reclaiming is late, because of a
  * delayed trim or an interrupted snapshot, they pass at a low fixed rate. All commands keep their order.
  */
-import type { Clock } from '../common/clock.js';
-import { formatSize } from '../common/wording.js';
-import type { ReportStateReply } from '../proto/space.js';
-import { isGettingFull, snapshotReserveBytes } from '../proto/space.js';
-import { NoSpace } from './failures.js';
-import type { SnapshotSchedule } from './snapshot-schedule.js';
-import type { Snapshots } from './snapshots.js';
-import type { StateStore } from './state-store.js';
+import type { Clock } from '../../common/clock.js';
+import { formatSize } from '../../common/wording.js';
+import type { ReportStateReply } from '../../proto/space.js';
+import { isGettingFull, snapshotReserveBytes } from '../../proto/space.js';
+import { NoSpace } from '../failures.js';
+import type { SnapshotSchedule } from '../snapshots/snapshot-schedule.js';
+import type { Snapshots } from '../snapshots/snapshots.js';
+import type { StateStore } from '../store/state-store.js';
 
 /** A byte of a command takes one in the log, one in the store, and one in the next snapshot. */
 const costPerByte = 3;

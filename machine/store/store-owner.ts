@@ -1,5 +1,5 @@
 /** A store records its owner, which names the machine and the log, and is opened for no other. */
-import { LogLogError } from '../proto/errors.js';
+import { LogLogError } from '../../proto/errors.js';
 
 function machineOf(owner: string): string {
   return owner.replace(/ of cluster [0-9a-f]{64}$/, '');

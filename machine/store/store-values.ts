@@ -1,8 +1,8 @@
 /** The canonical form of keys and values, which is the same in memory, on disk and in a snapshot. */
 import { types } from 'node:util';
-import { shown } from '../common/option-types.js';
-import { LogLogError } from '../proto/errors.js';
-import { ownedCopy } from '../proto/owned-bytes.js';
+import { shown } from '../../common/option-types.js';
+import { LogLogError } from '../../proto/errors.js';
+import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { CachedValue } from './decoded-values.js';
 import { encoded, HeapBytes } from './decoded-values.js';
 

@@ -2,7 +2,7 @@
  * The checksum and size of every value of a store, in memory. The disk has only the sum of the checksums. Compared when
  * the store is opened, it reveals changed, missing and outdated values alike, without changing their encoding.
  */
-import { SortedKeys } from './sorted-keys.js';
+import { SortedKeys } from '../store/sorted-keys.js';
 
 /** Sizes are rounded up to these units, and share one number with the checksum. */
 const unitBytes = 16;

@@ -5,9 +5,9 @@
  * The wait is bounded. It ends early if another replica is writing the snapshot, if the log stands still, or after a
  * signal.
  */
-import { Scope, sleep, untilAborted } from '../common/call-scope.js';
-import type { Clock } from '../common/clock.js';
-import { isTerminating } from '../common/termination.js';
+import { Scope, sleep, untilAborted } from '../../common/call-scope.js';
+import type { Clock } from '../../common/clock.js';
+import { isTerminating } from '../../common/termination.js';
 import type { SnapshotSchedule } from './snapshot-schedule.js';
 
 /** The wait grows from the first limit to the second with what earlier attempts have written, which was not enough. */

@@ -3,7 +3,7 @@
  * open to readers, so the lock is an exclusive transaction on an empty database beside it. That needs no addon and no disk
  * block, also excludes connections of this process, and ends with the process.
  */
-import { LogLogError } from '../proto/errors.js';
+import { LogLogError } from '../../proto/errors.js';
 import type { SqliteConstructor, SqliteDatabase } from './sqlite-database.js';
 
 export type StoreLock = Pick<SqliteDatabase, 'close'>;

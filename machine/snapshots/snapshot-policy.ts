@@ -16,11 +16,11 @@
  * The log keeps the pieces of an interrupted snapshot until another is complete. Once they amount to two copies of the
  * state, the next attempt waits 16 s, and four times as long for each further copy.
  */
-import type { Entry } from '../proto/entries.js';
-import type { ReportStateReply } from '../proto/space.js';
-import { spareBytesOf } from '../proto/space.js';
-import { foreignEntry } from './command.js';
-import type { StateMetadata } from './state-store.js';
+import type { Entry } from '../../proto/entries.js';
+import type { ReportStateReply } from '../../proto/space.js';
+import { spareBytesOf } from '../../proto/space.js';
+import { foreignEntry } from '../command.js';
+import type { StateMetadata } from '../store/state-store.js';
 
 export type LastSnapshot = NonNullable<StateMetadata['snapshot']>;
 

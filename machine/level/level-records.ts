@@ -1,10 +1,10 @@
 /** The encoding of a store's head and values in LevelDB (docs/reference/format.md), and their checksums. */
 import { crc32 } from 'node:zlib';
-import { bodyChecksum } from '../proto/checksum.js';
-import { LogLogError } from '../proto/errors.js';
-import { StoreDamaged } from './failures.js';
-import type { StateMetadata } from './state-store.js';
-import { otherOwnerError } from './store-owner.js';
+import { bodyChecksum } from '../../proto/checksum.js';
+import { LogLogError } from '../../proto/errors.js';
+import { StoreDamaged } from '../failures.js';
+import type { StateMetadata } from '../store/state-store.js';
+import { otherOwnerError } from '../store/store-owner.js';
 import type { ValueLocation } from './value-files.js';
 
 /**

@@ -6,9 +6,9 @@ import { closeSync, mkdtempSync, openSync, readSync, renameSync, rmSync, statSyn
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { canonicalPath } from '../common/directories.js';
-import { LogLogError } from '../proto/errors.js';
-import { CommitRejected, StoreDamaged, StoreFailure } from './failures.js';
+import { canonicalPath } from '../../common/directories.js';
+import { LogLogError } from '../../proto/errors.js';
+import { CommitRejected, StoreDamaged, StoreFailure } from '../failures.js';
 import type {
   Head,
   SqliteConstructor,
@@ -33,9 +33,9 @@ import {
 import type { StoreLock } from './sqlite-lock.js';
 import { lockStore } from './sqlite-lock.js';
 import { PageChecksums } from './sqlite-pages.js';
-import type { StateMetadata, StateStore } from './state-store.js';
-import { initialMetadata } from './state-store.js';
-import { otherOwnerError } from './store-owner.js';
+import type { StateMetadata, StateStore } from '../store/state-store.js';
+import { initialMetadata } from '../store/state-store.js';
+import { otherOwnerError } from '../store/store-owner.js';
 
 export type { SqliteDatabase };
 

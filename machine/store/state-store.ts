@@ -1,5 +1,5 @@
 /** Where a machine keeps its state, and what that state reflects. */
-import type { LogLogError } from '../proto/errors.js';
+import type { LogLogError } from '../../proto/errors.js';
 
 /** What a state was derived from, besides its offset. */
 export interface StateMetadata {

@@ -1,6 +1,6 @@
 /** The common subset of node:sqlite and better-sqlite3, and how both report failures. */
-import { LogLogError } from '../proto/errors.js';
-import { StoreFailure } from './failures.js';
+import { LogLogError } from '../../proto/errors.js';
+import { StoreFailure } from '../failures.js';
 
 /** What both libraries have in common, and `apply` gets. */
 export interface SqliteDatabase {

@@ -8,19 +8,19 @@
  * unless `take` is called.
  */
 import { createHash } from 'node:crypto';
-import type { Deferred } from '../common/call-scope.js';
-import { deferred, sleep, untilAborted } from '../common/call-scope.js';
-import type { Client } from '../client/client.js';
-import { internal } from '../client/internal.js';
-import type { Appended } from '../client/write/outgoing-batch.js';
-import type { Cursor } from '../client/read/cursor.js';
-import type { Clock, Timer } from '../common/clock.js';
-import type { Entry } from '../proto/entries.js';
-import { asLogLogError, assert, LogLogError } from '../proto/errors.js';
-import type { ReportStateRequest } from '../proto/space.js';
-import { isGettingFull } from '../proto/space.js';
-import type { CommandCodec, Sent } from './command.js';
-import type { Provenance } from './provenance.js';
+import type { Deferred } from '../../common/call-scope.js';
+import { deferred, sleep, untilAborted } from '../../common/call-scope.js';
+import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
+import type { Appended } from '../../client/write/outgoing-batch.js';
+import type { Cursor } from '../../client/read/cursor.js';
+import type { Clock, Timer } from '../../common/clock.js';
+import type { Entry } from '../../proto/entries.js';
+import { asLogLogError, assert, LogLogError } from '../../proto/errors.js';
+import type { ReportStateRequest } from '../../proto/space.js';
+import { isGettingFull } from '../../proto/space.js';
+import type { CommandCodec, Sent } from '../command.js';
+import type { Provenance } from '../provenance.js';
 import type { Ending, SnapshotId } from './snapshot-format.js';
 import { endingIn, inPieces, isPartOf, pieceBytesMax } from './snapshot-format.js';
 import { SnapshotPolicy } from './snapshot-policy.js';
@@ -28,10 +28,10 @@ import type { Reading, Restored } from './snapshot-restore.js';
 import { firstOffsetOf, SnapshotRestore } from './snapshot-restore.js';
 import type { SnapshotActivity } from './snapshot-schedule.js';
 import { delayMsMax, SnapshotSchedule } from './snapshot-schedule.js';
-import { SpaceReports } from './space-reports.js';
-import type { StateStore } from './state-store.js';
-import { KeyValueStore } from './key-value-store.js';
-import { machineEntries } from '../proto/buffer-owners.js';
+import { SpaceReports } from '../space/space-reports.js';
+import type { StateStore } from '../store/state-store.js';
+import { KeyValueStore } from '../store/key-value-store.js';
+import { machineEntries } from '../../proto/buffer-owners.js';
 
 /** After this long without a piece, any `begin` takes over. */
 const silenceMsMax = 30_000;

@@ -2,9 +2,9 @@
  * Keys and values as bytes. A record: the length of the key (u32, little-endian), that of the value (u32), whether the
  * value is JSON (u8), the key and the value.
  */
-import { storeRecords } from '../proto/buffer-owners.js';
-import { LogLogError } from '../proto/errors.js';
-import { ownedCopy } from '../proto/owned-bytes.js';
+import { storeRecords } from '../../proto/buffer-owners.js';
+import { LogLogError } from '../../proto/errors.js';
+import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { StoredValue } from './state-disk.js';
 
 const headBytes = 9;

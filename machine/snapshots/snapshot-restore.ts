@@ -3,31 +3,31 @@
  * command if there is none.
  */
 import { createHash } from 'node:crypto';
-import type { CallOptions } from '../common/call-scope.js';
-import { reasonOf } from '../common/call-scope.js';
-import type { Client } from '../client/client.js';
-import type { Cursor } from '../client/read/cursor.js';
+import type { CallOptions } from '../../common/call-scope.js';
+import { reasonOf } from '../../common/call-scope.js';
+import type { Client } from '../../client/client.js';
+import type { Cursor } from '../../client/read/cursor.js';
 import type {
   BorrowOption,
   GapOption,
   HistoryOptions,
   ReadOptions,
-} from '../client/read/reader.js';
-import { borrowsEntries, fromPoint, onBatch, withoutGaps } from '../client/read/reader.js';
-import { internal } from '../client/internal.js';
-import type { BatchHeader } from '../proto/batch.js';
-import type { ChainPoint } from '../proto/chain-point.js';
-import { pointAfter } from '../proto/batch.js';
-import type { Entry } from '../proto/entries.js';
-import { asLogLogError, assert, LogLogError } from '../proto/errors.js';
-import { tombstoneOf } from '../proto/protective-cursors.js';
-import { lineagesDiffer } from '../proto/service.js';
-import { coversGap } from '../proto/space.js';
-import type { CommandCodec } from './command.js';
-import { pointAt } from './provenance.js';
+} from '../../client/read/reader.js';
+import { borrowsEntries, fromPoint, onBatch, withoutGaps } from '../../client/read/reader.js';
+import { internal } from '../../client/internal.js';
+import type { BatchHeader } from '../../proto/batch.js';
+import type { ChainPoint } from '../../proto/chain-point.js';
+import { pointAfter } from '../../proto/batch.js';
+import type { Entry } from '../../proto/entries.js';
+import { asLogLogError, assert, LogLogError } from '../../proto/errors.js';
+import { tombstoneOf } from '../../proto/protective-cursors.js';
+import { lineagesDiffer } from '../../proto/service.js';
+import { coversGap } from '../../proto/space.js';
+import type { CommandCodec } from '../command.js';
+import { pointAt } from '../provenance.js';
 import type { Ending, SnapshotId } from './snapshot-format.js';
 import { endingIn, isPartOf } from './snapshot-format.js';
-import type { StateStore } from './state-store.js';
+import type { StateStore } from '../store/state-store.js';
 
 /** What a rebuilt store starts with. */
 export interface Restored {

@@ -1,9 +1,9 @@
 /** The disk space that opening a LevelDB takes. */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { makeDirectories } from '../common/directories.js';
-import { spaceOf } from '../common/file-system-space.js';
-import { isDiskFull, StoreFailure } from './failures.js';
+import { makeDirectories } from '../../common/directories.js';
+import { spaceOf } from '../../common/file-system-space.js';
+import { isDiskFull, StoreFailure } from '../failures.js';
 
 /** Beyond copies of the write-ahead log and the manifest. */
 const openingSlackBytes = 256 * 2 ** 10;

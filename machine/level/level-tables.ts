@@ -7,8 +7,8 @@
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { crc32c } from '../proto/checksum.js';
-import { StoreDamaged } from './failures.js';
+import { crc32c } from '../../proto/checksum.js';
+import { StoreDamaged } from '../failures.js';
 
 const footerBytes = 48;
 const magic = 0xdb4775248b80fb57n;

@@ -1,6 +1,6 @@
 /** Keys and values on a disk. */
 import type { StateMetadata } from './state-store.js';
-import type { StoreDamaged, StoreFailure } from './failures.js';
+import type { StoreDamaged, StoreFailure } from '../failures.js';
 
 /** Text is JSON. */
 export type StoredValue = string | Buffer;

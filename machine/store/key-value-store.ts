@@ -3,11 +3,11 @@
  * well. With one, they are on the disk, and in memory while they are new or in use.
  */
 import { createHash } from 'node:crypto';
-import { assert, LogLogError } from '../proto/errors.js';
+import { assert, LogLogError } from '../../proto/errors.js';
 import type { CachedValue } from './decoded-values.js';
 import { DecodedJson, encoded } from './decoded-values.js';
-import type { StoreFailure } from './failures.js';
-import { asStoreFailure, isTransientFailure, StoreDamaged, transientIfFull } from './failures.js';
+import type { StoreFailure } from '../failures.js';
+import { asStoreFailure, isTransientFailure, StoreDamaged, transientIfFull } from '../failures.js';
 import type { DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
 import type { KeyRange } from './sorted-keys.js';
 import { SortedKeys } from './sorted-keys.js';
@@ -17,7 +17,7 @@ import { initialMetadata } from './state-store.js';
 import type { Value } from './store-values.js';
 import { canonicalKey, checkedKey, storedOf, valueOf } from './store-values.js';
 import { costOf, ValueCache } from './value-cache.js';
-import { fileValues, storeRecords } from '../proto/buffer-owners.js';
+import { fileValues, storeRecords } from '../../proto/buffer-owners.js';
 
 export type { Value };
 

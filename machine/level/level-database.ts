@@ -1,9 +1,9 @@
 /** Opening a LevelDB, and telling its damage from other failures. */
 import type { ClassicLevel } from 'classic-level';
-import { canonicalPath } from '../common/directories.js';
-import { permissionAdvice } from '../common/system-codes.js';
-import { LogLogError } from '../proto/errors.js';
-import { isDenied, StoreDamaged } from './failures.js';
+import { canonicalPath } from '../../common/directories.js';
+import { permissionAdvice } from '../../common/system-codes.js';
+import { LogLogError } from '../../proto/errors.js';
+import { isDenied, StoreDamaged } from '../failures.js';
 
 export type Database = ClassicLevel<string, Buffer>;
 
