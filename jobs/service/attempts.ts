@@ -1,60 +1,31 @@
 /** Repeats a call to an endpoint while another attempt, or another node, may succeed. */
-import { Backoff, reasonOf, sleep } from '../../common/call-scope.js';
-import type { Clock, RandomSource } from '../../common/clock.js';
-import type { ErrorCode } from '../../proto/errors.js';
-import { asLogLogError, LogLogError, withOutcome } from '../../proto/errors.js';
+import type { Caller } from '../../machine/host/attempts.js';
+import { Attempts } from '../../machine/host/attempts.js';
+import { asLogLogError } from '../../proto/errors.js';
 
 /** How long a call is repeated without a quorum or a host. */
 export const holdMs = 30_000;
-
-const finalCodes: ReadonlySet<ErrorCode> = new Set([
-  'UNAUTHENTICATED',
-  'PERMISSION_DENIED',
-  'PROTOCOL_VERSION',
-  'INVALID_ARGUMENT',
-  'BAD_FRAMING',
-  'BATCH_TOO_LARGE',
-  'CONFIG_INVALID',
-  'WRONG_CLUSTER',
-  'FORMAT_UNKNOWN',
-]);
-
-export interface Caller {
-  readonly clock: Clock;
-  readonly random: RandomSource;
-  /** The signal of a scope. */
-  readonly closing: AbortSignal;
-}
 
 /**
  * `attempt` is told whether an earlier one may have taken effect. The outcome of the final error says the same about
  * all of them, so the caller of a read must ignore it.
  */
 export async function withRetries<Result>(
-  { clock, random, closing }: Caller,
+  caller: Caller,
   timeoutMs: number,
   attempt: (isUncertain: boolean) => Promise<Result>,
 ): Promise<Result> {
-  const endMs = clock.monotonicMs() + timeoutMs;
-  let backoff: Backoff | undefined;
-  let isUncertain = false;
-  for (;;) {
-    if (closing.aborted) throw withOutcome(reasonOf(closing), isUncertain ? 'unknown' : 'none');
+  const attempts = new Attempts(caller, timeoutMs);
+  for (attempts.checkOpen(); ;) {
     try {
-      return await attempt(isUncertain);
+      return await attempt(attempts.isUncertain);
     } catch (error) {
       const cause = asLogLogError(error);
-      isUncertain ||= cause.outcome === 'unknown';
-      const outcome = isUncertain ? 'unknown' : 'none';
-      if (closing.aborted) continue;
-      if (finalCodes.has(cause.code)) throw withOutcome(cause, outcome);
-      backoff ??= new Backoff(random);
-      await sleep(clock, backoff.next(), closing).catch(() => undefined);
-      // After the sleep: a process that was suspended in it may have outlived the session that detects a repetition.
-      if (clock.monotonicMs() >= endMs) {
-        const message = `the job store was unavailable for ${timeoutMs} ms: ${cause.message}`;
-        throw new LogLogError('UNAVAILABLE', message, { outcome, cause });
-      }
+      attempts.isUncertain ||= cause.outcome === 'unknown';
+      // The store cannot be opened, which only an operator can change.
+      if (cause.code === 'WRONG_CLUSTER' || cause.code === 'FORMAT_UNKNOWN')
+        throw attempts.final(cause);
+      await attempts.pauseAfter(cause, `the job store was unavailable for ${timeoutMs} ms`);
     }
   }
 }

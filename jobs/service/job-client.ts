@@ -7,7 +7,7 @@ import { operationsMax } from '../state/limits.js';
 import type { Call, OperationName, RequestOf, ResultOf } from '../state/operations.js';
 import type { Outcome } from '../state/refusal.js';
 import { Refusal } from '../state/refusal.js';
-import type { Caller } from './attempts.js';
+import type { Caller } from '../../machine/host/attempts.js';
 import { holdMs, withRetries } from './attempts.js';
 import type { Endpoint, Wait } from './endpoint.js';
 import { isPending, waitMsMax } from './endpoint.js';

@@ -1,5 +1,5 @@
 /** The job store on one node: its state machine, the readers that wait for it, and the upkeep of an idle log. */
-import { deferred, Scope, sleep } from '../../common/call-scope.js';
+import { Scope, sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
@@ -26,9 +26,9 @@ import type { JobsVersion } from '../state/versions.js';
 import { jobsVersions } from '../state/versions.js';
 import type { Wait, WriteReply } from './endpoint.js';
 import { isPending, waitMsMax } from './endpoint.js';
-import { LogTime } from './log-time.js';
+import { LogTime } from '../../machine/host/log-time.js';
 import type { SpaceDemand } from './space-demand.js';
-import { Topics } from './topics.js';
+import { Topics } from '../../machine/host/topics.js';
 import { upgradeIfAllowed } from './upgrade.js';
 
 /** The caller repeats a call that takes longer, here or on another node. */
@@ -161,7 +161,7 @@ export class JobReplica {
         return outcome;
       }
       const { recheckMs = Infinity } = (outcome as { value: NotYet }).value;
-      await this.#change(topic, Math.ceil(Math.min(leftMs, recheckMs)), signal);
+      await this.#topics.wait(topic, Math.ceil(Math.min(leftMs, recheckMs)), signal);
     }
   }
 
@@ -186,18 +186,6 @@ export class JobReplica {
     if (this.machine[internal].isRebuilding())
       throw new LogLogError('UNAVAILABLE', 'the job store of this node is being rebuilt');
     return new Transaction(rawOf(this.machine.store), this.#time.nowMs, this.machine.version);
-  }
-
-  async #change(topic: string, timeoutMs: number, signal?: AbortSignal): Promise<void> {
-    const over = deferred<void>();
-    const end = (): void => over.resolve();
-    const unsubscribe = this.#topics.subscribe(topic, end);
-    const timer = this.#clock.after(timeoutMs, end);
-    signal?.addEventListener('abort', end, { once: true });
-    await over.promise;
-    signal?.removeEventListener('abort', end);
-    timer.cancel();
-    unsubscribe();
   }
 
   /** An outcome names the claimed job, so that stored outcomes stay small. The caller reads those that do not fit. */

@@ -10,7 +10,7 @@ import { asLogLogError, LogLogError, withOutcome } from '../../proto/errors.js';
 import { operationsMax } from '../state/limits.js';
 import type { Call } from '../state/operations.js';
 import type { Outcome } from '../state/refusal.js';
-import type { Caller } from './attempts.js';
+import type { Caller } from '../../machine/host/attempts.js';
 import { withRetries } from './attempts.js';
 import type { Endpoint, WriteReply } from './endpoint.js';
 import type { SpaceDemand } from './space-demand.js';

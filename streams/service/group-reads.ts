@@ -106,7 +106,7 @@ export async function awaitAnyWork(
   try {
     for (const [index, group] of request.groups.entries())
       removals.push(
-        watchers.add(groupChange(group.name), () => changed.set(index, group) && wake()),
+        watchers.subscribe(groupChange(group.name), () => changed.set(index, group) && wake()),
       );
     while (clock.monotonicMs() < endMs && signal?.aborted !== true) {
       if (watchers.isClosed) throw shuttingDown();

@@ -1,8 +1,7 @@
 /** Runs an operation on some replica of a log: in this process if it has one, and on others while that fails. */
-import { Backoff, reasonOf, sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
-import type { ErrorCode } from '../../proto/errors.js';
-import { LogLogError, withOutcome } from '../../proto/errors.js';
+import { Attempts } from '../../machine/host/attempts.js';
+import { LogLogError } from '../../proto/errors.js';
 import type { ListLogsReply } from '../../proto/logs.js';
 import { Rejected } from '../state/rejected.js';
 import { holdMs } from '../service/gateway.js';
@@ -15,16 +14,6 @@ import { streamsService } from './relay-frames.js';
 const attemptMs = 8000;
 
 const placementAgeMsMax = 1000;
-
-/** Another replica would answer the same. */
-const finalCodes: ReadonlySet<ErrorCode> = new Set([
-  'UNAUTHENTICATED',
-  'PERMISSION_DENIED',
-  'PROTOCOL_VERSION',
-  'INVALID_ARGUMENT',
-  'BAD_FRAMING',
-  'UNKNOWN_LOG',
-]);
 
 export class Forwarder {
   readonly #client: Client;
@@ -55,32 +44,25 @@ export class Forwarder {
     signal?: AbortSignal,
   ): Promise<ResultOf<Name>> {
     const { clock, random } = this.#client.environment;
-    const endMs = clock.monotonicMs() + holdMs;
+    const attempts = new Attempts({ clock, random, closing: this.#closing }, holdMs);
     const canRepeat = isRepeatable(name, request);
-    let backoff: Backoff | undefined;
     let node: string | undefined;
-    let isUncertain = false;
     for (;;) {
       try {
-        const local = backoff === undefined ? this.#hosted(log) : undefined;
+        const local = attempts.isFirst ? this.#hosted(log) : undefined;
         if (local !== undefined) return await local(name, request, signal);
         node = await this.#choose(log, node);
         const target = { log, node, timeoutMs: canRepeat ? attemptMs : holdMs };
         return (await this.#relay.send(target, name, request)) as ResultOf<Name>;
       } catch (error) {
-        const failure = replicaFailure(error, isUncertain);
-        isUncertain ||= isWrite(name) && failure.outcome === 'unknown';
-        const outcome = isUncertain ? 'unknown' : 'none';
-        if (this.#closing.aborted) throw withOutcome(reasonOf(this.#closing), outcome);
-        if (finalCodes.has(failure.code)) throw withOutcome(failure, outcome);
+        const failure = replicaFailure(error, attempts.isUncertain);
+        attempts.isUncertain ||= isWrite(name) && failure.outcome === 'unknown';
+        attempts.checkOpen();
         if (this.#chosen.get(log) === node) this.#chosen.delete(log);
-        if ((isUncertain && !canRepeat) || signal?.aborted || clock.monotonicMs() >= endMs) {
-          const message = `no replica of ${log ?? 'the default log'} completed the request: ${failure.message}`;
-          throw new LogLogError('UNAVAILABLE', message, { outcome, cause: failure });
-        }
-        backoff ??= new Backoff(random);
-        // After closing, the next attempt fails with the right outcome.
-        await sleep(clock, backoff.next(), this.#closing).catch(() => {});
+        const summary = `no replica of ${log ?? 'the default log'} completed the request`;
+        if ((attempts.isUncertain && !canRepeat) || signal?.aborted)
+          throw attempts.unavailable(failure, summary);
+        await attempts.pauseAfter(failure, summary);
       }
     }
   }
