@@ -6,6 +6,7 @@ import type { Clock, RandomSource } from '../common/clock.js';
 import type { Logger } from '../common/logger.js';
 import { quiet } from '../common/logger.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
+import type { LocalRelay } from '../proto/local-relay.js';
 import type { NodeApi } from '../proto/methods.js';
 import type {
   ChangeMembersReply,
@@ -32,6 +33,8 @@ export interface Environment {
   readonly localNode?: string;
   /** That node's logger, for the machines that are opened on this client. */
   readonly localLogger?: Logger | undefined;
+  /** Set for a client from `open`: the direct route to the streams and jobs of that node. */
+  readonly localRelay?: LocalRelay | undefined;
 }
 
 export interface Member {

@@ -91,6 +91,9 @@ export const snapshotPieces = new Allocator();
 /** Copies of the content of stream appends, and the commands that they are copied into. */
 export const streamAppends = new Allocator();
 
+/** Pages of streams. Only those of a relayed operation are freed, once they have been copied into its reply. */
+export const streamPages = new Allocator();
+
 /** Pages that a node has read from its log. They are freed by the call that read them, after it has serialized them. */
 export const logPages = new Allocator();
 

@@ -163,6 +163,7 @@ function streamDetails(command: StreamCommand, bytes: Buffer): object {
     case 'touch':
     case 'delete':
     case 'tier':
+    case 'revoke':
     default:
       return {};
   }

@@ -2,6 +2,8 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { streamsDirectory } from '../client/internal.js';
+import type { Clock, Timer } from '../common/clock.js';
+import type { Logger } from '../common/logger.js';
 import { checkOptions } from '../common/option-types.js';
 import { systemClock } from '../common/system.js';
 import { isDiskFull } from '../machine/failures.js';
@@ -43,15 +45,21 @@ const catchUpBytesMaxDefault = 256 * 2 ** 20;
 export function openStreams(log: MachineLog, options: StreamsOptions): Promise<HttpContext> {
   checkOptions('Streams.open', options, streamsOptionTypes);
   if (!(streamsDirectory in log)) return openWith(log, options);
+  const directory = log[streamsDirectory];
   const { logger = 'client' in log ? log.logger : undefined } = options;
-  const message =
-    'streams are not open yet; check that a quorum is running, and that this node was added with node.grow() or loglog members add';
-  const slow = systemClock.after(openMsUsual, () => logger?.warn({}, message));
+  const slow = warnIfSlow(systemClock, logger);
   const result =
-    options.directory === undefined
-      ? openByDefault(log, options, String(log[streamsDirectory]))
+    options.directory === undefined && typeof directory === 'string'
+      ? openByDefault(log, options, directory)
       : openWith(log, options);
   return result.finally(() => slow.cancel());
+}
+
+/** The caller cancels the timer once the streams of a node are open. */
+export function warnIfSlow(clock: Clock, logger: Logger | undefined): Timer {
+  const message =
+    'streams are not open yet; check that a quorum is running, and that this node was added with node.grow() or loglog members add';
+  return clock.after(openMsUsual, () => logger?.warn({}, message));
 }
 
 async function openByDefault(

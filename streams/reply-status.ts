@@ -29,7 +29,7 @@ const statuses: Readonly<Record<Reply['code'], number>> = {
 
 const codes = Object.keys(statuses) as Reply['code'][];
 
-export function statusOf({ code }: Reply): number {
+export function statusOf({ code }: Pick<Reply, 'code'>): number {
   return statuses[code];
 }
 

@@ -79,6 +79,11 @@ export class Streams {
     listWithUsage: (options: StreamListOptions): AsyncGenerator<ListedWithUsage, void> =>
       list(this.#service, options, true),
     service: (): StreamService => this.#service,
+    /** Like `read`, but `endLiveReaders` does not end it. */
+    readUntilClosed: (
+      path: string,
+      options: StreamReadOptions,
+    ): AsyncGenerator<StreamChunk, void> => read(this.#service, path, options, true),
     endLiveReaders: (): void => this.#service.followers.close(),
     finishJobs: (options: CallOptions): Promise<unknown> =>
       Promise.all([...this.#service.workers].map((worker) => worker.close(options))),

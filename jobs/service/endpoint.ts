@@ -29,6 +29,8 @@ export interface Attendance {
 }
 
 export interface Endpoint {
+  /** Resolves when the replica of this process or its data directory has caught up, however long that takes. */
+  load(): Promise<void>;
   /** A command with a demand is refused while disk space is short. */
   write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply>;
   /** Linearizable. Answers at least the first call, and the others as far as the size of a reply allows. */

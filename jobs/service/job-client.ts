@@ -76,11 +76,12 @@ export class JobClient {
     this.locks = new Session(this.caller, endpoint, holdMs);
     const id = random.bytes(12).toString('base64url');
     this.presence = new Presence(clock, id, (attendance) => endpoint.announce(attendance));
+    client.environment.localRelay?.onTakeover(() => this.presence.repeat());
   }
 
-  /** Resolves when a replica answers. One in this process may take as long as it needs to load. */
+  /** Resolves when a replica answers. A local one may take as long as it needs to load. */
   async ready(): Promise<void> {
-    await this.#host?.open().catch(() => undefined);
+    await this.#endpoint.load().catch(() => undefined);
     await this.read(callOf('lastEvent', {}));
   }
 

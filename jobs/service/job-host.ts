@@ -68,6 +68,10 @@ export class JobHost implements Endpoint {
     return (this.#opening ??= this.#open());
   }
 
+  async load(): Promise<void> {
+    await this.open();
+  }
+
   async write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply> {
     return (this.#replica ?? (await this.#loaded())).write(command, demand);
   }

@@ -86,6 +86,11 @@ export class Presence {
     ));
   }
 
+  /** For a new host, which would otherwise wait for the next heartbeat. */
+  repeat(): void {
+    if (this.#names.size > 0) void this.#report();
+  }
+
   close(): void {
     this.#names.clear();
     this.#timer?.cancel();

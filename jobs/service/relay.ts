@@ -6,6 +6,7 @@
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import type { LocalRelay } from '../../proto/local-relay.js';
 import type { RelayHandler, RelayRight } from '../../proto/relay.js';
 import { integer, list, name, optional, shape, text } from '../state/checks.js';
 import { operationsMax } from '../state/limits.js';
@@ -36,6 +37,7 @@ const call = (value: unknown): Call => value as Call;
 const checkRequest = shape({
   read: optional(list(call, operationsMax)),
   wait: optional(shape({ call, topic: text(), timeoutMs: integer() })),
+  load: optional(shape({})),
   announce: optional(shape({ process: name, version: integer(), names: list(text(), namesMax) })),
 });
 
@@ -49,14 +51,16 @@ function requestIn(payload: Buffer): Request {
   }
 }
 
-export function relayHandler(host: Endpoint, attendees: Attendees): RelayHandler {
+/** Calls from the processes of the node's own data directory are local, and any number of them may wait. */
+export function relayHandler(host: Endpoint, attendees: Attendees, isLocal = false): RelayHandler {
   let waits = 0;
   const answer = async (payload: Buffer, signal: AbortSignal): Promise<unknown> => {
-    const { read, wait, announce } = requestIn(payload);
+    const { read, wait, announce, load } = requestIn(payload);
+    if (load !== undefined && isLocal) return host.load().then(() => null);
     if (read !== undefined) return host.read(read);
     if (announce !== undefined) return host.announce(announce).then(() => null);
     if (wait === undefined) return attendees.list();
-    const timeoutMs = waits < hostWaitsMax ? wait.timeoutMs : 0;
+    const timeoutMs = isLocal || waits < hostWaitsMax ? wait.timeoutMs : 0;
     waits += 1;
     return host.wait({ ...wait, timeoutMs }, signal).finally(() => (waits -= 1));
   };
@@ -72,8 +76,9 @@ export function relayHandler(host: Endpoint, attendees: Attendees): RelayHandler
 }
 
 /**
- * Prefers the leader, where a write needs two network hops less. After a failed call, which the caller repeats, it uses
- * the next node. It does not return to a failed leader in the same term, because that may be out of this client's reach.
+ * Uses the node of the process's data directory, if there is one. Otherwise it prefers the leader, where a write needs
+ * two network hops less. After a failed call, which the caller repeats, it uses the next node. It does not return to a
+ * failed leader in the same term, because that may be out of this client's reach.
  */
 export class RelayedEndpoint implements Endpoint {
   readonly #client: Client;
@@ -90,6 +95,15 @@ export class RelayedEndpoint implements Endpoint {
     this.#closing = closing;
   }
 
+  get #local(): LocalRelay | undefined {
+    const { localRelay } = this.#client.environment;
+    return localRelay?.isUsable === true ? localRelay : undefined;
+  }
+
+  async load(): Promise<void> {
+    if (this.#local !== undefined) await this.#ask({ load: {} });
+  }
+
   write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply> {
     if (this.#node !== undefined) this.#node = this.#leadingHost() ?? this.#node;
     const payload = Buffer.concat([Buffer.of(encodeDemand(demand)), command]);
@@ -101,7 +115,8 @@ export class RelayedEndpoint implements Endpoint {
   }
 
   wait(wait: Wait, signal?: AbortSignal): Promise<Outcome> {
-    const timeoutMs = this.#waits < clientWaitsMax ? Math.min(wait.timeoutMs, waitMsMax) : 0;
+    const canWait = this.#local !== undefined || this.#waits < clientWaitsMax;
+    const timeoutMs = canWait ? Math.min(wait.timeoutMs, waitMsMax) : 0;
     this.#waits += 1;
     return this.#ask<Outcome>({ wait: { ...wait, timeoutMs } }, timeoutMs, signal).finally(
       () => (this.#waits -= 1),
@@ -130,6 +145,11 @@ export class RelayedEndpoint implements Endpoint {
     timeoutMs: number,
     signal?: AbortSignal,
   ): Promise<Reply> {
+    const local = this.#local?.call(
+      { service: jobsService, log: undefined, right, payload },
+      signal,
+    );
+    if (local !== undefined) return JSON.parse((await local).toString()) as Reply;
     const node =
       this.#node ??
       (await (this.#choosing ??= this.#choose().finally(() => (this.#choosing = undefined))));

@@ -6,7 +6,7 @@ import { asArray } from '../state/json-messages.js';
 import { hasCode, Rejected } from '../state/rejected.js';
 import type { Follower } from '../service/followers.js';
 import type { ListedWithUsage } from '../service/lookup-operations.js';
-import type { ResolvedOffset, StreamPage } from '../service/read-operations.js';
+import type { Located, StreamPage } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import { listedMax } from '../state/stream-limits.js';
 import { pageBytesMax } from '../state/stream-page.js';
@@ -17,10 +17,13 @@ import { callError } from './call-errors.js';
 
 const retryMs = 500;
 
+type Page = Omit<StreamPage, 'isInsideLineBreak'>;
+
 export async function* read<Message>(
   service: StreamService,
   name: string,
   options: StreamReadOptions,
+  isLasting = false,
 ): AsyncGenerator<StreamChunk<Message>, void> {
   checkOptions('read', options, readTypes);
   const { from = '-1', follow = false, perAppend = false, signal } = options;
@@ -29,19 +32,33 @@ export async function* read<Message>(
   const scope = new Scope(service.clock, 'read', { signal });
   const stop = (): void => follower?.stop();
   scope.onAbort(stop);
-  const locate = async (): Promise<ResolvedOffset> => {
+  const locate = async (): Promise<Located> => {
     path = await service.resolve(path);
-    return service.perform('locate', { path, offset: from, isRead: true });
+    return service.perform('locate', {
+      path,
+      offset: from,
+      isRead: true,
+      ...(!follow && { withRest: { perAppend } }),
+    });
   };
   try {
     const start = await (signal === undefined ? locate() : untilAborted(locate(), scope.signal));
     if (scope.reason !== undefined) throw scope.reason;
-    follower = service.followers.open(path, start, pageBytesMax);
+    const whole = wholePage(start);
+    if (whole === undefined)
+      follower = (follow && !isLasting ? service.followers : service.lastingReads).open(
+        path,
+        start,
+        pageBytesMax,
+      );
     for (let isUpToDate = false; ;) {
       // A read that is up to date before the tail has an incomplete character left.
-      const page: StreamPage | undefined = await (follow
-        ? nextLive(service, follower, perAppend)
-        : follower.next(isUpToDate ? 'last' : 'now', { perAppend }));
+      const page: Page | undefined =
+        follower === undefined
+          ? whole
+          : await (follow
+              ? nextLive(service, follower, perAppend)
+              : follower.next(isUpToDate ? 'last' : 'now', { perAppend }));
       if (page === undefined) break;
       const { stream, position } = page;
       for (const chunk of chunksIn<Message>(page, perAppend)) {
@@ -72,6 +89,10 @@ export async function* read<Message>(
   }
 }
 
+function wholePage({ stream, rest, bytes }: Located): Page | undefined {
+  return rest && bytes && { ...rest, stream, bytes, position: stream.tail, isUpToDate: true };
+}
+
 /** A stream with a saved state is resumed from that state, not from its start. */
 async function withRemedy(service: StreamService, path: string, gone: Rejected): Promise<Rejected> {
   const input = await service.perform('reducerInput', { path }).catch(() => undefined);
@@ -100,10 +121,7 @@ async function nextLive(
   }
 }
 
-function* chunksIn<Message>(
-  page: StreamPage,
-  perAppend: boolean,
-): Generator<StreamChunk<Message>, void> {
+function* chunksIn<Message>(page: Page, perAppend: boolean): Generator<StreamChunk<Message>, void> {
   const { stream, bytes, offset, appends = [[bytes.length, offset]] } = page;
   if (perAppend && page.appends === undefined)
     throw new LogLogError(

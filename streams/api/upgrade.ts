@@ -7,20 +7,21 @@ import type { StreamService } from '../service/stream-service.js';
 import { hostsOf } from '../shards/forwarder.js';
 import { RelayClient } from '../shards/relay-client.js';
 import type { CreateCommand } from '../state/stream-command.js';
-import { groupsVersion, limitsVersion } from '../state/stream-command.js';
+import { groupsVersion, limitsVersion, sessionsVersion } from '../state/stream-command.js';
 import { hasLimits } from '../state/stream-record.js';
 
 /** The highest version of the streams that a release supports, or 1 for any below `groupsVersion`. */
 function versionOf(release: string): number {
   if (/^0\.[12]\./.test(release)) return 1;
-  return release.startsWith('0.3.') ? groupsVersion : limitsVersion;
+  if (release.startsWith('0.3.')) return groupsVersion;
+  return /^0\.[456]\./.test(release) ? limitsVersion : sessionsVersion;
 }
 
 /** The default log comes first, so its version records the operator's decision. Repeating the call completes it. */
 export async function upgradeStreams(service: StreamService): Promise<void> {
-  if ((await currentVersion(service)) < limitsVersion) {
+  if ((await currentVersion(service)) < sessionsVersion) {
     await checkNodes(service.client, service.closing);
-    await service.perform('upgrade', { version: limitsVersion });
+    await service.perform('upgrade', { version: sessionsVersion });
   }
   await upgradeShards(service);
 }
@@ -37,7 +38,7 @@ export async function upgradeShards(service: StreamService): Promise<boolean> {
 /** Unused streams start with the version of the oldest release that the cluster has run, which a rollback may need. */
 export async function upgradeIfNew({ store, parts: { machine, client } }: Gateway): Promise<void> {
   const isUnusedBelow = (version: number): boolean => store.size === 0 && machine.version < version;
-  if (!isUnusedBelow(limitsVersion)) return;
+  if (!isUnusedBelow(sessionsVersion)) return;
   const nodes = (await client.status()).nodes.filter((node) => node.reachable);
   const bootstrapped = nodes.flatMap(({ bootstrapRelease }) => bootstrapRelease ?? []);
   const releases = [...bootstrapped, ...nodes.map((node) => node.version)];
@@ -86,7 +87,7 @@ async function checkNodes(client: Client, signal: AbortSignal): Promise<void> {
     new LogLogError('CHANGE_REJECTED', `cannot upgrade the streams: ${reason}`);
   for (const node of (await client.status({ signal })).nodes) {
     if (!node.reachable) throw refusal(`node ${node.id} is unreachable; start or remove it first`);
-    if (versionOf(node.version) < limitsVersion)
+    if (versionOf(node.version) < sessionsVersion)
       throw refusal(`node ${node.id} runs LogLog ${node.version}; upgrade it first`);
   }
   const relay = new RelayClient(client, signal);
@@ -96,7 +97,7 @@ async function checkNodes(client: Client, signal: AbortSignal): Promise<void> {
     } catch (error) {
       if (!isEarlierGateway(error)) throw error;
       throw refusal(
-        `node ${node} does not support their version ${limitsVersion}; upgrade it first`,
+        `node ${node} does not support their version ${sessionsVersion}; upgrade it first`,
       );
     }
   }

@@ -5,7 +5,7 @@ import { isPlainName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
 import { checkSupportsLimits } from '../api/upgrade.js';
 import { shuttingDown } from '../service/watchers.js';
-import type { Reply } from '../state/rejected.js';
+import type { Reply, Written } from '../state/rejected.js';
 import { Rejected } from '../state/rejected.js';
 import { statusOf } from '../reply-status.js';
 import { FetchResponder } from './fetch-adapter.js';
@@ -178,7 +178,7 @@ async function create(given: StreamRequest, access: StreamAccess): Promise<Answe
   });
 }
 
-function append({ context, request }: StreamRequest, path: string): Promise<Reply> {
+function append({ context, request }: StreamRequest, path: string): Promise<Written> {
   return withBody(context.memory, request, (body) =>
     context.service.append(appendCommand(request, path, body.length === 0), body),
   );

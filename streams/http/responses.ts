@@ -5,7 +5,7 @@ import { pipeline } from 'node:stream/promises';
 import { constants, createGzip } from 'node:zlib';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import { statusOf } from '../reply-status.js';
-import type { Reply } from '../state/rejected.js';
+import type { Reply, StreamEnd } from '../state/rejected.js';
 import { tailOffset } from '../state/rejected.js';
 import type { ResolvedOffset } from '../service/read-operations.js';
 import type { HttpMemory, Transfer } from './http-memory.js';
@@ -129,7 +129,7 @@ const producerHeaders = [
 ] as const;
 
 /** The response to a write, or to a rejected request. */
-export function answerOf(reply: Reply): Answer {
+export function answerOf(reply: Reply<StreamEnd>): Answer {
   const { message, stream, producer } = reply;
   const status = statusOf(reply);
   const headers =
@@ -151,7 +151,11 @@ export function answerOf(reply: Reply): Answer {
 }
 
 /** The headers of a response that ends at this position. */
-export function positionHeaders({ stream, position, offset }: ResolvedOffset): Headers {
+export function positionHeaders({
+  stream,
+  position,
+  offset,
+}: Omit<ResolvedOffset, 'stream'> & { readonly stream: StreamEnd }): Headers {
   const headers: Headers = { 'stream-next-offset': offset };
   if (position !== stream.tail || !stream.isClosed) return headers;
   headers['stream-closed'] = 'true';

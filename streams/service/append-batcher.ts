@@ -45,17 +45,18 @@ export class AppendBatcher {
       // Each command removes the trimmed data of one stream.
       command.trimBefore !== undefined ||
       bytes.length > batchedBytesMax ||
-      this.#machine.version < groupsVersion ||
-      // A lone append does not wait for others.
-      this.#inFlight + this.#waiting.length === 0
+      this.#machine.version < groupsVersion
     ) {
       this.#flush();
       const grows = !freesSpace(command, bytes, this.#machine.store);
       return this.#send(encodeCommand(command, bytes), grows).then(({ reply }) => reply);
     }
     return new Promise((resolve, reject) => {
-      if (this.#waiting.push({ command, bytes, resolve, reject }) === 1)
-        this.#clock.soon(this.#flush);
+      if (this.#waiting.push({ command, bytes, resolve, reject }) === 1) {
+        // A lone append waits only for those of the same call.
+        if (this.#inFlight === 0) void Promise.resolve().then(this.#flush);
+        else this.#clock.soon(this.#flush);
+      }
       this.#waitingBytes += bytes.length;
       if (this.#waiting.length >= batchAppendsMax || this.#waitingBytes >= batchBytesMax)
         this.#flush();
@@ -67,7 +68,10 @@ export class AppendBatcher {
     if (appends.length === 0) return;
     this.#waiting = [];
     this.#waitingBytes = 0;
-    this.#send(encodeBatch(appends), true).then(
+    const only = appends.length === 1 ? appends[0] : undefined;
+    const entry =
+      only === undefined ? encodeBatch(appends) : encodeCommand(only.command, only.bytes);
+    this.#send(entry, true).then(
       ({ reply, replies }) => appends.forEach(({ resolve }, i) => resolve(replies?.[i] ?? reply)),
       (error: unknown) => appends.forEach(({ reject }) => reject(error)),
     );

@@ -12,6 +12,9 @@ export function freesSpace(command: AnyCommand, bytes: Buffer, store: KeyValues)
     case 'touch':
     case 'tier':
       return true;
+    // Without it, a write whose reply was lost would fail with an unknown outcome.
+    case 'revoke':
+      return true;
     // It trims, closes, or renews a lease.
     case 'append':
       return command.closes || !addsProducer(command);

@@ -19,6 +19,7 @@ import type {
   AppendCommand,
   ExtendedCommand,
   StreamCommand,
+  Ticketed,
 } from '../state/stream-command.js';
 import { encodeCommand, extendedVersion } from '../state/stream-command.js';
 import { issuedOffset } from '../state/stream-page.js';
@@ -118,7 +119,7 @@ export class Gateway {
     return accepted({ ...reply, forkOffset: issuedOffset(this.store, stream, stream.tail) });
   }
 
-  async submitExtended(command: ExtendedCommand): Promise<Accepted> {
+  async submitExtended(command: ExtendedCommand & Ticketed): Promise<Accepted> {
     const { machine } = this.parts;
     if (machine.version < extendedVersion) await this.#upgrade();
     return accepted((await this.submitUnordered(command)).reply);

@@ -9,7 +9,7 @@ import { Watchers } from './watchers.js';
 import { WorkTurns } from './work-turns.js';
 import type { Applied } from '../state/apply.js';
 import { applyCommand } from '../state/apply.js';
-import { limitsVersion, machineName } from '../state/stream-command.js';
+import { machineName, sessionsVersion } from '../state/stream-command.js';
 import { ColdReads } from '../tiering/cold-reads.js';
 import { Packer } from '../tiering/packer.js';
 import { internal } from '../../client/internal.js';
@@ -52,7 +52,7 @@ export async function openGateway(
     ...options,
     ...host,
     name: machineName,
-    version: limitsVersion,
+    version: sessionsVersion,
     apply(command) {
       const applied = applyCommand(command);
       turns.applied(command.time.getTime(), applied);

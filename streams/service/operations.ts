@@ -2,6 +2,7 @@
  * Everything that HTTP requests and direct calls do with a gateway. Requests and results are JSON, except for a field
  * `bytes`, so that an operation can run in another process.
  */
+import type { Ticketed } from '../state/stream-command.js';
 import type { Gateway } from './gateway.js';
 import * as groups from './group-reads.js';
 import * as lookups from './lookup-operations.js';
@@ -20,11 +21,12 @@ export type Operation = keyof typeof table;
 export type RequestOf<Name extends Operation> = Parameters<(typeof table)[Name]>[1];
 export type ResultOf<Name extends Operation> = Awaited<ReturnType<(typeof table)[Name]>>;
 
-/** Runs an operation. The signal only ends a wait for new data. */
+/** Runs an operation. The signal only ends a wait for new data. `origin` is that of a forwarded write. */
 export type Perform = <Name extends Operation>(
   name: Name,
   request: RequestOf<Name>,
   signal?: AbortSignal,
+  origin?: Ticketed,
 ) => Promise<ResultOf<Name>>;
 
 const operations: {
@@ -32,14 +34,16 @@ const operations: {
     gateway: Gateway,
     request: RequestOf<Name>,
     signal?: AbortSignal,
+    origin?: Ticketed,
   ) => Promise<ResultOf<Name>>;
 } = table;
 
 /** Operations wait while the store is being rebuilt, and a read that a rebuild has interrupted is repeated once. */
 export function performOn(gateway: Gateway): Perform {
   const machine = gateway.parts.machine[internal];
-  return (name, request, signal) => {
-    const run = (): Promise<ResultOf<typeof name>> => operations[name](gateway, request, signal);
+  return (name, request, signal, origin) => {
+    const run = (): Promise<ResultOf<typeof name>> =>
+      operations[name](gateway, request, signal, origin);
     if (gateway.isBlocked) return Promise.reject(storeIsFull());
     if (machine.isRebuilding()) return gateway.barrier().then(run);
     if (isWrite(name)) return run();

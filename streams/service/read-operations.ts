@@ -59,16 +59,40 @@ export interface Continued extends AtPath {
   readonly from: number;
 }
 
-/** `isRead` renews the TTL. */
+export interface LocateRequest extends AtOffset {
+  /** Renews the TTL. */
+  readonly isRead: boolean;
+  /** Asks for `rest`, which saves a short read its second round trip. Releases before 0.7.0 ignore it. */
+  readonly withRest?: Pick<PageRequest, 'perAppend'>;
+}
+
+export interface Located extends ResolvedOffset {
+  /** Set if `bytes` is everything from the position to the tail. */
+  readonly rest?: Pick<StreamPage, 'offset' | 'appends'>;
+  readonly bytes?: Buffer;
+}
+
 export async function locate(
   gateway: Gateway,
-  { path, offset, isRead }: AtOffset & { readonly isRead: boolean },
-): Promise<ResolvedOffset> {
+  { path, offset, isRead, withRest }: LocateRequest,
+): Promise<Located> {
   await gateway.current(path, isRead);
   return gateway.read(path, (data, stream) => {
     const position = startOf(data, stream, offset);
     const isAtStart = (offset === '-1' && hasLimits(stream)) || undefined;
-    return { stream, position, offset: issuedOffset(data, stream, position, offset), isAtStart };
+    const start = {
+      stream,
+      position,
+      offset: issuedOffset(data, stream, position, offset),
+      isAtStart,
+    };
+    if (withRest === undefined || stream.tail - position > pageBytesMax) return start;
+    const [previous = ''] = start.offset.split('_');
+    const request = { from: position, previous, bytesMax: pageBytesMax, mode: 'now' } as const;
+    const first = (withRest.perAppend === true ? appendsIn : pageIn)(data, stream, request);
+    if (first.position < stream.tail) return start;
+    const rest = { offset: first.offset, ...(first.appends && { appends: first.appends }) };
+    return { ...start, rest, bytes: first.bytes };
   });
 }
 
@@ -181,10 +205,12 @@ export async function renew(gateway: Gateway, { path }: AtPath): Promise<object>
   return {};
 }
 
+type PageRange = Omit<PageRequest, 'path' | 'id' | 'tail'>;
+
 function pageIn(
   data: StreamData,
   stream: StreamRecord,
-  { from, previous, bytesMax, mode, firstBytesMax = Infinity }: PageRequest,
+  { from, previous, bytesMax, mode, firstBytesMax = Infinity }: PageRange,
 ): StreamPage {
   const whole = readLivePage(data, stream, from, bytesMax);
   // An incomplete character is acknowledged data too, and its remainder may never arrive.
@@ -210,7 +236,7 @@ function pageIn(
 function appendsIn(
   data: StreamData,
   stream: StreamRecord,
-  { from, previous, bytesMax }: PageRequest,
+  { from, previous, bytesMax }: PageRange,
 ): StreamPage {
   const { bytes, next, lengths } = readPage(data, stream, from, bytesMax, pageAppendsMax);
   const offsetAt = (position: number): string => issuedOffset(data, stream, position, previous);

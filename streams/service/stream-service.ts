@@ -21,7 +21,7 @@ import { relayHandler } from '../shards/relay-server.js';
 import { ShardRouter } from '../shards/shard-router.js';
 import { schedulesPrefix, ticksPath } from '../state/groups.js';
 import { isPrivate } from '../state/private-streams.js';
-import type { Accepted } from '../state/rejected.js';
+import type { Written } from '../state/rejected.js';
 import { Rejected } from '../state/rejected.js';
 import { routesIn, routesKey } from '../state/routes.js';
 import type { AppendCommand } from '../state/stream-command.js';
@@ -52,6 +52,10 @@ export class StreamService {
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly followers: Followers;
+  /** Reads that continue after a signal has ended the live readers, such as those that end at the tail. */
+  readonly lastingReads: Followers;
+  /** Serves the processes of the node's data directory. */
+  readonly localHandler: RelayHandler;
   readonly reductions: Reductions;
   readonly logger: Logger | undefined;
   readonly neighbors: Neighbors | undefined;
@@ -81,6 +85,8 @@ export class StreamService {
       name === undefined ? root?.perform : this.#shards?.get(name);
     this.router = new ShardRouter(root?.perform, new Forwarder(client, hosted, closing));
     this.followers = new Followers(this.router.perform, this.clock);
+    this.lastingReads = new Followers(this.router.perform, this.clock);
+    this.localHandler = relayHandler(hosted, true);
     this.reductions = new Reductions(this.router.perform, this.clock, reducers);
     if (root === undefined) return;
     if ('client' in log && internal in log) {
@@ -143,6 +149,7 @@ export class StreamService {
     if (this.workers.size > 0) await this.#closeWorkers();
     for (const unregister of this.#registrations) unregister();
     this.#scope.abort(new LogLogError('CLOSED', 'the streams are closed'));
+    this.lastingReads.close();
     await this.#shards?.closed();
     try {
       await this.#root?.gateway.close();
@@ -163,7 +170,7 @@ export class StreamService {
     return isPlainName(path) ? path : (await this.perform('resolve', { path })).path;
   }
 
-  append(command: AppendCommand, bytes: Buffer): Promise<Accepted> {
+  append(command: AppendCommand, bytes: Buffer): Promise<Written> {
     const { path, trimBefore } = command;
     const request = { path, command, bytes };
     if (trimBefore === undefined) return this.perform('append', request);

@@ -5,7 +5,7 @@ import type { GroupChange } from '../state/group-commands.js';
 import { jsonDepthMax, messagesIn, withoutByteOrderMark } from '../state/json-messages.js';
 import { checkJson } from '../state/json-syntax.js';
 import type { WorkCommand, WorkResult } from '../state/leases.js';
-import type { Accepted } from '../state/rejected.js';
+import type { Written } from '../state/rejected.js';
 import { accepted, hasCode, Rejected } from '../state/rejected.js';
 import type {
   AppendCommand,
@@ -13,8 +13,10 @@ import type {
   CheckpointCommand,
   CreateCommand,
   RouteCommand,
+  Ticket,
+  Ticketed,
 } from '../state/stream-command.js';
-import { groupsVersion } from '../state/stream-command.js';
+import { groupsVersion, sessionsVersion } from '../state/stream-command.js';
 import { activeStreamAt, isJson } from '../state/stream-record.js';
 import type { AtPath, Gateway } from './gateway.js';
 import { holdMs } from './gateway.js';
@@ -30,8 +32,11 @@ export interface Write<Command> extends AtPath {
 /** A fork without a content type inherits it. The state machine then splits the JSON, but enforces no limits. */
 export async function create(
   gateway: Gateway,
-  { command, bytes }: Write<CreateCommand>,
-): Promise<Accepted> {
+  { command: requested, bytes }: Write<CreateCommand>,
+  _signal?: AbortSignal,
+  origin?: Ticketed,
+): Promise<Written> {
+  const command = { ...requested, ...origin };
   const { contentType, source } = command;
   const inherits = contentType === undefined && source !== undefined;
   if (!inherits || bytes.length === 0)
@@ -46,8 +51,11 @@ export async function create(
 /** A command without a content type uses the stream's. */
 export async function append(
   gateway: Gateway,
-  { path, command, bytes }: Write<AppendCommand>,
-): Promise<Accepted> {
+  { path, command: requested, bytes }: Write<AppendCommand>,
+  _signal?: AbortSignal,
+  origin?: Ticketed,
+): Promise<Written> {
+  const command = origin === undefined ? requested : { ...requested, ...origin };
   if (command.contentType !== undefined || bytes.length === 0)
     return await gateway.append(command, appendedContent(bytes, command.contentType));
   const known = knownContentType(gateway, path);
@@ -67,37 +75,61 @@ export async function append(
   return gateway.append({ ...command, contentType }, appendedContent(bytes, contentType));
 }
 
-export function remove(gateway: Gateway, { path }: AtPath): Promise<Accepted> {
-  return gateway.submit({ op: 'delete', path });
+export function remove(
+  gateway: Gateway,
+  { path }: AtPath,
+  _signal?: AbortSignal,
+  origin?: Ticketed,
+): Promise<Written> {
+  return gateway.submit({ op: 'delete', path, ...origin });
 }
 
 /** Without an offset, removes the consumer. */
 export async function saveConsumer(
   gateway: Gateway,
   { path, name, offset }: AtPath & { readonly name: string; readonly offset?: string },
-): Promise<Accepted> {
+  _signal?: AbortSignal,
+  origin?: Ticketed,
+): Promise<Written> {
   const located = await locate(gateway, { path, offset: offset ?? 'now', isRead: false });
   const position = offset === undefined ? undefined : located.position;
-  return gateway.submitExtended({ op: 'consumer', path, id: located.stream.id, name, position });
+  return gateway.submitExtended({
+    op: 'consumer',
+    path,
+    id: located.stream.id,
+    name,
+    position,
+    ...origin,
+  });
 }
 
 export function record(
   gateway: Gateway,
   command: CheckpointCommand | BindCommand | RouteCommand,
-): Promise<Accepted> {
-  return gateway.submitExtended(command);
+  _signal?: AbortSignal,
+  origin?: Ticketed,
+): Promise<Written> {
+  return gateway.submitExtended({ ...command, ...origin });
 }
 
-export async function changeGroup(gateway: Gateway, change: GroupChange): Promise<Accepted> {
-  return accepted((await gateway.submitUnordered({ ...change, op: 'group' })).reply);
+export async function changeGroup(
+  gateway: Gateway,
+  change: GroupChange,
+  _signal?: AbortSignal,
+  origin?: Ticketed,
+): Promise<Written> {
+  return accepted((await gateway.submitUnordered({ ...change, op: 'group', ...origin })).reply);
 }
 
 /** `bytes` has the dead letters. `applied` lets the caller find its leases on another replica. */
 export async function work(
   gateway: Gateway,
-  { command, bytes }: { readonly command: WorkCommand; readonly bytes: Buffer },
+  request: { readonly command: WorkCommand; readonly bytes: Buffer },
+  _signal?: AbortSignal,
+  origin?: Ticketed,
 ): Promise<WorkResult & { readonly applied: number }> {
   const { machine, turns } = gateway.parts;
+  const [command, { bytes }] = [{ ...request.command, ...origin }, request];
   const { reply, work: result } = await (bytes.length === 0
     ? gateway.submitUnordered(command)
     : submitWithLetters(gateway, command, bytes));
@@ -107,11 +139,30 @@ export async function work(
   return { ...result, applied: machine.applied };
 }
 
+/** Prevents further effects of a forwarded call. Returns what its writes that took effect would have returned, by index. */
+export async function revoke(
+  gateway: Gateway,
+  { ticket }: { readonly ticket: Ticket },
+): Promise<{ results: Record<number, object> }> {
+  const { machine } = gateway.parts;
+  if (machine.version < sessionsVersion) await gateway.barrier();
+  // After a restore, replicas of an earlier release may be running, and would stop at the command.
+  if (machine.version < sessionsVersion)
+    throw new Rejected('UNAVAILABLE', 'the streams were restored to an earlier format');
+  const { reply, results = [] } = await gateway.submitUnordered({ op: 'revoke', revoked: ticket });
+  accepted(reply);
+  const entries = results.map(([slot, written, claimed]) => [
+    slot,
+    claimed === undefined ? written : { ...claimed, applied: machine.applied },
+  ]);
+  return { results: Object.fromEntries(entries) as Record<number, object> };
+}
+
 /** Raises the version of the log's streams. Callers of release 0.3.0 send no version, and mean their own. */
 export async function upgrade(
   gateway: Gateway,
   { version = groupsVersion }: { readonly version?: number },
-): Promise<Accepted> {
+): Promise<Written> {
   await gateway.parts.machine.upgrade({ timeoutMs: holdMs, version });
   return { code: 'DONE' };
 }

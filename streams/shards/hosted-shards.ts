@@ -142,9 +142,9 @@ export class HostedShards {
     const perform = performOn(gateway);
     const drained = deferred<void>();
     let active = 0;
-    this.#serving.set(log, (name, request, cancel) => {
+    this.#serving.set(log, (name, request, cancel, origin) => {
       active += 1;
-      return perform(name, request, cancel).finally(() => {
+      return perform(name, request, cancel, origin).finally(() => {
         active -= 1;
         if (active === 0 && signal.aborted) drained.resolve();
       });

@@ -2,14 +2,26 @@
 import { sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
-import { LogLogError } from '../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import type { LocalRelay } from '../../proto/local-relay.js';
 import type { RelayRight } from '../../proto/relay.js';
 import type { Operation } from '../service/operations.js';
 import { isWrite } from '../service/operations.js';
 import type { PageRequest, StreamPage } from '../service/read-operations.js';
+import type { Write } from '../service/write-operations.js';
+import type { BatchedAppend } from '../state/append-batch.js';
+import { batchOf } from '../state/append-batch.js';
 import type { DueWork } from '../state/leases.js';
-import type { Frame } from './relay-frames.js';
-import { decodeFrames, encodeFrame, framesMax, resultIn, streamsService } from './relay-frames.js';
+import type { Ticket } from '../state/stream-command.js';
+import type { AppendReply, Frame } from './relay-frames.js';
+import {
+  decodeFrames,
+  encodeFrame,
+  frameIn,
+  framesMax,
+  resultIn,
+  streamsService,
+} from './relay-frames.js';
 
 const batchedBytesMax = 16 * 2 ** 10;
 
@@ -19,30 +31,68 @@ export const waitsPerNodeMax = 768;
 /** The interval of the readers and workers beyond that. */
 const pollMs = 1000;
 
+/** Local calls are cheap, and with several in flight, the two threads work concurrently. */
+const localFramesMax = 64;
+
+/** Sessions that are kept for later calls. */
+const idleSessionsMax = 64;
+
 export interface RelayTarget {
   /** Undefined for the default log. */
   readonly log: string | undefined;
-  readonly node: string;
+  /** A local relay has no timeout and no limit on waiting calls. */
+  readonly node: string | LocalRelay;
   readonly timeoutMs: number;
+  /** Whether a write gets a ticket, which requires version 5 of the log's streams. */
+  readonly isTicketed?: boolean;
 }
 
+/** A write with an unknown outcome, which revoking its ticket determines. */
+export class Unanswered extends Error {
+  readonly failure: LogLogError;
+  readonly ticket: Ticket;
+  readonly slot: number;
+
+  constructor(failure: LogLogError, ticket: Ticket, slot: number) {
+    super(failure.message);
+    this.failure = failure;
+    this.ticket = ticket;
+    this.slot = slot;
+  }
+}
+
+/** The writes of one call. */
 interface Batch {
-  readonly frames: Buffer[];
-  readonly replies: Promise<Frame[]>;
+  readonly target: RelayTarget;
+  readonly writes: (Frame & {
+    resolve(this: void, result: object): void;
+    reject(this: void, error: unknown): void;
+  })[];
 }
 
 export class RelayClient {
   readonly #client: Client;
   readonly #signal: AbortSignal;
-  readonly #batches = new Map<string, Batch>();
-  readonly #waits = new Map<string, number>();
+  /** By log, the batch that further appends can join. */
+  readonly #batches = new Map<string | undefined, Batch>();
+  readonly #waits = new Map<RelayTarget['node'], number>();
+  /** The last ticket of each session that has no call in flight. */
+  readonly #idle: Ticket[] = [];
 
   constructor(client: Client, signal: AbortSignal) {
     this.#client = client;
     this.#signal = signal;
   }
 
-  send(target: RelayTarget, name: Operation, request: object): Promise<object> {
+  /** Only a local relay passes `signal` on. */
+  send(
+    target: RelayTarget,
+    name: Operation,
+    request: object,
+    signal?: AbortSignal,
+  ): Promise<object> {
+    if (isWrite(name)) return this.#write(target, name, request);
+    if (typeof target.node !== 'string') return this.#read(target, name, request, signal);
     if (name === 'awaitWork')
       return this.#wait<DueWork>(
         target,
@@ -59,7 +109,7 @@ export class RelayClient {
         { mode: 'now' },
         (page) => page.bytes.length === 0 && !page.stream.isClosed,
       );
-    return this.#send(target, name, request);
+    return this.#read(target, name, request);
   }
 
   /** Beyond the limit, the fields of `poll` make the call return at once. */
@@ -75,7 +125,7 @@ export class RelayClient {
     const waits = (): number => this.#waits.get(target.node) ?? 0;
     const slots = waits() < waitsPerNodeMax ? 1 : 0;
     this.#waits.set(target.node, waits() + slots);
-    const result = (await this.#send(
+    const result = (await this.#read(
       target,
       name,
       slots > 0 ? request : { ...request, ...poll },
@@ -87,42 +137,110 @@ export class RelayClient {
     return result;
   }
 
-  async #send(target: RelayTarget, name: Operation, request: object): Promise<object> {
-    const frame = encodeFrame({ tag: name, value: request });
-    const batch =
-      name === 'append' && frame.length <= batchedBytesMax ? this.#batchFor(target) : undefined;
-    const index = batch === undefined ? 0 : batch.frames.push(frame) - 1;
-    const replies = await (batch?.replies ??
-      this.#call(target, isWrite(name) ? 'append' : 'read', frame));
-    const reply = replies[index];
-    if (reply !== undefined) return resultIn(reply);
-    throw new LogLogError('INTERNAL', `node ${target.node} did not answer a stream operation`, {
-      outcome: 'unknown',
+  async #read(
+    target: RelayTarget,
+    tag: Operation,
+    value: object,
+    signal?: AbortSignal,
+  ): Promise<object> {
+    const [reply] = await this.#call(target, 'read', encodeFrame({ tag, value }), signal);
+    return resultIn(reply ?? noReply);
+  }
+
+  /** Writes to one log are sent in the order of the calls. */
+  #write(target: RelayTarget, tag: Operation, value: object): Promise<object> {
+    const isSmall = tag === 'append' && (value as Write<unknown>).bytes.length <= batchedBytesMax;
+    const open = this.#batches.get(target.log);
+    const isJoining = isSmall && open !== undefined && canJoin(open, target);
+    if (open !== undefined && !isJoining) this.#flush(open);
+    const batch: Batch = isJoining ? open : { target, writes: [] };
+    return new Promise((resolve, reject) => {
+      batch.writes.push({ tag, value, resolve, reject });
+      if (isJoining) return;
+      this.#batches.set(target.log, batch);
+      if (isSmall) this.#client.environment.clock.soon(() => this.#flush(batch));
+      else this.#flush(batch);
     });
   }
 
-  #batchFor(target: RelayTarget): Batch {
-    const key = `${target.log} ${target.node} ${target.timeoutMs}`;
-    const open = this.#batches.get(key);
-    if (open !== undefined && open.frames.length < framesMax) return open;
-    const frames: Buffer[] = [];
-    const replies = new Promise<Frame[]>((resolve) =>
-      this.#client.environment.clock.soon(() => {
-        this.#batches.delete(key);
-        resolve(this.#call(target, 'append', Buffer.concat(frames)));
-      }),
+  #flush(batch: Batch): void {
+    if (this.#batches.get(batch.target.log) !== batch) return;
+    this.#batches.delete(batch.target.log);
+    void this.#sendBatch(batch);
+  }
+
+  async #sendBatch({ target, writes }: Batch): Promise<void> {
+    const ticket = target.isTicketed === true ? this.#nextTicket() : undefined;
+    const replies = await this.#repliesTo(target, writes, ticket).catch(asLogLogError);
+    let isSettled = true;
+    for (const [slot, { resolve, reject }] of writes.entries()) {
+      try {
+        if (replies instanceof LogLogError) throw replies;
+        resolve(resultIn(replies[slot] ?? noReply));
+      } catch (error) {
+        const isUnknown = error instanceof LogLogError && error.outcome === 'unknown';
+        isSettled &&= !isUnknown;
+        reject(isUnknown && ticket !== undefined ? new Unanswered(error, ticket, slot) : error);
+      }
+    }
+    // A revoked session stays revoked, so that it keeps rejecting the call.
+    if (ticket !== undefined && isSettled && this.#idle.length < idleSessionsMax)
+      this.#idle.push(ticket);
+  }
+
+  async #repliesTo(
+    target: RelayTarget,
+    writes: readonly Frame[],
+    ticket: Ticket | undefined,
+  ): Promise<Frame[]> {
+    const [first] = writes;
+    if (writes.length === 1 && first !== undefined)
+      return this.#call(target, 'append', encodeFrame({ ...first, ticket }));
+    // The node may be older than 0.7.0.
+    if (ticket === undefined && typeof target.node === 'string')
+      return this.#call(target, 'append', Buffer.concat(writes.map(encodeFrame)));
+    const appends = writes.map(({ value }) => value as BatchedAppend);
+    const value = { ...batchOf(appends), bytes: Buffer.concat(appends.map(({ bytes }) => bytes)) };
+    const [reply] = await this.#call(
+      target,
+      'append',
+      encodeFrame({ tag: 'appends', value, ticket }),
     );
-    this.#batches.set(key, { frames, replies });
-    return { frames, replies };
+    return (resultIn(reply ?? noReply) as { replies: AppendReply[] }).replies.map(frameIn);
+  }
+
+  #nextTicket(): Ticket {
+    const last = this.#idle.pop();
+    if (last !== undefined) return [last[0], last[1] + 1];
+    return [this.#client.environment.random.bytes(12).toString('base64url'), 1];
   }
 
   async #call(
     { log, node, timeoutMs }: RelayTarget,
     right: RelayRight,
     payload: Buffer,
+    signal?: AbortSignal,
   ): Promise<Frame[]> {
+    const service = streamsService;
+    if (typeof node !== 'string')
+      return decodeFrames(await node.call({ service, log, right, payload }, signal));
     const client = log === undefined ? this.#client : this.#client.log(log);
-    const call = { node, service: streamsService, right, payload };
-    return decodeFrames(await client[internal].relay(call, { timeoutMs, signal: this.#signal }));
+    const limits = { timeoutMs, signal: this.#signal };
+    return decodeFrames(await client[internal].relay({ node, service, right, payload }, limits));
   }
+}
+
+const noReply: Frame = {
+  tag: 'error',
+  value: {
+    code: 'INTERNAL',
+    message: 'a node did not answer a stream operation',
+    outcome: 'unknown',
+  },
+};
+
+function canJoin({ target, writes }: Batch, { node, timeoutMs, isTicketed }: RelayTarget): boolean {
+  const isSame =
+    target.node === node && target.timeoutMs === timeoutMs && target.isTicketed === isTicketed;
+  return isSame && writes.length < (typeof node === 'string' ? framesMax : localFramesMax);
 }

@@ -8,14 +8,17 @@
  * | 4     | length of the field `bytes`                          |
  * | n     | JSON: the tag, and the value without its `bytes`     |
  * | m     | the field `bytes`                                    |
+ *
+ * From 0.7.0 on, the JSON of a write may have a third element, the ticket of its call. Several appends may also be one
+ * frame `appends`, in the form of a batch command. Its reply is one frame, whose `replies` are `AppendReply`s.
  */
-import type { ErrorCode, Outcome } from '../../proto/errors.js';
 import { errorCodes, LogLogError } from '../../proto/errors.js';
 import { handlerFailure } from '../../proto/relay.js';
 import type { RelayedReply } from '../reply-status.js';
 import { relayedReply, replyIn } from '../reply-status.js';
-import type { Reply } from '../state/rejected.js';
-import { accepted, Rejected } from '../state/rejected.js';
+import type { Reply, Written } from '../state/rejected.js';
+import { accepted, briefOf, Rejected } from '../state/rejected.js';
+import type { Ticket } from '../state/stream-command.js';
 
 /** The name of the relay service, and the owner of shard logs. */
 export const streamsService = 'streams';
@@ -27,14 +30,15 @@ const headBytes = 8;
 const noBytes: Buffer = Buffer.alloc(0);
 
 export interface Frame {
-  /** An operation, or `result`, `rejected` or `error`. */
+  /** An operation, `appends`, or `result`, `written`, `rejected` or `error`. */
   readonly tag: string;
   readonly value: object;
+  readonly ticket?: Ticket | undefined;
 }
 
-export function encodeFrame({ tag, value }: Frame): Buffer {
+export function encodeFrame({ tag, value, ticket }: Frame): Buffer {
   const { bytes = noBytes, ...fields } = value as { bytes?: Buffer };
-  const json = JSON.stringify([tag, fields]);
+  const json = JSON.stringify(ticket === undefined ? [tag, fields] : [tag, fields, ticket]);
   const length = Buffer.byteLength(json);
   const frame = Buffer.allocUnsafe(headBytes + length + bytes.length);
   frame.writeUInt32LE(length, 0);
@@ -52,19 +56,42 @@ export function decodeFrames(payload: Buffer): Frame[] {
       const middle = at + headBytes + payload.readUInt32LE(at);
       const end = middle + payload.readUInt32LE(at + 4);
       if (end > payload.length || frames.length === framesMax) throw new RangeError('too long');
-      const [tag, value] = JSON.parse(payload.toString('utf8', at + headBytes, middle)) as [
+      const [tag, value, ticket] = JSON.parse(payload.toString('utf8', at + headBytes, middle)) as [
         unknown,
         object,
+        Frame['ticket'],
       ];
       // Not enumerable, so that it does not end up in commands and responses.
       Object.defineProperty(value, 'bytes', { value: payload.subarray(middle, end) });
-      frames.push({ tag: String(tag), value });
+      frames.push({ tag: String(tag), value, ticket });
       at = end;
     }
   } catch (cause) {
     throw new LogLogError('BAD_FRAMING', 'a relayed stream operation is malformed', { cause });
   }
   return frames;
+}
+
+/** The stream's end after an ordinary append, which is half as long as a frame. Any other result is a frame without bytes. */
+export type AppendReply =
+  readonly [id: number, tail: number, usedMs: number, contentType: string] | Frame;
+
+export function appendReply(reply: Written): AppendReply {
+  const { code, stream, forkOffset, producer } = reply;
+  if (
+    code !== 'DONE' ||
+    stream?.isClosed !== false ||
+    (forkOffset ?? producer ?? stream.sequence) !== undefined
+  )
+    return { tag: 'written', value: briefOf(reply) };
+  return [stream.id, stream.tail, stream.usedMs, stream.contentType];
+}
+
+export function frameIn(reply: AppendReply): Frame {
+  if ('tag' in reply) return reply;
+  const [id, tail, usedMs, contentType] = reply;
+  const stream = { id, tail, usedMs, contentType, isClosed: false };
+  return { tag: 'written', value: { code: 'DONE', stream } satisfies Written };
 }
 
 export function resultFrame(value: object): Frame {
@@ -84,18 +111,17 @@ export function failureFrame(operation: string, error: unknown): Frame {
     const tag = isAnswer && rejectedInResult.has(operation) ? 'result' : 'rejected';
     return { tag, value: relayedReply(error.reply) };
   }
-  const { code, message, outcome } = handlerFailure(error);
-  return { tag: 'error', value: { code, message, outcome } };
+  const { code, message, outcome, limit } = handlerFailure(error);
+  return { tag: 'error', value: { code, message, outcome, limit } };
 }
 
 /** Throws what the operation threw. */
 export function resultIn({ tag, value }: Frame): object {
-  if (tag === 'result' && !('status' in value)) return value;
+  if (tag === 'written' || (tag === 'result' && !('status' in value))) return value;
   if (tag === 'result' || tag === 'rejected') return accepted(replyIn(value as RelayedReply));
-  const { code, message, outcome } = value as {
-    code: ErrorCode;
-    message: string;
-    outcome: Outcome;
-  };
-  throw new LogLogError(Object.hasOwn(errorCodes, code) ? code : 'INTERNAL', message, { outcome });
+  const { code, message, outcome, limit } = value as LogLogError;
+  throw new LogLogError(Object.hasOwn(errorCodes, code) ? code : 'INTERNAL', message, {
+    outcome,
+    ...(limit !== undefined && { limit }),
+  });
 }

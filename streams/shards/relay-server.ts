@@ -1,23 +1,37 @@
 /** Runs the operations that other gateways forward to this node. They have authorized the original request. */
 import { shown } from '../../common/option-types.js';
+import { streamPages } from '../../proto/buffer-owners.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { RelayedCall, RelayHandler } from '../../proto/relay.js';
 import type { Operation, Perform } from '../service/operations.js';
 import { isOperation, isWrite } from '../service/operations.js';
 import type { PageRequest, StreamPage } from '../service/read-operations.js';
+import { appendsIn } from '../state/append-batch.js';
 import { groupsMax } from '../state/groups.js';
 import { claimsMax } from '../state/leases.js';
+import type { BatchCommand } from '../state/stream-command.js';
 import { listedMax } from '../state/stream-limits.js';
 import { pageBytesMax } from '../state/stream-page.js';
-import type { Frame } from './relay-frames.js';
-import { decodeFrames, encodeFrame, failureFrame, resultFrame } from './relay-frames.js';
+import type { AppendReply, Frame } from './relay-frames.js';
+import {
+  appendReply,
+  decodeFrames,
+  encodeFrame,
+  failureFrame,
+  framesMax,
+  resultFrame,
+} from './relay-frames.js';
 
 /** The most calls that wait for new data. The rest of the node's limit remains for writes; further readers poll. */
 const waitingMax = 3000;
 
-/** `hosted` returns undefined for a log whose streams this node does not have. */
+/**
+ * `hosted` returns undefined for a log whose streams this node does not have. Calls from the processes of the node's own
+ * data directory are local: they can be cancelled, so only the gateway's limit of live readers applies to them.
+ */
 export function relayHandler(
   hosted: (log: string | undefined) => Perform | undefined,
+  isLocal = false,
 ): RelayHandler {
   let waiting = 0;
   const wait = async (perform: Perform, request: PageRequest): Promise<StreamPage> => {
@@ -25,7 +39,7 @@ export function relayHandler(
     waiting += 1;
     return perform('page', request).finally(() => (waiting -= 1));
   };
-  return async (call) => {
+  return async (call, signal) => {
     const perform = hosted(call.log);
     if (perform === undefined)
       throw new LogLogError(
@@ -33,20 +47,52 @@ export function relayHandler(
         `this node has not loaded the streams of ${call.log ?? 'the default log'}`,
       );
     const frames = decodeFrames(call.payload);
-    const replies = frames.map(async (frame) => {
+    const [first] = frames;
+    const ticket = first?.ticket;
+    if (ticket !== undefined) checkTicket(ticket);
+    if (first?.tag === 'appends' && frames.length === 1 && call.right === 'append')
+      return encodeFrame({ tag: 'result', value: { replies: await appendAll(perform, first) } });
+    const replies = frames.map(async (frame, slot) => {
       try {
         const name = checkedOperation(call, frame, frames.length);
         const request = frame.value as PageRequest;
-        const value = await (name === 'page' && request.mode === 'wait'
+        const value = await (name === 'page' && request.mode === 'wait' && !isLocal
           ? wait(perform, request)
-          : perform(name, request));
-        return encodeFrame(resultFrame(value));
+          : perform(name, request, isLocal ? signal : undefined, ticket && { ticket, slot }));
+        const reply = encodeFrame(resultFrame(value));
+        if ('bytes' in value && value.bytes !== undefined) streamPages.release(value.bytes);
+        return reply;
       } catch (error) {
         return encodeFrame(failureFrame(frame.tag, error));
       }
     });
-    return Buffer.concat(await Promise.all(replies));
+    return (replies.length === 1 && replies[0]) || Buffer.concat(await Promise.all(replies));
   };
+}
+
+function appendAll(perform: Perform, { value, ticket }: Frame): Promise<AppendReply[]> {
+  const batch = value as BatchCommand & { readonly bytes: Buffer };
+  if (!Array.isArray(batch.items) || batch.items.length > framesMax)
+    throw new LogLogError('BAD_FRAMING', 'a relayed batch of appends is malformed');
+  const replies = appendsIn(batch, batch.bytes).map(({ command, bytes }, slot) =>
+    perform(
+      'append',
+      { path: command.path, command, bytes },
+      undefined,
+      ticket && { ticket, slot },
+    ).then(appendReply, failed),
+  );
+  return Promise.all(replies);
+}
+
+const failed = (error: unknown): Frame => failureFrame('append', error);
+
+/** The session becomes part of a key. */
+function checkTicket(ticket: unknown): void {
+  const [session, number] = Array.isArray(ticket) ? (ticket as unknown[]) : [];
+  if (typeof session === 'string' && /^[\w-]{16}$/.test(session) && Number.isSafeInteger(number))
+    return;
+  throw new LogLogError('BAD_FRAMING', 'the ticket of a relayed stream operation is malformed');
 }
 
 function checkedOperation({ right }: RelayedCall, { tag, value }: Frame, count: number): Operation {
@@ -62,6 +108,7 @@ function checkedOperation({ right }: RelayedCall, { tag, value }: Frame, count: 
       'PERMISSION_DENIED',
       `stream operation ${tag} requires the ${required} permission`,
     );
+  if (tag === 'revoke') checkTicket((value as { ticket?: unknown }).ticket);
   if ((count === 1 || tag === 'append') && isBounded(tag, value)) return tag;
   throw new LogLogError(
     'INVALID_ARGUMENT',

@@ -11,6 +11,8 @@ export interface Context {
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly warnings: Warnings;
-  /** Aborted when the instance leaves. It then receives nothing, but sends until the streams are closed. */
+  /** Aborted when the instance leaves, as after a signal. It then answers no request, but still sends and receives. */
   readonly leaving: AbortSignal;
+  /** Aborted when its server or the streams are closed. It then receives nothing, but sends while the streams are open. */
+  readonly detached: AbortSignal;
 }

@@ -43,14 +43,26 @@ export class Instance {
   readonly sessionWriter: SessionWriter;
   readonly #endpoints = new Map<string, Endpoint>();
   readonly #scope: Scope;
+  readonly #receiving: Scope;
   #left: Promise<void> | undefined;
 
   constructor(streams: Streams, path: string) {
     const { clock, random, logger, closing, workers } = streams[internal].service();
-    this.#scope = new Scope(clock, 'the Socket.IO adapter', {}, closing);
+    this.#receiving = new Scope(clock, 'the Socket.IO adapter', {}, closing);
+    const detached = this.#receiving.signal;
+    this.#scope = new Scope(clock, 'the Socket.IO adapter', {}, detached);
     const id = random.bytes(8).toString('hex');
     const warnings = new Warnings(logger, clock);
-    this.context = { streams, path, id, clock, random, warnings, leaving: this.#scope.signal };
+    this.context = {
+      streams,
+      path,
+      id,
+      clock,
+      random,
+      warnings,
+      leaving: this.#scope.signal,
+      detached,
+    };
     this.outbox = new Outbox(this.context, closing);
     this.reader = new Reader(this.context, {
       onLoad: (registered) => {
@@ -121,7 +133,9 @@ export class Instance {
   }
 
   async #leave(): Promise<void> {
-    await this.close();
+    const closing = this.close();
+    this.#receiving.abort(new LogLogError('CLOSED', 'the Socket.IO adapter is closed'));
+    await closing;
     this.context.streams[internal].service().workers.delete(this);
   }
 
@@ -171,7 +185,7 @@ export class Instance {
 
   #onHello({ message: { from }, isLive }: Received): void {
     this.members.add(from);
-    if (!isLive) return;
+    if (!isLive || this.context.leaving.aborted) return;
     this.sessionWriter.rewrite();
     if (from === this.context.id) this.members.expectAnswers();
     else this.outbox.sendControl({ type: 'present' });
@@ -188,7 +202,7 @@ export class Instance {
     if (request.from === this.context.id) {
       this.members.expectAnswers();
       this.requests.onStored(request.seq, this.members.others);
-    } else if (isLive) {
+    } else if (isLive && !this.context.leaving.aborted) {
       const respond = this.requests.responderTo(request);
       const endpoint = this.#endpoints.get(request.nsp);
       if (endpoint === undefined) respond([], true);

@@ -87,15 +87,15 @@ export class Members {
   }
 
   async #watch(): Promise<void> {
-    const { clock, leaving } = this.#context;
+    const { clock, detached } = this.#context;
     this.#isWatching = true;
-    while (this.#suspects.size > 0 && !leaving.aborted) {
+    while (this.#suspects.size > 0 && !detached.aborted) {
       const round = [...this.#suspects];
       const isSilent = ([instance, suspect]: (typeof round)[number]): boolean =>
         this.#suspects.get(instance) === suspect;
       try {
-        await sleep(clock, roundMs, leaving);
-        if (round.some(isSilent)) await this.#reader.caughtUp(leaving);
+        await sleep(clock, roundMs, detached);
+        if (round.some(isSilent)) await this.#reader.caughtUp(detached);
       } catch {
         // Without a leader, no instance can answer.
         continue;

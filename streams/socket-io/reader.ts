@@ -4,6 +4,7 @@
  */
 import type { Deferred } from '../../common/call-scope.js';
 import { Backoff, deferred, sleep, untilAborted } from '../../common/call-scope.js';
+import { internal } from '../../client/internal.js';
 import type { ErrorCode } from '../../proto/errors.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { StreamChunk, StreamInfo } from '../api/call-arguments.js';
@@ -57,7 +58,7 @@ export class Reader {
 
   /** Creates the stream if necessary, and reads it up to its tail. */
   async load(): Promise<void> {
-    const { streams, path, leaving: signal } = this.#context;
+    const { streams, path, detached: signal } = this.#context;
     const { nextOffset, consumers } = await this.#inspectOrCreate();
     this.#listener.onLoad(consumers.map(({ name }) => name));
     try {
@@ -75,9 +76,9 @@ export class Reader {
     this.#advance(nextOffset);
   }
 
-  /** Reads until the instance leaves. Never rejects. */
+  /** Reads until the instance is detached. Never rejects. */
   async follow(): Promise<void> {
-    const { streams, path, clock, random, warnings, leaving: signal } = this.#context;
+    const { streams, path, clock, random, warnings, detached: signal } = this.#context;
     const backoff = new Backoff(random);
     while (!signal.aborted) {
       try {
@@ -86,7 +87,7 @@ export class Reader {
           this.#listener.onResume();
         }
         const options = { from: this.#offset, follow: true, perAppend: true, signal };
-        for await (const chunk of streams.read(path, options)) {
+        for await (const chunk of streams[internal].readUntilClosed(path, options)) {
           this.#deliver(chunk, true);
           this.#advance(chunk.nextOffset);
           backoff.reset();

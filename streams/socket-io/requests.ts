@@ -31,15 +31,15 @@ export class Requests {
   constructor(context: Context, outbox: Outbox) {
     this.#context = context;
     this.#outbox = outbox;
-    context.leaving.addEventListener('abort', () => {
+    context.detached.addEventListener('abort', () => {
       for (const seq of this.#pending.keys()) this.#end(seq, closed());
     });
   }
 
   /** Throws if the request cannot be sent. */
   ask(request: Request, collector: Collector): void {
-    const { clock, leaving } = this.#context;
-    if (leaving.aborted) throw closed();
+    const { clock, detached } = this.#context;
+    if (detached.aborted) throw closed();
     const { seq } = this.#outbox.send(request);
     const timer = clock.after(collector.timeoutMs, () => this.#timeOut(seq));
     this.#pending.set(seq, { type: request.type, collector, timer });

@@ -9,34 +9,49 @@ export interface BatchedAppend {
 }
 
 export function encodeBatch(appends: readonly BatchedAppend[]): Buffer {
+  return encodeCommand(batchOf(appends), ...appends.map(({ bytes }) => bytes));
+}
+
+export function batchOf(appends: readonly BatchedAppend[]): BatchCommand {
   const settings: BatchCommand['settings'][number][] = [];
   let previous: AppendCommand | undefined;
   const items = appends.map(({ command, bytes }) => {
     if (previous === undefined || !hasSameSettings(previous, command)) {
-      const { op: _op, path: _path, ...own } = command;
+      const { op: _op, path: _path, slot: _slot, ...own } = command;
       settings.push(own);
     }
     previous = command;
-    return [command.path, bytes.length, settings.length - 1] as const;
+    const { path, slot } = command;
+    return slot === undefined
+      ? ([path, bytes.length, settings.length - 1] as const)
+      : ([path, bytes.length, settings.length - 1, slot] as const);
   });
-  return encodeCommand({ op: 'batch', settings, items }, ...appends.map(({ bytes }) => bytes));
+  return { op: 'batch', settings, items };
 }
 
 export function appendsIn({ settings, items }: BatchCommand, payload: Buffer): BatchedAppend[] {
   let end = 0;
-  return items.map(([path, length, index]) => {
+  return items.map(([path, length, index, slot]) => {
     const own = settings[index];
     end += length;
     assert(
       own !== undefined && length >= 0 && end <= payload.length,
       'a batch has the appends that it lists',
     );
-    return { command: { op: 'append', path, ...own }, bytes: payload.subarray(end - length, end) };
+    return {
+      command: { op: 'append', path, slot, ...own },
+      bytes: payload.subarray(end - length, end),
+    };
   });
 }
 
 function hasSameSettings(one: AppendCommand, other: AppendCommand): boolean {
-  return one.contentType === other.contentType && isUnconditional(one) && isUnconditional(other);
+  return (
+    one.contentType === other.contentType &&
+    one.ticket === other.ticket &&
+    isUnconditional(one) &&
+    isUnconditional(other)
+  );
 }
 
 function isUnconditional(command: AppendCommand): boolean {

@@ -22,10 +22,18 @@ import {
 import type { Reply } from './rejected.js';
 import { isAccepted, Rejected } from './rejected.js';
 import { applyRoute } from './routes.js';
+import type { RecordedResult } from './sessions.js';
+import { Sessions } from './sessions.js';
 import type { Step } from './stream-changes.js';
 import { existingStream, replyTo } from './stream-changes.js';
-import type { BatchCommand, ExtendedCommand } from './stream-command.js';
-import { decodeCommand, extendedVersion, groupsVersion, limitsVersion } from './stream-command.js';
+import type { AnyCommand, BatchCommand, ExtendedCommand } from './stream-command.js';
+import {
+  decodeCommand,
+  extendedVersion,
+  groupsVersion,
+  limitsVersion,
+  sessionsVersion,
+} from './stream-command.js';
 import { sweepAfter, sweepBefore, sweepCommand } from './sweep.js';
 
 export interface Applied {
@@ -41,6 +49,8 @@ export interface Applied {
   /** Set for the command of a sweeper. */
   readonly isSweep?: true;
   readonly work?: WorkResult;
+  /** For `revoke`: the writes of the call that have taken effect. */
+  readonly results?: readonly RecordedResult[];
   /** For `work`: the worker that claimed, and whether it asked for more leases than it received. */
   readonly turn?: {
     readonly group: string;
@@ -57,15 +67,43 @@ const notUpgraded: Applied = {
 
 const done: Reply = { code: 'DONE' };
 
-export function applyCommand({
-  command: entry,
-  time,
-  offset,
-  store,
-  version = 1,
-  [commandTerm]: term,
-}: Command & CommandTerm & { readonly version?: number }): Applied {
-  const { command, bytes } = decodeCommand(entry);
+type Given = Command & CommandTerm & { readonly version?: number };
+
+export function applyCommand(given: Given): Applied {
+  const { store, time, version = 1 } = given;
+  const { command, bytes } = decodeCommand(given.command);
+  if (version < sessionsVersion) return applyDecoded(given, command, bytes, undefined);
+  const sessions = new Sessions(store, time.getTime());
+  const applied =
+    command.ticket === undefined
+      ? applyDecoded(given, command, bytes, sessions)
+      : applyTicketed(given, command, bytes, sessions);
+  sessions.save();
+  return applied;
+}
+
+function applyTicketed(
+  given: Given,
+  command: AnyCommand,
+  bytes: Buffer,
+  sessions: Sessions,
+): Applied {
+  const refusal = sessions.refusalOf(command);
+  if (refusal !== undefined) return { reply: refusal, changed: [], addedBytes: 0 };
+  // Parts of a command are stored.
+  const { ticket: _ticket, slot: _slot, ...plain } = command;
+  const applied = applyDecoded(given, plain, bytes, sessions);
+  sessions.record(command, applied.reply, applied.work);
+  return applied;
+}
+
+/** `sessions` is undefined before version 5. */
+function applyDecoded(
+  { time, offset, store, version = 1, [commandTerm]: term }: Given,
+  command: AnyCommand,
+  bytes: Buffer,
+  sessions: Sessions | undefined,
+): Applied {
   const timeMs = time.getTime();
   if (version >= limitsVersion && term !== undefined)
     noteTerm(store, term, timeMs, hasLease(command));
@@ -101,8 +139,16 @@ export function applyCommand({
     case 'tier':
       if (version < extendedVersion) return notUpgraded;
       return { reply: applyExtended(store, command, version), changed: [], addedBytes: 0 };
+    case 'revoke': {
+      const results = sessions?.revoke(command.revoked);
+      return results === undefined
+        ? notUpgraded
+        : { reply: done, results, changed: [], addedBytes: 0 };
+    }
     case 'batch':
-      return version < groupsVersion ? notUpgraded : withSweep((step) => applyBatch(step, command));
+      return version < groupsVersion
+        ? notUpgraded
+        : withSweep((step) => applyBatch(step, command, sessions));
     case 'group':
     case 'work':
       return version < groupsVersion
@@ -121,7 +167,7 @@ export function applyCommand({
   }
 }
 
-function hasLease(command: ReturnType<typeof decodeCommand>['command']): boolean {
+function hasLease(command: AnyCommand): boolean {
   if (command.op === 'batch') return command.settings.some(({ leaseMs }) => leaseMs !== undefined);
   return 'leaseMs' in command;
 }
@@ -149,10 +195,14 @@ function applyExtended(store: KeyValues, command: ExtendedCommand, version: numb
 function applyBatch(
   { store, isLimitsVersion, timeMs, id, bytes: payload, changed }: Step,
   batch: BatchCommand,
+  sessions: Sessions | undefined,
 ): Applied {
   let addedBytes = 0;
   const replies = appendsIn(batch, payload).map(({ command, bytes }) => {
-    const reply = replyTo({ store, isLimitsVersion, timeMs, id, bytes, changed }, command);
+    const reply =
+      sessions?.refusalOf(command) ??
+      replyTo({ store, isLimitsVersion, timeMs, id, bytes, changed }, command);
+    sessions?.record(command, reply);
     if (isAccepted(reply)) addedBytes += bytes.length;
     return reply;
   });

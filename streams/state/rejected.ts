@@ -42,19 +42,36 @@ export type Rejection =
   | 'INTERNAL';
 
 /** The outcome of a command or a request. */
-export interface Reply {
+export interface Reply<Stream = StreamRecord> {
   readonly code: Acceptance | Rejection;
   readonly message?: string;
   /** The stream after the request. */
-  readonly stream?: StreamRecord | undefined;
+  readonly stream?: Stream | undefined;
   /** For a fork, the offset at its tail, which may be one of its source. */
-  readonly forkOffset?: string;
-  readonly producer?: ProducerReply;
+  readonly forkOffset?: string | undefined;
+  readonly producer?: ProducerReply | undefined;
   /** The command had no effect, and must be submitted again with a resolved position. */
   readonly needsPosition?: true;
 }
 
 export type Accepted = Reply & { readonly code: Acceptance };
+
+/** What the caller of a write uses of its stream. */
+export type StreamEnd = Pick<
+  StreamRecord,
+  'id' | 'contentType' | 'tail' | 'isClosed' | 'error' | 'sequence' | 'usedMs'
+>;
+
+/** The result of a write. */
+export type Written = Reply<StreamEnd> & { readonly code: Acceptance };
+
+/** Omits the other fields of the stream. Sessions store the result, so its fields and their order are a format. */
+export function briefOf({ code, stream, forkOffset, producer }: Written): Written {
+  if (stream === undefined) return { code, producer };
+  const { id, contentType, tail, isClosed, error, sequence, usedMs } = stream;
+  const end = { id, contentType, tail, isClosed, error, sequence, usedMs } as StreamEnd;
+  return { code, stream: end, forkOffset, producer };
+}
 
 export class Rejected extends Error {
   readonly reply: Reply & { readonly code: Rejection };
@@ -87,6 +104,6 @@ export function unlessRemoved(error: unknown): undefined {
 }
 
 /** The offset at the stream's tail after the request; empty if the reply has no stream. */
-export function tailOffset({ stream, forkOffset }: Reply): string {
+export function tailOffset({ stream, forkOffset }: Reply<StreamEnd>): string {
   return forkOffset ?? (stream === undefined ? '' : offsetToken(stream, stream.tail));
 }

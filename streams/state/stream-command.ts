@@ -14,6 +14,21 @@ export interface ResolvedPosition {
   readonly position: number;
 }
 
+/** A call of a session; see sessions.ts. */
+export type Ticket = readonly [session: string, number: number];
+
+/** Machine version 5: the fields of a forwarded write. */
+export interface Ticketed {
+  readonly ticket?: Ticket | undefined;
+  /** The index of the write in its call. */
+  readonly slot?: number | undefined;
+}
+
+export interface RevokeCommand {
+  readonly op: 'revoke';
+  readonly revoked: Ticket;
+}
+
 export interface CreateCommand extends CreateRequest {
   readonly op: 'create';
   readonly path: string;
@@ -26,7 +41,7 @@ export interface CreateCommand extends CreateRequest {
   readonly resolved?: ResolvedPosition | undefined;
 }
 
-export interface AppendCommand {
+export interface AppendCommand extends Ticketed {
   readonly op: 'append';
   readonly path: string;
   readonly contentType?: string | undefined;
@@ -58,14 +73,20 @@ export interface DeleteCommand {
   readonly path: string;
 }
 
-export type StreamCommand = CreateCommand | AppendCommand | TouchCommand | DeleteCommand;
+export type StreamCommand = Ticketed &
+  (CreateCommand | AppendCommand | TouchCommand | DeleteCommand);
 
 /** Appends that succeed or fail separately. The payload is their data, in order. */
 export interface BatchCommand {
   readonly op: 'batch';
-  readonly settings: readonly Omit<AppendCommand, 'op' | 'path'>[];
+  readonly settings: readonly Omit<AppendCommand, 'op' | 'path' | 'slot'>[];
   /** `settings` is an index: consecutive appends usually have the same. */
-  readonly items: readonly (readonly [path: string, length: number, settings: number])[];
+  readonly items: readonly (readonly [
+    path: string,
+    length: number,
+    settings: number,
+    slot?: number,
+  ])[];
 }
 
 /** Stream data from `from` up to `to`, as one encoded chunk of `length` bytes. */
@@ -154,8 +175,19 @@ export const groupsVersion = 3;
 /** The machine version that adds limits per stream, and removes more of what is no longer needed. It stops replicas of 0.3.0. */
 export const limitsVersion = 4;
 
-export type AnyCommand =
-  StreamCommand | BatchCommand | GroupCommand | WorkCommand | PackCommand | ExtendedCommand;
+/** The machine version that adds sessions. It stops replicas of 0.6.0. */
+export const sessionsVersion = 5;
+
+export type AnyCommand = Ticketed &
+  (
+    | StreamCommand
+    | BatchCommand
+    | GroupCommand
+    | WorkCommand
+    | PackCommand
+    | ExtendedCommand
+    | RevokeCommand
+  );
 
 /** Raised when older nodes must not apply what newer ones write. */
 const version = 1;

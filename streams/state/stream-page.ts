@@ -1,4 +1,5 @@
 /** Reading a stream. A fork has no copy of its source: what is before the cut is read there. */
+import { streamPages } from '../../proto/buffer-owners.js';
 import type { StreamData } from './chunks.js';
 import { chunksBetween } from './chunks.js';
 import { Rejected } from './rejected.js';
@@ -44,7 +45,9 @@ export function readPage(
     if (next > from && (start + bytes.length - from >= bytesMax || lengths.length === countMax))
       break;
   }
-  return { bytes: Buffer.concat(pieces, next - from), next, lengths };
+  const bytes = streamPages.allocate(next - from);
+  const copied = pieces.reduce((at, piece) => at + piece.copy(bytes, at), 0);
+  return { bytes: bytes.fill(0, copied), next, lengths };
 }
 
 /** The first end of an append at or after a position, which must be after the start of the stream. */

@@ -1,7 +1,7 @@
 /**
- * The work that commands do besides their own: expiring streams, dropping aged appends, and removing the keys that
- * removal.ts has released. Each does a bounded part, because removing a long stream at once would keep all others
- * waiting. In an idle log, service/sweeper.ts submits commands for this alone.
+ * The work that commands do besides their own: expiring streams and sessions, dropping aged appends, and removing the
+ * keys that removal.ts has released. Each does a bounded part, because removing a long stream at once would keep all
+ * others waiting. In an idle log, service/sweeper.ts submits commands for this alone.
  */
 import type { KeyValues } from '../../machine/store/key-value-store.js';
 import { rawOf } from '../../machine/store/key-value-store.js';
@@ -19,6 +19,7 @@ import {
   scheduled,
   scheduleExpiry,
 } from './removal.js';
+import { checkSession } from './sessions.js';
 import { unsharedBefore } from './shared-ranges.js';
 import type { TouchCommand } from './stream-command.js';
 import { dataPrefix, padded, streamAt, streamKey } from './stream-record.js';
@@ -63,8 +64,10 @@ export function sweepBefore(step: SweepStep, isSweepCommand: boolean): void {
     expireDue(step);
     return;
   }
-  for (const [key, path] of takeDue(step, isSweepCommand ? checkedBySweepMax : checkedMax))
-    checkTimes(step, path, Number(key.split('/')[2]));
+  for (const [key, path] of takeDue(step, isSweepCommand ? checkedBySweepMax : checkedMax)) {
+    const [, , id = ''] = key.split('/');
+    if (!checkSession(step.store, id, step.timeMs)) checkTimes(step, path, Number(id));
+  }
 }
 
 /** Follows the work of a command, so that a small deletion or trim is complete at once. Returns whether it had work. */

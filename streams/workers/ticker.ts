@@ -7,9 +7,9 @@ import { assert } from '../../proto/errors.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { GroupIdentity } from '../state/groups.js';
 import { ticksPath } from '../state/groups.js';
+import type { StreamEnd } from '../state/rejected.js';
 import { hasCode, Rejected, unlessRemoved } from '../state/rejected.js';
 import type { AppendCommand } from '../state/stream-command.js';
-import type { StreamRecord } from '../state/stream-record.js';
 import { isJson, offsetToken } from '../state/stream-record.js';
 import type { Calendar } from './calendar.js';
 import { findGroup } from './registry.js';
@@ -117,13 +117,13 @@ export class Ticker {
   }
 
   /** In release 0.3.0, any client could write to the stream. */
-  #isUsable({ isClosed, contentType: type, sequence }: StreamRecord): boolean {
+  #isUsable({ isClosed, contentType: type, sequence }: StreamEnd): boolean {
     const isRecord = sequence === undefined || readRecord(sequence, this.#calendar) !== undefined;
     return !isClosed && isJson(type) && isRecord;
   }
 
   /** Deletes the stream when its ticks have run. Returns the time at which to look again. */
-  async #replace(stream: StreamRecord): Promise<number> {
+  async #replace(stream: StreamEnd): Promise<number> {
     const [service, path] = [this.#service, this.#path];
     this.#ownProgress(readRecord(stream.sequence, this.#calendar), stream.usedMs);
     const { pendingBytes } = await service.perform('groupLag', this.#group);
@@ -135,7 +135,7 @@ export class Ticker {
   }
 
   /** Returns the time at which to look again. */
-  async #appendDue(stream: StreamRecord): Promise<number> {
+  async #appendDue(stream: StreamEnd): Promise<number> {
     const nowMs = stream.usedMs;
     const record = readRecord(stream.sequence, this.#calendar);
     const advance = this.#advance(this.#ownProgress(record, nowMs), record, nowMs);
@@ -225,7 +225,7 @@ export class Ticker {
 
   /** Does nothing if the record is up to date. False if another instance has changed it since `stream` was read. */
   async #write(
-    stream: StreamRecord,
+    stream: StreamEnd,
     record: TickRecord | undefined,
     { progress: given, tickMs }: Advance,
   ): Promise<boolean> {
@@ -267,14 +267,14 @@ export class Ticker {
   }
 
   /** An empty append returns the leader's time in `usedMs`, so this instance's clock decides nothing. */
-  #current(): Promise<StreamRecord> {
+  #current(): Promise<StreamEnd> {
     return this.#append({}, noBytes);
   }
 
   async #append(
     conditions: Pick<AppendCommand, 'sequence' | 'ifMatch' | 'producer'>,
     bytes: Buffer,
-  ): Promise<StreamRecord> {
+  ): Promise<StreamEnd> {
     const path = this.#path;
     const command = { op: 'append', path, contentType, closes: false, ...conditions } as const;
     const { stream } = await this.#service.router.perform('append', { path, command, bytes });

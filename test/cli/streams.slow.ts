@@ -52,6 +52,7 @@ t.test('tail and cat decode or hide records', async (t) => {
     '[streams: upgrade version=2]',
     '[streams: upgrade version=3]',
     '[streams: upgrade version=4]',
+    '[streams: upgrade version=5]',
     '[streams: create orders contentType=application/json]',
   ]);
   t.ok(decoded.includes('three'));

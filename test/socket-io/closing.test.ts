@@ -33,6 +33,21 @@ t.test('what is emitted between a signal and closing is stored', async (t) => {
   t.same(servers.warnings, []);
 });
 
+t.test('between a signal and closing, a server still receives', async (t) => {
+  const servers = await Servers.open(t);
+  const { streams } = servers.loglog;
+  const { io } = await servers.start();
+  await streams.create('large', { content: Buffer.alloc(2 ** 20) });
+  await streams.append('large', Buffer.alloc(2 ** 20));
+  streams[internal].endLiveReaders();
+  await streams[internal].finishJobs({});
+  t.same(await io.to('empty').timeout(10_000).emitWithAck('confirm'), []);
+  let bytes = 0;
+  for await (const { data } of streams.read('large')) bytes += data.length;
+  t.equal(bytes, 2 ** 21, 'and a read that is not live completes');
+  t.same(servers.warnings, []);
+});
+
 t.test('after the streams are closed, the server continues alone', async (t) => {
   const servers = await Servers.open(t);
   const server = await servers.start(recovering);

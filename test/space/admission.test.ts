@@ -120,8 +120,9 @@ t.test('on a full disk, streams refuse whatever enlarges them, and nothing else'
     await streams.consumer('s', 'known').save('-1');
     small.volumeBytes = small.usedBytes() + 400 * KiB;
     await cluster.sleep(3000);
-    // The first command uses up the credit that was granted before.
+    // The first command uses up the credit that was granted before, and asks for a new one.
     await streams.create('first').catch(() => undefined);
+    await cluster.sleep(100);
 
     await t.rejects(streams.create('new'), noSpace, 'a stream');
     await t.rejects(streams.fork('s', 'fork'), noSpace, 'a fork');

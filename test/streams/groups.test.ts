@@ -273,7 +273,7 @@ t.test(
     await pause(100);
     await using replica = await Machine.open(admin, {
       name: 'streams',
-      version: 4,
+      version: 5,
       apply: applyCommand,
     });
     t.same([...replica.store.entries({ prefix: 'data/' })], []);

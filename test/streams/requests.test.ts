@@ -172,7 +172,7 @@ t.test('another spelling does not get around authorize', async (t) => {
 t.test('streams that an earlier release created stay reachable', async (t) => {
   const earlier = await Machine.open(await cluster.client(), {
     name: 'streams',
-    version: 4,
+    version: 5,
     apply: applyCommand,
   });
   t.teardown(() => earlier.close());

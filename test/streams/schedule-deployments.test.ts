@@ -4,7 +4,7 @@ import t from 'tap';
 import type { Client, ScheduleOptions, StreamWorker, Tick } from '../../index.js';
 import { Machine } from '../../index.js';
 import { applyCommand } from '../../streams/state/apply.js';
-import { encodeCommand, limitsVersion } from '../../streams/state/stream-command.js';
+import { encodeCommand, sessionsVersion } from '../../streams/state/stream-command.js';
 import { fc, seeds } from '../harness/seeds.js';
 import { codeOf, json, request, simulated } from './simulated-streams.js';
 
@@ -13,7 +13,7 @@ const every = (seconds: number): string => `*/${seconds} * * * * *`;
 
 /** Submits a command as a client of 0.3.0 could. */
 async function submit(client: Client, command: Parameters<typeof encodeCommand>[0], data = '') {
-  const options = { name: 'streams', apply: applyCommand, version: limitsVersion };
+  const options = { name: 'streams', apply: applyCommand, version: sessionsVersion };
   await using machine = await Machine.open(client, options);
   return (await machine.submit(encodeCommand(command, Buffer.from(data)))).reply;
 }

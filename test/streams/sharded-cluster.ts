@@ -1,7 +1,7 @@
 /** A simulated cluster in which every node runs `Streams`. */
 import { createClient } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
-import type { NodeOptions, StreamsOptions } from '../../index.js';
+import type { Client, NodeOptions, StreamsOptions } from '../../index.js';
 import { LogLogError, Streams } from '../../index.js';
 import type { RelayedCall, RelayHost } from '../../proto/relay.js';
 import { encodeFrame, streamsService } from '../../streams/shards/relay-frames.js';
@@ -19,9 +19,11 @@ export class ShardedCluster {
     seed: number,
     options: StreamsOptions = {},
     node: Partial<NodeOptions> = {},
+    prepare?: (client: Client) => Promise<void>,
   ): Promise<ShardedCluster> {
     const cluster = await SimulatedCluster.start({ seed, size: 5, node });
     const sharded = new ShardedCluster(cluster, options);
+    if (prepare !== undefined) await cluster.clock.run(prepare(sharded.admin));
     await cluster.clock.run(Promise.all(cluster.nodes.map(({ id }) => sharded.#open(id))));
     return sharded;
   }

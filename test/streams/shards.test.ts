@@ -106,33 +106,15 @@ test('a stream that is created while its prefix is being sharded stays visible',
   );
 });
 
-test('after a lost reply, only an append with a producer is sent again', async (t) => {
+test('after a lost reply, an append to a shard is stored once', async (t) => {
   const outside = await sharded.outside('writer');
   await outside.create('c/lost', text);
-  let losses = 1;
+  let losses = 2;
   sharded.losesReply = ({ right }) => right === 'append' && losses-- > 0;
-  t.has(await outside.append('c/lost', 'a').catch((error: unknown) => error), {
-    code: 'UNAVAILABLE',
-    outcome: 'unknown',
-  });
+  await outside.append('c/lost', 'a');
   losses = 2;
   await outside.pipe('c/lost', ['b', 'c']);
   t.equal(await textOf(n1.read('c/lost')), 'abc');
-});
-
-test('a retry that finds the stream closed does not claim that nothing was stored', async (t) => {
-  const outside = await sharded.outside('late writer');
-  await outside.create('c/closed', text);
-  let isClosed = false;
-  sharded.losesReply = ({ payload }) => !isClosed && payload.includes('uncertain');
-  const producer = { id: 'p', epoch: 0, sequence: 0 };
-  const failure = outside
-    .append('c/closed', 'uncertain', { producer })
-    .catch((error: unknown) => error);
-  while ((await textOf(n1.read('c/closed'))) === '') await cluster.sleep(10);
-  await n1.closeStream('c/closed');
-  isClosed = true;
-  t.has(await failure, { code: 'UNAVAILABLE', outcome: 'unknown' });
 });
 
 test('a relayed operation needs its permission, and has a bounded result', async (t) => {
