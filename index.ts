@@ -1,6 +1,5 @@
 /** The package's entry point: the client, the embedded node, state machines and streams. */
 import type { VerifyReport } from './server/index.js';
-import { systemDisk, verifyDirectory as verify } from './server/index.js';
 
 export * from './client/index.js';
 export type { NodeEvents } from './embed/embedded-node.js';
@@ -70,5 +69,7 @@ export function verifyDirectory(
   onProgress?: (doneBytes: number, totalBytes: number) => void,
   signal?: AbortSignal,
 ): Promise<VerifyReport> {
-  return verify(systemDisk, directory, onProgress, signal);
+  return import('./server/index.js').then((server) =>
+    server.verifyDirectory(server.systemDisk, directory, onProgress, signal),
+  );
 }

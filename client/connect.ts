@@ -6,8 +6,7 @@ import { parseAddresses } from './arguments.js';
 import { checkedTokenSource } from './transport/bearer-token.js';
 import type { Client } from './client.js';
 import { createTracedClient } from './traced-client.js';
-import type { ClientIdentity } from './transport/transport.js';
-import { grpcTransportAs } from './transport/transport.js';
+import type { ClientIdentity } from './transport/grpc-transport.js';
 import type { CallOptions } from '../common/call-scope.js';
 import { callOptionTypes } from '../common/call-scope.js';
 
@@ -43,6 +42,7 @@ export async function connect(
   });
   const { clusterId, logger, tls, token, ...call } = options;
   await loadTracing();
+  const { grpcTransportAs } = await import('./transport/grpc-transport.js');
   const client = createTracedClient({
     transport: grpcTransportAs({
       ...(tls !== undefined && { tls }),

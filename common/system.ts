@@ -7,6 +7,12 @@ import type { Clock, RandomSource } from './clock.js';
 // Taken now, because the fake timers of an application's tests would otherwise stop the client.
 const { setTimeout, clearTimeout, setImmediate } = timers;
 const { now } = Date;
+const nextTick = process.nextTick.bind(process);
+
+/** Runs after the current event and all of its promises: a tick that is requested from a microtask follows all microtasks. */
+export function afterEvent(run: () => void): void {
+  void Promise.resolve().then(() => nextTick(run));
+}
 
 export const systemClock: Clock = {
   wallMs: () => now(),

@@ -15,7 +15,7 @@ export function sameDirectoryIn(known: ReadonlyMap<string, unknown>, directory: 
 }
 
 /** The end of the path need not exist yet. */
-function realPathOf(path: string): string {
+export function realPathOf(path: string): string {
   try {
     return realpathSync.native(path);
   } catch {

@@ -1,39 +1,47 @@
 /** A node inside the application's process. */
 import { EventEmitter } from 'node:events';
 import { join, resolve } from 'node:path';
-import { workerData } from 'node:worker_threads';
 import type { CallOptions } from '../common/call-scope.js';
 import { callOptionTypes } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
-import { internal, streamsDirectory } from '../client/internal.js';
-import { PortChannel } from '../client/transport/port-channel.js';
+import { consoleHost, internal, streamsDirectory } from '../client/internal.js';
 import { remoteService } from '../client/transport/remote-service.js';
 import { createTracedClient } from '../client/traced-client.js';
 import type { Transport } from '../client/transport/transport.js';
-import { grpcTransportAs, withLocalNode } from '../client/transport/transport.js';
+import { withLocalNode } from '../client/transport/transport.js';
+import type { Logger } from '../common/logger.js';
 import { checkOptions } from '../common/option-types.js';
 import { systemClock, systemRandom } from '../common/system.js';
 import { loadTracing } from '../common/tracing.js';
-import { LogLogError } from '../proto/errors.js';
+import type { LogLogError } from '../proto/errors.js';
 import type { NodeApi } from '../proto/methods.js';
 import type { RelayHost } from '../proto/relay.js';
 import type { LeaderChange, NodeStatus } from '../proto/service.js';
 import { withProtocolVersion } from '../proto/service.js';
 import type { DeprecatedNodeOptions, Monitoring, NodeEvent, NodeOptions } from '../server/index.js';
-import {
-  consoleHost,
-  currentOptions,
-  isolatedLogger,
-  NodeThread,
-  ServerNode,
-} from '../server/index.js';
+import { isolated, isolatedLogger } from '../server/node/application-callbacks.js';
+import type { Attachment } from './directory/attachment.js';
+import { clientOf } from './directory/connect.js';
+import type { NodeFacts } from './directory/link.js';
+import { grow } from './grow.js';
 import { processWarnings } from './process-warnings.js';
+import { startNodeThread } from './thread/node-thread.js';
+import { checkNotInNodeThread } from './thread/worker-thread.js';
 
-/** A node that runs in this thread or in a worker thread. */
-type RunningNode = Pick<
-  ServerNode,
-  'id' | 'clusterId' | 'address' | 'peerAddress' | 'httpAddress' | 'failed' | 'stop'
->;
+/** A node in this thread, in a worker thread, or in the process that owns its data directory. */
+interface RunningNode {
+  readonly facts: NodeFacts;
+  readonly peers: NodeOptions['peers'];
+  readonly logger: Logger | undefined;
+  readonly service: NodeApi;
+  readonly relays: RelayHost;
+  readonly failed: Promise<LogLogError>;
+  /** Undefined if the stores in the directory are in use. */
+  readonly streamsDirectory: string | undefined;
+  readonly monitoring: Monitoring | undefined;
+  client(): Client;
+  stop(): Promise<void>;
+}
 
 /** What a node emits, with the arguments of the listeners. */
 export interface NodeEvents {
@@ -61,29 +69,46 @@ export class Node extends EventEmitter<NodeEvents> {
   /** The option `logger`, or one that emits process warnings. Machines and streams on this node use it by default. */
   readonly logger: NodeOptions['logger'];
   readonly [internal]: RelayHost;
-  readonly [streamsDirectory]: string;
-  readonly #peers: Readonly<Record<string, string>>;
+  readonly [streamsDirectory]: string | undefined;
   readonly #server: RunningNode;
-  readonly #service: NodeApi;
-  /** The transport to the other nodes, which presents this node's certificate. */
-  readonly #others: Transport;
   /** Holds the connections of the clients that `log` returns. */
   #sharedClient: Client | undefined;
 
-  private constructor(
-    server: RunningNode,
-    service: NodeApi,
-    relays: RelayHost,
-    { tls, logger, directory, peers = {} }: NodeOptions,
-  ) {
+  private constructor(server: RunningNode) {
     super();
-    this.logger = logger && isolatedLogger(logger);
-    this.#others = grpcTransportAs(tls === undefined ? {} : { tls });
-    this[internal] = relays;
-    this[streamsDirectory] = join(resolve(directory), 'streams');
-    this.#peers = { ...peers };
+    this.logger = server.logger;
+    this[internal] = server.relays;
+    this[streamsDirectory] = server.streamsDirectory;
     this.#server = server;
-    this.#service = service;
+  }
+
+  /** Internal. The node of `open`, which is the same in every process of its data directory. */
+  static async [internal](attachment: Attachment, logger: Logger): Promise<Node> {
+    const { node: facts, options } = attachment.owner;
+    // An owner stays one, and reaches the other nodes also after its own has failed.
+    const others =
+      attachment.isOwner && facts.peerAddress !== undefined
+        ? await transportAs(options.tls)
+        : undefined;
+    const node = new Node({
+      get facts() {
+        return attachment.owner.node;
+      },
+      get peers() {
+        return attachment.owner.options.peers;
+      },
+      logger,
+      service: remoteService(attachment.channel()),
+      // The owner serves streams and jobs to the cluster, whatever else a process opens on this node.
+      relays: { register: () => () => undefined },
+      failed: attachment.failed,
+      streamsDirectory: undefined,
+      monitoring: undefined,
+      client: () => clientOf(attachment, { localLogger: logger }, others),
+      stop: () => attachment.close(),
+    });
+    attachment.onEvent(isolated('an event listener', (event: NodeEvent) => node.#tell(event)));
+    return node;
   }
 
   /**
@@ -106,6 +131,7 @@ export class Node extends EventEmitter<NodeEvents> {
    */
   static async start(given: NodeOptions | DeprecatedNodeOptions): Promise<Node> {
     checkNotInNodeThread();
+    const { currentOptions } = await import('../server/index.js');
     const options = await currentOptions(given);
     // Starting reports options that are not an object.
     if (Object(options) !== options || options.logger !== undefined) return Node.#start(options);
@@ -115,52 +141,70 @@ export class Node extends EventEmitter<NodeEvents> {
 
   static async #start(options: NodeOptions): Promise<Node> {
     await loadTracing();
+    const { ServerNode } = await import('../server/index.js');
     let node: Node | undefined;
     // No listener can be attached before the node has been returned.
     const onEvent = (event: NodeEvent) => {
       if (node !== undefined) node.#tell(event);
     };
-    if (options?.thread === false) {
-      const server = await ServerNode.start(options, onEvent);
-      node = new Node(server, server.service, server.service.relays, options);
-    } else {
-      const thread = await NodeThread.start(options, onEvent);
-      const channel = new PortChannel(thread.port);
-      const gone = new LogLogError('SHUTTING_DOWN', 'the node has stopped');
-      void thread.ended.then(() => channel.abandon(gone));
-      node = new Node(thread, remoteService(channel), thread.relays, options);
-    }
-    return node;
+    const server = await (options?.thread === false
+      ? ServerNode.start(options, onEvent)
+      : startNodeThread(options, onEvent));
+    const { id, clusterId, address, service, failed } = server;
+    const { tls, directory, peers } = options;
+    const logger = options.logger && isolatedLogger(options.logger);
+    const others = await transportAs(tls);
+    return (node = new Node({
+      facts: server,
+      peers: { ...peers },
+      logger,
+      service,
+      relays: server instanceof ServerNode ? server.service.relays : server.relays,
+      failed,
+      streamsDirectory: join(resolve(directory), 'streams'),
+      monitoring: server instanceof ServerNode ? server.monitoring : undefined,
+      client: () =>
+        createTracedClient({
+          transport: withLocalNode(address, service, others),
+          seeds: [address],
+          clock: systemClock,
+          random: systemRandom,
+          clusterId,
+          localNode: id,
+          localLogger: logger,
+        }),
+      stop: () => server.stop(),
+    }));
   }
 
   /** Internal. Undefined if the node has its own thread. */
   get [consoleHost](): Monitoring | undefined {
-    return this.#server instanceof ServerNode ? this.#server.monitoring : undefined;
+    return this.#server.monitoring;
   }
 
   get id(): string {
-    return this.#server.id;
+    return this.#server.facts.id;
   }
 
   get clusterId(): string {
-    return this.#server.clusterId;
+    return this.#server.facts.clusterId;
   }
 
   /**
-   * Where clients reach this node; `local:ID` if only clients in this process can.
+   * Where clients reach this node; `local:ID` if it has no port for them.
    */
   get address(): string {
-    return this.#server.address;
+    return this.#server.facts.address;
   }
 
   /** Where the other nodes reach it; undefined in a cluster of one. */
   get peerAddress(): string | undefined {
-    return this.#server.peerAddress;
+    return this.#server.facts.peerAddress;
   }
 
   /** Where it answers `/metrics`, `/livez` and `/readyz`; undefined without the option `http`. */
   get httpAddress(): string | undefined {
-    return this.#server.httpAddress;
+    return this.#server.facts.httpAddress;
   }
 
   /** Resolves with the reason if the node stops because of a failure, such as a disk error. */
@@ -182,16 +226,7 @@ export class Node extends EventEmitter<NodeEvents> {
    * ```
    */
   client(): Client {
-    const { address } = this.#server;
-    return createTracedClient({
-      transport: withLocalNode(address, this.#service, this.#others),
-      seeds: [address],
-      clock: systemClock,
-      random: systemRandom,
-      clusterId: this.clusterId,
-      localNode: this.id,
-      localLogger: this.logger,
-    });
+    return this.#server.client();
   }
 
   /**
@@ -227,7 +262,7 @@ export class Node extends EventEmitter<NodeEvents> {
    * ```
    */
   status(): Promise<NodeStatus> {
-    return this.#service.status({}, new AbortController().signal).then(withProtocolVersion);
+    return this.#server.service.status({}, new AbortController().signal).then(withProtocolVersion);
   }
 
   /**
@@ -245,22 +280,7 @@ export class Node extends EventEmitter<NodeEvents> {
    */
   async grow(options: CallOptions = {}): Promise<void> {
     checkOptions('grow', options, callOptionTypes);
-    const { nodes } = await this.status();
-    const voters = nodes.filter(({ votes }) => votes).map(({ id }) => id);
-    const wanted = Object.keys(this.#peers);
-    if (!voters.includes(this.id) || voters.some((id) => !wanted.includes(id))) {
-      const message = `the voters are ${voters.join(', ')}; call grow on one of them, with peers that lists them and the new nodes`;
-      throw new LogLogError('INVALID_ARGUMENT', message);
-    }
-    const client = this.client();
-    try {
-      for (const [id, address] of Object.entries(this.#peers)) {
-        if (!voters.includes(id)) await client.changeMembers({ type: 'add', id, address }, options);
-      }
-      await client.changeMembers({ type: 'voters', voters: wanted }, options);
-    } finally {
-      await client.close();
-    }
+    await grow(this, this.#server.peers ?? {}, options);
   }
 
   /**
@@ -293,11 +313,8 @@ export class Node extends EventEmitter<NodeEvents> {
   }
 }
 
-/** Node.js runs the preloads of NODE_OPTIONS in every thread, so each node would start another. */
-function checkNotInNodeThread(): void {
-  if (!('relayPort' in Object(workerData))) return;
-  throw new LogLogError(
-    'CONFIG_INVALID',
-    "a module that NODE_OPTIONS preloads also runs in the node's worker thread; start the node only if isMainThread",
-  );
+/** To the other nodes, with this node's certificate. Like the server, it is loaded only by the processes that need it. */
+async function transportAs(tls: NodeOptions['tls']): Promise<Transport> {
+  const { grpcTransportAs } = await import('../client/transport/grpc-transport.js');
+  return grpcTransportAs(tls === undefined ? {} : { tls });
 }

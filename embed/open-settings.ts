@@ -10,10 +10,12 @@ import * as values from '../common/parse/setting-values.js';
 import { parsePath } from '../common/paths.js';
 import { kubernetesVariable } from '../common/variable-names.js';
 import { LogLogError } from '../proto/errors.js';
-import type { NodeOptions } from '../server/index.js';
-import { nodeOptionTypes, parseArchiveOption, parseZone } from '../server/index.js';
+import type { NodeOptions } from '../server/settings/options.js';
+import { nodeOptionTypes, parseArchiveOption, parseZone } from '../server/settings/options.js';
 import type { StreamsOptions } from '../streams/streams-options.js';
 import { streamsOptionTypes } from '../streams/streams-options.js';
+import type { DirectorySettings } from './directory/attach.js';
+import type { SharedOptions } from './directory/plan.js';
 
 export interface OpenOptions<States = Record<string, unknown>>
   extends
@@ -26,6 +28,8 @@ export interface OpenOptions<States = Record<string, unknown>>
   readonly temporary?: boolean;
   /** False leaves SIGTERM and SIGINT to the application, which then calls `close`. */
   readonly handleSignals?: boolean;
+  /** Rejects with DIRECTORY_IN_USE if another process or thread has the directory open, and lets none attach. */
+  readonly exclusive?: boolean;
 }
 
 const { directory: _directory, replica: _replica, ...gatewayTypes } = streamsOptionTypes;
@@ -40,6 +44,7 @@ const openOptionTypes: OptionTypes<OpenOptions> = {
   },
   temporary: optionTypes.flag,
   handleSignals: optionTypes.flag,
+  exclusive: optionTypes.flag,
 };
 
 const trimmed = (text: string): string => text.trim();
@@ -101,11 +106,8 @@ const variables: Readonly<Record<string, Variable>> = {
 /** With any of these, LOGLOG_CLUSTER is meant for the command line in the node's container. */
 const nodeVariables = ['LOGLOG_ID', 'LOGLOG_LISTEN', 'LOGLOG_PEERS', 'LOGLOG_JOIN'];
 
-/** A quarter of the default of `serve`: the memory is the application's, and the stream store has its own cache. */
-const recentBytesDefault = 8 * 2 ** 20;
-
 export type Backend =
-  | { readonly node: NodeOptions }
+  | DirectorySettings
   | { readonly cluster: string | readonly string[]; readonly identity: ConnectOptions };
 
 export interface OpenSettings {
@@ -136,19 +138,37 @@ export function settingsOf(
     const identity = picked(options, { tls: true, token: true });
     return { backend: { cluster: options.cluster, identity }, streams, warnings };
   }
-  const { id = 'n1', clusterName = 'loglog', directory = 'loglog-data' } = options;
+  const {
+    directory = 'loglog-data',
+    exclusive = false,
+    temporary = false,
+    thread = true,
+  } = options;
   if (directory === '') throw invalid('directory is empty; omit it, or give a path');
-  const { serverName: _, ...tls } = options.tls ?? {};
-  const node = {
-    recentBytesMax: recentBytesDefault,
-    ...picked(options, nodeOptionTypes),
-    id,
-    clusterName,
+  const backend = {
     directory: resolve(projectDirectory(workingDirectory), directory),
-    tls: Object.keys(tls).length === 0 ? undefined : tls,
+    options: sharedOptions(options, workingDirectory),
+    isExclusive: exclusive || temporary,
+    hasThread: thread,
   };
-  // Node.start checks that `tls` is complete.
-  return { backend: { node: node as NodeOptions }, streams, warnings };
+  return { backend, streams, warnings };
+}
+
+/** Another process may have to use them, from another working directory. The node checks that `tls` is complete. */
+function sharedOptions(options: OpenOptions, workingDirectory: string): SharedOptions {
+  const absolute = (path: unknown): unknown =>
+    typeof path === 'string' && path !== '' ? resolve(workingDirectory, path) : path;
+  const { serverName: _, ...files } = options.tls ?? {};
+  const tls = Object.entries(files).map(([name, path]) => [name, absolute(path)]);
+  const shared = {
+    ...picked(options, { ...nodeOptionTypes, hotBytes: true, acceptLineage: true }),
+    directory: undefined,
+    logger: undefined,
+    thread: undefined,
+    tls: tls.length === 0 ? undefined : (Object.fromEntries(tls) as unknown),
+    access: absolute(options.access),
+  };
+  return Object.fromEntries(Object.entries(shared).filter(([, value]) => value !== undefined));
 }
 
 function withVariable(

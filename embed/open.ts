@@ -16,9 +16,9 @@ export interface LogLog extends AsyncDisposable {
   readonly locks: Locks;
   /** For the log itself, named logs and state machines. */
   readonly client: Client;
-  /** Undefined if this process is a client of a cluster. */
+  /** The node of the directory, whichever process runs it. Undefined if this process is a client of a cluster. */
   readonly node: Node | undefined;
-  /** Ends live readers, lets writes in progress finish, saves the streams and stops the node. */
+  /** Ends live readers, and lets writes in progress finish. If the node runs here, it stops, and another process takes over. */
   close(this: void): Promise<void>;
 }
 
@@ -42,8 +42,9 @@ const registry = ((globalThis as Record<symbol, Registry | undefined>)[
 ] ??= { instances: new Map(), signals: new ShutdownSignals() });
 
 /**
- * Starts a node with streams on disk, or connects to a cluster. The LOGLOG_* variables override the options. Calls with
- * the same directory share one instance, also across hot reloads. SIGTERM and SIGINT close it.
+ * Opens a data directory, which any number of processes can share, or connects to a cluster. The LOGLOG_* variables
+ * override the options. Calls with the same directory share one instance, also across hot reloads. SIGTERM and SIGINT
+ * close it.
  *
  * ```js
  * import { open } from '@loglog/loglog';
@@ -63,8 +64,8 @@ export async function open<States = Record<string, unknown>>(
   const { backend } = settings;
   // Clients are shared only if their credentials are the same, too.
   const key =
-    'node' in backend
-      ? sameDirectoryIn(registry.instances, backend.node.directory)
+    'directory' in backend
+      ? sameDirectoryIn(registry.instances, backend.directory)
       : signatureOf(backend);
   for (;;) {
     const existing = registry.instances.get(key);

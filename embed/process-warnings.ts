@@ -32,6 +32,7 @@ export function processWarnings(): Logger & { started(): void } {
   return {
     debug() {},
     info(fields, message) {
+      if (message === 'serving') timer?.cancel();
       if (!waiting.test(message)) return;
       obstacle = [fields, message];
       timer ??= systemClock.after(startMsUsual, () => obstacle && warn(...obstacle));

@@ -1,5 +1,6 @@
 /** Errors as gRPC statuses, on both sides. */
-import { Metadata } from '@grpc/grpc-js';
+// Only this class, because a process that attaches to a data directory needs nothing else of the package.
+import { Metadata } from '@grpc/grpc-js/build/src/metadata.js';
 import { errorDetail, rpcStatus } from './error-codec.js';
 import type { ErrorCode, GrpcStatus, Outcome } from './errors.js';
 import { errorCodes, grpcStatus, LogLogError } from './errors.js';

@@ -1,16 +1,29 @@
 /**
- * The messages of loglog.proto between two threads of a process. They are the same bytes as over gRPC, without
- * its frames, so that both sides share all code above the connection.
+ * The messages of loglog.proto between two threads, or two processes of one data directory. They are the same bytes as
+ * over gRPC, without its frames, so that both sides share all code above the connection.
  */
+import type { LocalCall } from './local-relay.js';
 
 /** Which the client sends. `call` is a number that it has not used before. */
-export type ToNode = { readonly call: number } & (
-  | { readonly type: 'open'; readonly path: string; readonly message: Uint8Array }
-  | { readonly type: 'message'; readonly message: Uint8Array }
-  /** No message follows. */
-  | { readonly type: 'finish' }
-  | { readonly type: 'cancel' }
-);
+export type ToNode = { readonly call: number } &
+  /** With `address`, the node passes the call on to that member of its cluster. */
+  (
+    | {
+        readonly type: 'open';
+        readonly path: string;
+        readonly address?: string | undefined;
+        readonly message: Uint8Array;
+      }
+    /** A `LocalCall`. It is answered by one `message`, or by an `end` with its error, also after a `cancel`. */
+    | ({ readonly type: 'relay'; readonly canCancel: boolean; readonly message: Uint8Array } & Omit<
+        LocalCall,
+        'payload'
+      >)
+    | { readonly type: 'message'; readonly message: Uint8Array }
+    /** No message follows. */
+    | { readonly type: 'finish' }
+    | { readonly type: 'cancel' }
+  );
 
 /** The node posts them in arrays, because each post may wake the other thread. */
 export type FromNode = { readonly call: number } & (
@@ -46,6 +59,8 @@ export function transferable(
 }
 
 /** The same bytes as a Buffer, without a copy. */
-export function asBuffer({ buffer, byteOffset, byteLength }: Uint8Array): Buffer {
-  return Buffer.from(buffer, byteOffset, byteLength);
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes)
+    ? bytes
+    : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

@@ -18,14 +18,12 @@ export { checkNode, ServerNode } from './node/node.js';
 export type { StreamsSecurity } from './node/streams-security.js';
 export { openStreamsSecurity } from './node/streams-security.js';
 export type { Monitoring } from './node/monitoring.js';
-export { consoleHost } from './node/monitoring.js';
 export { openSecurity } from './node/security.js';
 export type { ConsoleHandler } from './observe/console-routes.js';
 export { consolePath, isConsoleRequest, routeUpgrades } from './observe/console-routes.js';
 export type { Access } from './access/access.js';
 export { coversLog, coversStream, defaultLog, seesLog } from './access/client-rules.js';
 export type { Allowed, Principal } from './access/principal.js';
-export { NodeThread } from './node/node-thread.js';
 export type { NodeOptions } from './settings/options.js';
 export {
   checkName,
@@ -41,7 +39,6 @@ export type { Migrated } from './offline/migration.js';
 export { migrateDirectory } from './offline/migration.js';
 export type { DeprecatedNodeOptions } from './node/deprecated-options.js';
 export { currentOptions } from './node/deprecated-options.js';
-export { isolatedLogger } from './node/application-callbacks.js';
 export { openStore, withStore } from './archive/stores/open-store.js';
 export type { Restored, RestorePoint } from './offline/archive-restore.js';
 export type { SourceEnvironment } from './offline/log-sources.js';
@@ -53,6 +50,5 @@ export { verifyAll, verifyDefaultLog, verifyNamedLog } from './offline/verify-lo
 export { archiveEndIfAhead } from './offline/archived-lineages.js';
 export { membersMax } from './raft/types.js';
 export * from './offline/named-logs.js';
-export { applicationEntryMessage } from './replica/space/space-usage.js';
 export { createSeededLog } from './offline/seeded-log.js';
 export type { SeededCluster } from './offline/seeded-log.js';

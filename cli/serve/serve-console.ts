@@ -3,6 +3,7 @@ import { Option } from 'commander';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, request as sendRequest } from 'node:http';
 import { pipeline } from 'node:stream';
+import { consoleHost } from '../../client/internal.js';
 import { listen } from '../../common/listen.js';
 import { quiet } from '../../common/logger.js';
 import { splitList } from '../../common/parse/address.js';
@@ -12,13 +13,7 @@ import type { ConsoleOptions } from '../../console/backend/web-console.js';
 import type { Node, NodeOptions } from '../../index.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { ConsoleHandler } from '../../server/index.js';
-import {
-  consoleHost,
-  consolePath,
-  isConsoleRequest,
-  openSecurity,
-  routeUpgrades,
-} from '../../server/index.js';
+import { consolePath, isConsoleRequest, openSecurity, routeUpgrades } from '../../server/index.js';
 import { localHost } from './local-cluster.js';
 
 export interface ConsoleFlags {
@@ -57,7 +52,7 @@ export function checkConsoleFlags(flags: ConsoleFlags): void {
 }
 
 /** Loaded on demand, because most nodes run without it. */
-async function openConsole(options: ConsoleOptions): Promise<ConsoleHandler> {
+export async function openConsole(options: ConsoleOptions): Promise<ConsoleHandler> {
   const { WebConsole } = await import('../../console/backend/web-console.js');
   return new WebConsole(options);
 }

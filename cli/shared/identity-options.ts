@@ -1,7 +1,7 @@
 /** TLS and authentication options of client commands. */
 import type { Command } from 'commander';
 import { Option } from 'commander';
-import type { ClientIdentity } from '../../client/transport/transport.js';
+import type { ClientIdentity } from '../../client/transport/grpc-transport.js';
 import { parsePath } from '../../common/paths.js';
 import { variableName } from './variables.js';
 

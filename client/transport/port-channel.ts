@@ -1,11 +1,12 @@
-/** Calls a node in another thread of this process. */
+/** Calls a node in another thread, or in the process that owns the data directory. */
 import type { MethodDefinition } from '@grpc/grpc-js';
-import { Metadata } from '@grpc/grpc-js';
+import { Metadata } from '@grpc/grpc-js/build/src/metadata.js';
 import type { LogLogError, Outcome } from '../../proto/errors.js';
 import { withOutcome } from '../../proto/errors.js';
 import { errorFromGrpc } from '../../proto/grpc.js';
+import type { LocalCall } from '../../proto/local-relay.js';
 import type { FromNode, Port, PortStatus, ToNode } from '../../proto/port.js';
-import { transferable } from '../../proto/port.js';
+import { asBuffer, transferable } from '../../proto/port.js';
 import { reasonOf } from '../../common/call-scope.js';
 import type { Channel, MessageStream, StreamHandlers } from './remote-service.js';
 import { portReplies } from '../../proto/buffer-owners.js';
@@ -14,7 +15,9 @@ type PortToNode = Port<ToNode, readonly FromNode[]>;
 
 interface Call {
   received(message: FromNode): void;
-  fail(error: LogLogError): void;
+  /** The outcome of a request that was sent and gets no reply. */
+  readonly outcome: Outcome;
+  end(error: LogLogError): void;
 }
 
 export class PortChannel implements Channel {
@@ -31,10 +34,47 @@ export class PortChannel implements Channel {
     });
   }
 
-  /** The thread has ended: so do all calls. */
-  abandon(reason: LogLogError): void {
+  /** The other side has ended: so do all calls. */
+  abandon(reason: LogLogError, wereSent = true): void {
     this.#gone = reason;
-    for (const call of this.#calls.values()) call.fail(reason);
+    for (const call of this.#calls.values())
+      call.end(withOutcome(reason, wereSent ? call.outcome : 'none'));
+  }
+
+  /** See `LocalRelay.call`. */
+  relay({ service, log, right, payload }: LocalCall, signal?: AbortSignal): Promise<Buffer> {
+    if (this.#gone !== null) return Promise.reject(this.#gone);
+    const call = (this.#lastCall += 1);
+    const cancel = (): void => this.#port.postMessage({ call, type: 'cancel' });
+    return new Promise((resolve, reject) => {
+      const forget = (): void => {
+        this.#calls.delete(call);
+        signal?.removeEventListener('abort', cancel);
+      };
+      const outcome = right === 'append' ? 'unknown' : 'none';
+      const end = (error?: LogLogError): void => {
+        forget();
+        reject(error);
+      };
+      const received = (reply: FromNode): void => {
+        if (reply.type === 'end') return end(errorOf(reply.status, outcome));
+        forget();
+        if (reply.type === 'message') resolve(asBuffer(reply.message));
+      };
+      this.#calls.set(call, { outcome, end, received });
+      const canCancel = signal !== undefined;
+      this.#port.postMessage({
+        call,
+        type: 'relay',
+        service,
+        log,
+        right,
+        canCancel,
+        message: payload,
+      });
+      if (signal?.aborted === true) cancel();
+      else signal?.addEventListener('abort', cancel, { once: true });
+    });
   }
 
   call<Request, Reply>(
@@ -42,16 +82,16 @@ export class PortChannel implements Channel {
     request: Request,
     outcome: Outcome,
     signal: AbortSignal,
+    address?: string,
   ): Promise<Reply> {
     return new Promise((resolve, reject) => {
       if (signal.aborted) return reject(reasonOf(signal));
       const cancel = () => stream.close();
-      const stream = this.open(method, outcome, {
-        onClose(error) {
-          signal.removeEventListener('abort', cancel);
-          reject(signal.aborted ? reasonOf(signal) : error);
-        },
-      });
+      const onClose = (error?: LogLogError): void => {
+        signal.removeEventListener('abort', cancel);
+        reject(signal.aborted ? reasonOf(signal) : error);
+      };
+      const stream = this.open(method, outcome, { onClose }, address);
       stream.onMessage(resolve);
       stream.write(request);
       signal.addEventListener('abort', cancel, { once: true });
@@ -62,10 +102,11 @@ export class PortChannel implements Channel {
     method: MethodDefinition<Request, Reply>,
     outcome: Outcome,
     handlers: StreamHandlers,
+    address?: string,
   ): MessageStream<Request, Reply> {
     this.#lastCall += 1;
     const call = this.#lastCall;
-    const stream = new PortStream(this.#port, call, method, outcome, (error) => {
+    const stream = new PortStream(this.#port, call, { method, address }, outcome, (error) => {
       this.#calls.delete(call);
       handlers.onClose(error);
     });
@@ -80,7 +121,8 @@ class PortStream<Request, Reply> implements MessageStream<Request, Reply>, Call 
   readonly #port: PortToNode;
   readonly #call: number;
   readonly #method: MethodDefinition<Request, Reply>;
-  readonly #outcome: Outcome;
+  readonly #address: string | undefined;
+  readonly outcome: Outcome;
   readonly #onClose: (error?: LogLogError) => void;
   #onMessage: (reply: Reply) => void = () => undefined;
   /** For messages that the node has not reported as handled yet. */
@@ -91,14 +133,15 @@ class PortStream<Request, Reply> implements MessageStream<Request, Reply>, Call 
   constructor(
     port: PortToNode,
     call: number,
-    method: MethodDefinition<Request, Reply>,
+    { method, address }: { method: MethodDefinition<Request, Reply>; address: string | undefined },
     outcome: Outcome,
     onClose: (error?: LogLogError) => void,
   ) {
     this.#port = port;
     this.#call = call;
     this.#method = method;
-    this.#outcome = outcome;
+    this.#address = address;
+    this.outcome = outcome;
     this.#onClose = onClose;
   }
 
@@ -116,7 +159,9 @@ class PortStream<Request, Reply> implements MessageStream<Request, Reply>, Call 
       this.#port.postMessage({ call, type: 'message', message }, [message.buffer]);
     } else {
       this.#isOpen = true;
-      this.#port.postMessage({ call, type: 'open', path, message }, [message.buffer]);
+      this.#port.postMessage({ call, type: 'open', path, address: this.#address, message }, [
+        message.buffer,
+      ]);
     }
   }
 
@@ -139,12 +184,8 @@ class PortStream<Request, Reply> implements MessageStream<Request, Reply>, Call 
         for (const onSent of this.#untaken.splice(0, message.count)) onSent();
         break;
       case 'end':
-        this.end(errorOf(message.status, this.#outcome));
+        this.end(errorOf(message.status, this.outcome));
     }
-  }
-
-  fail(error: LogLogError): void {
-    this.end(withOutcome(error, this.#outcome));
   }
 
   end(error?: LogLogError): void {

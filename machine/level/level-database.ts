@@ -1,4 +1,6 @@
 /** Opening a LevelDB, and telling its damage from other failures. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { ClassicLevel } from 'classic-level';
 import { canonicalPath } from '../../common/directories.js';
 import { permissionAdvice } from '../../common/system-codes.js';
@@ -15,6 +17,7 @@ export async function openDatabase(directory: string): Promise<Database> {
   const Level = await loadLevel();
   // Within a process, LevelDB compares only the names of lock files.
   const location = await canonicalPath(directory);
+  await createLockFile(location);
   const database: Database = new Level(location, {
     keyEncoding: 'utf8',
     valueEncoding: 'buffer',
@@ -30,6 +33,12 @@ export async function openDatabase(directory: string): Promise<Database> {
     throw new LogLogError(code, message, { cause });
   }
   return database;
+}
+
+/** LevelDB would create it without the permission for the group to write, so that no other user could take over. */
+async function createLockFile(location: string): Promise<void> {
+  // An existing file is not opened, because closing any descriptor of it releases the lock of this process.
+  await writeFile(join(location, 'LOCK'), '', { flag: 'wx' }).catch(() => undefined);
 }
 
 /** Deletes LevelDB's own files, and no others. The database must be closed. */

@@ -1,8 +1,12 @@
-/** Serves a NodeApi to another thread of this process. */
+/** Serves a NodeApi to another thread, or to another process of the data directory. */
 import type { Logger } from '../../common/logger.js';
-import { grpcStatus } from '../../proto/errors.js';
-import type { FromNode, Port, ToNode } from '../../proto/port.js';
-import { transferable } from '../../proto/port.js';
+import { afterEvent } from '../../common/system.js';
+import { assert, grpcStatus } from '../../proto/errors.js';
+import { statusFromError } from '../../proto/grpc.js';
+import type { LocalCall } from '../../proto/local-relay.js';
+import type { FromNode, Port, PortStatus, ToNode } from '../../proto/port.js';
+import { asBuffer, transferable } from '../../proto/port.js';
+import { handlerFailure } from '../../proto/relay.js';
 import type { NodeApi } from '../../proto/methods.js';
 import type { CallHandlers, CallStatus, ServerCall } from './server-call.js';
 import { methodsOf } from './methods.js';
@@ -14,22 +18,59 @@ type PortToClient = Port<readonly FromNode[], ToNode>;
 const unreportedBytesMax = 64 * 2 ** 10;
 const unreportedMessagesMax = 256;
 
-export function servePort(port: PortToClient, service: NodeApi, logger: Logger): void {
+/** What a port reaches besides the node itself. */
+export interface PortRoutes {
+  /** The node, or another member of its cluster. */
+  serviceAt(address: string): NodeApi;
+  relay(call: LocalCall, signal: AbortSignal): Promise<Buffer>;
+}
+
+const neverAborted = new AbortController().signal;
+
+/** Returns a function that cancels all calls, for when the other side is gone. */
+export function servePort(
+  port: PortToClient,
+  service: NodeApi,
+  logger: Logger,
+  routes?: PortRoutes,
+): () => void {
   const methods = methodsOf(logger);
-  const calls = new Map<number, PortCall>();
+  const calls = new Map<number, Pick<PortCall, 'received'>>();
   const replies = new Replies(port);
-  port.on('message', (message) => {
-    if (message.type !== 'open') {
-      calls.get(message.call)?.received(message);
-      return;
+  const relay = async (request: Extract<ToNode, { type: 'relay' }>): Promise<void> => {
+    const { call, log, right, canCancel, message } = request;
+    const controller = canCancel ? new AbortController() : undefined;
+    if (controller !== undefined) calls.set(call, { received: () => controller.abort() });
+    try {
+      assert(routes !== undefined, 'only the port of a data directory gets relayed calls');
+      const local = { service: request.service, log, right, payload: asBuffer(message) };
+      const reply = await routes.relay(local, controller?.signal ?? neverAborted);
+      replies.add({ call, type: 'message', message: reply });
+    } catch (error) {
+      replies.add({
+        call,
+        type: 'end',
+        status: portStatus(statusFromError(handlerFailure(error))),
+      });
     }
+    calls.delete(call);
+  };
+  port.on('message', (message) => {
+    if (message.type === 'relay') return void relay(message);
+    if (message.type !== 'open') return calls.get(message.call)?.received(message);
     const call = new PortCall(replies, message.call, () => calls.delete(message.call));
     calls.set(message.call, call);
     const serve = methods.get(message.path);
+    const { address } = message;
     if (serve === undefined) call.end({ code: grpcStatus.UNIMPLEMENTED, details: message.path });
-    else serve(call, service);
+    else serve(call, (address === undefined ? undefined : routes?.serviceAt(address)) ?? service);
     call.received(message);
   });
+  return () => calls.forEach((each, call) => each.received({ call, type: 'cancel' }));
+}
+
+function portStatus({ code, details, metadata }: CallStatus): PortStatus {
+  return { code, details, trailers: metadata?.toHttp2Headers() ?? {} };
 }
 
 /** Posts together what one event and its promises produce, such as an acknowledgement and the pages of all readers. */
@@ -44,8 +85,7 @@ class Replies {
 
   add(message: FromNode, transferred?: ArrayBuffer): void {
     if (transferred !== undefined) this.#buffers.push(transferred);
-    // A tick that is requested from a microtask runs after all microtasks.
-    if (this.#messages.push(message) === 1) queueMicrotask(() => process.nextTick(this.#post));
+    if (this.#messages.push(message) === 1) afterEvent(this.#post);
   }
 
   readonly #post = (): void => {
@@ -108,15 +148,14 @@ class PortCall implements ServerCall {
     if (this.#isEnded) return;
     const bytes = transferable(message);
     this.#replies.add({ call: this.#call, type: 'message', message: bytes }, bytes.buffer);
-    if (onSent !== undefined) queueMicrotask(onSent);
+    if (onSent !== undefined) void Promise.resolve().then(onSent);
   }
 
-  end({ code, details, metadata }: CallStatus = { code: 0, details: '' }): void {
+  end(status: CallStatus = { code: 0, details: '' }): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
     this.#onEnd();
-    const trailers = metadata?.toHttp2Headers() ?? {};
-    this.#replies.add({ call: this.#call, type: 'end', status: { code, details, trailers } });
+    this.#replies.add({ call: this.#call, type: 'end', status: portStatus(status) });
   }
 
   #handle(message: ToNode): void {

@@ -70,7 +70,11 @@ async function mayBeLive(path: string): Promise<boolean> {
   }
 }
 
-async function withShortPath<T>(directory: string, use: (short: string) => Promise<T>): Promise<T> {
+/** Calls `use` with a name of the directory that leaves space for that of a socket. */
+export async function withShortPath<T>(
+  directory: string,
+  use: (short: string) => Promise<T>,
+): Promise<T> {
   const path = resolve(directory);
   if (Buffer.byteLength(path) <= directoryBytesMax) return use(path);
   if (process.platform === 'linux') {

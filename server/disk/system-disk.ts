@@ -149,6 +149,8 @@ async function openFile(
  * pages hold only preallocated space, which nobody reads.
  */
 async function openDirect(path: string): Promise<FileHandle | undefined> {
+  // Direct I/O fails in Deno.
+  if ('deno' in process.versions) return undefined;
   if (!onLinux || (await statfs(path)).bsize > blockBytes) return undefined;
   try {
     return await open(path, openFlags.write | constants.O_DIRECT);

@@ -177,6 +177,8 @@ declare const __webpack_require__: unknown;
 
 /** Not imported, because a bundler cannot include native code. */
 function loadTryLock(): TryLock | undefined {
+  // The addon crashes Deno.
+  if ('deno' in process.versions) return undefined;
   try {
     // webpack drops the next block, in which it would fail on the binary. In a CommonJS bundle `import.meta` is empty.
     if (typeof __webpack_require__ !== 'function' && import.meta.url !== undefined) {

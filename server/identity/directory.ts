@@ -340,7 +340,8 @@ export async function checkEmpty(
   // A new ext4 file system has a directory lost+found.
   const stranger = names.find(
     (name) =>
-      !known.has(name) && !/^lock\.(sibling|[0-9a-f]{16})$|\.unfinished$|^lost\+found$/.test(name),
+      !known.has(name) &&
+      !/^lock\.(sibling|[0-9a-f]{16})$|^socket$|\.unfinished$|^lost\+found$/.test(name),
   );
   if (stranger === undefined) return;
   const kept = names.includes(replicasDirectoryName)

@@ -10,9 +10,6 @@ import { startObserver } from '../observe/observer.js';
 import type { NodeSettings } from '../settings/options.js';
 import type { Security } from './security.js';
 
-/** The key under which a `Node` offers its `Monitoring` to the command line, for the web console. */
-export const consoleHost = Symbol('console host');
-
 export interface Monitoring {
   readonly observer: Observer;
   readonly resources: ResourceMonitor;

@@ -22,7 +22,7 @@ import { createRouter } from './log-router.js';
 import { LogHost } from './logs/log-host.js';
 import type { LogLink, LogResources } from './logs/running-replica.js';
 import type { OnNodeEvent } from '../replica/node-event.js';
-import type { Disk } from '../disk/disk.js';
+import type { DirectoryLock, Disk } from '../disk/disk.js';
 import { fencedDisk } from '../disk/fenced-disk.js';
 import { systemDisk, systemDiskWith } from '../disk/system-disk.js';
 import type { NodeOptions, NodeSettings } from '../settings/options.js';
@@ -76,8 +76,12 @@ export class ServerNode {
   readonly #open: readonly Closable[];
   #stopping: Promise<void> | null = null;
 
-  /** Starts a node. Throws a LogLogError, and leaves nothing open then. */
-  static async start(options: NodeOptions, onEvent?: OnNodeEvent): Promise<ServerNode> {
+  /** Starts a node. Throws a LogLogError, and leaves nothing open then. The caller releases a `lock` that it passes. */
+  static async start(
+    options: NodeOptions,
+    onEvent?: OnNodeEvent,
+    lock?: DirectoryLock,
+  ): Promise<ServerNode> {
     const resolved = resolveOptions(options);
     const settings = { ...resolved, logger: isolatedLogger(resolved.logger) };
     const { logger, isExposed } = settings;
@@ -86,6 +90,8 @@ export class ServerNode {
     const open: Closable[] = [];
     try {
       await checkArchiveSupport(settings);
+      const { limitation } = lock ?? (await lockData(settings, open));
+      if (limitation !== undefined) logger.warn({ reason: limitation }, noFileLock);
       const node = await startNode(
         settings,
         open,
@@ -168,7 +174,6 @@ async function startNode(
   open: Closable[],
   onEvent: OnNodeEvent = () => undefined,
 ): Promise<ServerNode> {
-  open.push(await lockData(settings));
   await checkUnclaimed(systemDisk, settings);
   const security = await openSecurity(settings);
   const { access, nodeCertificates } = security;
@@ -262,11 +267,11 @@ function logServing({ logger }: NodeSettings, node: ServerNode): void {
   logger.info({ id, clusterId, address, peerAddress, httpAddress, checksums }, 'serving');
 }
 
-async function lockData({ directory, logger }: NodeSettings): Promise<Closable> {
+async function lockData({ directory }: NodeSettings, open: Closable[]): Promise<DirectoryLock> {
   await systemDisk.makeDirectory(directory);
   const lock = await systemDisk.lock(directory);
-  if (lock.limitation !== undefined) logger.warn({ reason: lock.limitation }, noFileLock);
-  return { close: () => lock.release() };
+  open.push({ close: () => lock.release() });
+  return lock;
 }
 
 async function serveClients(

@@ -1,10 +1,10 @@
 /** Carries relayed calls from a node's worker thread to the handlers in the application's thread. */
+import { errorDetail } from '../../proto/error-codec.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Port } from '../../proto/port.js';
 import { asBuffer, transferable } from '../../proto/port.js';
 import type { RelayedCall, RelayHandler, RelayHost } from '../../proto/relay.js';
 import { handlerFailure } from '../../proto/relay.js';
-import { decodeError, encodeError } from './thread-messages.js';
 
 interface CallMessage extends Omit<RelayedCall, 'payload'> {
   readonly type: 'call';
@@ -39,7 +39,7 @@ export function forwardRelays(port: Port<ToApplication, ToWorker>, host: RelayHo
       const result = await new Promise<Result>((resolve) => pending.set(call, resolve));
       pending.delete(call);
       signal.removeEventListener('abort', cancel);
-      if (result.type === 'error') throw decodeError(result.bytes);
+      if (result.type === 'error') throw errorDetail.decode(asBuffer(result.bytes));
       return asBuffer(result.bytes);
     };
   port.on('message', (message) => {
@@ -92,7 +92,11 @@ export class PortRelays implements RelayHost {
       );
       this.#port.postMessage({ type: 'reply', call, bytes: reply }, [reply.buffer]);
     } catch (error) {
-      this.#port.postMessage({ type: 'error', call, bytes: encodeError(handlerFailure(error)) });
+      this.#port.postMessage({
+        type: 'error',
+        call,
+        bytes: errorDetail.encode(handlerFailure(error)),
+      });
     } finally {
       this.#running.delete(call);
     }

@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
-import type { ClientIdentity } from '../../client/transport/transport.js';
+import type { ClientIdentity } from '../../client/transport/grpc-transport.js';
 import { urisIn } from '../../common/certificates.js';
 import { quiet } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';

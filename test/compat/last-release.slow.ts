@@ -4,6 +4,7 @@ import { atQuickSize } from '../harness/sizes.js';
 import { opensWhole, rollsUnderLoad } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
 import { keepsMachines, rollsWithMachines } from './machines-upgrade.js';
+import { waitsForPrevious } from './overlapping-deployment.js';
 import { runsGuides } from './public-surface.js';
 import { buildLastRelease } from './releases.js';
 
@@ -21,6 +22,9 @@ t.test('a rolling upgrade and rollback lose no job, command or append of either 
   rollsWithMachines(t, previous),
 );
 
+t.test('a new process waits for the directory of an old one, which can return', (t) =>
+  waitsForPrevious(t, previous),
+);
 t.test('its groups and schedules continue', (t) => keepsBackgroundWork(t, previous));
 t.test(
   'a rolling upgrade and rollback lose nothing of an archive with tiering and shards',

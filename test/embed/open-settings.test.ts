@@ -4,6 +4,7 @@ import { Command } from 'commander';
 import t from 'tap';
 import { Configuration, variableOf } from '../../cli/serve/configuration.js';
 import { nodeOptions } from '../../cli/serve/serve-options.js';
+import { nodeOptionsOf } from '../../embed/directory/plan.js';
 import type { OpenOptions } from '../../embed/open-settings.js';
 import { settingsOf } from '../../embed/open-settings.js';
 
@@ -21,7 +22,9 @@ const samples: readonly (readonly [flags: RegExp, text: string])[] = [
 ];
 
 function backendOf(options: OpenOptions, variables: Record<string, string>, cwd = '/app'): object {
-  return JSON.parse(JSON.stringify(settingsOf(options, variables, cwd).backend)) as object;
+  const { backend } = settingsOf(options, variables, cwd);
+  const started = 'directory' in backend ? { node: nodeOptionsOf(backend) } : backend;
+  return JSON.parse(JSON.stringify(started)) as object;
 }
 
 t.test('every node setting of serve has the same variable and value', async (t) => {

@@ -1,11 +1,11 @@
 /** `open`, and the defaults of an embedded node. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
-import { streamsDirectory } from '../../client/internal.js';
 import type { LogLog } from '../../index.js';
 import { Machine, Node, open, Streams } from '../../index.js';
 import { owned } from '../harness/processes.js';
@@ -69,16 +69,21 @@ t.test('calls with one directory share an instance, with the newest callbacks', 
 t.test('a failed start can be repeated, and temporary instances leave nothing', async (t) => {
   const directory = await temporaryDirectory(t);
   const node = await Node.start({ id: 'n1', clusterName: 'loglog', directory });
-  await t.rejects(open({ directory }), { code: 'DIRECTORY_IN_USE' });
+  await t.rejects(open({ directory, exclusive: true }), { code: 'DIRECTORY_IN_USE' });
   await node.stop();
   await (await open({ directory })).close();
 
+  const parent = await temporaryDirectory(t);
+  const usual = tmpdir();
+  process.env['TMPDIR'] = parent;
+  t.teardown(() => void (process.env['TMPDIR'] = usual));
   const instances = [await open({ temporary: true }), await open({ temporary: true })];
-  for (const { streams, node, close } of instances) {
+  t.equal(readdirSync(parent).length, 2);
+  for (const { streams, close } of instances) {
     t.ok((await streams.create('a')).created);
     await close();
-    t.notOk(existsSync(join(node?.[streamsDirectory] ?? '/', '..')));
   }
+  t.strictSame(readdirSync(parent), []);
   t.equal(process.listeners('SIGTERM').filter(({ name }) => name === '#onSignal').length, 0);
 });
 
@@ -115,6 +120,18 @@ t.test('one node grows to three, serves a client, and closes without a quorum', 
   const writing = codeOf(third.streams.append('a', 'three'));
   await third.close();
   t.equal(await writing, 'CLOSED');
+});
+
+t.test('a client can start before its cluster', async (t) => {
+  const [address] = Object.values(await threePeers());
+  const warnings = warningsOf(t);
+  const opening = open({ cluster: address });
+  await until('the warning', () =>
+    warnings.includes('waiting for the cluster; start it, or check its addresses'),
+  );
+  await using _node = await open({ temporary: true, listen: address ?? '' });
+  await using client = await opening;
+  t.ok((await client.streams.create('a')).created);
 });
 
 t.test('a node that is restarted with more peers says how to grow', async (t) => {

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { Test } from 'tap';
 import t from 'tap';
-import { grpcTransport } from '../../client/transport/transport.js';
+import { grpcTransport } from '../../client/transport/grpc-transport.js';
 import { connect } from '../../index.js';
 import { batchEnd, decodeHeader } from '../../proto/batch.js';
 import { headerBytes } from '../../proto/limits.js';

@@ -36,7 +36,7 @@ t.test('while space is short', async (t) => {
   };
   const warnings: string[] = [];
   const logger = { ...quiet, warn: (_: object, message: string) => void warnings.push(message) };
-  const app = await application(t, { temporary: true, logger });
+  const app = await application(t, { temporary: true, thread: false, logger });
   const queue = app.queue();
   t.beforeEach(async () => {
     await queue.obliterate({ force: true });

@@ -22,7 +22,7 @@ export const embeddingMutations: readonly Mutation[] = [
     ['exact === undefined ? JSON.parse(state) : decodeExact(exact)', 'JSON.parse(state)'],
   ),
   breaks(
-    'a directory has one process',
+    'a directory has one writer',
     'fallback-lock-skipped',
     'ignores the lock of a process that lacks the native addon',
     ['await hasOtherSocket(directory, socket)', 'false', 'lockVolume'],

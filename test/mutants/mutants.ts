@@ -19,6 +19,7 @@ import { scheduleMutations } from './schedule-mutants.js';
 import { serverMutations } from './server-mutants.js';
 import { streamMutations } from './stream-mutants.js';
 import { streamSpaceMutations } from './stream-space-mutants.js';
+import { takeoverMutations } from './takeover-mutants.js';
 import { tieringMutations } from './tiering-mutants.js';
 import { archiveMutations } from './archive-mutants.js';
 import { trimmingMutations } from './trimming-mutants.js';
@@ -180,7 +181,17 @@ export const areas: readonly Area[] = [
     name: 'streams',
     mutations: streamMutations,
     isCore: false,
-    tests: ['streams/shards.test.js', 'streams/reducers.test.js'],
+    tests: ['streams/shards.test.js', 'streams/reducers.test.js', 'streams/sessions.test.js'],
+  },
+  {
+    name: 'takeover',
+    mutations: takeoverMutations,
+    isCore: false,
+    tests: [
+      'streams/sessions.test.js',
+      'directory/takeover.test.js',
+      'directory/simulation.test.js',
+    ],
   },
   {
     name: 'stream-space',

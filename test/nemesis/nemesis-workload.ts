@@ -4,7 +4,7 @@ import { systemClock, systemRandom } from '../../common/system.js';
 import type { Client } from '../../client/client.js';
 import { createClient } from '../../client/client.js';
 import type { Transport } from '../../client/transport/transport.js';
-import { grpcTransportAs } from '../../client/transport/transport.js';
+import { grpcTransportAs } from '../../client/transport/grpc-transport.js';
 import { append, appendWhereExpected, write } from './appenders.js';
 import type { NemesisCluster } from './nemesis-cluster.js';
 import { askForEnds, readPages, tail, waitForMore } from './reading-sessions.js';

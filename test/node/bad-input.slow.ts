@@ -8,7 +8,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import t from 'tap';
 import { clientPorts, freeBasePort } from '../../cli/serve/local-cluster.js';
-import { grpcTransport } from '../../client/transport/transport.js';
+import { grpcTransport } from '../../client/transport/grpc-transport.js';
 import type { ErrorCode, NodeOptions } from '../../index.js';
 import { connect, LogLogError, Node } from '../../index.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';

@@ -2,7 +2,7 @@
 import { crc32 } from 'node:zlib';
 import type { Test } from 'tap';
 import t from 'tap';
-import { grpcTransport } from '../../client/transport/transport.js';
+import { grpcTransport } from '../../client/transport/grpc-transport.js';
 import { LogLogError } from '../../index.js';
 import type { WriteBatch } from '../../proto/service.js';
 import { everything, EmbeddedCluster } from '../harness/embedded-cluster.js';

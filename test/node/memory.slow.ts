@@ -1,6 +1,6 @@
 /** Memory stays within its budgets, however much is appended, and with readers that stand still. */
 import t from 'tap';
-import { grpcTransport } from '../../client/transport/transport.js';
+import { grpcTransport } from '../../client/transport/grpc-transport.js';
 import { connect } from '../../index.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 import { sized } from '../harness/sizes.js';

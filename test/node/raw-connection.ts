@@ -1,5 +1,5 @@
 /** Raw streams over a real connection, closed at the end of the test. */
-import { grpcTransport } from '../../client/transport/transport.js';
+import { grpcTransport } from '../../client/transport/grpc-transport.js';
 import type { LogLogService, StageHello, WriteHello } from '../../proto/service.js';
 import { until } from '../harness/embedded-cluster.js';
 import { RawStager, RawWriter } from '../harness/raw-streams.js';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import t from 'tap';
-import { grpcTransport } from '../../client/transport/transport.js';
+import { grpcTransport } from '../../client/transport/grpc-transport.js';
 import type { Connection } from '../../client/transport/transport.js';
 import { LogLogError } from '../../index.js';
 import type { Page } from '../../proto/service.js';

@@ -47,7 +47,7 @@ function exportsOf(path: string): Declared[] {
 function typesIn(declared: Declared): Declared[] {
   const [path = ''] = declared.split('#');
   const text = (declarationOf(declared) ?? '')
-    .replace(/^ {4}(readonly |get )?\[[a-z]\w*\].*(\n {5,}.*)*/gm, '')
+    .replace(/^ {4}(readonly |get |static )?\[[a-z]\w*\].*(\n {5,}.*)*/gm, '')
     .replace(/^ +(readonly )?\w+\??: [^(\n]*$/gm, '')
     // Applications do not construct these classes, or use the environment of a client.
     .replace(/^ {4}(constructor\(|(readonly |get )environment\b).*/gm, '');

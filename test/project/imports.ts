@@ -12,7 +12,7 @@ export const entryFiles = [
   'jobs/bullmq/index.ts',
   'cli/main.ts',
   'cli/start.ts',
-  'server/node/thread-main.ts',
+  'embed/thread/thread-main.ts',
 ];
 export const sourceFolders = [
   'common',

@@ -55,10 +55,11 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^jobs\//, /^(proto|common|client|machine|jobs)\//],
   [
     /^cli\//,
-    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|jobs\/open-jobs|embed\/salvage|index)\.ts$)/,
+    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|jobs\/open-jobs|embed\/(salvage|directory\/connect)|index)\.ts$)/,
   ],
   [/^console\//, /^((proto|common|client|streams|console\/backend)\/|server\/index\.ts$)/],
-  [/^embed\//, /^((proto|common|client|machine|streams|jobs|embed)\/|server\/index\.ts$)/],
+  // Not only server/index.ts: a process or thread that runs no node must not load one.
+  [/^embed\//, /^(proto|common|client|machine|streams|jobs|embed|server)\//],
   [/^index\.ts$/, /^(proto|common|server|client|machine|streams|jobs|embed)\//],
 ];
 /** The words that all of the server shares: types, and the number of the first incarnation. */

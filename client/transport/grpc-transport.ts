@@ -1,0 +1,206 @@
+/** Reaches nodes over gRPC. It is loaded on demand, because a process that attaches to a directory needs none of it. */
+import type { ChannelOptions, ClientDuplexStream, MethodDefinition } from '@grpc/grpc-js';
+import { Client, Metadata } from '@grpc/grpc-js';
+import { isLoopback, splitAddress } from '../../common/parse/address.js';
+import { systemClock } from '../../common/system.js';
+import { tracing } from '../../common/tracing.js';
+import { errorFromGrpc } from '../../proto/grpc.js';
+import type { Outcome } from '../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { batchBytesMax } from '../../proto/limits.js';
+import { AbandonedCalls } from './abandoned-calls.js';
+import { reasonOf } from '../../common/call-scope.js';
+import type { ClientTls } from './channel-credentials.js';
+import { channelCredentials } from './channel-credentials.js';
+import type { Channel, MessageStream, StreamHandlers } from './remote-service.js';
+import { remoteService } from './remote-service.js';
+import type { Transport } from './transport.js';
+
+/** A page or an upload holds at least one whole batch; the rest is for the message around it. */
+const messageBytesMax = batchBytesMax + 2 ** 20;
+
+const channelOptions = {
+  'grpc.max_send_message_length': messageBytesMax,
+  'grpc.max_receive_message_length': messageBytesMax,
+  'grpc-node.flow_control_window': 4 * 2 ** 20,
+  // gRPC would keep everything sent on a stream, to retry from, for as long as it is open.
+  'grpc.enable_retries': 0,
+  'grpc.keepalive_time_ms': 30_000,
+  'grpc.keepalive_timeout_ms': 15_000,
+  'grpc.keepalive_permit_without_calls': 1,
+  // Reconnect to a restarted node as soon as a call asks for it.
+  'grpc.initial_reconnect_backoff_ms': 100,
+  'grpc.max_reconnect_backoff_ms': 500,
+  'grpc.use_local_subchannel_pool': 1,
+};
+
+/** What a client shows the nodes, and what it expects of them. */
+export interface ClientIdentity {
+  readonly tls?: ClientTls;
+  /** Sent with every call. A function is asked each time, so it can renew a token that expires. */
+  readonly token?: string | (() => string);
+}
+
+/** Throws CONFIG_INVALID for certificates that cannot be used. */
+export function grpcTransportAs({ tls, token }: ClientIdentity): Transport {
+  const credentialsFor = channelCredentials(tls);
+  const metadata = (headers: Readonly<Record<string, string>> = {}) => {
+    const current = typeof token === 'function' ? token() : token;
+    const sent = Metadata.fromHttp2Headers(headers);
+    if (current !== undefined) sent.set('authorization', `Bearer ${current}`);
+    return sent;
+  };
+  return {
+    open(address) {
+      const { credentials, options } = credentialsFor(address);
+      const client = new Client(address, credentials, {
+        ...channelOptions,
+        ...proxyOptions(address),
+        ...options,
+      });
+      const channel = new GrpcChannel(client, metadata);
+      return { service: remoteService(channel), close: () => channel.close() };
+    },
+  };
+}
+
+/** grpc-js would send even loopback connections through `http_proxy`, where they reach the wrong host. */
+function proxyOptions(address: string): ChannelOptions {
+  const target = splitAddress(address);
+  return target !== undefined && isLoopback(target) ? { 'grpc.enable_http_proxy': 0 } : {};
+}
+
+export const grpcTransport = grpcTransportAs({});
+
+/** What is sent with a call, besides these headers. */
+type MetadataWith = (headers?: Readonly<Record<string, string>>) => Metadata;
+
+class GrpcChannel implements Channel {
+  readonly #client: Client;
+  readonly #metadata: MetadataWith;
+  readonly #abandoned = new AbandonedCalls(systemClock);
+
+  constructor(client: Client, metadata: MetadataWith) {
+    this.#client = client;
+    this.#metadata = metadata;
+  }
+
+  close(): void {
+    this.#abandoned.close();
+    this.#client.close();
+  }
+
+  open<Request, Reply>(
+    { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Reply>,
+    outcome: Outcome,
+    handlers: StreamHandlers,
+  ): MessageStream<Request, Reply> {
+    let metadata: Metadata;
+    try {
+      metadata = this.#metadata();
+    } catch (error) {
+      // The token function failed. Streams are opened from timers, where a throw would end the process.
+      return failedStream(asLogLogError(error), handlers);
+    }
+    const stream = this.#client.makeBidiStreamRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      metadata,
+    );
+    return new GrpcStream(stream, outcome, handlers, this.#abandoned);
+  }
+
+  call<Request, Reply>(
+    method: MethodDefinition<Request, Reply>,
+    request: Request,
+    outcome: Outcome,
+    signal: AbortSignal,
+  ): Promise<Reply> {
+    return new Promise((resolve, reject) => {
+      if (signal.aborted) return reject(reasonOf(signal));
+      const { path, requestSerialize, responseDeserialize } = method;
+      const call = this.#client.makeUnaryRequest(
+        path,
+        requestSerialize,
+        responseDeserialize,
+        request,
+        this.#metadata(tracing()?.headers()),
+        (error, reply) => {
+          signal.removeEventListener('abort', cancel);
+          this.#abandoned.ended(call);
+          if (signal.aborted) reject(reasonOf(signal));
+          else if (error !== null) reject(errorFromGrpc(error, outcome));
+          else if (reply !== undefined) resolve(reply);
+        },
+      );
+      const cancel = () => {
+        this.#abandoned.add(call, outcome);
+        reject(reasonOf(signal));
+      };
+      signal.addEventListener('abort', cancel, { once: true });
+    });
+  }
+}
+
+function failedStream<Request, Reply>(
+  error: LogLogError,
+  handlers: StreamHandlers,
+): MessageStream<Request, Reply> {
+  setImmediate(() => handlers.onClose(error));
+  return { isClosed: true, onMessage() {}, write() {}, finish() {}, close() {} };
+}
+
+class GrpcStream<Request, Reply> implements MessageStream<Request, Reply> {
+  readonly #stream: ClientDuplexStream<Request, Reply>;
+  readonly #outcome: Outcome;
+  readonly #abandoned: AbandonedCalls;
+  #isFinished = false;
+  #isClosing = false;
+  isClosed = false;
+
+  constructor(
+    stream: ClientDuplexStream<Request, Reply>,
+    outcome: Outcome,
+    handlers: StreamHandlers,
+    abandoned: AbandonedCalls,
+  ) {
+    this.#stream = stream;
+    this.#outcome = outcome;
+    this.#abandoned = abandoned;
+    const close = (error: LogLogError | undefined) => {
+      if (this.isClosed) return;
+      this.isClosed = true;
+      abandoned.ended(stream);
+      handlers.onClose(this.#isClosing ? undefined : error);
+    };
+    stream.on('error', (error) => close(errorFromGrpc(error, outcome)));
+    stream.on('end', () => {
+      const message = 'node closed the stream';
+      close(this.#isFinished ? undefined : new LogLogError('UNAVAILABLE', message, { outcome }));
+    });
+  }
+
+  onMessage(run: (message: Reply) => void): void {
+    this.#stream.on('data', (message: Reply) => {
+      if (!this.isClosed && !this.#isClosing) run(message);
+    });
+  }
+
+  write(message: Request, onSent: () => void = () => {}): void {
+    if (!this.isClosed && !this.#isClosing) this.#stream.write(message, onSent);
+  }
+
+  finish(): void {
+    this.#isFinished = true;
+    this.#stream.end();
+  }
+
+  close(): void {
+    if (this.isClosed || this.#isClosing) return;
+    this.#isClosing = true;
+    // The node ends a half-closed tail when it has used up its credits or reached the end of the log.
+    if (this.#outcome === 'none') this.#stream.end();
+    this.#abandoned.add(this.#stream, this.#outcome);
+  }
+}

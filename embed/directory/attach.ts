@@ -1,0 +1,96 @@
+/** Attaches `open` to a data directory, with the real socket, lock and thread. */
+import { existsSync } from 'node:fs';
+import { MessageChannel } from 'node:worker_threads';
+import { deferred, Scope } from '../../common/call-scope.js';
+import type { Logger } from '../../common/logger.js';
+import { systemClock } from '../../common/system.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { resolveOptions } from '../../server/settings/options.js';
+import { checkNotInNodeThread, WorkerThread } from '../thread/worker-thread.js';
+import type { Contender } from './attachment.js';
+import { Attachment } from './attachment.js';
+import { linkTo } from './connect.js';
+import { contend } from './contender.js';
+import type { FromOwner, ToOwner } from './link.js';
+import type { Plan, SharedOptions } from './plan.js';
+import { nodeOptionsOf } from './plan.js';
+import { linkPair, portLink } from './port-link.js';
+import { systemDirectory } from './system-directory.js';
+
+const nameAdvice =
+  'with open, the names come from the options id and clusterName, or LOGLOG_ID and LOGLOG_CLUSTER_NAME';
+
+export interface DirectorySettings {
+  readonly directory: string;
+  readonly options: SharedOptions;
+  readonly isExclusive: boolean;
+  readonly hasThread: boolean;
+}
+
+/** Leaves nothing open if it fails. */
+export async function attach(settings: DirectorySettings, logger: Logger): Promise<Attachment> {
+  checkNotInNodeThread();
+  // Invalid options fail in every process, not only in the one that happens to be the owner.
+  resolveOptions(nodeOptionsOf(settings));
+  const attachment = new Attachment({
+    ...settings,
+    clock: systemClock,
+    logger,
+    connect: () => linkTo(settings.directory),
+    contend: (plan) =>
+      (settings.hasThread && canStartWorker(logger) ? inWorker : inThisThread)(plan, logger),
+  });
+  await attachment.opened.catch((error: unknown) => {
+    const { code, message } = asLogLogError(error);
+    // The messages of a node name the flags of `serve`.
+    if (code !== 'WRONG_CLUSTER' && code !== 'WRONG_NODE') throw error;
+    throw new LogLogError(code, `${message}; ${nameAdvice}`, asLogLogError(error));
+  });
+  return attachment;
+}
+
+/** Node.js cannot start a thread after the working directory was deleted, as that of an old release is. */
+function canStartWorker(logger: Logger): boolean {
+  try {
+    if (existsSync(process.cwd())) return true;
+  } catch {
+    // It is gone.
+  }
+  logger.warn(
+    {},
+    'the working directory was deleted; a takeover runs the node without a worker thread',
+  );
+  return false;
+}
+
+function inWorker(plan: Plan, logger: Logger): Contender {
+  const { port1, port2 } = new MessageChannel();
+  const prepared = deferred<void>();
+  const { id } = nodeOptionsOf(plan);
+  const thread = new WorkerThread(id, { plan, port: port2 }, logger, () => prepared.resolve());
+  return {
+    link: portLink(port1),
+    prepared: prepared.promise,
+    ended: thread.ended,
+    stop: () => thread.stop(),
+  };
+}
+
+function inThisThread(plan: Plan, logger: Logger): Contender {
+  const [link, own] = linkPair<ToOwner, FromOwner>((run) => void Promise.resolve().then(run));
+  const prepared = deferred<void>();
+  const scope = new Scope(systemClock, 'the node', {});
+  const parts = {
+    logger,
+    link: own,
+    stopping: scope.signal,
+    onPrepared: () => prepared.resolve(),
+    onHandover() {},
+  };
+  return {
+    link,
+    prepared: prepared.promise,
+    ended: contend(plan, systemDirectory(plan), parts).then(() => undefined, asLogLogError),
+    stop: () => scope.abort(new LogLogError('SHUTTING_DOWN', 'the node has stopped')),
+  };
+}

@@ -1,0 +1,121 @@
+/** Clients of an attachment, and the attachment of a command, which never takes over. */
+import { existsSync } from 'node:fs';
+import { access } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Scope, untilAborted } from '../../common/call-scope.js';
+import type { Client } from '../../client/client.js';
+import type { Environment } from '../../client/cluster-view.js';
+import { createTracedClient } from '../../client/traced-client.js';
+import { remoteService } from '../../client/transport/remote-service.js';
+import type { Transport } from '../../client/transport/transport.js';
+import { withLocalNode } from '../../client/transport/transport.js';
+import { quiet } from '../../common/logger.js';
+import { systemCodeOf } from '../../common/system-codes.js';
+import { systemClock, systemRandom } from '../../common/system.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { Attachment } from './attachment.js';
+import { connectToOwner, socketName } from './directory-socket.js';
+import type { LinkToOwner } from './link.js';
+import type { SharedOptions } from './plan.js';
+import { socketLink } from './socket-link.js';
+
+/** Undefined if no owner listens. A contender finds out why. */
+export function linkTo(directory: string): Promise<LinkToOwner | undefined> {
+  return connectToOwner(directory).then(socketLink<never, never>, () => undefined);
+}
+
+/**
+ * Without `others`, the owner passes on the calls for the other nodes of its cluster, so that this process needs neither
+ * its certificate nor its network.
+ */
+export function clientOf(
+  attachment: Attachment,
+  environment: Partial<Pick<Environment, 'clock' | 'random' | 'localLogger'>> = {},
+  others?: Transport,
+): Client {
+  const { id, address, clusterId } = attachment.owner.node;
+  const throughOwner: Transport = {
+    open: (member) => ({
+      service: remoteService(attachment.channel(member)),
+      close: () => undefined,
+    }),
+  };
+  return createTracedClient({
+    transport: withLocalNode(address, remoteService(attachment.channel()), others ?? throughOwner),
+    seeds: [address],
+    clock: systemClock,
+    random: systemRandom,
+    clusterId,
+    localNode: id,
+    localRelay: attachment,
+    ...environment,
+  });
+}
+
+/** After the owner is killed, another process listens within this time. */
+const takeoverMsUsual = 3000;
+
+/**
+ * Resolves with why no application can be reached through the directory, or with undefined if one can. Throws if one may
+ * be running that this user cannot reach.
+ */
+export async function absenceIn(directory: string): Promise<string | undefined> {
+  if (!existsSync(join(directory, 'identity')) && !existsSync(join(directory, socketName))) {
+    await access(join(directory, 'identity')).catch((error: unknown) =>
+      checkAllowed(directory, error),
+    );
+    return `${directory} is not the data directory of a node`;
+  }
+  for (const endMs = systemClock.monotonicMs() + takeoverMsUsual; ; await pause(50)) {
+    try {
+      (await connectToOwner(directory)).destroy();
+      return undefined;
+    } catch (error) {
+      checkAllowed(directory, error);
+      if (systemCodeOf(error) === 'ENOENT' && !existsSync(join(directory, socketName))) break;
+      if (systemClock.monotonicMs() >= endMs) break;
+    }
+  }
+  return `no application on this host shares data directory ${directory}`;
+}
+
+function checkAllowed(directory: string, error: unknown): void {
+  if (systemCodeOf(error) !== 'EACCES' && systemCodeOf(error) !== 'EPERM') return;
+  const message = `this user may not use data directory ${directory}; run the command as the user of the application`;
+  throw new LogLogError('PERMISSION_DENIED', message, { cause: error });
+}
+
+export interface DirectoryClient {
+  readonly client: Client;
+  readonly options: SharedOptions;
+  /** Follows the closing of the client. */
+  detach(): Promise<void>;
+}
+
+export async function connectToDirectory(
+  directory: string,
+  timeoutMs: number,
+): Promise<DirectoryClient> {
+  const attachment = new Attachment({
+    clock: systemClock,
+    logger: quiet,
+    directory,
+    options: {},
+    isExclusive: false,
+    connect: () => linkTo(directory),
+  });
+  const scope = new Scope(systemClock, 'attaching', { timeoutMs });
+  try {
+    await untilAborted(attachment.opened, scope.signal);
+    const { options } = attachment.owner;
+    return { client: clientOf(attachment), options, detach: () => attachment.close() };
+  } catch (error) {
+    await attachment.close();
+    if (asLogLogError(error).code !== 'DEADLINE') throw error;
+    const message = `no process has served data directory ${directory} within ${timeoutMs} ms; its application is not running, is stopped, or is waiting for a quorum or for disk space`;
+    throw new LogLogError('UNAVAILABLE', message);
+  } finally {
+    scope.end();
+  }
+}

@@ -1,0 +1,101 @@
+/** Competes for a data directory, and owns it after winning. Everything else of an owner happens under the lock. */
+import { sleep } from '../../common/call-scope.js';
+import type { Clock } from '../../common/clock.js';
+import type { Logger } from '../../common/logger.js';
+import type { DirectoryLock } from '../../server/disk/disk.js';
+import type { DirectoryListener } from './directory-socket.js';
+import type { ElectionParts } from './election.js';
+import { runElection } from './election.js';
+import type { HostingParts } from './hosting.js';
+import { LinkServer } from './link-server.js';
+import type { LinkToProcess } from './link.js';
+import { beatMs } from './link.js';
+import type { Plan } from './plan.js';
+
+export interface ContenderParts {
+  readonly logger: Logger;
+  /** To the application of this process. It is closed in the end. */
+  readonly link: LinkToProcess;
+  /** The signal of a scope. */
+  readonly stopping: AbortSignal;
+  /** Called when a successor has loaded its code. */
+  readonly onPrepared: () => void;
+  /** Called before closing if a successor is waiting, which can do the work that closing would otherwise complete. */
+  readonly onHandover: () => void;
+}
+
+export interface OwnerParts extends Pick<
+  HostingParts,
+  'logger' | 'links' | 'stopping' | 'onHandover' | 'stopListening'
+> {
+  readonly lock: DirectoryLock;
+}
+
+/** What the simulator replaces. */
+export interface DirectorySystem extends Pick<ElectionParts, 'clock' | 'lock' | 'probe'> {
+  readonly identity: ConstructorParameters<typeof LinkServer>[1];
+  listen(onLink: (link: LinkToProcess) => void): Promise<DirectoryListener>;
+  preload(): Promise<void>;
+  /** Runs the node. Resolves when everything is closed, except the lock and the links. */
+  own(parts: OwnerParts): Promise<void>;
+}
+
+/** Resolves when another process has won, or this one has released the directory. */
+export async function contend(
+  plan: Plan,
+  system: DirectorySystem,
+  parts: ContenderParts,
+): Promise<void> {
+  const { logger, link, stopping, onPrepared } = parts;
+  const links = new LinkServer(system.clock, system.identity);
+  try {
+    if (plan.kind === 'successor') await system.preload().then(onPrepared);
+    const lock = await runElection(plan, { ...system, logger, stopping });
+    if (lock === undefined) return;
+    let listener: DirectoryListener | undefined;
+    try {
+      links.accept(link, true);
+      if (plan.kind !== 'exclusive') listener = await listen(plan, system, links, logger);
+      await system.own({ ...parts, lock, links, stopListening: async () => listener?.close() });
+    } finally {
+      await listener?.close();
+      if (!links.hasSuccessor) await listener?.remove();
+      await lock.release();
+    }
+  } finally {
+    await links.close();
+    link.close();
+  }
+}
+
+/** One process can do without the socket, for example on a file system that cannot hold one. */
+async function listen(
+  { directory }: Plan,
+  system: DirectorySystem,
+  links: LinkServer,
+  logger: Logger,
+): Promise<DirectoryListener | undefined> {
+  try {
+    const listener = await system.listen((link) => links.accept(link));
+    void keepListening(system.clock, listener, links.closed);
+    return listener;
+  } catch (error) {
+    const fields = { directory, reason: String(error) };
+    logger.warn(
+      fields,
+      'cannot create the socket of the data directory; other processes cannot attach',
+    );
+    return undefined;
+  }
+}
+
+async function keepListening(
+  clock: Clock,
+  listener: DirectoryListener,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted) {
+    await listener.repair();
+    await sleep(clock, beatMs, signal).catch(() => undefined);
+  }
+}

@@ -1,0 +1,167 @@
+/** The owner's side of the links of a data directory: greets processes, serves their calls, and hands over. */
+import type { Deferred } from '../../common/call-scope.js';
+import { deferred, Scope, sleep, untilAborted } from '../../common/call-scope.js';
+import type { Clock } from '../../common/clock.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { FromNode, Port, ToNode } from '../../proto/port.js';
+import type { NodeEvent } from '../../server/index.js';
+import type { LinkToProcess, NodeFacts, OwnerControl, ToOwner } from './link.js';
+import { beatMs, linkVersion, plainError } from './link.js';
+import type { SharedOptions } from './plan.js';
+
+/** How long an owner that closes keeps serving while a successor loads its code. */
+const prepareMsMax = 3000;
+
+/** A process that is blocked or stopped does not answer `prepare`. After this long, another is asked as well. */
+const nextCandidateMs = 500;
+
+export interface Service {
+  readonly node: NodeFacts;
+  readonly options: SharedOptions;
+  /** Serves the calls of one process. Returns a function that cancels them. */
+  serve(port: Port<readonly FromNode[], ToNode>, isOwn: boolean): () => void;
+}
+
+interface Attached {
+  readonly link: LinkToProcess;
+  readonly isOwn: boolean;
+  hasSaidHello: boolean;
+  isPreparing?: true;
+  /** Set once it is served. */
+  calls?: { readonly deliver: (message: ToNode) => void; readonly cancel: () => void };
+  /** Resolves when it has declined to take over, or has left. */
+  readonly declined: Deferred<void>;
+}
+
+export class LinkServer {
+  /** Set by `leave`. */
+  hasSuccessor = false;
+  readonly #clock: Clock;
+  readonly #greeting: OwnerControl;
+  readonly #scope: Scope;
+  /** The newest comes last. */
+  readonly #attached = new Set<Attached>();
+  readonly #prepared = deferred<true>();
+  /** The last event about the leader, and the last about the disk. After a takeover, processes connect too late for them. */
+  readonly #events = new Map<boolean, OwnerControl>();
+  #service: Service | undefined;
+
+  constructor(clock: Clock, owner: { readonly pid: number; readonly release: string }) {
+    this.#clock = clock;
+    this.#greeting = { call: 0, type: 'greeting', versions: [linkVersion], ...owner };
+    this.#scope = new Scope(clock, 'the links', {});
+    void this.#beat();
+  }
+
+  get closed(): AbortSignal {
+    return this.#scope.signal;
+  }
+
+  accept(link: LinkToProcess, isOwn = false): void {
+    if (this.closed.aborted) return link.close();
+    const attached: Attached = { link, isOwn, hasSaidHello: false, declined: deferred() };
+    this.#attached.add(attached);
+    // The own application may be blocked, and needs no round trip to agree on a version.
+    if (isOwn) attached.hasSaidHello = true;
+    link.send([this.#greeting, ...this.#events.values()]);
+    link.listen(
+      (message) => this.#received(attached, message),
+      () => {
+        this.#attached.delete(attached);
+        attached.calls?.cancel();
+        attached.declined.resolve();
+      },
+    );
+  }
+
+  /** Tells the processes that the node is ready, and serves their calls from now on. */
+  serve(service: Service): void {
+    this.#service = service;
+    for (const attached of this.#attached) this.#admit(attached);
+  }
+
+  tell(event: NodeEvent): void {
+    const message = { call: 0, type: 'event', event } as const;
+    this.#events.set(event.type === 'leader', message);
+    for (const { link } of this.#attached) link.send([message]);
+  }
+
+  /** The other processes take over instead. */
+  tellFailure(error: LogLogError): void {
+    for (const { link, isOwn } of this.#attached)
+      if (isOwn) link.send([{ call: 0, type: 'failed', error: plainError(error) }]);
+  }
+
+  /** Lets another process get ready, and tells all to hold their further calls. */
+  async leave(): Promise<void> {
+    this.hasSuccessor = await this.#findSuccessor();
+    this.#service = undefined;
+    this.#toOthers({ call: 0, type: 'leaving', hasSuccessor: this.hasSuccessor });
+  }
+
+  async close(): Promise<void> {
+    this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the owner has closed the data directory'));
+    // The last replies are sent at the end of this turn.
+    await new Promise<void>((resolve) => this.#clock.soon(resolve));
+    for (const { link } of this.#attached) link.close();
+  }
+
+  #received(attached: Attached, message: ToOwner): void {
+    if (message.type === 'prepared') this.#prepared.resolve(true);
+    else if (message.type === 'preparing') attached.isPreparing = true;
+    else if (message.type === 'declined') attached.declined.resolve();
+    else if (message.type === 'hello') {
+      attached.hasSaidHello = true;
+      this.#admit(attached);
+    } else attached.calls?.deliver(message);
+  }
+
+  #admit(attached: Attached): void {
+    const service = this.#service;
+    if (service === undefined || !attached.hasSaidHello || attached.calls !== undefined) return;
+    const { link, isOwn } = attached;
+    let deliver: (message: ToNode) => void = () => undefined;
+    const port: Port<readonly FromNode[], ToNode> = {
+      postMessage: (messages, transferred) => link.send(messages, transferred),
+      on: (_event, listener) => (deliver = listener),
+    };
+    const cancel = service.serve(port, isOwn);
+    attached.calls = { deliver, cancel };
+    link.send([{ call: 0, type: 'ready', node: service.node, options: service.options }]);
+  }
+
+  /** Begins with the newest process, which a rolling deployment replaces last. */
+  async #findSuccessor(): Promise<boolean> {
+    const candidates = [...this.#attached].filter(({ isOwn, calls }) => !isOwn && calls).reverse();
+    const scope = new Scope(this.#clock, 'the handover', { timeoutMs: prepareMsMax });
+    const askAll = async (): Promise<false> => {
+      for (const candidate of candidates) {
+        const { link, declined } = candidate;
+        link.send([{ call: 0, type: 'prepare' }]);
+        await Promise.race([declined.promise, sleep(this.#clock, nextCandidateMs, scope.signal)]);
+        // A second one would take CPU time from it.
+        if (candidate.isPreparing) await declined.promise;
+      }
+      await Promise.all(candidates.map(({ declined }) => declined.promise));
+      return false;
+    };
+    try {
+      return await untilAborted(Promise.race([this.#prepared.promise, askAll()]), scope.signal);
+    } catch {
+      return false;
+    } finally {
+      scope.abort(new LogLogError('CANCELLED', 'the search for a successor has ended'));
+    }
+  }
+
+  #toOthers(message: OwnerControl): void {
+    for (const { link, isOwn } of this.#attached) if (!isOwn) link.send([message]);
+  }
+
+  async #beat(): Promise<void> {
+    while (!this.closed.aborted) {
+      await sleep(this.#clock, beatMs, this.closed).catch(() => undefined);
+      this.#toOthers({ call: 0, type: 'beat' });
+    }
+  }
+}

@@ -1,0 +1,87 @@
+/** Serves the calls of a data directory's processes: to the node, to the other nodes, and to the streams and jobs. */
+import { deferred } from '../../common/call-scope.js';
+import type { Connection, Transport } from '../../client/transport/transport.js';
+import type { Clock } from '../../common/clock.js';
+import type { Logger } from '../../common/logger.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { LocalCall } from '../../proto/local-relay.js';
+import type { NodeApi } from '../../proto/methods.js';
+import type { RelayHandler } from '../../proto/relay.js';
+import { servePort } from '../../server/api/port-server.js';
+import type { Service } from './link-server.js';
+import type { NodeFacts } from './link.js';
+import type { SharedOptions } from './plan.js';
+
+export interface ServedNode {
+  readonly facts: NodeFacts;
+  readonly service: NodeApi;
+  /** To the other nodes of the cluster. */
+  readonly others: Transport;
+}
+
+export class LocalServices implements Service {
+  readonly node: NodeFacts;
+  readonly options: SharedOptions;
+  readonly #hosted: ServedNode;
+  readonly #logger: Logger;
+  readonly #handlers: ReadonlyMap<string, RelayHandler>;
+  /** Of other processes. The own one has waited for its writes before it stopped the node. */
+  #writes = 0;
+  #drained: (() => void) | undefined;
+
+  constructor(
+    hosted: ServedNode,
+    options: SharedOptions,
+    logger: Logger,
+    handlers: Readonly<Record<string, RelayHandler>>,
+  ) {
+    this.node = hosted.facts;
+    this.options = options;
+    this.#hosted = hosted;
+    this.#logger = logger;
+    this.#handlers = new Map(Object.entries(handlers));
+  }
+
+  serve(port: Parameters<Service['serve']>[0], isOwn: boolean): () => void {
+    const { service, others } = this.#hosted;
+    const connections = new Map<string, Connection>();
+    const cancel = servePort(port, service, this.#logger, {
+      relay: (call, signal) => this.#relay(call, signal, isOwn),
+      serviceAt: (address) => {
+        if (address === this.node.address) return service;
+        const connection = connections.get(address) ?? others.open(address);
+        connections.set(address, connection);
+        return connection.service;
+      },
+    });
+    return () => {
+      cancel();
+      for (const connection of connections.values()) connection.close();
+    };
+  }
+
+  /** Refuses further calls, and waits for the writes in progress. Before version 5 of the streams, none can be repeated. */
+  async drain(clock: Clock, timeoutMs: number): Promise<void> {
+    const drained = deferred<void>();
+    this.#drained = () => drained.resolve();
+    const timer = clock.after(timeoutMs, this.#drained);
+    if (this.#writes > 0) await drained.promise;
+    timer.cancel();
+  }
+
+  #relay(call: LocalCall, signal: AbortSignal, isOwn: boolean): Promise<Buffer> {
+    if (this.#drained !== undefined)
+      throw new LogLogError('SHUTTING_DOWN', 'the owner of the data directory is closing');
+    const handler = this.#handlers.get(call.service);
+    if (handler === undefined)
+      throw new LogLogError(
+        'PROTOCOL_VERSION',
+        'the owner of the data directory lacks this feature; upgrade it',
+      );
+    if (isOwn || call.right === 'read') return handler(call, signal);
+    this.#writes += 1;
+    return handler(call, signal).finally(() => {
+      if ((this.#writes -= 1) === 0) this.#drained?.();
+    });
+  }
+}

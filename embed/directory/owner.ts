@@ -1,0 +1,109 @@
+/** Runs the node of a data directory whose lock this process holds. */
+import { Scope } from '../../common/call-scope.js';
+import type { Client } from '../../client/client.js';
+import { createClient } from '../../client/client.js';
+import { grpcTransportAs } from '../../client/transport/grpc-transport.js';
+import { withLocalNode } from '../../client/transport/transport.js';
+import type { Logger } from '../../common/logger.js';
+import { systemClock, systemRandom } from '../../common/system.js';
+import { Volume } from '../../common/volume.js';
+import { LogLogError } from '../../proto/errors.js';
+import { ServerNode } from '../../server/node/node.js';
+import { applicationEntryMessage } from '../../server/replica/space/space-usage.js';
+import type { NodeOptions } from '../../server/settings/options.js';
+import { nodeOptionTypes } from '../../server/settings/options.js';
+import { DiskWait } from '../disk-wait.js';
+import { growFromOne } from '../grow.js';
+import type { OwnerParts } from './contender.js';
+import type { HostedNode } from './hosting.js';
+import { host } from './hosting.js';
+import type { Plan } from './plan.js';
+import { nodeOptionsOf } from './plan.js';
+
+const entryRemedy =
+  'append your own entries to a named log (client.logs.create), which leaves this log to streams and jobs; ' +
+  'to release the space behind this entry, set retainBytes, which deletes your oldest entries but no stream or job';
+
+/** Resolves when everything is closed, except the lock and the links. */
+export async function own(plan: Plan, parts: OwnerParts): Promise<void> {
+  const { links, lock, stopping } = parts;
+  if (stopping.aborted) return;
+  const options = knownOptions(nodeOptionsOf(plan));
+  const { directory, id, clusterName, peers = {}, volumeBytes = Infinity } = options;
+  const diskWait = new DiskWait(new Volume(directory, volumeBytes, systemClock), parts.logger);
+  const logger = adapted(parts.logger, diskWait);
+  try {
+    const server = await ServerNode.start(
+      { ...options, logger },
+      (event) => links.tell(event),
+      lock,
+    );
+    const node = hostedNode(server, options, logger);
+    const scope = new Scope(systemClock, 'growing the cluster', {});
+    const status = () => server.service.status({}, scope.signal);
+    const growing = growFromOne(
+      { id, status, client: () => node.client() },
+      peers,
+      logger,
+      scope.signal,
+    );
+    try {
+      await host(node, {
+        ...parts,
+        clock: systemClock,
+        logger,
+        directory,
+        options: { ...plan.options, id, clusterName },
+        onReady: () => diskWait.end(),
+      });
+    } finally {
+      scope.abort(new LogLogError('CLOSED', 'the instance is closed'));
+      await growing;
+      await server.stop();
+    }
+  } finally {
+    diskWait.end();
+  }
+}
+
+/** The previous owner may have been a later release. Its other options are still passed on to the next owner. */
+function knownOptions(options: NodeOptions): NodeOptions {
+  const known = Object.entries(options).filter(([name]) => name in nodeOptionTypes);
+  return Object.fromEntries(known) as unknown as NodeOptions;
+}
+
+function hostedNode(server: ServerNode, { tls }: NodeOptions, logger: Logger): HostedNode {
+  const { id, clusterId, address, peerAddress, httpAddress, service, failed } = server;
+  const others = grpcTransportAs(tls === undefined ? {} : { tls });
+  const client = (): Client =>
+    createClient({
+      transport: withLocalNode(address, service, others),
+      seeds: [address],
+      clock: systemClock,
+      random: systemRandom,
+      clusterId,
+      localNode: id,
+      localLogger: logger,
+    });
+  const facts = { id, clusterId, address, peerAddress, httpAddress };
+  return { facts, service, relays: service.relays, others, failed, client };
+}
+
+/** Adapts the messages of a node to an application. */
+function adapted(logger: Logger, diskWait: DiskWait): Logger {
+  // `open` follows that advice itself if the cluster has one member.
+  const isAdviceToGrow = (fields: object): boolean =>
+    'strangers' in fields && 'members' in fields && Object(fields.members).length === 1;
+  return {
+    ...logger,
+    info(fields, message) {
+      if (message !== applicationEntryMessage) logger.info(fields, message);
+      else logger.warn({ ...fields, remedy: entryRemedy }, message);
+    },
+    warn(fields, message) {
+      if (/^(disk is full;|the stream store needs disk space)/.test(message))
+        diskWait.noteFullDisk();
+      if (!isAdviceToGrow(fields)) logger.warn(fields, message);
+    },
+  };
+}

@@ -1,0 +1,33 @@
+/** What a process starts if it gets the lock of a data directory. */
+import type { NodeOptions } from '../../server/index.js';
+import type { StreamsOptions } from '../../streams/streams-options.js';
+
+/** The options that apply to the directory, whichever process has passed them. It has no defaults, and paths are absolute. */
+export type SharedOptions = Partial<Omit<NodeOptions, 'directory' | 'logger' | 'thread'>> &
+  Pick<StreamsOptions, 'hotBytes' | 'acceptLineage'>;
+
+export interface Plan {
+  readonly directory: string;
+  readonly options: SharedOptions;
+  /**
+   * - `exclusive`: fails if the lock is held, and lets no other process attach.
+   * - `first`: the call of `open`. It may create the directory.
+   * - `takeover`: the owner has left.
+   * - `successor`: the owner is about to leave. The code is loaded before the lock is free.
+   */
+  readonly kind: 'exclusive' | 'first' | 'takeover' | 'successor';
+}
+
+/** A quarter of the default of `serve`: the memory is the application's, and the stream store has its own cache. */
+const recentBytesDefault = 8 * 2 ** 20;
+
+export function nodeOptionsOf({ directory, options }: Omit<Plan, 'kind'>): NodeOptions {
+  const { hotBytes: _hotBytes, acceptLineage: _acceptLineage, ...node } = options;
+  return {
+    id: 'n1',
+    clusterName: 'loglog',
+    recentBytesMax: recentBytesDefault,
+    ...node,
+    directory,
+  };
+}

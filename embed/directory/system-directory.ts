@@ -1,0 +1,42 @@
+/** The real lock and socket of a data directory. The code of an owner is loaded on demand, because most contenders lose. */
+import { access } from 'node:fs/promises';
+import { join } from 'node:path';
+import { systemCodeOf } from '../../common/system-codes.js';
+import { systemClock } from '../../common/system.js';
+import { LogLogError } from '../../proto/errors.js';
+import { packageVersion } from '../../proto/generated.js';
+import { systemDisk } from '../../server/disk/system-disk.js';
+import type { DirectorySystem } from './contender.js';
+import { connectToOwner, listenInDirectory } from './directory-socket.js';
+import type { Plan } from './plan.js';
+import { socketLink } from './socket-link.js';
+
+export function systemDirectory(plan: Plan): DirectorySystem {
+  const { directory, kind } = plan;
+  return {
+    clock: systemClock,
+    identity: { pid: process.pid, release: packageVersion },
+    async lock() {
+      if (kind === 'first' || kind === 'exclusive') await systemDisk.makeDirectory(directory);
+      else await checkNotDeleted(directory);
+      return systemDisk.lock(directory);
+    },
+    probe: async () => void (await connectToOwner(directory)).destroy(),
+    listen: (onLink) => listenInDirectory(directory, (socket) => onLink(socketLink(socket))),
+    async preload() {
+      await import('./owner.js');
+      // Opening a store reports a failure.
+      await import('classic-level').catch(() => undefined);
+    },
+    own: async (parts) => (await import('./owner.js')).own(plan, parts),
+  };
+}
+
+/** A takeover would otherwise start an empty node in its place. */
+async function checkNotDeleted(directory: string): Promise<void> {
+  await access(join(directory, 'identity')).catch((error: unknown) => {
+    if (systemCodeOf(error) !== 'ENOENT') return;
+    const message = `data directory ${directory} was deleted or moved while in use; put it back if its data is needed, and restart`;
+    throw new LogLogError('DISK_FAILED', message);
+  });
+}
