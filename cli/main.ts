@@ -4,6 +4,7 @@ import { Command, CommanderError } from 'commander';
 import { LogLogError } from '../proto/errors.js';
 import { packageVersion } from '../proto/generated.js';
 import { examples } from './shared/command-options.js';
+import { addDataOption } from './shared/data-option.js';
 import { addIdentityOptions } from './shared/identity-options.js';
 import { exitCodeOf, exitCodes, reportError, warn } from './shared/output.js';
 import { tuneV8 } from './shared/v8.js';
@@ -19,6 +20,7 @@ const commands = new Map<string, () => Promise<Command>>([
   ['end', async () => (await import('./commands/status/status.js')).endCommand()],
   ['status', async () => (await import('./commands/status/status.js')).statusCommand()],
   ['health', async () => (await import('./commands/health.js')).healthCommand()],
+  ['console', async () => (await import('./commands/console.js')).consoleCommand()],
   ['logs', async () => (await import('./commands/logs/logs.js')).logsCommand()],
   ['members', async () => (await import('./commands/members.js')).membersCommand()],
   ['transfer', async () => (await import('./commands/status/status.js')).transferCommand()],
@@ -67,6 +69,7 @@ async function createProgram([name = '']: readonly string[] = []): Promise<Comma
   const named = commands.get(name);
   for (const load of named === undefined ? commands.values() : [named]) {
     const command = (await load()).copyInheritedSettings(program);
+    addDataOption(command);
     addIdentityOptions(command);
     for (const part of command.commands) part.copyInheritedSettings(program);
     program.addCommand(command);

@@ -1,4 +1,5 @@
 /** What commands share: their options, and a client for the time of one command. */
+import { resolve } from 'node:path';
 import { Option } from 'commander';
 import { lacksUnit } from '../../common/parse/duration.js';
 import {
@@ -11,6 +12,7 @@ import {
 import { parseTimeOrAge } from '../../common/parse/time.js';
 import type { Client } from '../../index.js';
 import { connect } from '../../client/connect.js';
+import type { DirectoryClient } from '../../embed/directory/connect.js';
 import { LogLogError } from '../../proto/errors.js';
 import { checkLogName } from '../../proto/logs.js';
 import type { IdentityOptions } from './identity-options.js';
@@ -33,6 +35,8 @@ const secondsMax = 86_400;
 
 export interface ClusterOptions extends IdentityOptions {
   readonly cluster: readonly string[];
+  /** Takes precedence over `cluster`. */
+  readonly data?: string | undefined;
   readonly log?: string | undefined;
   readonly timeout?: number;
 }
@@ -132,17 +136,33 @@ export function examples(...commands: readonly string[]): string {
  */
 export async function withClient<T>(
   options: ClusterOptions,
-  work: (client: Client) => Promise<T>,
+  work: (client: Client, attached?: DirectoryClient) => Promise<T>,
 ): Promise<T> {
-  const client = await connectTo(options);
+  const { data, timeout } = options;
+  const attached = data === undefined ? undefined : await attachTo(resolve(data), timeout);
+  const client = attached?.client ?? (await connectTo(options));
   try {
-    if (options.log === undefined) return await work(client);
+    if (options.log === undefined) return await work(client, attached);
     const named = client.log(options.log);
     await named.ready({ timeoutMs: options.timeout ?? callTimeoutMs });
     return await work(named);
   } finally {
     await client.close({ timeoutMs: closeTimeoutMs });
+    await attached?.detach();
   }
+}
+
+/** Without `--timeout`, a command fails at once if the application is not running. */
+async function attachTo(
+  directory: string,
+  timeoutMs: number | undefined,
+): Promise<DirectoryClient> {
+  const { absenceIn, connectToDirectory } = await import('../../embed/directory/connect.js');
+  const absence = timeoutMs === undefined ? await absenceIn(directory) : undefined;
+  if (absence === undefined) return connectToDirectory(directory, timeoutMs ?? callTimeoutMs);
+  const advice =
+    "check --data, start the application, or wait for it with --timeout 30s; for 'loglog serve' and Node.start, use --cluster";
+  throw new LogLogError('UNAVAILABLE', `${absence}; ${advice}`);
 }
 
 async function connectTo({ cluster, timeout, ...identity }: ClusterOptions): Promise<Client> {
@@ -165,7 +185,7 @@ async function connectTo({ cluster, timeout, ...identity }: ClusterOptions): Pro
 function withAdvice(error: unknown): unknown {
   if (!(error instanceof LogLogError) || error.code !== 'UNAVAILABLE') return error;
   const advice =
-    "start a cluster with 'loglog dev', select a running one with --cluster, " +
+    "start a cluster with 'loglog dev', select a running one with --cluster or an application with --data, " +
     'or wait for one with --timeout 30s';
   return new LogLogError('UNAVAILABLE', `${error.message}; ${advice}`, { cause: error });
 }

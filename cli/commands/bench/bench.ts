@@ -44,6 +44,7 @@ interface BenchOptions extends JsonOption {
   readonly timeout?: number;
   readonly size?: number;
   readonly seconds?: number;
+  readonly data?: string;
 }
 
 export function benchCommand(): Command {
@@ -245,8 +246,12 @@ async function run(
   command: Command,
   work: (client: Client, isTemporary: boolean) => Promise<Report>,
 ): Promise<void> {
-  const { cluster, nodes, json } = options;
-  if (nodes !== undefined && command.getOptionValueSource('cluster') === 'cli') {
+  const { data, nodes, json } = options;
+  const cluster = data === undefined ? options.cluster : [];
+  if (
+    nodes !== undefined &&
+    (data !== undefined || command.getOptionValueSource('cluster') === 'cli')
+  ) {
     throw invalid('--nodes starts a cluster, --cluster uses a running one; choose one of them');
   }
   if (options.log !== undefined && (nodes !== undefined || cluster === undefined)) {
