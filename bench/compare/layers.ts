@@ -99,14 +99,14 @@ export async function startLayer(
   return layer({ library, node, client: node.client(), directory });
 }
 
-function calls(call: () => Promise<unknown>): Load {
+export function calls(call: () => Promise<unknown>, loops = concurrency): Load {
   return async (seconds) => {
     const beganMs = performance.now();
     let count = 0;
     const loop = async (): Promise<void> => {
       for (; performance.now() - beganMs < 1000 * seconds; count++) await call();
     };
-    await Promise.all(Array.from({ length: concurrency }, loop));
+    await Promise.all(Array.from({ length: loops }, loop));
     return (1000 * count) / (performance.now() - beganMs);
   };
 }

@@ -10,6 +10,7 @@ import { versionOf } from '../servers.js';
 import { workloads } from '../workloads.js';
 import { findBaseline } from './baseline.js';
 import { layers, wrkLayers } from './layers.js';
+import { openedRows } from './opened.js';
 import type { Figures } from './ratios.js';
 import { ratioTable } from './ratios.js';
 import { measureInTurns } from './turns.js';
@@ -24,7 +25,7 @@ interface Flags {
 const script = 'bench:compare';
 
 const layerRows = Object.keys(layers);
-const allRows = [...workloads.map(({ name }) => name), ...layerRows];
+const allRows = [...workloads.map(({ name }) => name), ...layerRows, ...openedRows];
 const defaultRows = ['100B-1', '100B-256', '1KiB-bulk', '16KiB-64', 'tail', ...layerRows];
 
 const command = new Command(script)
@@ -45,8 +46,12 @@ async function main(flags: Flags, signal: AbortSignal): Promise<void> {
   for (let round = 0; round < flags.rounds; round++) {
     for (const row of rows) {
       const sides = rotated([current, baseline], round);
-      const paths = sides.map(({ path }) => path);
-      const figures = await measureInTurns(paths, { ...flags, row, signal });
+      const subjects = sides.map((side) =>
+        side === baseline && row.startsWith('attached-')
+          ? { path: current.path, row: row.replace('attached-', 'owner-') }
+          : { path: side.path, row },
+      );
+      const figures = await measureInTurns(subjects, { ...flags, row, signal });
       for (const [i, side] of sides.entries()) {
         const figure = figures[i] ?? null;
         if (figure !== null) (side.figures[row] ??= []).push(figure);

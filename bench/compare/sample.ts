@@ -15,6 +15,7 @@ import { startLogLog } from '../loglog.js';
 import { workloads } from '../workloads.js';
 import type { Load } from './layers.js';
 import { layers, startLayer } from './layers.js';
+import { openedRows, startOpened } from './opened.js';
 
 const [checkout = '', row = '', directory = ''] = process.argv.slice(2);
 
@@ -26,6 +27,7 @@ function load(path: string): Promise<unknown> {
 
 async function start(): Promise<Load | null> {
   const library = (await load('index.js')) as typeof Library;
+  if (openedRows.includes(row)) return startOpened(row, library, checkout, directory);
   const layer = layers[row];
   // Layers run with V8's defaults, as they do in an application.
   if (layer !== undefined) return startLayer(layer, library, directory);

@@ -25,12 +25,19 @@ export interface Round {
 }
 
 /** The mean figure of each checkout, or null if it does not support the row. */
-export function measureInTurns(paths: readonly string[], round: Round): Promise<(number | null)[]> {
+export function measureInTurns(
+  subjects: readonly { readonly path: string; readonly row: string }[],
+  round: Round,
+): Promise<(number | null)[]> {
   return inDirectory(round.directory, 'compare', async (directory) => {
     const samplers: Sampler[] = [];
     try {
-      for (const path of paths) {
-        const sampler = new Sampler(path, round, await mkdtemp(join(directory, 'side-')));
+      for (const { path, row } of subjects) {
+        const sampler = new Sampler(
+          path,
+          { ...round, row },
+          await mkdtemp(join(directory, 'side-')),
+        );
         samplers.push(sampler);
         await sampler.started();
       }

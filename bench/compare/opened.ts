@@ -1,0 +1,92 @@
+/** The rows of `open` with default options: in one process, and in a second process that has attached to it. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import type * as Library from '../../index.js';
+import type * as Backend from '../../jobs/bullmq/index.js';
+import { repeat } from '../driving.js';
+import type { Load } from './layers.js';
+import { calls } from './layers.js';
+
+const streamCount = 100;
+const body = 'x'.repeat(100);
+
+type Row = (loglog: Library.LogLog, checkout: string) => Promise<Load>;
+
+async function createStreams({ streams }: Library.LogLog, content?: string): Promise<void> {
+  let next = 0;
+  const options = { contentType: 'text/plain', ...(content !== undefined && { content }) };
+  await repeat(streamCount, 10, async () => void (await streams.create(`s${next++}`, options)));
+}
+
+const appends =
+  (concurrency: number): Row =>
+  async (loglog) => {
+    await createStreams(loglog);
+    let next = 0;
+    return calls(() => loglog.streams.append(`s${next++ % streamCount}`, body), concurrency);
+  };
+
+/** Each call reads a whole stream. */
+const reads =
+  (concurrency: number, bytes: number): Row =>
+  async (loglog) => {
+    await createStreams(loglog, 'x'.repeat(bytes));
+    let next = 0;
+    return calls(async () => {
+      for await (const _chunk of loglog.streams.read(`s${next++ % streamCount}`));
+    }, concurrency);
+  };
+
+/** Each call adds a job, and ends when a worker has begun it. */
+const jobs: Row = async (loglog, checkout) => {
+  const entry = pathToFileURL(join(checkout, 'dist/jobs/bullmq/index.js')).href;
+  const { createBackend } = (await import(entry)) as typeof Backend;
+  const { Queue, setDefaultBackendFactory, Worker } = await import('bullmq');
+  setDefaultBackendFactory(await createBackend(loglog));
+  const waiting = new Map<number, () => void>();
+  const run = async ({ data }: { data: number }): Promise<void> => waiting.get(data)?.();
+  await new Worker('bench', run, { connection: {}, concurrency: 16 }).waitUntilReady();
+  const queue = new Queue('bench', { connection: {} });
+  let next = 0;
+  return calls(async () => {
+    const number = next++;
+    const begun = new Promise<void>((resolve) => waiting.set(number, resolve));
+    await queue.add('job', number, { removeOnComplete: true });
+    await begun;
+    waiting.delete(number);
+  }, 16);
+};
+
+const rows: Readonly<Record<string, Row>> = {
+  append: async ({ client }) => calls(() => client.append(body)),
+  'stream-1': appends(1),
+  'stream-16': appends(16),
+  'stream-256': appends(256),
+  'read-1': reads(1, 1000),
+  'read-16': reads(16, 1000),
+  'read-bulk': reads(1, 2 ** 20),
+  jobs,
+};
+
+/** An `attached-` row compares an attached process with the owner, both of this checkout. */
+export const openedRows = ['owner', 'attached'].flatMap((role) =>
+  Object.keys(rows).map((name) => `${role}-${name}`),
+);
+
+export async function startOpened(
+  row: string,
+  library: typeof Library,
+  checkout: string,
+  directory: string,
+): Promise<Load | null> {
+  const start = rows[row.slice(row.indexOf('-') + 1)];
+  if (library.open === undefined || start === undefined) return null;
+  if (row.startsWith('attached-')) {
+    const owner = fork(fileURLToPath(new URL('idle-owner.js', import.meta.url)), [directory]);
+    await once(owner, 'message');
+  }
+  const logger = { debug() {}, info() {}, warn() {}, error: console.error };
+  return start(await library.open({ directory, logger }), checkout);
+}
