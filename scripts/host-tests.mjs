@@ -8,7 +8,7 @@ const verifiedCommit = '42e435e8b05ef2b298a247479032d69c52dd470e';
 
 const pinnedVersions = 'test/interop/third-party.ts';
 const hostProcess = 'test/hosts/host-process.ts';
-const embedding = [pinnedVersions, hostProcess, 'embed/', 'server/node/thread'];
+const embedding = [pinnedVersions, hostProcess, 'embed/'];
 const frameworks = [...embedding, 'docs/guide/frameworks.md'];
 const packaging = ['package.json', 'scripts/build.mjs', 'scripts/setup.mjs'];
 const npm = [pinnedVersions, ...packaging, 'README.md', 'test/project/install-commands.ts'];
@@ -20,6 +20,8 @@ export const hostTests = {
   'deploy/systemd': ['deploy/loglog', 'docs/operations/zones.md', 'test/deploy/boot-systemd.sh'],
   'examples/other-languages': ['examples/clients/', 'proto/loglog/v1/'],
   'hosts/next': [...frameworks, 'examples/nextjs/'],
+  'hosts/pm2': [...embedding, 'examples/nestjs/', 'docs/guide/processes.md'],
+  'hosts/runtimes': [...embedding, 'server/disk/'],
   'hosts/servers': frameworks,
   'hosts/test-runners': frameworks,
   'hosts/windows': [...embedding, 'server/disk/', 'cli/serve/'],

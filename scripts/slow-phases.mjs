@@ -55,6 +55,7 @@ const longInRealTime = [
   'examples/',
   'jobs/',
   'embed/',
+  'directory/',
   'deploy/',
   'project/',
   'cli/',
@@ -66,6 +67,9 @@ const longInRealTime = [
   'node/killed.',
   'node/upgrade.',
 ];
+
+/** These run more processes than two cores can serve beside other tests. */
+const alone = ['hosts/pm2.'];
 
 /** Exploration omits these: one seed takes too long or hardly matters, or they check totals that a few seeds may miss. */
 const unexplored = [
@@ -142,7 +146,7 @@ export function phasesOf(files, failedSeeds) {
   const real = [
     ...failedSeeds.filter(({ file }) => !isSimulated(file)).map(replayOf),
     ...inOrder(
-      slow.filter((file) => !isSimulated(file)),
+      slow.filter((file) => !isSimulated(file) && !isIn(alone, file)),
       longInRealTime,
     ),
   ];
@@ -154,6 +158,9 @@ export function phasesOf(files, failedSeeds) {
     },
     // These often wait.
     { name: 'real processes', jobs: 3, processes: real },
+    ...slow
+      .filter((file) => isIn(alone, file))
+      .map((file) => ({ name: 'alone', jobs: 1, processes: [ownProcess(file)] })),
   ];
 }
 

@@ -153,7 +153,7 @@ t.test('standalone', async (t) => {
   await build(t, { ...external, output: 'standalone' });
   for (const addon of [true, false]) {
     t.test(
-      `refuses a second container ${addon ? 'with' : 'without'} the addon`,
+      `shares its directory with a second container ${addon ? 'with' : 'without'} the addon`,
       { skip: withoutNamespaces },
       async (t) => {
         const native = join(directory, '.next/standalone/node_modules/fs-native-extensions');
@@ -164,11 +164,11 @@ t.test('standalone', async (t) => {
         // Next.js has exited without closing the node. Without the addon, the error advises deleting this file.
         if (!addon) await rm(join(directory, 'loglog-data/lock'), { force: true });
         const first = await serve(t, standalone);
-        const variables = { HOSTNAME: '0.0.0.0', PORT: String(port) };
+        const variables = { HOSTNAME: '0.0.0.0', PORT: String(port), LOGLOG_ZONE: 'other' };
         const second = new HostProcess(t, directory, ['unshare', '-rn', ...standalone], variables);
-        await until('the refusal', () => second.output.includes('DIRECTORY_IN_USE'));
-        t.match(second.output, 'possibly in another container');
+        await until('the second server', () => second.output.includes('opened with other options'));
         await appendAndCheck(t, 'standalone;');
+        await second.kill();
         await first.stop();
       },
     );

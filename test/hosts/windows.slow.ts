@@ -15,6 +15,7 @@ import { windowsNode } from '../interop/third-party.js';
 import { readText } from '../project/repository.js';
 import { snippetsIn } from '../project/snippets.js';
 import { until } from './host-process.js';
+import { takeoverProgram } from './takeover-program.js';
 
 const wine = findProgram('wine', 'wine64');
 const wineserver = findProgram('wineserver');
@@ -27,7 +28,7 @@ const main = 'node_modules/@loglog/loglog/dist/cli/main.js';
 
 const application = `
   import { Machine, open } from '@loglog/loglog';
-  const { node, streams, close } = await open({ directory: 'app data é' });
+  const { node, streams, close } = await open({ directory: 'app data é', exclusive: true });
   let replayed = 0;
   const apply = ({ store }) => {
     replayed += 1;
@@ -117,6 +118,19 @@ t.test('Windows', { skip }, async (t) => {
       t.equal(await run(t, 'app.mjs'), '3 1 3\n');
     },
   );
+
+  t.test('processes share a directory, and one takes over after a kill', async (t) => {
+    await writeFile(join(directory, 'shared.mjs'), takeoverProgram);
+    const owner = start('shared.mjs', 'own');
+    const [, pid] = await until('the owner', () => /^process (\d+)/.exec(owner.output()));
+    t.match(await run(t, main, 'status', '--data', 'shared data é'), 'leader');
+    const writer = start('shared.mjs');
+    await until('the writer', () => writer.output().includes('process'));
+    await kill(t, pid);
+    await writeFile(join(directory, 'stop'), '');
+    t.equal((await writer.exited)[0], 0);
+    t.match(writer.output(), /^process \d+\nexactly once: true\n$/);
+  });
 
   t.test('loglog dev with a leader kill, a file archive and a backup', async (t) => {
     const port = await freeBasePort(3);

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Command } from 'commander';
 import t from 'tap';
+import { addDataOption } from '../../cli/shared/data-option.js';
 import { addIdentityOptions } from '../../cli/shared/identity-options.js';
 import { exitCodes } from '../../cli/shared/output.js';
 import { errorCodes } from '../../proto/errors.js';
@@ -174,15 +175,15 @@ t.test('every logged warning and error is documented', async (t) => {
     [
       'cli/serve/serve.ts', // configuration warnings
       'embed/running-instance.ts', // configuration warnings
-      'embed/running-instance.ts', // logger wrapper: info
-      'embed/running-instance.ts', // logger wrapper: warn
+      'embed/directory/owner.ts', // logger wrapper: info
+      'embed/directory/owner.ts', // logger wrapper: warn
       'server/node/application-callbacks.ts', // logger wrapper
       'server/node/logs/running-replica.ts', // logger wrapper: warn
       'server/node/logs/running-replica.ts', // logger wrapper: error
-      'server/node/node-thread.ts', // messages from the worker thread
+      'embed/thread/worker-thread.ts', // messages from the worker thread
       'server/replica/opening.ts', // malformed peer messages
       'server/replica/replica.ts', // malformed peer messages
-    ],
+    ].toSorted(),
     'only these calls log text that is built elsewhere',
   );
 });
@@ -197,6 +198,7 @@ function loadCommands(): Promise<Command[]> {
       const factories = (await import(`../../cli/${file}`)) as Record<string, () => Command>;
       const command = factories[name]?.();
       if (command === undefined) throw new Error(`cli/${file} does not export ${name}`);
+      addDataOption(command);
       addIdentityOptions(command);
       return command;
     }),

@@ -11,6 +11,7 @@ async function bootstrap(): Promise<void> {
   setDefaultBackendFactory(await createBackend(loglog));
   const app = await NestFactory.create(AppModule);
   app.useWebSocketAdapter(new ClusterIoAdapter(app, await createAdapter(loglog)));
+  app.use('/v1/stream', loglog.streams.handler());
   app.enableShutdownHooks();
   await app.listen(process.env.PORT ?? 3000, process.env.HOST ?? 'localhost');
 }
