@@ -48,7 +48,7 @@ t.test('tail and cat decode or hide records', async (t) => {
   await shell.append(['one', 'two', 'three'], '');
   await shell.lines('streams', 'append', 'orders', '{"item":"tea"}');
   const decoded = await shell.lines('tail', '--records', 'decode');
-  t.same(decoded.slice(0, 4), [
+  t.same(decoded.slice(0, 5), [
     '[streams: upgrade version=2]',
     '[streams: upgrade version=3]',
     '[streams: upgrade version=4]',

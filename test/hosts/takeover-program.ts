@@ -10,7 +10,7 @@ export const takeoverProgram = `
   const { streams, locks, close } = await open({ directory: 'shared data é' });
   const path = 'process-' + process.pid;
   await streams.create(path, { contentType: 'application/json' });
-  console.log('process', process.pid);
+  console.log('process ' + process.pid);
   if (process.argv[2] !== 'own') {
     let count = 0;
     const write = async (lock) => {
@@ -21,6 +21,6 @@ export const takeoverProgram = `
     await streams.append(path, [count++]);
     const stored = [];
     for await (const { messages } of streams.read(path)) stored.push(...messages);
-    console.log('exactly once:', stored.length === count && new Set(stored).size === count);
+    console.log('exactly once: ' + (stored.length === count && new Set(stored).size === count));
     await close();
   }`;
