@@ -8,6 +8,7 @@ const verifiedCommit = '42e435e8b05ef2b298a247479032d69c52dd470e';
 
 const pinnedVersions = 'test/interop/third-party.ts';
 const hostProcess = 'test/hosts/host-process.ts';
+const takeoverProgram = 'test/hosts/takeover-program.ts';
 const embedding = [pinnedVersions, hostProcess, 'embed/'];
 const frameworks = [...embedding, 'docs/guide/frameworks.md'];
 const packaging = ['package.json', 'scripts/build.mjs', 'scripts/setup.mjs'];
@@ -21,10 +22,10 @@ export const hostTests = {
   'examples/other-languages': ['examples/clients/', 'proto/loglog/v1/'],
   'hosts/next': [...frameworks, 'examples/nextjs/'],
   'hosts/pm2': [...embedding, 'examples/nestjs/', 'docs/guide/processes.md'],
-  'hosts/runtimes': [...embedding, 'server/disk/'],
+  'hosts/runtimes': [...embedding, takeoverProgram, 'server/disk/'],
   'hosts/servers': frameworks,
   'hosts/test-runners': frameworks,
-  'hosts/windows': [...embedding, 'server/disk/', 'cli/serve/'],
+  'hosts/windows': [...embedding, takeoverProgram, 'server/disk/', 'cli/serve/'],
   'interop/ai-sdk': [...http, hostProcess, 'streams/resumable', 'docs/guide/background-work.md'],
   'interop/better-sqlite3': [pinnedVersions, 'machine/sqlite'],
   'interop/failover': http,

@@ -115,7 +115,7 @@ t.test('two containers on one volume', { skip }, async (t) => {
     LOGLOG_DATA: 'volume',
   });
   await until('the server', () => order('tea'));
-  await until('the worker', () => worker.output === 'shipping /tea\n');
+  await until('the worker', () => worker.output === 'shipping tea\n');
   await worker.kill();
   t.strictSame([await order('milk'), web.output], ['stored\n', '']);
 });

@@ -54,7 +54,7 @@ t.test('while space is short', async (t) => {
     await until('two refused claims', () => refusals.length >= 2);
     t.has(await queue.getJobCounts(), { completed: 1, active: 0, waiting: 2 });
     t.same(refusals.slice(0, 2), [
-      { use: 'claim', expectedBytes: 1002 },
+      { use: 'claim', expectedBytes: 1023 }, // 1,002, as it is relayed
       { use: 'claim', expectedBytes: 0 },
     ]);
     t.ok(warnings.includes('job workers are waiting for disk space'));

@@ -8,8 +8,8 @@ const options = 'a takeover keeps the options';
 
 export const takeoverMutations: readonly Mutation[] = [
   breaks(once, 'revoked-result-ignored', 'sends a write again although it had taken effect', [
-    'if (result !== undefined)',
-    'if (false)',
+    '[unanswered.slot]',
+    '[-1]',
     'Forwarder',
   ]),
   breaks(once, 'revoked-write-applied', 'applies a write that arrives after its revocation', [

@@ -32,8 +32,18 @@ export class Link {
 
   constructor(real: Streams) {
     const isReading = (): boolean => this.isReading;
+    async function* gated<Chunk>(chunks: AsyncIterable<Chunk>, signal: AbortSignal | undefined) {
+      for await (const chunk of chunks) {
+        await until('the link', () => isReading() || signal?.aborted === true);
+        yield chunk;
+      }
+    }
     const streams: Partial<Streams> = {
-      [internal]: real[internal],
+      [internal]: {
+        ...real[internal],
+        readUntilClosed: (name, options) =>
+          gated(real[internal].readUntilClosed(name, options), options.signal),
+      },
       create: (...args) => real.create(...args),
       inspect: (...args) => real.inspect(...args),
       consumer: (...args) => real.consumer(...args),
@@ -45,12 +55,7 @@ export class Link {
         this.lostReplies -= 1;
         throw unavailable;
       },
-      async *read<Message>(...[name, options]: Parameters<Streams['read']>) {
-        for await (const chunk of real.read<Message>(name, options)) {
-          await until('the link', () => isReading() || options?.signal?.aborted === true);
-          yield chunk;
-        }
-      },
+      read: (name, options) => gated(real.read(name, options), options?.signal),
     };
     this.streams = streams as Streams;
   }
