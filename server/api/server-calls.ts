@@ -63,10 +63,15 @@ export function serveUnary<Request, Reply>(
       },
       onHalfClose: () => call.end(statusOf(misplaced('a request must have a message'))),
       onProblem: (error) => call.end(statusOf(error)),
-      onCancelled: () => controller.abort(),
+      onCancelled: () => controller.abort(cancelledByClient()),
     },
     unaryCopies,
   );
+}
+
+/** A call may be forwarded to another node, and a transport requires a LogLogError as the reason. */
+function cancelledByClient(): LogLogError {
+  return new LogLogError('CANCELLED', 'the client has cancelled the call', { outcome: 'unknown' });
 }
 
 /** Continues the trace of the caller, if both of them have one. */
