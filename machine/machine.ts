@@ -255,6 +255,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       keepsLastCopy: host.lostHistoryMessage !== undefined,
       startsAtEnd: host.startsAtEnd === true,
       neighborBytes: () => bytesInOtherLogs(neighbors, logId),
+      neighbors,
       signal,
       onFailed: (error) => this.#warnUnlessDamage(error),
     });

@@ -2,8 +2,9 @@
  * Starts the automatic snapshots of one replica. snapshot-policy.ts says when one is due; it is then started unless
  *
  * - another is in progress, or earlier attempts call for a backoff,
- * - the replica is not verified (provenance.ts), or
- * - it does not fit on the disks.
+ * - the replica is not verified (provenance.ts),
+ * - it does not fit on the disks, or
+ * - it does not fit beside the snapshots of other logs that go first.
  *
  * Any obstacle that does not pass automatically is reported once.
  */
@@ -69,6 +70,8 @@ export interface ScheduleParts {
   readonly activity: SnapshotActivity;
   /** The states of the machines in other logs that share the disks. */
   readonly neighborBytes?: () => number;
+  /** The machines of this process whose logs share the disks. */
+  readonly neighbors?: Iterable<SnapshotSchedule>;
   /** Aborted when the machine is closed. */
   readonly signal: AbortSignal;
   readonly onFailed: (error: unknown) => void;
@@ -241,9 +244,27 @@ export class SnapshotSchedule {
     if (!isDue()) return;
     // An incomplete snapshot would only take the space that deletions need.
     const shortage = this.shortage(reports.latest?.snapshotFrees === false && !this.isLost);
-    if (shortage === undefined) return activity.begin();
-    this.#explainShortage(shortage);
+    if (shortage !== undefined) this.#explainShortage(shortage);
+    else if (!this.#yieldsToOtherLogs) return activity.begin();
     this.#pausedUntilMs = clock.monotonicMs() + unfitPauseMs;
+  }
+
+  /**
+   * Snapshots that fit only one at a time would fill the disks before any is complete. One in progress goes first. Those
+   * that are due go in the order of their logs, because different nodes may begin them at the same moment.
+   */
+  get #yieldsToOtherLogs(): boolean {
+    const { activity, neighbors = [] } = this.#parts;
+    const report = activity.reports.latest;
+    let bytes = 0;
+    for (const other of neighbors) {
+      if (other.logId === this.logId || !other.isFreeingSpace) continue;
+      if (other.#isIdle && other.logId > this.logId) continue;
+      bytes += Math.max(0, other.stateBytes - (other.#parts.activity.progress?.bytes ?? 0));
+    }
+    if (bytes === 0 || report === undefined) return false;
+    // Together they must leave the whole reserve, because each log has its own part of it.
+    return this.stateBytes + bytes + report.reserveBytes > (report.freeBytes ?? Infinity);
   }
 
   #reviewAfter(waitMs: number): void {

@@ -83,6 +83,7 @@ export interface SnapshotParts<State> {
   readonly startsAtEnd?: boolean;
   /** The states of the machines in other logs that share the disks. */
   readonly neighborBytes?: () => number;
+  readonly neighbors?: Iterable<SnapshotSchedule>;
   /** Aborted when the machine is closed. */
   readonly signal: AbortSignal;
   readonly onFailed: (error: unknown) => void;

@@ -19,13 +19,16 @@ async function fill(gateways: readonly Streams[], prefix: string) {
   return { errors: await Promise.all(writers), paths };
 }
 
-for (const [size, prefix] of [
-  [1, 's/'],
-  [3, 's/'],
-  [3, 'sharded/'],
+for (const [size, prefix, seed] of [
+  [1, 's/', 1],
+  [3, 's/', 1],
+  [3, 'sharded/', 1],
+  // The snapshots of both shards become due together, and fit only one at a time.
+  [3, 'sharded/', 7],
+  [3, 'sharded/', 9],
 ] as const) {
-  t.test(`deletions free a full disk: ${size} nodes, ${prefix}`, async (t) => {
-    const small = await SmallCluster.start({ size, volumeBytes: 16 * MiB });
+  t.test(`deletions free a full disk: ${size} nodes, ${prefix}, seed ${seed}`, async (t) => {
+    const small = await SmallCluster.start({ seed, size, volumeBytes: 16 * MiB });
     const { cluster, ids } = small;
     const gateways = () => ids.map((id) => small.on(id));
     if (prefix === 'sharded/') await small.run(small.on().shard(prefix, { logs: 2 }));
