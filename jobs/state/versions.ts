@@ -16,4 +16,7 @@ export interface JobsVersion {
 }
 
 /** From version 1 on. */
-export const jobsVersions: readonly JobsVersion[] = [{ release: '0.5.0', peerVersion: 10 }];
+export const jobsVersions: readonly JobsVersion[] = [
+  { release: '0.5.0', peerVersion: 10 },
+  { release: '0.8.0', peerVersion: 11 },
+];
