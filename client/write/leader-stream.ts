@@ -16,8 +16,14 @@ import type { ClusterView, KnownLeader } from '../cluster-view.js';
 import { pollBackoffMsMax } from '../cluster-view.js';
 import { Backoff } from '../../common/call-scope.js';
 
-/** If the leader does not reply for this long, ask the other nodes whether there is a new one. */
-const leaderSilenceMsMax = 2000;
+/**
+ * If the leader does not reply for this long, ask the other nodes whether there is a new one. The renewal of a lease must
+ * reach the successor of a frozen leader soon after its election.
+ */
+const leaderSilenceMsMax = 250;
+
+/** A leader that replies may still have been replaced, so the nodes are also asked at every this many checks. */
+const checksPerRefresh = 8;
 
 export type Welcome = Extract<WriteReply, { type: 'welcome' }>;
 
@@ -45,6 +51,8 @@ export class LeaderStream {
   #isWelcome = false;
   #isWritable = false;
   #timer: Timer | undefined;
+  #hasReplied = false;
+  #checks = 0;
   #isClosed = false;
 
   constructor(cluster: ClusterView, handlers: LeaderStreamHandlers) {
@@ -98,10 +106,12 @@ export class LeaderStream {
   /** While something waits: asks the nodes for the leader, often until there is a stream. */
   #lookAgainLater(): void {
     const delayMs = this.#isWelcome ? leaderSilenceMsMax : this.#backoff.next();
+    this.#hasReplied = false;
     this.#timer = this.#cluster.environment.clock.after(delayMs, () => {
       this.#timer = undefined;
       if (!this.#handlers.isNeeded()) return;
-      this.#cluster.refresh();
+      if (!this.#hasReplied || (this.#checks += 1) % checksPerRefresh === 0)
+        this.#cluster.refresh();
       this.need();
     });
   }
@@ -137,6 +147,7 @@ export class LeaderStream {
     } else {
       // Not after a welcome: a leader that accepts the stream and ends it again makes no progress.
       this.#backoff.reset();
+      this.#hasReplied = true;
       this.#handlers.onReply(reply);
     }
   }

@@ -85,7 +85,8 @@ export class Forwarder {
         const known = !attempts.isUncertain && this.#isTicketed(log, name, node);
         const isTicketed = typeof known === 'boolean' ? known : await known;
         const timeoutMs = canRepeat ? attemptMs : isTicketed ? ticketedAttemptMs : holdMs;
-        const target = { log, node, timeoutMs, isTicketed };
+        const failsOver = isWrite(name) && (canRepeat || isTicketed);
+        const target = { log, node, timeoutMs, isTicketed, failsOver };
         return (await this.#relay.send(target, name, request, signal)) as ResultOf<Name>;
       } catch (error) {
         if (error instanceof Unanswered) unanswered = error;
@@ -119,7 +120,7 @@ export class Forwarder {
     const known = this.#revocations.get(ticket);
     if (known !== undefined) return known;
     const results = this.#relay
-      .send({ log, node, timeoutMs: attemptMs }, 'revoke', { ticket })
+      .send({ log, node, timeoutMs: attemptMs, failsOver: true }, 'revoke', { ticket })
       .then((reply) => (reply as ResultOf<'revoke'>).results);
     this.#revocations.set(ticket, results);
     results.catch(() => this.#revocations.delete(ticket));

@@ -45,6 +45,8 @@ export interface RelayTarget {
   readonly timeoutMs: number;
   /** Whether a write gets a ticket, which requires version 5 of the log's streams. */
   readonly isTicketed?: boolean;
+  /** See `RelayCall`. */
+  readonly failsOver?: boolean;
 }
 
 /** A write with an unknown outcome, which revoking its ticket determines. */
@@ -216,7 +218,7 @@ export class RelayClient {
   }
 
   async #call(
-    { log, node, timeoutMs }: RelayTarget,
+    { log, node, timeoutMs, failsOver = false }: RelayTarget,
     right: RelayRight,
     payload: Buffer,
     signal?: AbortSignal,
@@ -226,7 +228,8 @@ export class RelayClient {
       return decodeFrames(await node.call({ service, log, right, payload }, signal));
     const client = log === undefined ? this.#client : this.#client.log(log);
     const limits = { timeoutMs, signal: this.#signal };
-    return decodeFrames(await client[internal].relay({ node, service, right, payload }, limits));
+    const call = { node, service, right, payload, failsOver };
+    return decodeFrames(await client[internal].relay(call, limits));
   }
 }
 
