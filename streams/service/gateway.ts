@@ -168,8 +168,9 @@ export class Gateway {
   async close(): Promise<void> {
     this.parts.watchers.close();
     this.parts.packer.close();
-    if (!isTerminating() && this.parts.sweeper.hasWork) await this.parts.sweeper.finish();
-    this.parts.sweeper.close();
+    const { sweeper } = this.parts;
+    if (!isTerminating() && (sweeper.hasWork || sweeper.hasUncountedTime)) await sweeper.finish();
+    sweeper.close();
     await this.parts.machine.close();
   }
 

@@ -1,7 +1,7 @@
 /**
  * Expired streams, aged appends and deleted data are removed by later commands (state/sweep.ts), which an idle log
  * lacks. Every gateway runs a sweeper that submits them. It waits a random time first, and leaves the work to any other
- * that has begun meanwhile.
+ * that has begun meanwhile. The same commands record that time passes for leases (state/outages.ts).
  */
 import { Scope, sleep, untilAborted } from '../../common/call-scope.js';
 import { internal } from '../../client/internal.js';
@@ -10,7 +10,8 @@ import type { Logger } from '../../common/logger.js';
 import type { Machine } from '../../machine/machine.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { Applied } from '../state/apply.js';
-import { isOutageOpen } from '../state/outages.js';
+import type { LeaseChange } from '../state/lease-changes.js';
+import { countedUntilMs, isOutageOpen, outagesMs } from '../state/outages.js';
 import { oldPrefix } from '../state/removal.js';
 import type { TouchCommand } from '../state/stream-command.js';
 import { encodeCommand, limitsVersion } from '../state/stream-command.js';
@@ -38,6 +39,9 @@ const deniedMs = 3_600_000;
 const commandsMax = 256;
 const fewKeys = 64;
 
+/** While a lease is running, a command is due when the last one is this old. */
+const leaseTickMs = 500;
+
 export interface SweeperParts {
   readonly machine: Machine<Applied>;
   readonly turns: WorkTurns;
@@ -56,6 +60,8 @@ export class Sweeper {
   #skewMs = 0;
   /** Monotonic. Until then, this gateway is taken to be read-only. */
   #deniedUntilMs = -Infinity;
+  /** The ends of the leases that this replica has seen, less the outages up to then. */
+  readonly #leases = new Map<string, number>();
   /** By path, the commands in flight that readers wait for. */
   readonly #touches = new Map<string, Promise<void>>();
 
@@ -71,7 +77,8 @@ export class Sweeper {
     return Math.max(turns.logMs, clock.wallMs() + this.#skewMs);
   }
 
-  applied(timeMs: number, { isSweep }: Applied): void {
+  applied(timeMs: number, { isSweep, leases }: Applied): void {
+    if (leases !== undefined) this.#noteLeases(leases);
     if (isSweep !== true) return;
     this.#sweeps += 1;
     this.#sweptMs = timeMs;
@@ -91,14 +98,12 @@ export class Sweeper {
 
   /** Whether deleted or expired data is waiting for a command. */
   get hasWork(): boolean {
-    const { machine } = this.#parts;
-    if (this.#isDenied || this.#scope.reason !== undefined || machine[internal].isRebuilding())
-      return false;
-    try {
-      return nextSweepMs(machine.store) <= this.nowMs;
-    } catch {
-      return false; // the machine reports a failure of its store
-    }
+    return this.#isDue(() => nextSweepMs(this.#parts.machine.store));
+  }
+
+  /** Whether leases would lose the time since the last command if the term ended now. Some may be unknown here. */
+  get hasUncountedTime(): boolean {
+    return this.#isDue(() => this.#tickMs);
   }
 
   /** For a process that ends before its turn comes. Never rejects. */
@@ -108,6 +113,7 @@ export class Sweeper {
     try {
       await machine.barrier({ timeoutMs: leaderWaitMsMax });
       if (this.hasWork) await untilAborted(this.#sweep(), scope.signal);
+      if (this.hasUncountedTime) await untilAborted(this.#submit(sweepCommand), scope.signal);
     } catch (error) {
       this.#failed(error);
     } finally {
@@ -123,10 +129,43 @@ export class Sweeper {
     return this.#parts.clock.monotonicMs() < this.#deniedUntilMs;
   }
 
+  #isDue(dueMs: () => number): boolean {
+    const { machine } = this.#parts;
+    if (this.#isDenied || this.#scope.reason !== undefined || machine[internal].isRebuilding())
+      return false;
+    try {
+      return dueMs() <= this.nowMs;
+    } catch {
+      return false; // the machine reports a failure of its store
+    }
+  }
+
   /** The log time from which a command has something to do. */
   get #dueMs(): number {
     const { machine } = this.#parts;
-    return isOutageOpen(machine.store, machine[internal].term()) ? 0 : nextSweepMs(machine.store);
+    if (isOutageOpen(machine.store, machine[internal].term())) return 0;
+    return Math.min(nextSweepMs(machine.store), this.#leases.size > 0 ? this.#tickMs : Infinity);
+  }
+
+  get #tickMs(): number {
+    const { machine } = this.#parts;
+    return (countedUntilMs(machine.store, machine[internal].term()) ?? Infinity) + leaseTickMs;
+  }
+
+  #noteLeases(leases: readonly LeaseChange[]): void {
+    const pausedMs = outagesMs(this.#parts.machine.store) ?? 0;
+    for (const [lease, endMs] of leases) {
+      if (endMs > 0) this.#leases.set(lease, endMs - pausedMs);
+      else this.#leases.delete(lease);
+    }
+  }
+
+  /** A lease is kept until the log has a command after its end. Before version 4, the log counts no outages. */
+  #forgetEndedLeases(): void {
+    const { machine } = this.#parts;
+    if (this.#leases.size === 0 || isOutageOpen(machine.store, machine[internal].term())) return;
+    const countedMs = this.#tickMs - leaseTickMs - (outagesMs(machine.store) ?? 0);
+    for (const [lease, endMs] of this.#leases) if (endMs <= countedMs) this.#leases.delete(lease);
   }
 
   #failed(error: unknown): void {
@@ -158,6 +197,7 @@ export class Sweeper {
     const { machine, clock, random } = this.#parts;
     const { signal } = this.#scope;
     for (;;) {
+      this.#forgetEndedLeases();
       const nowMs = this.nowMs;
       const leftMs = this.#isDenied ? Infinity : this.#dueMs - nowMs;
       if (leftMs > 0) {

@@ -8,6 +8,8 @@ import { applyConsumer } from './consumers.js';
 import type { GroupCommand } from './group-commands.js';
 import { applyGroupChange } from './group-commands.js';
 import { groupChange, tokenAt } from './groups.js';
+import type { LeaseChange } from './lease-changes.js';
+import { workLeases, writerLeases } from './lease-changes.js';
 import type { WorkCommand, WorkResult } from './leases.js';
 import { applyWork } from './leases.js';
 import { noteTerm } from './outages.js';
@@ -48,6 +50,7 @@ export interface Applied {
   readonly packer?: number;
   /** Set for the command of a sweeper. */
   readonly isSweep?: true;
+  readonly leases?: readonly LeaseChange[];
   readonly work?: WorkResult;
   /** For `revoke`: the writes of the call that have taken effect. */
   readonly results?: readonly RecordedResult[];
@@ -120,7 +123,8 @@ function applyDecoded(
     sweepBefore(step, isSweep);
     const applied = work(step);
     if (sweepAfter(step, applied.addedBytes)) noteRemoved(store, offset);
-    return applied;
+    const isWriter = command.op === 'touch' ? !isSweep : command.op !== 'work' && hasLease(command);
+    return isWriter ? { ...applied, leases: writerLeases(store, step.changed) } : applied;
   };
   switch (command.op) {
     case 'pack': {
@@ -220,7 +224,8 @@ function applyToGroup(step: Step, command: GroupCommand | WorkCommand, token: st
     }
     const work = applyWork({ ...step, token }, command, step.bytes);
     const hasCapacity = work.claims.length < command.claims;
-    return { ...applied, work, turn: { group: command.name, worker: command.worker, hasCapacity } };
+    const turn = { group: command.name, worker: command.worker, hasCapacity };
+    return { ...applied, work, turn, leases: workLeases(step.store, step.timeMs, command, work) };
   } catch (error) {
     if (error instanceof Rejected) return { ...applied, reply: error.reply };
     throw error;

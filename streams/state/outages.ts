@@ -3,8 +3,8 @@
  * term, so the time between the last command of one term and the first of the next is an outage. A lease records the
  * total of the outages when it is renewed, and a command that finds it expired first extends it by those since then.
  *
- * In an idle log this overestimates, which delays a takeover by at most one lease. The sweeper therefore submits a
- * command when a term begins. A log that has never had a lease records nothing.
+ * In an idle log this would overestimate. The sweeper therefore submits a command when a term begins, about every second
+ * while a lease is running, and when its gateway closes. A log that has never had a lease records nothing.
  */
 import type { KeyValues } from '../../machine/store/key-value-store.js';
 import { rawOf } from '../../machine/store/key-value-store.js';
@@ -38,6 +38,12 @@ export function noteTerm(store: KeyValues, term: number, timeMs: number, hasLeas
 /** Whether a term has begun whose outage no command has ended yet. */
 export function isOutageOpen(store: KeyValues, term: number): boolean {
   return (outagesIn(store)?.term ?? term) < term;
+}
+
+/** The time from which the end of this term would count as an outage. Undefined if no command of the term has noted it. */
+export function countedUntilMs(store: KeyValues, term: number): number | undefined {
+  const last = outagesIn(store);
+  return last?.term === term ? last.lastMs : undefined;
 }
 
 /** What a lease records. Undefined before the first outage, and so in every earlier version. */

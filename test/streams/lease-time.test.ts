@@ -12,8 +12,10 @@ import type { Settlement } from '../../streams/state/leases.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import type { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
+import { firstSeed } from '../harness/seeds.js';
 import { LocalStreams } from './local-streams.js';
 import { itemsOf } from './random-commands.js';
+import { ShardedCluster } from './sharded-cluster.js';
 import { all, codeOf, json, simulated, text, textOf } from './simulated-streams.js';
 
 const options = { prefix: 'a/', leaseMs: 6000, onError() {} };
@@ -109,6 +111,87 @@ t.test(
     );
   }),
 );
+
+/** A writer and a worker that die with their leases. Returns which of these have ended. */
+async function abandonLeases(cluster: SimulatedCluster, leaseMs: number) {
+  const { clock, streams } = await processOf(cluster, 'holder');
+  await withJob(streams);
+  await streams.create('reply', { ...text, leaseMs });
+  await streams.consume('g', { ...options, leaseMs }, forever);
+  await cluster.sleep(500);
+  clock.end();
+  return async (observer: Streams) => {
+    let isDelivered = false;
+    await observer.consume('g', { ...options, leaseMs }, () => void (isDelivered = true));
+    await cluster.sleep(1000);
+    return [(await observer.inspect('reply'))?.closed, isDelivered];
+  };
+}
+
+t.test(
+  'a lease that has expired in a quiet log does not return with the next leader',
+  simulated(async (t, { cluster, open, pause }) => {
+    const observer = await open();
+    const ended = await abandonLeases(cluster, 6000);
+    await pause(17_000);
+    await loseQuorum(cluster, 5000);
+    t.same(await ended(observer), [true, true]);
+  }),
+);
+
+t.test(
+  'a lease counts the time between outages, and then nothing more is written',
+  simulated(async (t, { cluster, open, pause }) => {
+    const observer = await open();
+    const ended = await abandonLeases(cluster, 20_000);
+    for (let term = 0; term < 5; term += 1) {
+      await pause(8000);
+      await loseQuorum(cluster, 60_000);
+    }
+    const client = cluster.client('admin');
+    // Replicas compare their state once after a change.
+    await pause(90_000);
+    const before = await client.end();
+    await pause(60_000);
+    t.same(await client.end(), before);
+    t.same(await ended(observer), [true, true]);
+  }),
+);
+
+t.test(
+  'a lease counts the time of short runs that began after it',
+  simulated(async (t, { cluster, open, pause }) => {
+    const ended = await abandonLeases(cluster, 20_000);
+    for (let run = 0; run < 4; run += 1) {
+      await loseQuorum(cluster, 60_000);
+      const streams = await Streams.open(cluster.client());
+      await pause(8000);
+      await streams.close();
+    }
+    await loseQuorum(cluster, 60_000);
+    t.same(await ended(await open()), [true, true]);
+  }),
+);
+
+t.test('a worker without a replica keeps a short lease while the leader is frozen', async (t) => {
+  const sharded = await ShardedCluster.start(firstSeed);
+  const { cluster } = sharded;
+  const signals: AbortSignal[] = [];
+  // Each worker chooses a node at random, and one of them the leader.
+  for (let index = 0; index < 12; index += 1) {
+    const streams = await cluster.clock.run(sharded.outside(`worker ${index}`));
+    if (index === 0) await cluster.clock.run(withJob(streams));
+    const handler = ({ signal }: Delivery) => new Promise(() => signals.push(signal));
+    await cluster.clock.run(streams.consume(`g${index}`, options, handler));
+  }
+  await cluster.clock.pass(3000);
+  (await cluster.leader()).pause(15_000);
+  await cluster.clock.pass(20_000);
+  t.same(
+    signals.map(({ aborted }) => aborted),
+    Array(12).fill(false),
+  );
+});
 
 t.test(
   'a handler that blocks the event loop uses up its attempts',
