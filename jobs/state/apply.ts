@@ -19,6 +19,7 @@ import { Queues } from './queue.js';
 import type { Outcome } from './refusal.js';
 import { Refusal } from './refusal.js';
 import { Transaction } from './transaction.js';
+import { secondVersion } from './versions.js';
 
 /** It has a slash, which the names of applications' machines rarely do. */
 export const machineName = 'loglog/jobs';
@@ -27,11 +28,14 @@ export const machineName = 'loglog/jobs';
 export const sessionMs = 600_000;
 
 /** A command without a session only sweeps. */
-const checkCommand = shape({
+const commandFields = {
   session: optional(name),
   sequence: optional(integer()),
   calls: optional(list((call) => call, operationsMax)),
-});
+};
+
+const checkFirstVersion = shape(commandFields);
+const checkCommand = shape({ ...commandFields, outageMsMax: optional(integer()) });
 
 interface SessionRecord extends Expiring {
   readonly sequence: number;
@@ -54,17 +58,18 @@ export function applyCommand(
   version: number,
   term: number,
 ): Applied {
-  const transaction = new Transaction(store, timeMs, version, term);
-  const { session, sequence = 0, calls = [] } = parsed(command);
+  const { session, sequence = 0, calls = [], outageMsMax } = parsed(command, version);
+  const transaction = new Transaction(store, timeMs, version, term, outageMsMax);
   const outcomes = session === undefined ? [] : applyOnce(transaction, session, sequence, calls);
   sweep(transaction);
   transaction.putRecord(rootKey, transaction.root);
   return { outcomes, topics: transaction.topics };
 }
 
-function parsed(command: Buffer): ReturnType<typeof checkCommand> {
+function parsed(command: Buffer, version: number): ReturnType<typeof checkCommand> {
+  const check = version < secondVersion ? checkFirstVersion : checkCommand;
   try {
-    return checkCommand(JSON.parse(command.toString()), 'a command');
+    return check(JSON.parse(command.toString()), 'a command');
   } catch {
     return {};
   }

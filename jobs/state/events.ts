@@ -3,11 +3,15 @@
  * and their count. The ring drops whole keys, so it may hold somewhat more than its limit.
  */
 import { integer, list, milliseconds, shape, text } from './checks.js';
+import type { StoredEvent } from './event-results.js';
+import { lostResultEvent, storeResult, trimResults, withResult } from './event-results.js';
 import { numberAt, sortable } from './keys.js';
 import { eventBytesMax, eventsMax, fieldBytesMax, metaFieldsMax } from './limits.js';
+import type { NotYet } from './operation.js';
 import { notYet, operation, queueOperation } from './operation.js';
 import type { Queue, QueueEvent } from './queue.js';
 import { Refusal } from './refusal.js';
+import { secondVersion } from './versions.js';
 
 const eventsMaxDefault = 10_000;
 const chunkEventsMax = 100;
@@ -54,7 +58,12 @@ function storeChunk(queue: Queue, events: readonly QueueEvent[]): void {
   const record = queue.change();
   const number = transaction.root.event + events.length;
   transaction.root = { ...transaction.root, event: number };
-  const json = JSON.stringify(events);
+  const first = number - events.length + 1;
+  const json = JSON.stringify(
+    transaction.version < secondVersion
+      ? events
+      : events.map((event, index) => storeResult(queue, event, first + index)),
+  );
   const key = chunkKey(queue, { timeMs: transaction.timeMs, number }) + sortable(events.length);
   transaction.putText(key, json);
   record.events += events.length;
@@ -70,12 +79,16 @@ function trim(queue: Queue, keep: number, chunksMin: number): number {
     if (events <= keep && eventBytes <= eventBytesMax) break;
     const key = transaction.nextKey(queue.key('events'));
     if (key === undefined) break;
-    const { count } = chunkAt(queue, key);
+    const { timeMs, number, count } = chunkAt(queue, key);
     if (events - count < keep && eventBytes <= eventBytesMax) break;
     const record = queue.change();
     record.eventBytes -= transaction.discard(key);
     record.events -= count;
+    if (transaction.version < secondVersion) continue;
+    record.droppedEvent = { timeMs, number };
+    trimResults(queue);
   }
+  trimResults(queue);
   return before - queue.record.events;
 }
 
@@ -104,22 +117,39 @@ export const lastEvent = operation({}, ({ transaction: { root } }): EventId => (
   number: root.event,
 }));
 
+export interface EventPage {
+  readonly events: readonly ReadEvent[];
+  /** The ring has dropped events between the reader's position and these. */
+  readonly isAfterGap?: true;
+  readonly hasLostResults?: true;
+}
+
 export const readEvents = queueOperation(
   { after: shape({ timeMs: milliseconds, number: integer() }) },
-  (queue, { after: { timeMs, number } }) => {
-    const { transaction } = queue;
+  (queue, { after }): EventPage | NotYet => {
+    const { transaction, record } = queue;
     const prefix = queue.key('events');
     const events: ReadEvent[] = [];
-    let key = transaction.nextKey(prefix, chunkKey(queue, { timeMs, number: number + 1 }));
+    let hasLostResults = false;
+    let key = transaction.nextKey(prefix, chunkKey(queue, { ...after, number: after.number + 1 }));
     for (; key !== undefined && !transaction.isSpent; key = transaction.nextKey(prefix, key)) {
       const last = chunkAt(queue, key);
       const json = transaction.text(key) ?? '[]';
       transaction.spend(json.length);
-      for (const [index, event] of (JSON.parse(json) as QueueEvent[]).entries()) {
-        const read = { timeMs: last.timeMs, number: last.number - last.count + 1 + index, event };
-        if (read.timeMs > timeMs || read.number > number) events.push(read);
+      for (const [index, stored] of (JSON.parse(json) as StoredEvent[]).entries()) {
+        const id = { timeMs: last.timeMs, number: last.number - last.count + 1 + index };
+        if (!isAfter(id, after)) continue;
+        const event = withResult(queue, stored, id.number);
+        hasLostResults ||= event === undefined;
+        events.push({ ...id, event: event ?? lostResultEvent(stored) });
       }
     }
-    return events.length > 0 ? { events } : notYet;
+    if (events.length === 0) return notYet;
+    const isAfterGap = record.droppedEvent !== undefined && isAfter(record.droppedEvent, after);
+    return { events, ...(isAfterGap && { isAfterGap }), ...(hasLostResults && { hasLostResults }) };
   },
 );
+
+function isAfter(id: EventId, other: EventId): boolean {
+  return id.timeMs === other.timeMs ? id.number > other.number : id.timeMs > other.timeMs;
+}

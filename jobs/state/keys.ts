@@ -40,6 +40,7 @@ export const sections = {
   scheduler: 's',
   schedulersByTime: 't',
   events: 'e',
+  eventResults: 'r',
   metrics: 'm',
 } as const;
 

@@ -21,6 +21,9 @@ export interface QueueRecord {
   window: { readonly count: number; readonly untilMs: number };
   /** BullMQ's queue metadata, which includes `paused`, `concurrency`, `max` and `duration`. */
   meta: Readonly<Record<string, string>>;
+  /** From version 2 on: the size of the results that the ring keeps apart, and the last event that it has dropped. */
+  eventResultBytes?: number;
+  droppedEvent?: { readonly timeMs: number; readonly number: number };
 }
 
 /** The name of an event, followed by the names and values of its fields. */

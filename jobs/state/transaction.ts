@@ -43,8 +43,17 @@ export class Transaction {
   #steps: number;
   #bytes: number;
 
-  /** A read has no term, and an estimate of the time. */
-  constructor(store: RawKeyValues, timeMs: number, version: number, term?: number) {
+  /**
+   * A read has no term, and an estimate of the time. The first command of a term may know that holders were unable to
+   * renew for only `outageMsMax` of the time since the last command.
+   */
+  constructor(
+    store: RawKeyValues,
+    timeMs: number,
+    version: number,
+    term?: number,
+    outageMsMax = Infinity,
+  ) {
     const last = rootIn(store) ?? emptyRoot;
     this.#store = store;
     this.version = version;
@@ -53,7 +62,7 @@ export class Transaction {
     this.#bytes = this.#isRead ? readBytesMax : commandBytesMax;
     this.timeMs = Math.max(timeMs, last.lastMs);
     const outageMs = term === last.term || last === emptyRoot ? 0 : this.timeMs - last.lastMs;
-    const outagesMs = last.outagesMs + outageMs;
+    const outagesMs = last.outagesMs + Math.min(outageMs, outageMsMax);
     this.root = term === undefined ? last : { ...last, term, lastMs: this.timeMs, outagesMs };
   }
 

@@ -8,6 +8,12 @@
  * version stops with FORMAT_UNKNOWN where the log raises it, before any command that it would misunderstand.
  */
 
+/**
+ * From version 2 on, a command can shorten the outage before it (transaction.ts), and the event ring records what it has
+ * dropped and keeps large results apart (events.ts).
+ */
+export const secondVersion = 2;
+
 export interface JobsVersion {
   /** The first release that supports it. A cluster that this release or a later one has bootstrapped starts with it. */
   readonly release: string;

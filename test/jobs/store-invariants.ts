@@ -62,6 +62,13 @@ export function checkStore(store: RawKeyValues): void {
       ring.eventBytes += store.cached(key)?.length ?? 0;
     }
     assert.deepEqual(ring, { events: queue.events, eventBytes: queue.eventBytes });
+    let resultBytes = 0;
+    for (const key of keysOf(store, at('eventResults'))) {
+      own(key);
+      assert.ok(numberAt(key, at('eventResults').length).value > (queue.droppedEvent?.number ?? 0));
+      resultBytes += store.cached(key)?.length ?? 0;
+    }
+    assert.equal(resultBytes, queue.eventResultBytes ?? 0);
   }
   assert.deepEqual([...unowned], [], 'orphaned keys');
 }
