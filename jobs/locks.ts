@@ -11,6 +11,7 @@ import { nameBytesMax } from './state/limits.js';
 
 export interface Lock {
   readonly name: string;
+  readonly mode: 'exclusive';
   /** Greater than that of every earlier holder. A resource that remembers the highest one can reject a stale holder. */
   readonly fence: number;
   /** Aborted when the lease may have expired, so that another process may hold the lock. */
@@ -18,6 +19,8 @@ export interface Lock {
 }
 
 export interface LockOptions {
+  /** The only mode. */
+  readonly mode?: 'exclusive' | undefined;
   /** Aborting it ends the wait. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined;
   /** Does not wait: the callback receives null if the lock is taken. */
@@ -26,10 +29,13 @@ export interface LockOptions {
   readonly leaseMs?: number | undefined;
 }
 
+type Held = Pick<Lock, 'fence' | 'signal'>;
+
 const leaseMsDefault = 10_000;
 const [leaseMsMin, leaseMsMax] = [1000, 24 * 60 * 60 * 1000];
 
 const lockOptionTypes: OptionTypes<LockOptions> = {
+  mode: { what: "'exclusive'", accepts: (value) => value === 'exclusive' },
   signal: optionTypes.signal,
   ifAvailable: optionTypes.flag,
   leaseMs: {
@@ -67,12 +73,12 @@ export class Locks {
   request<Result>(name: string, callback: (lock: Lock) => Result): Promise<Awaited<Result>>;
   request<Result>(
     name: string,
-    options: LockOptions & { readonly ifAvailable?: false | undefined },
+    options: (LockOptions & { readonly ifAvailable?: false | undefined }) | undefined,
     callback: (lock: Lock) => Result,
   ): Promise<Awaited<Result>>;
   request<Result>(
     name: string,
-    options: LockOptions,
+    options: LockOptions | undefined,
     callback: (lock: Lock | null) => Result,
   ): Promise<Awaited<Result>>;
   async request(name: string, ...rest: unknown[]): Promise<unknown> {
@@ -83,7 +89,9 @@ export class Locks {
       if (waiting.reason !== undefined) throw waiting.reason;
       const leaseMs = options.leaseMs ?? leaseMsDefault;
       const request = new LockRequest(this[internal], this.#turns, name, leaseMs);
-      return await this.#run(request, options, waiting.signal, callback);
+      return await this.#run(request, options, waiting.signal, (held) =>
+        callback(held && { name, mode: 'exclusive', ...held }),
+      );
     } finally {
       waiting.end();
     }
@@ -93,10 +101,10 @@ export class Locks {
     request: LockRequest,
     { ifAvailable = false }: LockOptions,
     signal: AbortSignal,
-    callback: (lock: Lock | null) => unknown,
+    callback: (lock: Held | null) => unknown,
   ): Promise<unknown> {
     const { running } = this[internal];
-    let lock: Lock | null;
+    let lock: Held | null;
     try {
       lock = await untilAborted(request.acquire(ifAvailable, signal), signal);
     } catch (error) {
@@ -115,7 +123,8 @@ export class Locks {
 }
 
 function checked(name: unknown, rest: unknown[]): [LockOptions, (lock: Lock | null) => unknown] {
-  const [options, callback] = rest.length < 2 ? [{}, rest[0]] : rest;
+  const [given, callback] = rest.length < 2 ? [undefined, rest[0]] : rest;
+  const options = given ?? {};
   const isName = typeof name === 'string' && name !== '' && name.isWellFormed();
   if (!isName || Buffer.byteLength(name) > nameBytesMax) {
     const message = `the name of a lock must be a string of 1 to ${nameBytesMax} bytes`;

@@ -24,7 +24,10 @@ export interface HostingNode {
 
 export interface Jobs {
   readonly locks: Locks;
-  /** Stops claiming jobs, and waits for the running ones and for the holders of locks. Never rejects. */
+  /**
+   * Stops claiming jobs, and waits for the running ones and for the holders of locks. There is no timeout for the handlers
+   * of a worker that the application is closing. Never rejects.
+   */
   finish(signal: AbortSignal): Promise<void>;
   close(): Promise<void>;
 }
@@ -45,9 +48,12 @@ export function openJobs(client: Client, logger: Logger, hosting?: HostingNode):
   return {
     locks: new Locks(jobs),
     async finish(signal) {
-      const scope = new Scope(jobs.caller.clock, 'finishing jobs', { timeoutMs: finishMs, signal });
-      await untilAborted(jobs.running.stop(), scope.signal).catch(() => undefined);
-      scope.end();
+      const { running, caller } = jobs;
+      do {
+        const scope = new Scope(caller.clock, 'finishing jobs', { timeoutMs: finishMs, signal });
+        await untilAborted(running.stop(), scope.signal).catch(() => undefined);
+        scope.end();
+      } while (running.hasAwaitedJobs && !signal.aborted);
     },
     async close() {
       await jobs.close(drainMs);

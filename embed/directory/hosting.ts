@@ -41,6 +41,8 @@ export interface HostingParts {
   /** Undefined keeps the stores in memory. */
   readonly directory: string | undefined;
   readonly options: SharedOptions;
+  /** See `ReplicaOptions`. */
+  readonly privateSinceMs?: number | undefined;
   /** The signal of a scope. */
   readonly stopping: AbortSignal;
   readonly onReady: () => void;
@@ -50,7 +52,7 @@ export interface HostingParts {
 
 /** Resolves when the stores are closed, after `stopping` was aborted or the node has failed. */
 export async function host(node: HostedNode, parts: HostingParts): Promise<void> {
-  const { clock, logger, links, directory, options, stopping } = parts;
+  const { clock, logger, links, directory, options, privateSinceMs, stopping } = parts;
   const running = new Scope(clock, 'the node', {}, stopping);
   void node.failed.then((error) => running.abort(error));
   const cleanup = new Cleanup();
@@ -62,7 +64,15 @@ export async function host(node: HostedNode, parts: HostingParts): Promise<void>
     cleanup.add(() => client.close({ timeoutMs: drainMs }));
     const { neighbors, localHandler } = streams[internal].service();
     const stored = directory === undefined ? {} : { directory: join(directory, 'jobs') };
-    const jobs = new JobHost({ ...stored, log, client, relays: node.relays, neighbors, logger });
+    const jobs = new JobHost({
+      ...stored,
+      log,
+      client,
+      relays: node.relays,
+      neighbors,
+      privateSinceMs,
+      logger,
+    });
     cleanup.add(() => jobs.close());
     const services = new LocalServices(node, options, logger, {
       [streamsService]: localHandler,

@@ -28,6 +28,7 @@ const entryRemedy =
 export async function own(plan: Plan, parts: OwnerParts): Promise<void> {
   const { links, lock, stopping } = parts;
   if (stopping.aborted) return;
+  const startedMs = systemClock.monotonicMs();
   const options = knownOptions(nodeOptionsOf(plan));
   const { directory, id, clusterName, peers = {}, volumeBytes = Infinity } = options;
   const diskWait = new DiskWait(new Volume(directory, volumeBytes, systemClock), parts.logger);
@@ -54,6 +55,7 @@ export async function own(plan: Plan, parts: OwnerParts): Promise<void> {
         logger,
         directory,
         options: { ...plan.options, id, clusterName },
+        privateSinceMs: isPrivate(node.facts) && !isTakeover(plan) ? startedMs : undefined,
         onReady: () => diskWait.end(),
       });
     } finally {
@@ -64,6 +66,14 @@ export async function own(plan: Plan, parts: OwnerParts): Promise<void> {
   } finally {
     diskWait.end();
   }
+}
+
+function isPrivate({ address, peerAddress }: HostedNode['facts']): boolean {
+  return peerAddress === undefined && address.startsWith('local:');
+}
+
+function isTakeover({ kind }: Plan): boolean {
+  return kind !== 'first' && kind !== 'exclusive';
 }
 
 /** The previous owner may have been a later release. Its other options are still passed on to the next owner. */

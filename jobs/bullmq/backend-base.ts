@@ -1,7 +1,7 @@
 /** The identity, the lifecycle and the events of a BullMQ backend. The other parts of the interface extend it. */
 import { hostname } from 'node:os';
 import type { StreamReadRaw, WorkerOptions } from 'bullmq';
-import { sleep } from '../../common/call-scope.js';
+import { sleep, timeoutMsMax } from '../../common/call-scope.js';
 import { LogLogError } from '../../proto/errors.js';
 import { shown } from '../../common/option-types.js';
 import type { EventId } from '../state/events.js';
@@ -169,12 +169,14 @@ export class BackendBase {
     if (this.connection.isInterrupted) throw closedConnection();
     const after = id === '$' ? await this.#startOfNewEvents() : eventIdOf(id);
     const request = { queue: this.qualifiedName, after };
-    const found = await this.connection.wait(
-      'readEvents',
-      request,
-      blockTimeout > 0 ? blockTimeout : Infinity,
+    const { clock } = this.connection.client.caller;
+    const found = await this.connection.wait('readEvents', request, (onTimeout) =>
+      blockTimeout > 0 ? clock.after(Math.min(blockTimeout, timeoutMsMax), onTimeout) : undefined,
     );
-    if (found === undefined) return null;
+    if (found === undefined || found === 'timeout') return null;
+    // A reader that asks for all events expects only those that remain.
+    if (found.hasLostResults || (found.isAfterGap && (id === '$' || after.timeMs > 0)))
+      this.connection.emit('error', missedEvents(this.name));
     const entries = found.events.map(({ timeMs, number, event }): [string, string[]] => [
       `${timeMs}-${number}`,
       ['event', ...event],
@@ -196,6 +198,13 @@ export class BackendBase {
       throw error;
     }));
   }
+}
+
+function missedEvents(queue: string): LogLogError {
+  const message =
+    `QueueEvents of ${shown(queue)} fell behind, and has missed events that the queue no longer keeps; ` +
+    'raise streams.events.maxLen, or keep jobs with large results for longer';
+  return new LogLogError('OFFSET_TRIMMED', message);
 }
 
 function eventIdOf(id: string): EventId {

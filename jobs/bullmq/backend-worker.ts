@@ -1,6 +1,7 @@
 /** The part of a BullMQ backend that workers use: claiming, waiting, locks, and the end of an attempt. */
 import type { KeepJobs, MinimalJob, MoveToDelayedOpts, MoveToWaitingChildrenOpts } from 'bullmq';
 import type { RetryJobOpts } from 'bullmq';
+import type { RunningWorker } from '../service/running-work.js';
 import { SpaceRefusal } from '../service/space-demand.js';
 import type { Claim } from '../state/claiming.js';
 import type { RequestOf, ResultOf } from '../state/operations.js';
@@ -27,15 +28,25 @@ const resultSizeDecay = 7 / 8;
 /** The longest delay of a timer. */
 const timerMsMax = 2 ** 31 - 1;
 
+/** A shorter wait may end before the replica has looked at the queue. */
+const conclusiveWaitMsMin = 1000;
+
 export class BackendWorker extends BackendGetters {
   readonly minimumBlockTimeout = 0.001;
   /** The last claim found a job, or a wait has reported one. Otherwise a claim reads first, and usually writes nothing. */
   #expectsJob = false;
   /** The time of the next delayed job, as the worker knows it. */
   #knownDueMs = 0;
+  /** BullMQ claims right after a wait has timed out. That needs no read, because the wait still stands. */
+  #hasWaitedInVain = false;
   #started: Promise<unknown> | undefined;
   /** The jobs that this worker is running. */
   readonly #held = new Set<string>();
+  readonly #running: RunningWorker = {
+    queue: this.qualifiedName,
+    jobIds: this.#held,
+    isAwaited: () => this.connection.isInterrupted && this.#held.size > this.#locks.endingCount,
+  };
   readonly #locks = new JobLocks(
     this.connection,
     this.qualifiedName,
@@ -46,6 +57,11 @@ export class BackendWorker extends BackendGetters {
 
   async moveToActive(token: string, name?: string): Promise<unknown[]> {
     const { running, producers } = this.connection.client;
+    if (this.#hasWaitedInVain) {
+      this.#hasWaitedInVain = false;
+      if (this.#knownDueMs === 0 || this.#knownDueMs > Date.now())
+        return this.#nextJob({ dueMs: this.#knownDueMs });
+    }
     // A new worker must not report an empty queue before the jobs that were added just before it.
     await (this.#started ??= producers.settled());
     const worker = this.#claimant(token, name);
@@ -74,20 +90,18 @@ export class BackendWorker extends BackendGetters {
     // A paused worker does not wait, so this one was resumed. BullMQ ends the interruption only if its loop had ended.
     this.connection.allowWaits();
     const timeoutMs = Math.min(Math.ceil(blockTimeout * 1000), timerMsMax);
-    const timeout = new AbortController();
-    const timer = setTimeout(() => timeout.abort(), timeoutMs);
     // During a shutdown, a queue without jobs stands in for this one.
     const queue = this.connection.client.running.isStopping ? '' : this.qualifiedName;
     const request = { queue, knownDueMs: this.#knownDueMs };
-    try {
-      const found = await this.connection.wait('awaitJob', request, timeoutMs, timeout.signal);
-      if (found === undefined) return null;
-      this.#expectsJob = found.dueMs === 0;
-      this.#knownDueMs = found.dueMs;
-      return { member: '0', score: found.dueMs };
-    } finally {
-      clearTimeout(timer);
-    }
+    const found = await this.connection.wait('awaitJob', request, (onTimeout) => {
+      const timer = setTimeout(onTimeout, timeoutMs);
+      return { cancel: () => clearTimeout(timer) };
+    });
+    this.#hasWaitedInVain = found === 'timeout' && timeoutMs >= conclusiveWaitMsMin;
+    if (found === undefined || found === 'timeout') return null;
+    this.#expectsJob = found.dueMs === 0;
+    this.#knownDueMs = found.dueMs;
+    return { member: '0', score: found.dueMs };
   }
 
   async moveToCompleted(
@@ -190,6 +204,7 @@ export class BackendWorker extends BackendGetters {
 
   override async close(force?: boolean): Promise<void> {
     for (const id of this.#held) this.#letGo(id);
+    this.connection.client.running.workers.delete(this.#running);
     await super.close(force);
   }
 
@@ -281,6 +296,7 @@ export class BackendWorker extends BackendGetters {
     const { id } = found.job;
     if (!this.#held.has(id) && this.closing === undefined) {
       this.#held.add(id);
+      this.connection.client.running.workers.add(this.#running);
       this.connection.client.running.add(1);
     }
     return [jobJsonOf(found), id, 0, 0];

@@ -7,11 +7,13 @@ import { Scope, untilAborted } from '../../common/call-scope.js';
 import type { JobClient } from '../service/job-client.js';
 import { callOf, resultOf } from '../service/job-client.js';
 import type { Session } from '../service/session.js';
-import type { OperationName, RequestOf, ResultOf } from '../state/operations.js';
+import type { Call, OperationName, RequestOf, ResultOf } from '../state/operations.js';
 import type { NotYet } from '../state/operation.js';
 import type { Outcome } from '../state/refusal.js';
 import type { ErrorContext } from './errors.js';
 import { closedConnection, errorFor } from './errors.js';
+import type { StartTimer } from './standing-waits.js';
+import { StandingWaits } from './standing-waits.js';
 
 /** How long closing waits to be removed from the list of workers. Otherwise the entry expires. */
 const farewellMs = 500;
@@ -20,6 +22,8 @@ export class Connection extends EventEmitter {
   readonly client: JobClient;
   closing: Promise<void> | undefined;
   readonly #session: Session;
+  readonly #standing = new StandingWaits((...wait) => this.#beginWait(...wait));
+  #renewals: Session | undefined;
   /** Settles with the last write, and so with all. */
   #lastWrite: Promise<unknown> | undefined;
   /** Aborted while waits are interrupted. */
@@ -54,10 +58,10 @@ export class Connection extends EventEmitter {
 
   /** The renewals of a worker do not wait behind its other calls. */
   async extendLocks(request: RequestOf<'extendLocks'>): Promise<string[]> {
-    const { workers, renewals } = this.client;
-    if (this.#session !== workers) return this.write('extendLocks', request);
+    if (this.#session !== this.client.workers) return this.write('extendLocks', request);
     if (this.#isClosed) throw closedConnection();
-    return resultOf<'extendLocks'>(await renewals.send(callOf('extendLocks', request)));
+    this.#renewals ??= this.client.renewalSession();
+    return resultOf<'extendLocks'>(await this.#renewals.send(callOf('extendLocks', request)));
   }
 
   /** Also for an operation that rarely has an effect: it is written to the log only if it has one. */
@@ -77,22 +81,26 @@ export class Connection extends EventEmitter {
     return this.write(name, request);
   }
 
-  /**
-   * Undefined after the timeout, and while waits are interrupted. BullMQ repeats it without a pause, so it always takes
-   * a turn of the event loop: a wait that ended at once would keep timers and I/O from ever running.
-   */
+  /** Undefined while waits are interrupted. */
   async wait<Name extends 'awaitJob' | 'readEvents'>(
     name: Name,
     request: RequestOf<Name>,
-    timeoutMs: number,
-    signal?: AbortSignal,
-  ): Promise<Exclude<ResultOf<Name>, NotYet> | undefined> {
+    startTimer: StartTimer,
+  ): Promise<Exclude<ResultOf<Name>, NotYet> | 'timeout' | undefined> {
+    const outcome = await this.#standing.wait(callOf(name, request), request.queue, startTimer);
+    if (outcome === undefined || outcome === 'timeout') return outcome;
+    return resultOf<Name>(outcome) as Exclude<ResultOf<Name>, NotYet>;
+  }
+
+  /**
+   * BullMQ repeats a wait without a pause, so it always takes a turn of the event loop: one that ended at once would keep
+   * timers and I/O from ever running.
+   */
+  async #beginWait(call: Call, topic: string, signal: AbortSignal): Promise<Outcome | undefined> {
     const scope = new Scope(this.client.caller.clock, 'the wait', { signal }, this.#waits.signal);
-    const wait = { call: callOf(name, request), topic: request.queue, timeoutMs };
     try {
       await new Promise<void>((resolve) => this.client.caller.clock.soon(resolve));
-      const outcome = await this.#poll(this.client.wait(wait, scope.signal));
-      return outcome && (resultOf<Name>(outcome) as Exclude<ResultOf<Name>, NotYet>);
+      return await this.#poll(this.client.wait(call, topic, scope.signal));
     } finally {
       scope.end();
     }

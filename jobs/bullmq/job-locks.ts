@@ -30,8 +30,24 @@ export class JobLocks {
     this.#lockMs = lockMs;
   }
 
-  /** Returns the IDs whose lock is lost. Renewals have their own session, so the end of a job may overtake one. */
+  get endingCount(): number {
+    return this.#ending.size;
+  }
+
+  /**
+   * Returns the IDs whose lock is lost. BullMQ times its next renewal from the reply. In a busy process, a reply through
+   * gRPC takes more turns of the event loop than one from Redis, so a late one is followed by another renewal at once.
+   */
   async extend(locks: readonly JobLock[], lockMs: number): Promise<string[]> {
+    const { clock } = this.#connection.client.caller;
+    const lateMs = clock.monotonicMs() + lockMs / renewalsPerLock;
+    const lost = await this.#send(locks, lockMs);
+    if (clock.monotonicMs() >= lateMs) this.#send(locks, lockMs).catch(() => undefined);
+    return lost;
+  }
+
+  /** Renewals have their own session, so the end of a job may overtake one. */
+  async #send(locks: readonly JobLock[], lockMs: number): Promise<string[]> {
     const parts: Promise<string[]>[] = [];
     for (let at = 0; at < locks.length; at += flowJobsMax) {
       const request = { queue: this.#queue, locks: locks.slice(at, at + flowJobsMax), lockMs };
@@ -72,7 +88,7 @@ export class JobLocks {
 
   /** A lost lock needs no report here: the write that ends the attempt fails. */
   async #renew(): Promise<void> {
-    await this.extend([...this.#ending], this.#lockMs).catch(() => undefined);
+    await this.#send([...this.#ending], this.#lockMs).catch(() => undefined);
     this.#cancelRenewal();
     this.#renewLater();
   }

@@ -1,6 +1,7 @@
 /** Repeats a call to an endpoint while another attempt, or another node, may succeed. */
 import type { Caller } from '../../machine/host/attempts.js';
 import { Attempts } from '../../machine/host/attempts.js';
+import type { LogLogError } from '../../proto/errors.js';
 import { asLogLogError } from '../../proto/errors.js';
 
 /** How long a call is repeated without a quorum or a host. */
@@ -22,10 +23,17 @@ export async function withRetries<Result>(
     } catch (error) {
       const cause = asLogLogError(error);
       attempts.isUncertain ||= cause.outcome === 'unknown';
-      // The store cannot be opened, which only an operator can change.
-      if (cause.code === 'WRONG_CLUSTER' || cause.code === 'FORMAT_UNKNOWN')
-        throw attempts.final(cause);
-      await attempts.pauseAfter(cause, `the job store was unavailable for ${timeoutMs} ms`);
+      if (isPermanent(cause)) throw attempts.final(cause);
+      await attempts.pauseAfter(cause, unavailableFor(timeoutMs));
     }
   }
+}
+
+/** The store cannot be opened, which only an operator can change. */
+export function isPermanent({ code }: LogLogError): boolean {
+  return code === 'WRONG_CLUSTER' || code === 'FORMAT_UNKNOWN';
+}
+
+export function unavailableFor(timeoutMs: number): string {
+  return `the job store was unavailable for ${timeoutMs} ms`;
 }

@@ -9,6 +9,12 @@ export const jobsService = 'jobs';
 /** The longest wait of one call. A longer one is repeated, which also detects a replica that has lost its leader. */
 export const waitMsMax = 5000;
 
+/** The interval of a wait that an endpoint has no capacity for. */
+export const pollMs = 250;
+
+/** The waits that one request adds to a watch, and those that it drops. */
+export const watchChangesMax = 1000;
+
 /** `noSpace` is the message of a command that was refused for disk space, and so was not sent. */
 export type WriteReply = { readonly outcomes: readonly Outcome[] } | { readonly noSpace: string };
 
@@ -19,6 +25,28 @@ export interface Wait {
   readonly topic: string;
   readonly timeoutMs: number;
 }
+
+export interface KeyedWait extends Pick<Wait, 'call' | 'topic'> {
+  /** Unique in its process. */
+  readonly key: number;
+}
+
+/** Changes the watch of a process, and waits up to `waitMsMax` for the end of one of its waits. */
+export interface WatchRequest {
+  readonly id: string;
+  readonly isNew?: boolean | undefined;
+  readonly add: readonly KeyedWait[];
+  readonly drop: readonly number[];
+  readonly canWait?: boolean | undefined;
+}
+
+export type WatchReply =
+  /** The watch no longer has these waits. */
+  | { readonly ended: readonly (readonly [key: number, outcome: Outcome])[] }
+  /** The replica has forgotten the watch, or is another one. */
+  | { readonly isUnknown: true }
+  /** The node is older than 0.8.0. */
+  | { readonly isUnsupported: true };
 
 /** The workers and event readers of one process, each as a line of BullMQ's client list. */
 export interface Attendance {
@@ -35,6 +63,8 @@ export interface Endpoint {
   write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply>;
   /** Linearizable. Answers at least the first call, and the others as far as the size of a reply allows. */
   read(calls: readonly Call[]): Promise<readonly Outcome[]>;
+  watch(request: WatchRequest, signal?: AbortSignal): Promise<WatchReply>;
+  /** One wait alone, if the client or the node is older than 0.8.0. */
   wait(wait: Wait, signal?: AbortSignal): Promise<Outcome>;
   announce(attendance: Attendance): Promise<void>;
 }

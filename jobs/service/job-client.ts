@@ -9,16 +9,14 @@ import type { Outcome } from '../state/refusal.js';
 import { Refusal } from '../state/refusal.js';
 import type { Caller } from '../../machine/host/attempts.js';
 import { holdMs, withRetries } from './attempts.js';
-import type { Endpoint, Wait } from './endpoint.js';
-import { isPending, waitMsMax } from './endpoint.js';
+import type { Endpoint } from './endpoint.js';
+import { isPending, pollMs, waitMsMax } from './endpoint.js';
 import type { JobHost } from './job-host.js';
 import { namesIn, Presence } from './presence.js';
 import { RelayedEndpoint } from './relay.js';
 import { RunningWork } from './running-work.js';
 import { Session } from './session.js';
-
-/** The interval of a wait that an endpoint has no capacity for. */
-const pollMs = 250;
+import { Waits } from './waits.js';
 
 const spaceWarningIntervalMs = 60_000;
 
@@ -47,15 +45,15 @@ export class JobClient {
   readonly producers: Session;
   /** It outlasts any outage: BullMQ would fail a job whose completion has failed. */
   readonly workers: Session;
-  /** For the locks of the workers' jobs, which must not expire while results wait for disk space. */
-  readonly renewals: Session;
   readonly locks: Session;
+  readonly lockRenewals: Session;
   readonly presence: Presence;
   readonly running = new RunningWork();
   readonly #scope: Scope;
   readonly #host: JobHost | undefined;
   readonly #relayed: RelayedEndpoint;
   readonly #endpoint: Endpoint;
+  readonly #waits: Waits;
   readonly #logger: Logger | undefined;
   #readings: Reading[] = [];
   #warnedMs = -Infinity;
@@ -68,12 +66,12 @@ export class JobClient {
     this.#host = host;
     this.#relayed = new RelayedEndpoint(client, this.#scope.signal);
     const endpoint = (this.#endpoint = host ?? this.#relayed);
-    this.producers = new Session(this.caller, endpoint, holdMs);
-    this.workers = new Session(this.caller, endpoint, Infinity, (reason) =>
-      this.#warnOfSpace(reason),
-    );
-    this.renewals = new Session(this.caller, endpoint, Infinity);
-    this.locks = new Session(this.caller, endpoint, holdMs);
+    const onNoSpace = (reason: string): void => this.#warnOfSpace(reason);
+    this.producers = new Session(this.caller, endpoint, { timeoutMs: holdMs });
+    this.workers = new Session(this.caller, endpoint, { timeoutMs: Infinity, onNoSpace });
+    this.locks = new Session(this.caller, endpoint, { timeoutMs: holdMs });
+    this.lockRenewals = new Session(this.caller, endpoint, { timeoutMs: holdMs, isUrgent: true });
+    this.#waits = new Waits(this.caller, endpoint);
     const id = random.bytes(12).toString('base64url');
     this.presence = new Presence(clock, id, (attendance) => endpoint.announce(attendance));
     client.environment.localRelay?.onTakeover(() => this.presence.repeat());
@@ -93,28 +91,37 @@ export class JobClient {
     });
   }
 
-  /** Returns the first outcome that is not pending, or undefined after the timeout or when the scope's signal is aborted. */
-  async wait({ call, topic, timeoutMs }: Wait, signal: AbortSignal): Promise<Outcome | undefined> {
+  /** Returns the first outcome that is not pending, or undefined when the signal is aborted. */
+  async wait(call: Call, topic: string, signal: AbortSignal): Promise<Outcome | undefined> {
     const { clock } = this.caller;
-    const endMs = clock.monotonicMs() + timeoutMs;
     const scope = new Scope(clock, 'the wait', { signal }, this.#scope.signal);
     const caller = { ...this.caller, closing: scope.signal };
+    const alone = (): Promise<Outcome> =>
+      this.#endpoint.wait({ call, topic, timeoutMs: waitMsMax }, scope.signal);
     try {
-      for (let nowMs; (nowMs = clock.monotonicMs()) < endMs;) {
-        const wait = { call, topic, timeoutMs: Math.ceil(Math.min(endMs - nowMs, waitMsMax)) };
-        const outcome = await withRetries(caller, holdMs, () =>
-          this.#endpoint.wait(wait, scope.signal),
-        );
+      for (;;) {
+        const nextMs = clock.monotonicMs() + pollMs;
+        const outcome = await (this.#waits.isSupported
+          ? this.#waits.wait(call, topic, scope.signal)
+          : withRetries(caller, holdMs, alone));
         if (!isPending(outcome)) return outcome;
-        const pauseMs = Math.min(nowMs + pollMs, endMs) - clock.monotonicMs();
+        const pauseMs = nextMs - clock.monotonicMs();
         if (pauseMs > 0) await sleep(clock, pauseMs, scope.signal);
       }
     } catch (error) {
-      if (!signal.aborted) throw withOutcome(asLogLogError(error), 'none');
+      if (signal.aborted) return undefined;
+      throw withOutcome(asLogLogError(error), 'none');
     } finally {
       scope.end();
     }
-    return undefined;
+  }
+
+  /**
+   * For the locks of one worker's jobs, which must not expire while results wait for disk space, or while the renewal of
+   * another worker waits for a turn of the event loop.
+   */
+  renewalSession(): Session {
+    return new Session(this.caller, this.#endpoint, { timeoutMs: Infinity, isUrgent: true });
   }
 
   /** The workers and event readers of all processes. */
@@ -125,12 +132,16 @@ export class JobClient {
 
   /** Waits up to `timeoutMs` for the writes in progress, whose outcome would otherwise be unknown. */
   async close(timeoutMs: number): Promise<void> {
-    const idle = Promise.all(
-      [this.producers, this.workers, this.renewals, this.locks].map((each) => each.idle()),
-    );
+    const idle = Promise.all([this.producers, this.workers, this.locks].map((each) => each.idle()));
     await Promise.race([idle, sleep(this.caller.clock, timeoutMs, this.#scope.signal)]).catch(
       () => undefined,
     );
+    const { names, count } = this.running.unfinished();
+    if (count > 0)
+      this.#logger?.warn(
+        { jobs: names, count },
+        'closing while jobs are running; they will run again',
+      );
     this.#scope.abort(
       new LogLogError('CLOSED', 'LogLog is closed; close workers and queues first'),
     );

@@ -15,6 +15,7 @@ import { machineName } from '../state/apply.js';
 import type { Call } from '../state/operations.js';
 import type { Outcome } from '../state/refusal.js';
 import type { Attendance, Endpoint, Wait, WriteReply } from './endpoint.js';
+import type { WatchReply, WatchRequest } from './endpoint.js';
 import { jobsService } from './endpoint.js';
 import type { ReplicaOptions } from './job-replica.js';
 import { JobReplica } from './job-replica.js';
@@ -78,6 +79,10 @@ export class JobHost implements Endpoint {
 
   async read(calls: readonly Call[]): Promise<readonly Outcome[]> {
     return (this.#replica ?? (await this.#loaded())).read(calls);
+  }
+
+  async watch(request: WatchRequest, signal?: AbortSignal): Promise<WatchReply> {
+    return (this.#replica ?? (await this.#loaded())).watches.poll(request, signal);
   }
 
   async wait(wait: Wait, signal?: AbortSignal): Promise<Outcome> {

@@ -29,7 +29,9 @@ import { isPending, waitMsMax } from './endpoint.js';
 import { LogTime } from '../../machine/host/log-time.js';
 import type { SpaceDemand } from './space-demand.js';
 import { Topics } from '../../machine/host/topics.js';
+import { RunningLeases } from './running-leases.js';
 import { upgradeIfAllowed } from './upgrade.js';
+import { Watches } from './watches.js';
 
 /** The caller repeats a call that takes longer, here or on another node. */
 const attempt = { timeoutMs: 10_000 };
@@ -41,6 +43,9 @@ const attempt = { timeoutMs: 10_000 };
 const reserveShares = { claim: 1 / 6, result: 1 / 3 } as const;
 
 const upkeepMs = 1000;
+
+/** While a lease is running, the log gets a command when the last one is this old; see running-leases.ts. */
+const leaseTickMs = 1000;
 
 /** How often a replica that supports a later version asks whether the upgrade has been finalized. */
 const upgradeCheckMs = 5000;
@@ -60,26 +65,37 @@ const lostHistoryMessage =
 export interface ReplicaOptions
   extends Pick<MachineOptions<Applied>, 'directory' | 'store' | 'logger'>, OpeningLimits {
   readonly neighbors?: Neighbors | undefined;
+  /**
+   * Set if only the processes of the data directory can reach the node, to the monotonic time at which it began to start.
+   * A live holder would have taken the directory over, so the time before that is no outage.
+   */
+  readonly privateSinceMs?: number | undefined;
   /** Tests replace the versions of this release. */
   readonly versions?: readonly JobsVersion[];
 }
 
 export class JobReplica {
   readonly machine: Machine<Applied>;
+  readonly watches: Watches;
   readonly #clock: Clock;
   readonly #topics: Topics;
   readonly #time: LogTime;
+  readonly #leases: RunningLeases;
   readonly #scope: Scope;
 
   static async open(
     log: MachineLog,
     client: Client,
-    { neighbors, versions = jobsVersions, ...options }: ReplicaOptions,
+    { neighbors, privateSinceMs, versions = jobsVersions, ...options }: ReplicaOptions,
   ): Promise<JobReplica> {
     const { clock, random } = client.environment;
     const topics = new Topics(clock);
     const time = new LogTime(clock);
-    const onRebuilt = (): void => topics.notifyAll();
+    const leases = new RunningLeases();
+    const onRebuilt = (): void => {
+      leases.reset();
+      topics.notifyAll();
+    };
     const remedy =
       'remove jobs with queue.clean() or queue.drain(), and events with queue.trimEvents(0)';
     const host: HostOptions = {
@@ -108,21 +124,38 @@ export class JobReplica {
           term,
         );
         time.applied(timeMs);
+        leases.changed(applied.topics);
         topics.notify(applied.topics);
         return applied;
       },
     });
-    const replica = new JobReplica(machine, clock, topics, time);
+    const replica = new JobReplica(machine, clock, topics, time, leases);
+    if (privateSinceMs !== undefined)
+      await replica.#limitOutage(privateSinceMs).catch(() => undefined);
     void replica.#keepUp(random);
     await replica.#upgrade(client, versions);
     return replica;
   }
 
-  private constructor(machine: Machine<Applied>, clock: Clock, topics: Topics, time: LogTime) {
+  private constructor(
+    machine: Machine<Applied>,
+    clock: Clock,
+    topics: Topics,
+    time: LogTime,
+    leases: RunningLeases,
+  ) {
     this.machine = machine;
     this.#clock = clock;
     this.#topics = topics;
     this.#time = time;
+    this.#leases = leases;
+    this.watches = new Watches({
+      clock,
+      topics,
+      isRebuilding: () => machine[internal].isRebuilding(),
+      reading: () => this.#reading(),
+      barrier: () => machine.barrier(attempt),
+    });
     this.#scope = new Scope(clock, 'the job store', {});
   }
 
@@ -168,6 +201,7 @@ export class JobReplica {
   async close(): Promise<void> {
     this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the job store of this node is closed'));
     this.#topics.notifyAll();
+    this.watches.close();
     await this.machine.close();
   }
 
@@ -181,11 +215,12 @@ export class JobReplica {
     return machine.submitWithAllowance(command, allowance, attempt);
   }
 
-  #reading(): Transaction {
+  /** With 0, it has the time of the last command. */
+  #reading(timeMs = this.#time.nowMs): Transaction {
     if (this.#scope.reason !== undefined) throw this.#scope.reason;
     if (this.machine[internal].isRebuilding())
       throw new LogLogError('UNAVAILABLE', 'the job store of this node is being rebuilt');
-    return new Transaction(rawOf(this.machine.store), this.#time.nowMs, this.machine.version);
+    return new Transaction(rawOf(this.machine.store), timeMs, this.machine.version);
   }
 
   /** An outcome names the claimed job, so that stored outcomes stay small. The caller reads those that do not fit. */
@@ -212,11 +247,20 @@ export class JobReplica {
       .catch(() => undefined);
   }
 
-  /** A sweep is due, or a new term has begun: leases stand still until its first command. */
+  /** Only the first command of a term can limit the outage. Version 1 ignores the field. */
+  async #limitOutage(sinceMs: number): Promise<void> {
+    if (!this.#leases.existIn(this.#reading(0))) return;
+    const outageMsMax = Math.ceil(this.#clock.monotonicMs() - sinceMs);
+    await this.write(Buffer.from(JSON.stringify({ outageMsMax })), undefined);
+  }
+
+  /** A sweep is due, a lease is running, or a new term has begun: leases stand still until its first command. */
   get #needsCommand(): boolean {
     const transaction = this.#reading();
     const { term, lastMs } = transaction.root;
     if (lastMs > 0 && term < this.machine[internal].term()) return true;
+    if (this.#leases.existIn(this.#reading(0)) && lastMs + leaseTickMs <= transaction.timeMs)
+      return true;
     return nextSweepMs(transaction) + sweepDelayMs <= transaction.timeMs;
   }
 

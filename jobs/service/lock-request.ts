@@ -15,6 +15,9 @@ import { callOf, resultOf } from './job-client.js';
 
 const renewalsPerLease = 4;
 
+/** In flight per ticket. In a busy process, the next one is due before the reply to the last has been read. */
+const renewalsMax = 2;
+
 /**
  * By name, resolves when the tickets that this process has so far have left the queue. Only the first of them watches the
  * lock. A ticket must wait for nothing but lower fences: it would block the lock for all processes.
@@ -26,6 +29,8 @@ interface Ticket {
   readonly fence: number;
   /** Monotonic. */
   validUntilMs: number;
+  /** The number in flight. */
+  renewals: number;
   /** Aborted when the log says that the lease has expired. */
   readonly scope: Scope;
   readonly left: Deferred<void>;
@@ -52,7 +57,7 @@ export class LockRequest {
   async acquire(
     ifAvailable: boolean,
     signal: AbortSignal,
-  ): Promise<{ name: string; fence: number; signal: AbortSignal } | null> {
+  ): Promise<{ fence: number; signal: AbortSignal } | null> {
     const { clock, closing } = this.#client.caller;
     const [name, leaseMs] = [this.#name, this.#leaseMs];
     while (!this.#isReleased && !signal.aborted) {
@@ -61,7 +66,13 @@ export class LockRequest {
       const joined = await this.#write('requestLock', { name, leaseMs, ifAvailable });
       if (joined === null) return null;
       const scope = new Scope(clock, 'the request for the lock', {}, signal);
-      const ticket: Ticket = { fence: joined.fence, validUntilMs, scope, left: deferred() };
+      const ticket: Ticket = {
+        fence: joined.fence,
+        validUntilMs,
+        renewals: 0,
+        scope,
+        left: deferred(),
+      };
       const earlier = this.#enter(ticket);
       if (this.#isReleased) break;
       this.#renewSoon(ticket);
@@ -76,7 +87,7 @@ export class LockRequest {
       }
       const holding = (this.#holding = new Scope(clock, 'the lock', {}, closing));
       this.#watchExpiry(ticket);
-      return { name, fence: ticket.fence, signal: holding.signal };
+      return { fence: ticket.fence, signal: holding.signal };
     }
     await this.release();
     return null;
@@ -120,21 +131,15 @@ export class LockRequest {
     { fence, scope }: Ticket,
     earlier: Promise<unknown> | undefined,
   ): Promise<boolean> {
-    const request = { name: this.#name, fence };
-    const wait = {
-      call: callOf('awaitLock', request),
-      topic: lockTopic(this.#name),
-      timeoutMs: Infinity,
-    };
+    const call = callOf('awaitLock', { name: this.#name, fence });
     const expired = deferred<void>();
     scope.onAbort(() => expired.resolve());
     await Promise.race([earlier, expired.promise]);
     while (!scope.signal.aborted) {
-      const seen = await this.#client.wait(wait, scope.signal);
+      const seen = await this.#client.wait(call, lockTopic(this.#name), scope.signal);
       if (seen === undefined) break;
       // The holder's lease has run out, which only a command can establish.
-      const outcome =
-        seen.refused === 'needsWrite' ? await this.#client.locks.send(wait.call) : seen;
+      const outcome = seen.refused === 'needsWrite' ? await this.#client.locks.send(call) : seen;
       const result = resultOf<'awaitLock'>(outcome);
       if ('isHeld' in result) return result.isHeld;
     }
@@ -145,7 +150,7 @@ export class LockRequest {
     return validUntilMs - this.#client.caller.clock.monotonicMs();
   }
 
-  /** At multiples of the period, so that the renewals of a process share a command. */
+  /** At multiples of the period, so that the renewals of a process share commands. */
   #renewSoon(ticket: Ticket): void {
     const { clock, closing } = this.#client.caller;
     if (this.#ticket !== ticket || closing.aborted) return;
@@ -153,15 +158,20 @@ export class LockRequest {
     const delayMs = Math.ceil(periodMs - (clock.monotonicMs() % periodMs));
     this.#renewal?.cancel();
     this.#renewal = clock.after(delayMs, () => {
-      const again = (): void => this.#renewSoon(ticket);
-      this.#renew(ticket).then(again, again);
+      this.#renewSoon(ticket);
+      if (ticket.renewals < renewalsMax) this.#renew(ticket).catch(() => undefined);
     });
   }
 
   async #renew(ticket: Ticket): Promise<void> {
     const [name, leaseMs] = [this.#name, this.#leaseMs];
     const validUntilMs = this.#client.caller.clock.monotonicMs() + leaseMs;
-    if (await this.#write('renewLock', { name, leaseMs, fence: ticket.fence })) {
+    const call = callOf('renewLock', { name, leaseMs, fence: ticket.fence });
+    ticket.renewals += 1;
+    const outcome = await this.#client.lockRenewals
+      .send(call)
+      .finally(() => (ticket.renewals -= 1));
+    if (resultOf<'renewLock'>(outcome)) {
       ticket.validUntilMs = Math.max(ticket.validUntilMs, validUntilMs);
     } else if (this.#ticket === ticket) {
       this.#leave();

@@ -8,12 +8,13 @@ import { internal } from '../../client/internal.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { LocalRelay } from '../../proto/local-relay.js';
 import type { RelayHandler, RelayRight } from '../../proto/relay.js';
-import { integer, list, name, optional, shape, text } from '../state/checks.js';
+import { flag, integer, list, name, optional, shape, text } from '../state/checks.js';
 import { operationsMax } from '../state/limits.js';
 import type { Call } from '../state/operations.js';
 import type { Outcome } from '../state/refusal.js';
 import type { Attendance, Endpoint, Wait, WriteReply } from './endpoint.js';
-import { jobsService, waitMsMax } from './endpoint.js';
+import type { WatchReply, WatchRequest } from './endpoint.js';
+import { jobsService, waitMsMax, watchChangesMax } from './endpoint.js';
 import type { Attendees } from './presence.js';
 import type { SpaceDemand } from './space-demand.js';
 import { decodeDemand, encodeDemand } from './space-demand.js';
@@ -36,6 +37,15 @@ const call = (value: unknown): Call => value as Call;
 
 const checkRequest = shape({
   read: optional(list(call, operationsMax)),
+  watch: optional(
+    shape({
+      id: name,
+      isNew: flag,
+      add: list(shape({ key: integer(), call, topic: text() }), watchChangesMax),
+      drop: list(integer(), watchChangesMax),
+      canWait: flag,
+    }),
+  ),
   wait: optional(shape({ call, topic: text(), timeoutMs: integer() })),
   load: optional(shape({})),
   announce: optional(shape({ process: name, version: integer(), names: list(text(), namesMax) })),
@@ -55,14 +65,18 @@ function requestIn(payload: Buffer): Request {
 export function relayHandler(host: Endpoint, attendees: Attendees, isLocal = false): RelayHandler {
   let waits = 0;
   const answer = async (payload: Buffer, signal: AbortSignal): Promise<unknown> => {
-    const { read, wait, announce, load } = requestIn(payload);
+    const { read, watch, wait, announce, load } = requestIn(payload);
     if (load !== undefined && isLocal) return host.load().then(() => null);
     if (read !== undefined) return host.read(read);
     if (announce !== undefined) return host.announce(announce).then(() => null);
-    if (wait === undefined) return attendees.list();
-    const timeoutMs = isLocal || waits < hostWaitsMax ? wait.timeoutMs : 0;
+    const canWait = isLocal || waits < hostWaitsMax;
+    const waiting =
+      watch === undefined
+        ? wait && host.wait({ ...wait, timeoutMs: canWait ? wait.timeoutMs : 0 }, signal)
+        : host.watch({ ...watch, canWait: canWait && watch.canWait }, signal);
+    if (waiting === undefined) return attendees.list();
     waits += 1;
-    return host.wait({ ...wait, timeoutMs }, signal).finally(() => (waits -= 1));
+    return waiting.finally(() => (waits -= 1));
   };
   return async ({ log, right, payload }, signal) => {
     // The node has checked the permission on the log of the call, and jobs are in the default log.
@@ -112,6 +126,12 @@ export class RelayedEndpoint implements Endpoint {
 
   read(calls: readonly Call[]): Promise<readonly Outcome[]> {
     return this.#ask({ read: calls });
+  }
+
+  /** An earlier release takes the request for the empty one, and lists its attendees. */
+  async watch(watch: WatchRequest, signal?: AbortSignal): Promise<WatchReply> {
+    const reply = await this.#ask<WatchReply | Attendance[]>({ watch }, waitMsMax, signal);
+    return Array.isArray(reply) ? { isUnsupported: true } : reply;
   }
 
   wait(wait: Wait, signal?: AbortSignal): Promise<Outcome> {
@@ -170,7 +190,9 @@ export class RelayedEndpoint implements Endpoint {
     timeoutMs: number,
     signal = this.#closing,
   ): Promise<Reply> {
-    const request = { node, service: jobsService, right, payload };
+    // A long poll is silent on purpose.
+    const failsOver = timeoutMs === attemptMs || right === 'append';
+    const request = { node, service: jobsService, right, payload, failsOver };
     const reply = await this.#client[internal].relay(request, { timeoutMs, signal });
     return JSON.parse(reply.toString()) as Reply;
   }

@@ -36,6 +36,17 @@ export interface SendOptions {
   readonly expectedBytes?: number | undefined;
 }
 
+export interface SessionOptions {
+  /** Operations fail when no batch has been answered for this long. */
+  readonly timeoutMs: number;
+  /**
+   * Sends a batch after the current event instead of after the turn of the event loop. A handler that computes in slices
+   * makes each turn long, and a renewal cannot afford an extra one.
+   */
+  readonly isUrgent?: boolean;
+  readonly onNoSpace?: (reason: string) => void;
+}
+
 interface Waiting {
   readonly json: string;
   readonly demand: SpaceDemand | undefined;
@@ -48,6 +59,7 @@ export class Session {
   readonly #caller: Caller;
   readonly #endpoint: Endpoint;
   readonly #timeoutMs: number;
+  readonly #isUrgent: boolean;
   readonly #onNoSpace: (reason: string) => void;
   readonly #id: string;
   #sequence = 0;
@@ -58,13 +70,12 @@ export class Session {
   /** Set while operations are waiting or in flight. */
   #sending: Promise<void> | undefined;
 
-  /** Operations fail when no batch has been answered for `timeoutMs`. */
   constructor(
     caller: Caller,
     endpoint: Endpoint,
-    timeoutMs: number,
-    onNoSpace: (reason: string) => void = () => {},
+    { timeoutMs, isUrgent = false, onNoSpace = () => {} }: SessionOptions,
   ) {
+    this.#isUrgent = isUrgent;
     this.#onNoSpace = onNoSpace;
     this.#caller = caller;
     this.#endpoint = endpoint;
@@ -103,7 +114,9 @@ export class Session {
   async #sendAll(): Promise<void> {
     for (;;) {
       // The callers that the last answer has woken join this batch.
-      await new Promise<void>((resolve) => this.#caller.clock.soon(resolve));
+      await new Promise<void>((resolve) =>
+        this.#isUrgent ? resolve() : this.#caller.clock.soon(resolve),
+      );
       if (this.#waiting.length === 0) break;
       const batch = this.#nextBatch();
       try {

@@ -75,7 +75,9 @@ export class JobProcess {
 
   async awaitJob(): Promise<void> {
     const call = callOf('awaitJob', { queue, knownDueMs: 0 });
-    await this.jobs.wait({ call, topic: queue, timeoutMs: 5000 }, new AbortController().signal);
+    const timeout = new AbortController();
+    const timer = this.clock.after(5000, () => timeout.abort());
+    await this.jobs.wait(call, queue, timeout.signal).finally(() => timer.cancel());
   }
 
   /** Never resolves if the process is killed. */

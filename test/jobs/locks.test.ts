@@ -60,6 +60,14 @@ t.test(
   },
 );
 
+t.test('the forms of the Web Locks API are accepted', async (t) => {
+  for (const options of [undefined, { mode: 'exclusive' } as const])
+    t.has(await locks.request('web', options, (lock) => lock), { name: 'web', mode: 'exclusive' });
+  const cause = new Error('the reason');
+  const request = locks.request('web', { signal: AbortSignal.abort(cause) }, () => {});
+  t.equal(await request.catch((error: Error) => error.cause), cause);
+});
+
 t.test('invalid requests are refused', async (t) => {
   const request = locks.request.bind(locks) as (...given: unknown[]) => Promise<unknown>;
   const run = (): void => {};
@@ -68,7 +76,7 @@ t.test('invalid requests are refused', async (t) => {
     [[5, run], /name of a lock/],
     [['x'.repeat(1025), run], /1024 bytes/],
     [['name'], /must be a function/],
-    [['name', { mode: 'shared' }, run], /no option 'mode'/],
+    [['name', { mode: 'shared' }, run], /'exclusive'/],
     [['name', { leaseMs: 10 }, run], /from 1000/],
   ] as const)
     await t.rejects(request(...given), { code: 'INVALID_ARGUMENT', message });
