@@ -12,6 +12,7 @@ import { inDirectory, rotated, settle } from '../run.js';
 import type { Backend, Defer, SystemName } from './backends.js';
 import { systems } from './backends.js';
 import { measureBacklogs } from './backlog.js';
+import { measureIdle } from './idle.js';
 import type { Rates } from './turn.js';
 import { takeTurn } from './turn.js';
 
@@ -20,6 +21,7 @@ interface Flags {
   readonly concurrency?: readonly string[];
   readonly rounds: number;
   readonly backlog?: number;
+  readonly idle?: number;
   readonly directory: string;
 }
 
@@ -47,6 +49,9 @@ const command = new Command(script)
       'instead, measure an embedded node with this backlog, and a tenth of it',
       { min: 10_000, max: 3_000_000 },
     ),
+  )
+  .addOption(
+    number('--idle <count>', 'instead, measure this many idle queues', { min: 1, max: 100_000 }),
   )
   .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 
@@ -125,6 +130,10 @@ async function run(
     if (backend === undefined) tell(`skipping ${name}, which is not installed`);
     else if (backlog === undefined) backends.set(name, backend);
     else return [await measureBacklogs(backend, [Math.round(backlog / 10), backlog])];
+  }
+  if (flags.idle !== undefined) {
+    const titled = [...backends].map(([name, backend]) => [systems[name].title, backend] as const);
+    return [await measureIdle(titled, flags.idle)];
   }
   const columns = new Map<string, Samples>();
   // The highest first, because nodes at concurrency 1 would still be compiling after the warm-up.
