@@ -82,6 +82,7 @@ export class RaftDriver {
   /** The term whose no-op this node has proposed. */
   #ledTerm = 0;
   #state: 'idle' | 'busy' | 'saving' | 'stopped' = 'idle';
+  #ticks: Metronome | undefined;
   #ticker: Timer | null = null;
 
   constructor(parts: {
@@ -140,7 +141,25 @@ export class RaftDriver {
   }
 
   start(ticks: Metronome): void {
-    this.#ticker = ticks.subscribe(() => this.step({ type: 'tick' }));
+    this.#ticks = ticks;
+    this.#resumeTicks();
+  }
+
+  #resumeTicks(): void {
+    this.#ticker ??=
+      this.#ticks?.subscribe(() => {
+        if (!this.#isAloneAndIdle) return this.step({ type: 'tick' });
+        this.#ticker?.cancel();
+        this.#ticker = null;
+      }) ?? null;
+  }
+
+  /** Whether a tick would change nothing, so that an embedded node can sleep until its next event. */
+  get #isAloneAndIdle(): boolean {
+    const { role, log, links, transfer } = this.#raft.state;
+    if (role.type !== 'leader' || role.peers.length > 0 || links.length > 0) return false;
+    const isSettled = role.committed.earlierOffset === log.endOffset && transfer === null;
+    return isSettled && this.#state === 'idle' && this.membership.previousVoters.length === 0;
   }
 
   /** An append of a leader, of which this node has every body. */
@@ -152,6 +171,7 @@ export class RaftDriver {
   /** Gives the core an event; `batches` are those whose marks are in it. */
   step(event: Event, batches: readonly Batch[] = []): void {
     if (this.#state === 'stopped') return;
+    if (event.type !== 'readIndex') this.#resumeTicks();
     // Queued ticks would count against the timeouts that start after the save. On a slow disk, each new leader would
     // step down before its first sync, and each candidate would give up before its first reply.
     if (event.type === 'tick' && this.#state === 'saving') return;
