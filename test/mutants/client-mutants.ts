@@ -104,8 +104,8 @@ export const clientMutations: readonly Mutation[] = [
     '#locate',
   ]),
   changesNothing('later-lookout', 'looks for another leader a little later', [
-    'const leaderSilenceMsMax = 2000;',
-    'const leaderSilenceMsMax = 2200;',
+    'const leaderSilenceMsMax = 250;',
+    'const leaderSilenceMsMax = 275;',
     'leaderSilenceMsMax',
   ]),
   breaks('one name is one cluster', 'fastest-cluster', 'chooses the cluster that answers first', [
