@@ -1,5 +1,4 @@
 /** The size and free space of a real file system. */
-import { execFile } from 'node:child_process';
 import { statfs } from 'node:fs/promises';
 import { promisify } from 'node:util';
 
@@ -60,6 +59,7 @@ export async function spaceIn(
 export async function askUnitBytes(directory: string): Promise<number | undefined> {
   if (process.platform !== 'linux') return undefined;
   try {
+    const { execFile } = await import('node:child_process');
     const args = ['-f', '-c', '%S', '--', directory];
     const { stdout } = await promisify(execFile)('stat', args, { timeout: statMsMax });
     return Number(stdout) > 0 ? Number(stdout) : undefined;

@@ -10,12 +10,10 @@ import { checkNotInNodeThread, WorkerThread } from '../thread/worker-thread.js';
 import type { Contender } from './attachment.js';
 import { Attachment } from './attachment.js';
 import { linkTo } from './connect.js';
-import { contend } from './contender.js';
 import type { FromOwner, ToOwner } from './link.js';
 import type { Plan, SharedOptions } from './plan.js';
 import { nodeOptionsOf } from './plan.js';
 import { linkPair, portLink } from './port-link.js';
-import { systemDirectory } from './system-directory.js';
 
 const nameAdvice =
   'with open, the names come from the options id and clusterName, or LOGLOG_ID and LOGLOG_CLUSTER_NAME';
@@ -90,7 +88,9 @@ function inThisThread(plan: Plan, logger: Logger): Contender {
   return {
     link,
     prepared: prepared.promise,
-    ended: contend(plan, systemDirectory(plan), parts).then(() => undefined, asLogLogError),
+    ended: Promise.all([import('./contender.js'), import('./system-directory.js')])
+      .then(([{ contend }, { systemDirectory }]) => contend(plan, systemDirectory(plan), parts))
+      .then(() => undefined, asLogLogError),
     stop: () => scope.abort(new LogLogError('SHUTTING_DOWN', 'the node has stopped')),
   };
 }

@@ -2,7 +2,9 @@
 import { Scope } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { createClient } from '../../client/client.js';
-import { grpcTransportAs } from '../../client/transport/grpc-transport.js';
+import { PortChannel } from '../../client/transport/port-channel.js';
+import { remoteService } from '../../client/transport/remote-service.js';
+import type { Transport } from '../../client/transport/transport.js';
 import { withLocalNode } from '../../client/transport/transport.js';
 import type { Logger } from '../../common/logger.js';
 import { systemClock, systemRandom } from '../../common/system.js';
@@ -11,7 +13,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { ServerNode } from '../../server/node/node.js';
 import { applicationEntryMessage } from '../../server/replica/space/space-usage.js';
 import type { NodeOptions } from '../../server/settings/options.js';
-import { nodeOptionTypes } from '../../server/settings/options.js';
+import { nodeOptionTypes, resolveOptions } from '../../server/settings/options.js';
 import { DiskWait } from '../disk-wait.js';
 import { growFromOne } from '../grow.js';
 import type { OwnerParts } from './contender.js';
@@ -34,12 +36,13 @@ export async function own(plan: Plan, parts: OwnerParts): Promise<void> {
   const diskWait = new DiskWait(new Volume(directory, volumeBytes, systemClock), parts.logger);
   const logger = adapted(parts.logger, diskWait);
   try {
+    const others = await transportToOthers(options);
     const server = await ServerNode.start(
       { ...options, logger },
       (event) => links.tell(event),
       lock,
     );
-    const node = hostedNode(server, options, logger);
+    const node = hostedNode(server, others, logger);
     const scope = new Scope(systemClock, 'growing the cluster', {});
     const status = () => server.service.status({}, scope.signal);
     const growing = growFromOne(
@@ -82,9 +85,19 @@ function knownOptions(options: NodeOptions): NodeOptions {
   return Object.fromEntries(known) as unknown as NodeOptions;
 }
 
-function hostedNode(server: ServerNode, { tls }: NodeOptions, logger: Logger): HostedNode {
+/** gRPC takes long to load, and a cluster of one has no other nodes. */
+async function transportToOthers(options: NodeOptions): Promise<Transport> {
+  if (resolveOptions(options).peerListen === undefined) {
+    const channel = new PortChannel({ postMessage() {}, on() {} });
+    channel.abandon(new LogLogError('UNAVAILABLE', 'this cluster has no other node'), false);
+    return { open: () => ({ service: remoteService(channel), close() {} }) };
+  }
+  const { grpcTransportAs } = await import('../../client/transport/grpc-transport.js');
+  return grpcTransportAs(options.tls === undefined ? {} : { tls: options.tls });
+}
+
+function hostedNode(server: ServerNode, others: Transport, logger: Logger): HostedNode {
   const { id, clusterId, address, peerAddress, httpAddress, service, failed } = server;
-  const others = grpcTransportAs(tls === undefined ? {} : { tls });
   const client = (): Client =>
     createClient({
       transport: withLocalNode(address, service, others),

@@ -2,8 +2,6 @@
  * How nodes tell each other their cluster: `GET /cluster` on the port where they listen for each other
  * answers before a node has an identity, and also when it serves.
  */
-import { get } from 'node:http';
-import { get as getSecurely } from 'node:https';
 import type { Clock } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
 import { nodesMax } from '../../proto/limits.js';
@@ -112,18 +110,20 @@ export async function askAddresses(
 }
 
 /** Rejects without a connection, on a timeout, for another status, and for too long a reply. */
-function request(
+async function request(
   address: string,
   clock: Clock,
   timeoutMs: number,
   certificates?: NodeCertificates,
 ): Promise<string> {
+  // A cluster of one never asks, and these take long to import.
+  const { get } = await (certificates === undefined ? import('node:http') : import('node:https'));
   return new Promise((resolve, reject) => {
     const place = `${address}${discoveryPath}`;
     const sent =
       certificates === undefined
         ? get(`http://${place}`, { agent: false })
-        : getSecurely(`https://${place}`, { agent: certificates.agent() });
+        : get(`https://${place}`, { agent: certificates.agent() });
     const timer = clock.after(timeoutMs, () =>
       sent.destroy(new Error(`no reply within ${timeoutMs} ms`)),
     );

@@ -5,8 +5,9 @@ import { packageVersion } from '../../proto/generated.js';
 import type { Access } from '../access/access.js';
 import type { ProcessStatus } from '../replica/node-service.js';
 import { ResourceMonitor } from '../observe/node-resources.js';
-import type { Observer } from '../observe/observer.js';
-import { startObserver } from '../observe/observer.js';
+import type { ListenAddress } from '../../common/listen.js';
+import type { Observer, ObserverOptions } from '../observe/observer.js';
+import { noObserver } from '../observe/observer.js';
 import type { NodeSettings } from '../settings/options.js';
 import type { Security } from './security.js';
 
@@ -55,4 +56,17 @@ export async function startMonitoring(
       return observer.close();
     },
   };
+}
+
+/** Throws ADDRESS_IN_USE or CONFIG_INVALID when it cannot listen. */
+async function startObserver(
+  at: ListenAddress | undefined,
+  options: ObserverOptions,
+): Promise<Observer> {
+  if (at === undefined) return noObserver;
+  // It takes longer to load than most of the node.
+  const { HttpObserver } = await import('../observe/http-observer.js');
+  const observer = new HttpObserver(options);
+  await observer.listen(at);
+  return observer;
 }

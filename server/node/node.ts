@@ -1,4 +1,4 @@
-/** One node with its real disk, clock and sockets. */
+/** One node with its real disk, clock and sockets. An embedded node may open no port, so the servers are loaded on demand. */
 import { accessSync, constants, existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { LogLogError } from '../../proto/errors.js';
@@ -28,15 +28,13 @@ import { systemDisk, systemDiskWith } from '../disk/system-disk.js';
 import type { NodeOptions, NodeSettings } from '../settings/options.js';
 import { archiveOff, resolveOptions } from '../settings/options.js';
 import type { PeerTransport } from '../peers/peer-messages.js';
-import { GrpcServer } from '../api/grpc-server.js';
-import { checkNodeCertificate } from '../identity/node-certificates.js';
+import type { GrpcServer } from '../api/grpc-server.js';
 import type { Monitoring } from './monitoring.js';
 import { startMonitoring } from './monitoring.js';
 import { clusterDiscovery, othersOf, patientDiscovery } from './neighbours.js';
 import type { Security } from './security.js';
 import { openSecurity } from './security.js';
-import type { WebSocketPeersOptions } from '../peers/peer-transport.js';
-import { WebSocketPeers } from '../peers/peer-transport.js';
+import type { WebSocketPeers, WebSocketPeersOptions } from '../peers/peer-transport.js';
 
 /** How long a node that stops waits for its clients' calls to end. */
 const closeGraceMs = 500;
@@ -157,6 +155,7 @@ export async function checkNode(options: NodeOptions, streams?: string): Promise
   access.close();
   const cert = certificates?.content.cert;
   if (cert !== undefined && settings.peerListen !== undefined) {
+    const { checkNodeCertificate } = await import('../identity/node-certificates.js');
     checkNodeCertificate(cert, settings, systemClock.wallMs());
   }
   if (settings.archive !== undefined && settings.archive !== archiveOff) {
@@ -282,7 +281,8 @@ async function serveClients(
   if (listen === undefined) return undefined;
   const admit = guard(service, access);
   const mustCertify = file === undefined;
-  return GrpcServer.start(service, { ...listen, admit, certificates, mustCertify, logger });
+  const grpc = await import('../api/grpc-server.js');
+  return grpc.GrpcServer.start(service, { ...listen, admit, certificates, mustCertify, logger });
 }
 
 function advertised({ advertise }: NodeSettings, bound: string): string {
@@ -318,7 +318,8 @@ async function listenToPeers(
   >,
 ): Promise<WebSocketPeers | undefined> {
   if (settings.peerListen === undefined) return undefined;
-  return WebSocketPeers.listen({
+  const transport = await import('../peers/peer-transport.js');
+  return transport.WebSocketPeers.listen({
     ...own,
     nodeId: settings.id,
     peerAddress: settings.peerAddress,

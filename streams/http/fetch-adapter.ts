@@ -2,16 +2,17 @@
 import { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
 import { Writable } from 'node:stream';
+import { fetchRequest } from './fetch-request.js';
 import type { Headers, Responder } from './responses.js';
 
 export class FetchRequest extends IncomingMessage {
-  readonly original: Request;
+  readonly [fetchRequest]: Request;
   #reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
 
   constructor(original: Request) {
     const { protocol, host, pathname, search } = new URL(original.url);
     super(Object.assign(new Socket(), protocol === 'https:' && { encrypted: true }));
-    this.original = original;
+    this[fetchRequest] = original;
     this.method = original.method;
     this.url = pathname + search;
     this.headers = { host, ...Object.fromEntries(original.headers) };
@@ -24,7 +25,7 @@ export class FetchRequest extends IncomingMessage {
   }
 
   async #readChunk(): Promise<void> {
-    this.#reader ??= this.original.body?.getReader();
+    this.#reader ??= this[fetchRequest].body?.getReader();
     const chunk = await this.#reader?.read();
     this.complete = chunk?.done ?? true;
     this.push(this.complete ? null : chunk?.value);

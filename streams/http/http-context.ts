@@ -5,7 +5,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { isPrivate } from '../state/private-streams.js';
 import { Rejected } from '../state/rejected.js';
 import type { StreamService } from '../service/stream-service.js';
-import { FetchRequest } from './fetch-adapter.js';
+import { fetchRequestOf } from './fetch-request.js';
 import type { HttpMemory } from './http-memory.js';
 
 /** What `authorize` decides about. */
@@ -41,7 +41,8 @@ export function accessOf(
   path: string,
 ): StreamAccess {
   const access = { action, path, headers: request.headers, request };
-  return request instanceof FetchRequest ? { ...access, fetchRequest: request.original } : access;
+  const fetchRequest = fetchRequestOf(request);
+  return fetchRequest === undefined ? access : { ...access, fetchRequest };
 }
 
 export function permissionFor(

@@ -8,7 +8,7 @@ import { shuttingDown } from '../service/watchers.js';
 import type { Reply, Written } from '../state/rejected.js';
 import { Rejected } from '../state/rejected.js';
 import { statusOf } from '../reply-status.js';
-import { FetchResponder } from './fetch-adapter.js';
+import type * as FetchAdapter from './fetch-adapter.js';
 import type { HttpContext, StreamAccess } from './http-context.js';
 import { accessOf, demand } from './http-context.js';
 import type { AllowedOrigins } from './origins.js';
@@ -56,13 +56,16 @@ export function requestHandler(context: HttpContext, mount: Mount): RequestHandl
     handle(context, mount, request as IncomingMessage, response as ServerResponse);
 }
 
-export function handleFetch(
+let fetchAdapter: typeof FetchAdapter | undefined;
+
+export async function handleFetch(
   context: HttpContext,
   mount: Mount,
   request: Request,
 ): Promise<Response> {
   warnIfUnprotected(context);
-  const responder = new FetchResponder(request);
+  fetchAdapter ??= await import('./fetch-adapter.js');
+  const responder = new fetchAdapter.FetchResponder(request);
   if (!responder.destroyed) handle(context, mount, responder.req, responder);
   return responder.response;
 }

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { Rejected } from '../state/rejected.js';
 import { appendBytesMax } from '../state/stream-limits.js';
-import { FetchRequest } from './fetch-adapter.js';
+import { fetchRequestOf } from './fetch-request.js';
 import type { HttpMemory, Transfer } from './http-memory.js';
 import { stallMsMax } from './http-memory.js';
 
@@ -99,8 +99,7 @@ function checkEncoding({ headers }: IncomingMessage): void {
  * numbers, duplicate keys and incomplete characters. The status is 4xx because clients retry 5xx without reporting it.
  */
 function keptBody(request: IncomingMessage): Buffer | undefined {
-  const isUsed =
-    request instanceof FetchRequest ? request.original.bodyUsed : request.readableDidRead;
+  const isUsed = fetchRequestOf(request)?.bodyUsed ?? request.readableDidRead;
   if (!isUsed && request.readableEncoding === null) return undefined;
   const { rawBody, body } = request as { rawBody?: unknown; body?: unknown };
   const kept = [rawBody, body].find((each) => Buffer.isBuffer(each));

@@ -7,7 +7,7 @@ import { pageBytesMax } from '../state/stream-page.js';
 import { isJson, isOffsetOf } from '../state/stream-record.js';
 import { cacheHeaders, isNotModified, prefersGzip } from './caching.js';
 import { catchUpBody, nextPage, pageStart, pieceBytes, rangeOf } from './catch-up-body.js';
-import { FetchRequest } from './fetch-adapter.js';
+import { fetchRequestOf } from './fetch-request.js';
 import type { HttpContext, Permission, StreamAccess } from './http-context.js';
 import { header } from './request-headers.js';
 import type { Answer, Headers, Responder } from './responses.js';
@@ -117,7 +117,7 @@ async function catchUp(given: ReadRequest, offset: string): Promise<Answer> {
     isReusable: to < stream.tail || stream.isClosed,
     // Hosts of the Fetch API compress responses themselves, and Next.js drops Content-Encoding.
     isGzip:
-      isCompressible && !(given.request instanceof FetchRequest) && prefersGzip(given.request),
+      isCompressible && fetchRequestOf(given.request) === undefined && prefersGzip(given.request),
   });
 }
 

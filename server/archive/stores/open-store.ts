@@ -2,12 +2,12 @@
 import { parseArchiveUrl } from '../../../common/parse/archive-url.js';
 import type { ObjectStore } from '../object-store.js';
 import { FileStore } from './file-store.js';
-import { S3Store } from './s3-store.js';
 
 /** Sends no request. Throws CONFIG_INVALID. */
 export async function openStore(url: string): Promise<ObjectStore> {
   const location = parseArchiveUrl(url);
   if (location.scheme === 'file') return new FileStore(location.url, location.path);
+  const { S3Store } = await import('./s3-store.js');
   return S3Store.open(location, process.env);
 }
 
