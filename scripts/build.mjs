@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
 import { messageTypes } from './message-types.mjs';
 import { buildConsole } from './build-console.mjs';
+import { bundle } from './bundle.mjs';
 import { listSources, recordBuild } from './sources.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
@@ -55,5 +56,6 @@ cpSync(join(root, 'proto'), join(root, 'dist', 'proto'), {
   filter: (path) =>
     /(\.proto|(messages|peer-wire)\.d\.ts)$/.test(path) || statSync(path).isDirectory(),
 });
+await bundle(join(root, 'dist'));
 chmodSync(join(root, 'dist', 'cli', 'main.js'), 0o755);
 recordBuild(root, sources);

@@ -8,7 +8,7 @@ import type { LoadHook } from 'node:module';
 import { isMainThread } from 'node:worker_threads';
 import { mutations } from './mutants.js';
 import { findPlace, mutate } from './mutation.js';
-import { readProduct } from './source-search.js';
+import { compiledRoot, readProduct, unbundled } from './source-search.js';
 
 const name = process.env['LOGLOG_MUTANT'];
 const mutation = mutations.find((candidate) => candidate.name === name);
@@ -21,8 +21,11 @@ const place = isMainThread ? undefined : findPlace(readProduct(), mutation);
 export const load: LoadHook = async (url, context, nextLoad) => {
   const loaded = await nextLoad(url, context);
   // A test may import a second instance of a module, with a query.
-  const [path] = url.split('?');
-  const isMutated =
-    place !== undefined && path === new URL(`../../${place.module.file}`, import.meta.url).href;
-  return isMutated ? { ...loaded, source: mutate(place, mutation) } : loaded;
+  const [path = ''] = url.split('?');
+  if (!path.startsWith(compiledRoot.href)) return loaded;
+  const file = path.slice(compiledRoot.href.length);
+  if (file === place?.module.file) return { ...loaded, source: mutate(place, mutation) };
+  // The bundles are not patched, so no module may come from them.
+  const source = unbundled(file);
+  return source === undefined ? loaded : { ...loaded, source };
 };

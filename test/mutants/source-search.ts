@@ -5,7 +5,7 @@
  * as equal names stay equal. What counts is the order of keywords, operators, literals and the names
  * that JavaScript itself has.
  */
-import { readFileSync, readdirSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync } from 'node:fs';
 
 interface Token {
   readonly text: string;
@@ -53,12 +53,23 @@ const fixedNames = new Set([
   ...methods.flatMap(Object.getOwnPropertyNames).map((name) => `.${name}`),
 ]);
 
+export const compiledRoot = new URL('../../', import.meta.url);
+
 /** All modules of the product: those of tests, benchmarks and examples have no mutants. */
 export function readProduct(): Product {
-  const root = new URL('../../', import.meta.url);
-  return readdirSync(root, { recursive: true, encoding: 'utf8' })
-    .filter((file) => file.endsWith('.js') && !/^(?:test|testing|bench|examples)\b/.test(file))
-    .map((file) => parseModule(file, readFileSync(new URL(file, root), 'utf8')));
+  return readdirSync(compiledRoot, { recursive: true, encoding: 'utf8' })
+    .filter(
+      (file) => file.endsWith('.js') && !/^(?:test|testing|bench|bundle|examples)\b/.test(file),
+    )
+    .map((file) =>
+      parseModule(file, unbundled(file) ?? readFileSync(new URL(file, compiledRoot), 'utf8')),
+    );
+}
+
+/** The code of a module that scripts/bundle.mjs has moved into a bundle. Undefined for any other. */
+export function unbundled(file: string): string | undefined {
+  const kept = new URL(`test/modules/${file}.txt`, compiledRoot);
+  return existsSync(kept) ? readFileSync(kept, 'utf8') : undefined;
 }
 
 export function parseModule(file: string, source: string): Module {

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { repositoryRoot } from './repository.js';
+import { readText, repositoryRoot } from './repository.js';
 
 /** Prints the URL of every module that V8 parses while the entry is imported. */
 const program = `
@@ -19,11 +19,9 @@ async function modulesOf(entry: string): Promise<string[]> {
   return [...new Set(stdout.split('\n'))].filter((url) => url.includes('/dist/'));
 }
 
-t.test('the client comes without the server, and with half the modules at most', async (t) => {
-  const all = await modulesOf('@loglog/loglog');
-  const client = await modulesOf('@loglog/loglog/client');
-  const isServer = (url: string) => /\/dist\/(server|streams|machine)\//.test(url);
-  t.ok(all.some(isServer), 'the other entry has it');
-  t.same(client.filter(isServer), []);
-  t.ok(client.length <= all.length / 2, `${client.length} of ${all.length} modules`);
+t.test('the client comes without the server, the machines and the streams', async (t) => {
+  const names = (await modulesOf('@loglog/loglog/client')).map((url) => url.split('/dist/')[1]);
+  t.same(names, ['client/index.js', 'bundle/client.js']);
+  t.notMatch(readText('dist/bundle/client.js'), /^\/\/ .*dist\/(server|streams|machine)\//m);
+  t.match(readText('dist/bundle/main.js'), /^\/\/ .*dist\/(server|streams|machine)\//m);
 });

@@ -13,6 +13,7 @@ export const entryFiles = [
   'cli/main.ts',
   'cli/start.ts',
   'embed/thread/thread-main.ts',
+  'embed/thread/cached-main.ts',
 ];
 export const sourceFolders = [
   'common',

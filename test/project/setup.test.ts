@@ -37,7 +37,7 @@ t.test('setup builds after any change of a source, and only then', async (t) => 
   t.notOk(builds(), 'no change');
 
   const compiled = readdirSync(join(repositoryRoot, 'dist'), { withFileTypes: true })
-    .filter((entry) => entry.isDirectory())
+    .filter((entry) => entry.isDirectory() && entry.name !== 'bundle')
     .map(({ name }) => `${name}/part/file.ts`);
   const others = [
     'index.ts',
