@@ -3,13 +3,8 @@ import type { Clock } from '../../common/clock.js';
 import type { Metric } from '../../common/metrics.js';
 import type { GroupFigures, GroupSample, LocalRelays } from '../../proto/relay.js';
 import { groupSamplesService } from '../../proto/relay.js';
+import { LocalSamples } from './local-samples.js';
 import type { PrometheusMetrics } from './prometheus.js';
-
-/** After a request has taken so long, scrapes report the previous samples instead of waiting for it. */
-export const sampleWaitMsMax = 1000;
-
-/** After a request has taken so long, the previous samples are withdrawn. It exceeds the wait for a quorum. */
-export const sampleDelayMsMax = 60_000;
 
 const gauges: readonly (readonly [string, string, (figures: GroupFigures) => number])[] = [
   [
@@ -39,7 +34,8 @@ const gauges: readonly (readonly [string, string, (figures: GroupFigures) => num
 ];
 
 export function exportGroups(metrics: PrometheusMetrics, relays: LocalRelays, clock: Clock): void {
-  const samples = new GroupSamples(relays, clock);
+  const samples = new LocalSamples<readonly GroupSample[]>(relays, groupSamplesService, clock);
+  const groups = async (): Promise<readonly GroupSample[]> => (await samples.read()) ?? [];
   const metric = (name: string, help: string): Metric => ({
     name: `group_${name}`,
     help,
@@ -47,9 +43,7 @@ export function exportGroups(metrics: PrometheusMetrics, relays: LocalRelays, cl
   });
   const reading = (valueOf: (figures: GroupFigures) => number) => async () =>
     new Map(
-      (await samples.read()).flatMap(({ name, lag }) =>
-        lag ? [[name, valueOf(lag)] as const] : [],
-      ),
+      (await groups()).flatMap(({ name, lag }) => (lag ? [[name, valueOf(lag)] as const] : [])),
     );
   for (const [name, help, valueOf] of gauges) metrics.gauge(metric(name, help), reading(valueOf));
   metrics.total(
@@ -64,45 +58,6 @@ export function exportGroups(metrics: PrometheusMetrics, relays: LocalRelays, cl
       'is_available',
       '0 if a log of the group cannot be read. Its other series are then absent.',
     ),
-    async () => new Map((await samples.read()).map(({ name, lag }) => [name, lag ? 1 : 0])),
+    async () => new Map((await groups()).map(({ name, lag }) => [name, lag ? 1 : 0])),
   );
-}
-
-/** Has at most one request in flight, so that scrapes neither wait for a quorum nor queue for a busy application. */
-export class GroupSamples {
-  readonly #relays: LocalRelays;
-  readonly #clock: Clock;
-  #samples: readonly GroupSample[] = [];
-  #request: { readonly startMs: number; readonly waited: Promise<void> } | undefined;
-
-  constructor(relays: LocalRelays, clock: Clock) {
-    this.#relays = relays;
-    this.#clock = clock;
-  }
-
-  /** Empty if this node does not serve streams, or cannot list the groups. */
-  async read(): Promise<readonly GroupSample[]> {
-    this.#request ??= { startMs: this.#clock.monotonicMs(), waited: this.#refresh() };
-    const { startMs, waited } = this.#request;
-    await waited;
-    return this.#clock.monotonicMs() - startMs > sampleDelayMsMax ? [] : this.#samples;
-  }
-
-  #refresh(): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#clock.after(sampleWaitMsMax, resolve);
-      void this.#relays
-        .callLocal(groupSamplesService)
-        .then((reply) =>
-          reply === undefined ? [] : (JSON.parse(reply.toString()) as GroupSample[]),
-        )
-        .catch(() => [])
-        .then((samples) => {
-          this.#samples = samples;
-          this.#request = undefined;
-          timer.cancel();
-          resolve();
-        });
-    });
-  }
 }

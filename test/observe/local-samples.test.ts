@@ -5,10 +5,10 @@ import { deferred } from '../../common/call-scope.js';
 import { groupSamplesService } from '../../proto/relay.js';
 import { Relays } from '../../server/node/relays.js';
 import {
-  GroupSamples,
+  LocalSamples,
   sampleDelayMsMax,
   sampleWaitMsMax,
-} from '../../server/observe/group-metrics.js';
+} from '../../server/observe/local-samples.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
 
 const reply = (name: string): Buffer => Buffer.from(JSON.stringify([{ name }]));
@@ -18,11 +18,11 @@ t.test(
   async (t) => {
     const clock = new VirtualClock();
     const relays = new Relays(() => {});
-    const samples = new GroupSamples(relays, clock);
+    const samples = new LocalSamples(relays, groupSamplesService, clock);
     const requests: Deferred<Buffer>[] = [];
     const pause = (ms: number): Promise<void> => new Promise((resolve) => clock.after(ms, resolve));
     const run = async (): Promise<void> => {
-      t.same(await samples.read(), [], 'without streams');
+      t.equal(await samples.read(), undefined, 'without streams');
       relays.register(groupSamplesService, () => {
         const request = deferred<Buffer>();
         requests.push(request);
@@ -34,13 +34,13 @@ t.test(
       for (let i = 0; i < 3; i += 1) t.same(await samples.read(), [{ name: 'first' }]);
       t.same([clock.monotonicMs() - startMs, requests.length], [sampleWaitMsMax, 2]);
       await pause(sampleDelayMsMax);
-      t.same(await samples.read(), []);
+      t.equal(await samples.read(), undefined);
       requests[1]?.resolve(reply('second'));
       await pause(1);
       t.same(await samples.read(), [{ name: 'second' }]);
       requests[2]?.reject(new Error('no quorum'));
       await pause(1);
-      t.same(await samples.read(), []);
+      t.equal(await samples.read(), undefined);
     };
     await clock.run(run());
   },
