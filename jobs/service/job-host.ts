@@ -22,6 +22,7 @@ import { JobReplica } from './job-replica.js';
 import { Attendees } from './presence.js';
 import { relayHandler } from './relay.js';
 import type { SpaceDemand } from './space-demand.js';
+import { serveSummaries } from './summary-service.js';
 
 /** How often a host without a replica asks whether the log has the machine. */
 const discoveryMs = 60_000;
@@ -61,6 +62,9 @@ export class JobHost implements Endpoint {
     this.#scope = new Scope(clock, 'the job store', {});
     this.attendees = new Attendees(clock);
     this.#unregister = parts.relays?.register(jobsService, relayHandler(this, this.attendees));
+    serveSummaries(parts.relays, clock, this.#scope.signal, async () =>
+      this.#replica !== undefined || (await this.#hasMachine()) ? this.#loaded() : undefined,
+    );
     void this.#discover();
   }
 

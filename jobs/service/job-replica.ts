@@ -198,6 +198,11 @@ export class JobReplica {
     }
   }
 
+  /** For the summary, which reads the store in many slices. */
+  reading(): Transaction {
+    return this.#reading();
+  }
+
   async close(): Promise<void> {
     this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the job store of this node is closed'));
     this.#topics.notifyAll();

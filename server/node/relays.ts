@@ -1,5 +1,6 @@
 /** The services that the application has registered on this node, and the calls relayed to them. */
 import { LogLogError } from '../../proto/errors.js';
+import { jobSummaryService } from '../../proto/job-summary.js';
 import type {
   LocalRelays,
   RelayHandler,
@@ -18,6 +19,9 @@ export const waitingReplyBytesMax = 64 * 2 ** 20;
 
 /** Smaller replies do not wait for memory. */
 const smallReplyBytesMax = 16 * 1024;
+
+/** They accompany a service that is announced. */
+const unannounced: ReadonlySet<string> = new Set([groupSamplesService, jobSummaryService]);
 
 export class Relays implements RelayHost, LocalRelays {
   readonly #announce: (services: readonly string[]) => void;
@@ -40,7 +44,7 @@ export class Relays implements RelayHost, LocalRelays {
   }
 
   get #offered(): string[] {
-    return [...this.#handlers.keys()].filter((service) => service !== groupSamplesService);
+    return [...this.#handlers.keys()].filter((service) => !unannounced.has(service));
   }
 
   async callLocal(service: string): Promise<Buffer | undefined> {
