@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
+import { checkJobs } from '../../cli/commands/status/status-jobs.js';
 import { quiet } from '../../common/logger.js';
 import type { Command, OpenOptions } from '../../index.js';
 import { until } from '../harness/embedded-cluster.js';
@@ -98,9 +99,13 @@ export async function rollsWithMachines(t: Test, previous: Release): Promise<voi
     await app.machine.submit('1', patient);
     fences.push(await nextFence(app));
   };
+  const jobsInStatus = async () => checkJobs(newer.client, await newer.client.status(), 30_000);
   const written = await underLoad(write, async () => {
+    const { summary, failure } = await jobsInStatus();
+    t.ok(summary !== undefined || failure?.includes('0.8.0 or later'), 'status with old nodes');
     for (const id of cluster.ids) {
       await switchNode(cluster, newer.client, id, current);
+      await until('jobs in status', async () => (await jobsInStatus()).summary !== undefined);
       if (id === 'n1') await churnUntilReclaimed(newer.client, newer.queue('scratch'));
     }
     // The store would hide a loss from the log.

@@ -24,6 +24,7 @@ t.test('a client needs read to see jobs, and append to change them', async (t) =
   const clients = {
     worker: { rights: ['read', 'append'], tokens: [hashOf('worker')] },
     reader: { rights: ['read'], tokens: [hashOf('reader')] },
+    observer: { rights: ['observe'], tokens: [hashOf('observer')] },
     elsewhere: { rights: ['read', 'append'], logs: ['orders'], tokens: [hashOf('elsewhere')] },
   };
   await writeFile(access, JSON.stringify({ clients }));
@@ -44,6 +45,19 @@ t.test('a client needs read to see jobs, and append to change them', async (t) =
   );
   t.equal(await queue.getWaitingCount(), 2);
   await t.rejects(as('elsewhere'), denied);
+
+  const statusAs = async (token: string): Promise<unknown> => {
+    const args = [loglogProgram, 'status', '--json', '--cluster', listen];
+    const env = { ...baseVariables, LOGLOG_TLS_CA: tls.ca, LOGLOG_TOKEN: token };
+    return JSON.parse((await run(process.execPath, args, { env })).stdout);
+  };
+  t.match(await statusAs('reader'), { jobs: { queues: [{ counts: { waiting: 2 } }] } });
+  for (const token of ['elsewhere', 'observer'])
+    t.match(
+      await statusAs(token),
+      { leader: String, jobs: null, jobsError: /permitted|permission/ },
+      token,
+    );
 });
 
 t.test('a restored backup has the jobs, and fences keep increasing', async (t) => {

@@ -16,6 +16,7 @@ import { asLogLogError } from '../../../proto/errors.js';
 import { logsVersion } from '../../../proto/logs.js';
 import { listEvenWithoutQuorum } from '../../shared/log-selection.js';
 import type { GroupsCheck } from './status-groups.js';
+import type { JobsCheck } from './status-jobs.js';
 
 export interface CheckedLog extends LeaderCheck {
   readonly log: LogInfo;
@@ -31,6 +32,7 @@ export interface LogsCheck {
   /** Includes the default log. */
   readonly zoneRisks: readonly ZoneRisk[];
   readonly groups?: GroupsCheck;
+  readonly jobs?: JobsCheck;
 }
 
 export const noLogs: LogsCheck = { logs: [], unregistered: [], hiddenCount: 0, zoneRisks: [] };

@@ -14,6 +14,7 @@ import {
   zoneProblems,
 } from './cluster-check.js';
 import { colour, formatTable } from '../../shared/output.js';
+import { jobLines, jobNotices, jobProblems } from './status-jobs.js';
 import {
   spaceCells,
   spaceColumns,
@@ -49,6 +50,8 @@ export function statusJson(status: ClusterStatus, logs: LogsCheck = noLogs): obj
     nodes: nodes.map(memberJson),
     space: spaceJson(spaceIn(status)),
     logs: logs.logs.map(logJson),
+    jobs: logs.jobs?.summary ?? null,
+    jobsError: logs.jobs?.failure ?? null,
     problems: [...problemsOf(status, logs), ...notes(logs)],
   };
 }
@@ -126,12 +129,15 @@ export function statusLines(status: ClusterStatus, logs: LogsCheck): string[] {
     '',
     ...table,
     ...logLines(logs),
+    ...jobLines(logs.jobs),
     ...[...problemsOf(status, logs), ...notes(logs)].map((problem) =>
       colour(process.stdout, 'red', printable(problem)),
     ),
-    ...[...spaceNotices(status, logs), ...(logs.groups?.notices ?? [])].map((notice) =>
-      colour(process.stdout, 'yellow', printable(notice)),
-    ),
+    ...[
+      ...spaceNotices(status, logs),
+      ...(logs.groups?.notices ?? []),
+      ...jobNotices(logs.jobs),
+    ].map((notice) => colour(process.stdout, 'yellow', printable(notice))),
   ];
 }
 
@@ -143,6 +149,7 @@ function problemsOf(status: ClusterStatus, logs: LogsCheck): string[] {
     ...zoneProblems(status, logs),
     ...spaceProblems(status, logs),
     ...(logs.groups?.problems ?? []),
+    ...jobProblems(logs.jobs),
   ];
   const archives = [archiveIn(status), ...logs.logs.map(({ archive }) => archive)];
   const isStarting = archives.some((each) => each !== undefined && each.lagBytes === undefined);

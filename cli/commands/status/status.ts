@@ -18,6 +18,7 @@ import {
 } from '../../shared/command-options.js';
 import { formatTable, printLines } from '../../shared/output.js';
 import { checkGroups } from './status-groups.js';
+import { checkJobs } from './status-jobs.js';
 import { clusterVersionIn, problemIn, statusJson, statusLines } from './status-report.js';
 
 /** A node that takes longer to answer counts as unreachable. */
@@ -35,7 +36,7 @@ export function statusCommand(): Command {
   return logClientCommand('status', 'show the leader and the state of every node')
     .description(
       'Show the leader and the state of every node, and check the replicas, zones, archive and space of every ' +
-        'log, and whether consumer groups have missed data. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
+        'log, and whether consumer groups have missed data. Also shows job queues and held locks. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
     )
     .addOption(timeoutOption('each node', '3s'))
     .addHelpText('after', examples('loglog status', 'loglog status --json | jq .leader'))
@@ -49,6 +50,7 @@ export function statusCommand(): Command {
             ? {
                 ...(await checkLogs(client, status, timeoutMs)),
                 groups: await checkGroups(client, status, timeoutMs),
+                jobs: await checkJobs(client, status, timeoutMs),
               }
             : checkSelectedLog(options.log, status);
         problem = problemIn(status, logs);
