@@ -259,3 +259,15 @@ groups:
             and cannot be delivered. Run `loglog groups show {{ $labels.group }}`, and start or add
             workers. `loglog streams show PATH` prints the limits and expiry of a stream. If the
             group is no longer used, run `loglog groups delete {{ $labels.group }}`.
+
+      - alert: LogLogJobKeysHigh
+        expr: max by (job) (loglog_job_keys_used_ratio) >= 0.7
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The job store of {{ $labels.job }} uses {{ $value | humanizePercentage }} of its key limit'
+          description: >-
+            At the limit, new jobs are refused. `loglog status` shows the queues with the most jobs.
+            Remove finished jobs with `queue.clean()`, and set `removeOnComplete` and `removeOnFail`.
+            If most jobs are waiting, start or add workers.

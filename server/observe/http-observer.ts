@@ -13,6 +13,7 @@ import type { LogInfo } from '../../proto/logs.js';
 import type { ConsoleHandler } from './console-routes.js';
 import { isConsoleRequest, routeUpgrades } from './console-routes.js';
 import { exportGroups } from './group-metrics.js';
+import { exportJobs } from './job-metrics.js';
 import type { ObservedService, Observer, ObserverOptions } from './observer.js';
 import { PrometheusMetrics } from './prometheus.js';
 import { exportZones } from './zone-metrics.js';
@@ -83,6 +84,7 @@ export class HttpObserver implements Observer {
     );
     exportZones(this.metrics, service);
     exportGroups(this.metrics, service.relays, systemClock);
+    exportJobs(this.metrics, service.relays, systemClock);
   }
 
   mount(console: ConsoleHandler): void {

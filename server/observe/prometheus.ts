@@ -63,6 +63,23 @@ export class PrometheusMetrics implements Metrics {
     });
   }
 
+  /** A gauge whose series each have their own set of labels. */
+  labelledGauge(
+    metric: Metric,
+    labelNames: readonly string[],
+    read: () => Promise<readonly (readonly [labels: Record<string, string>, value: number])[]>,
+  ): void {
+    const gauge: Gauge = new Gauge({
+      ...this.#options(metric),
+      labelNames,
+      async collect() {
+        const series = await read();
+        gauge.reset();
+        for (const [labels, value] of series) gauge.set(labels, value);
+      },
+    });
+  }
+
   total(metric: Metric, read: () => number | Promise<ReadonlyMap<string, number>>): void {
     const counter: Counter = new Counter({
       ...this.#options(metric),

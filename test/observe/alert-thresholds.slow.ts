@@ -1,11 +1,12 @@
 /**
- * `promtool` evaluates the alerts on space and missed data over synthetic series, on its own clock. It is skipped on
+ * `promtool` evaluates the alerts on space, missed data and job keys over synthetic series, on its own clock. It is skipped on
  * machines without that program.
  */
 import { spawnSync } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import { keysWarningShare } from '../../proto/job-summary.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { repositoryRoot } from '../project/repository.js';
 
@@ -43,29 +44,46 @@ const series = [
   constant('loglog_group_missed_bytes_total{job="earlier",group="g"}', 1000),
   // Data is missed in the tenth minute.
   { series: 'loglog_group_missed_bytes_total{job="missing",group="g"}', values: '0+0x9 500+0x170' },
+  constant('loglog_job_keys_used_ratio{job="few"}', keysWarningShare - 0.01),
+  // Both nodes report the same store, which is cleaned after half an hour.
+  ...['n1', 'n2'].map((instance) => ({
+    series: `loglog_job_keys_used_ratio{job="many",instance="${instance}"}`,
+    values: `${keysWarningShare}+0x30 0.1+0x149`,
+  })),
 ];
 
 const low = '{alertname="LogLogSpareSpaceLow",job="low"}';
 const held = '{alertname="LogLogSpaceHeld",job="held"}';
 const missing = '{alertname="LogLogGroupMissesData",job="missing"}';
-const firingByMinute = { 4: [], 6: [low], 11: [low, missing], 59: [low, missing], 72: [low, held] };
+const keys = '{alertname="LogLogJobKeysHigh",job="many"}';
+const firingByMinute = {
+  4: [],
+  6: [low, keys],
+  11: [low, missing, keys],
+  59: [low, missing],
+  72: [low, held],
+};
 
-t.test('the alerts on space and missed data fire at their thresholds', { skip }, async (t) => {
-  const expectations = Object.entries(firingByMinute).map(([minute, alerts]) => ({
-    expr: 'count by (alertname, job) (ALERTS{alertstate="firing"})',
-    eval_time: `${minute}m`,
-    exp_samples: alerts.map((labels) => ({ labels, value: 1 })),
-  }));
-  // JSON is YAML.
-  const file = join(await temporaryDirectory(t), 'tests.yml');
-  const settings = {
-    rule_files: [join(repositoryRoot, 'deploy', 'alerts.yml')],
-    tests: [{ interval: '1m', input_series: series, promql_expr_test: expectations }],
-  };
-  await writeFile(file, JSON.stringify(settings));
-  const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], {
-    encoding: 'utf8',
-  });
-  t.equal(status, 0, 'promtool passes', { stdout, stderr });
-  t.match(stdout, 'SUCCESS');
-});
+t.test(
+  'the alerts on space, missed data and job keys fire at their thresholds',
+  { skip },
+  async (t) => {
+    const expectations = Object.entries(firingByMinute).map(([minute, alerts]) => ({
+      expr: 'count by (alertname, job) (ALERTS{alertstate="firing"})',
+      eval_time: `${minute}m`,
+      exp_samples: alerts.map((labels) => ({ labels, value: 1 })),
+    }));
+    // JSON is YAML.
+    const file = join(await temporaryDirectory(t), 'tests.yml');
+    const settings = {
+      rule_files: [join(repositoryRoot, 'deploy', 'alerts.yml')],
+      tests: [{ interval: '1m', input_series: series, promql_expr_test: expectations }],
+    };
+    await writeFile(file, JSON.stringify(settings));
+    const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], {
+      encoding: 'utf8',
+    });
+    t.equal(status, 0, 'promtool passes', { stdout, stderr });
+    t.match(stdout, 'SUCCESS');
+  },
+);

@@ -5,10 +5,14 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Queue } from 'bullmq';
 import type { Test } from 'tap';
 import t from 'tap';
 import { freeBasePort } from '../../cli/serve/local-cluster.js';
+import { quiet } from '../../common/logger.js';
 import { Streams } from '../../index.js';
+import { createBackend } from '../../jobs/bullmq/index.js';
+import { openJobs } from '../../jobs/open-jobs.js';
 import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
 import { owned } from '../harness/processes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
@@ -71,6 +75,17 @@ t.test('Prometheus accepts metrics, alerts and dashboard', { skip }, async (t) =
   const streams = await Streams.open(cluster.node('n2'));
   t.teardown(() => streams.close());
   await (await streams.consume('billing', { prefix: 'orders/', from: 'now' }, () => {})).close();
+  const jobsClient = cluster.node('n2').client();
+  const jobs = openJobs(jobsClient, quiet, {
+    node: cluster.node('n2'),
+    directory: await temporaryDirectory(t),
+    neighbors: undefined,
+  });
+  t.teardown(() => jobs.close());
+  const backend = await createBackend(jobs);
+  const queue = new Queue('emails', { connection: {} }, backend as never);
+  await queue.add('welcome', {});
+  await queue.close();
   const targets = [...cluster.nodes.values()].map(({ httpAddress }) => httpAddress);
   const { query, rules } = await startPrometheus(t, targets);
 

@@ -18,6 +18,7 @@ import { readText } from '../project/repository.js';
 import { drain, failOn } from '../streams/failed-groups.js';
 import { codeOf } from '../streams/simulated-streams.js';
 import { Deployment } from './deployment.js';
+import { freesJobKeys } from './job-site.js';
 
 interface Rule {
   readonly alert: string;
@@ -203,6 +204,8 @@ function resolvesFailures(onFailure: 'park' | 'skip'): Remedy {
 
 const remedies: Readonly<Record<string, Remedy>> = {
   ...onVolumes,
+
+  LogLogJobKeysHigh: freesJobKeys,
 
   LogLogGroupParked: resolvesFailures('park'),
   LogLogGroupDeadLetters: resolvesFailures('skip'),
@@ -471,11 +474,12 @@ const remedies: Readonly<Record<string, Remedy>> = {
   },
 };
 
-/** One each for the disk, reclaiming, consumer groups and the archive. */
+/** One each for the disk, reclaiming, consumer groups, jobs and the archive. */
 const quickAlerts = new Set([
   'LogLogSpareSpaceLow',
   'LogLogSpaceHeld',
   'LogLogGroupParked',
+  'LogLogJobKeysHigh',
   'LogLogArchiveFailing',
 ]);
 

@@ -4,13 +4,17 @@ import { untilCommand } from '../harness/embedded-cluster.js';
 import { readText } from '../project/repository.js';
 import type { Deployment } from './deployment.js';
 
-/** The commands of each numbered step below a heading; empty for a step that has none. */
-export function stepsOf(page: string, heading: string): string[] {
+export function sectionOf(page: string, heading: string): string {
   const section = readText(`docs/operations/${page}`)
     .split(/^#+ /m)
     .find((text) => text.startsWith(`${heading}\n`));
   if (section === undefined) throw new Error(`${page} has no section '${heading}'`);
-  return section
+  return section;
+}
+
+/** The commands of each numbered step below a heading; empty for a step that has none. */
+export function stepsOf(page: string, heading: string): string[] {
+  return sectionOf(page, heading)
     .split(/^\d+\. /m)
     .slice(1)
     .map((step) => /^ {3}```sh\n([^]*?)^ {3}```$/m.exec(step)?.[1]?.replace(/^ {3}/gm, '') ?? '');
