@@ -21,7 +21,7 @@ export async function startWithJobs(t: Test) {
     summary: async (): Promise<JobSummary> =>
       (JSON.parse(await site.run('loglog status --json')) as { jobs: JobSummary }).jobs,
     /** Runs the JavaScript below a heading, and returns the arguments of its calls of `console.log`. */
-    async follow(heading: string, queue: Queue): Promise<unknown[][]> {
+    follow: async (heading: string, queue: Queue): Promise<unknown[][]> => {
       const code = /```js\n([^]*?)```/.exec(sectionOf('troubleshooting.md', heading))?.[1];
       if (code === undefined) throw new Error(`'${heading}' has no JavaScript`);
       const file = site.path(`${heading}.mjs`);
