@@ -1,5 +1,6 @@
 /** An SVG bar chart of LogLog's speed relative to each peer with the same durability. */
-import { isLevel } from './ratio.js';
+import type { Tie } from './ratio.js';
+import { tieOf } from './ratio.js';
 import { titles } from './report.js';
 import type { WorkloadResult } from './results.js';
 import { isLatency, titleOf } from './workloads.js';
@@ -33,8 +34,8 @@ export interface Bar {
   readonly peer: string;
   /** Above 1, LogLog is faster. */
   readonly speedup: number;
-  /** Whether the confidence interval includes 1. */
-  readonly isLevel?: boolean;
+  /** Set if the confidence interval includes 1. */
+  readonly tie?: Tie | undefined;
 }
 
 export interface BarGroup {
@@ -101,7 +102,7 @@ function barsOf({ name, ratios }: WorkloadResult): Bar[] {
     return {
       peer: titles[peer],
       speedup: isLatency(name) ? 1 / ratio : ratio,
-      isLevel: isLevel(paired),
+      tie: tieOf(paired),
     };
   });
 }
@@ -109,8 +110,8 @@ function barsOf({ name, ratios }: WorkloadResult): Bar[] {
 function drawBar(bar: Bar, from: number, to: number, y: number): string[] {
   const { peer, speedup } = bar;
   const isFaster = speedup >= 1;
-  const kind = bar.isLevel ? 'muted' : isFaster ? 'faster' : 'slower';
-  const label = bar.isLevel ? 'level' : `${speedup.toFixed(speedup < 10 ? 2 : 0)}×`;
+  const kind = bar.tie ? 'muted' : isFaster ? 'faster' : 'slower';
+  const label = bar.tie ?? `${speedup.toFixed(speedup < 10 ? 2 : 0)}×`;
   return [
     text(peerRight, y + 14, peer, 'end', 'muted'),
     `<rect class="${kind}" x="${Math.min(from, to)}" y="${y + 3}" width="${Math.abs(to - from)}" height="14"/>`,

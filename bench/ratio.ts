@@ -45,12 +45,20 @@ function countOutside(count: number): number {
   }
 }
 
-export function isLevel({ min, max }: Ratio): boolean {
-  return min <= 1 && max >= 1;
+/** The interval within which two systems count as equally fast. */
+const [levelMin, levelMax] = [0.8, 1.25];
+
+export type Tie = 'level' | 'inconclusive';
+
+/** Undefined if the interval excludes 1. A wide interval around 1 shows neither a difference nor its absence. */
+export function tieOf({ min, max }: Ratio): Tie | undefined {
+  if (min > 1 || max < 1) return undefined;
+  return min >= levelMin && max <= levelMax ? 'level' : 'inconclusive';
 }
 
 export function ratioText(ratio: Ratio | undefined): string {
   if (ratio === undefined) return '–';
   const text = (value: number): string => value.toFixed(value >= 10 ? 0 : 2);
-  return `${isLevel(ratio) ? 'level: ' : ''}${text(ratio.median)} (${text(ratio.min)}–${text(ratio.max)})`;
+  const tie = tieOf(ratio);
+  return `${tie === undefined ? '' : `${tie}: `}${text(ratio.median)} (${text(ratio.min)}–${text(ratio.max)})`;
 }

@@ -5,7 +5,7 @@ import { format, resolveConfig } from 'prettier';
 import { repositoryRoot } from '../test/project/repository.js';
 import type { Contender, ContenderName } from './contender.js';
 import { contenderNames } from './contender.js';
-import { isLevel, ratioText } from './ratio.js';
+import { ratioText, tieOf } from './ratio.js';
 import type { Result, Summary, WorkloadResult } from './results.js';
 import { coldSeconds } from './run.js';
 import { isLatency } from './workloads.js';
@@ -178,7 +178,7 @@ function figureOf(workload: string, result: Result | undefined): string {
 
 function ratioOf(workload: WorkloadResult, name: Exclude<ContenderName, 'loglog'>): string {
   const ratio = workload.ratios[name];
-  const isBold = ratio !== undefined && !isLevel(ratio) && isBehind(workload.name, ratio.median);
+  const isBold = ratio !== undefined && !tieOf(ratio) && isBehind(workload.name, ratio.median);
   return isBold ? `**${ratioText(ratio)}**` : ratioText(ratio);
 }
 

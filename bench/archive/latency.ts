@@ -41,10 +41,8 @@ export async function measureLatency(options: ArchiveBenchOptions): Promise<stri
       results[variant].push(latency);
     }
   }
-  const ratio = ({ p50 }: Latency, round: number): number =>
-    p50 / (results['no archive'][round]?.p50 ?? NaN);
   return table([
-    ['appends of 20 KB at 5 MB/s', 'p50', 'p99', 'p50 ÷ no archive'],
+    ['appends of 20 KB at 5 MB/s', 'p50', 'p99'],
     ...Object.entries(results).map(([variant, rounds]) => [
       variant,
       withRange(
@@ -55,7 +53,6 @@ export async function measureLatency(options: ArchiveBenchOptions): Promise<stri
         rounds.map(({ p99 }) => p99),
         'latency',
       ),
-      withRange(rounds.map(ratio), 'ratio'),
     ]),
   ]);
 }

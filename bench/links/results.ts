@@ -1,7 +1,7 @@
 /** What `bench:links` measures, and its tables and chart. */
 import { drawChart } from '../chart.js';
 import type { Ratio } from '../ratio.js';
-import { isLevel, pairedRatio, ratioText } from '../ratio.js';
+import { pairedRatio, ratioText, tieOf } from '../ratio.js';
 import { table, titles } from '../report.js';
 import type { AppendWorkload } from '../workloads.js';
 import { burstKiB } from './network.js';
@@ -106,9 +106,7 @@ export function chartOf({ settings, rows }: Results): string {
       title: `${client} client, ${line.nodes} nodes, ${line.workload}`,
       bars: others.flatMap((name) => {
         const ratio = ratioOf(line, name);
-        return ratio
-          ? [{ peer: titles[name], speedup: ratio.median, isLevel: isLevel(ratio) }]
-          : [];
+        return ratio ? [{ peer: titles[name], speedup: ratio.median, tie: tieOf(ratio) }] : [];
       }),
     })),
   );

@@ -173,6 +173,9 @@ t.test(
       t.ok(share > 0.945 && share < 0.985, `${rounds} rounds: ${share}`);
     }
     t.equal(ratioText(pairedRatio([0.9, 1.1, 1.2], [1, 1, 1])), 'level: 1.10 (0.90–1.20)');
+    t.equal(ratioText({ median: 0.51, min: 0.41, max: 1.08 }), 'inconclusive: 0.51 (0.41–1.08)');
+    t.equal(ratioText({ median: 1.1, min: 0.9, max: 1.3 }), 'inconclusive: 1.10 (0.90–1.30)');
+    t.equal(ratioText({ median: 1.1, min: 1.05, max: 1.2 }), '1.10 (1.05–1.20)');
     t.equal(pairedRatio([1, 2], [1]), undefined);
   },
 );
@@ -183,7 +186,7 @@ t.test('the chart shows higher latency as a loss, and omits peers that do not sy
     { name: '100B-1', ratios: { etcd: near(4), jetstream: near(3), jetstreamSynced: near(1.1) } },
     { name: 'http-sse', ratios: { ursula: near(2) } },
   ]);
-  t.match(chart, /synced<.text>\n<rect class="muted".*\n.*>level</);
+  t.match(chart, /synced<.text>\n<rect class="muted".*\n.*>inconclusive</);
   const bars = [...chart.matchAll(/>(\w+)<.text>\n<rect class="(\w+)".*\n.*>(.+)×/g)];
   t.same(
     bars.map((bar) => bar.slice(1).join(' ')),
