@@ -19,7 +19,7 @@ import { eventPacketType } from './server-types.js';
 /** As in the adapters of Socket.IO. */
 const requestMsDefault = 5000;
 
-/** Keeps a reply to `fetchSockets` below the size limit of a message. */
+/** Keeps most replies to `fetchSockets` below the size limit of a message. The others are split again. */
 const socketsPerReplyMax = 100;
 
 export class StreamAdapter extends Adapter implements Endpoint {

@@ -9,12 +9,15 @@
  * | …     | binary data                           |
  *
  * In the JSON text, the string U+0000 `START,END` stands for that range of the binary data. Any other string value that
- * begins with U+0000 is stored with a second one in front. Readers ignore unknown message types and fields.
+ * begins with U+0000 is stored with a second one in front. The field `types` describes the values that JSON
+ * lacks; see typed-values.ts. Readers ignore unknown message types and fields.
  */
 import { types } from 'node:util';
 import { LogLogError } from '../../proto/errors.js';
 import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { Message } from './messages.js';
+import type { TypeTree } from './typed-values.js';
+import { leafOf, restoreTypes } from './typed-values.js';
 
 const formatVersion = 1;
 const headerBytes = 8;
@@ -25,9 +28,15 @@ export const messageBytesMax = 8 * 2 ** 20;
 /** Keeps the recursion of every reader within its stack, and ends that of a circular value. */
 const depthMax = 200;
 
+/** What the JSON values of a message cannot hold. */
 interface Attachments {
   readonly parts: Uint8Array[];
   bytes: number;
+}
+
+/** Collects the types of the values in one array or object. */
+interface Container {
+  types?: TypeTree;
 }
 
 /** Throws INVALID_ARGUMENT or ENTRY_TOO_LARGE. */
@@ -35,7 +44,9 @@ export function encodeFrame(message: object): Buffer {
   const attachments: Attachments = { parts: [], bytes: 0 };
   let text: string;
   try {
-    text = JSON.stringify(detached(message, attachments, 0));
+    const root: Container = {};
+    const copy = detachedMembers(message, root, attachments, 0);
+    text = JSON.stringify(root.types === undefined ? copy : { ...copy, types: root.types });
   } catch (error) {
     const reason = error instanceof Error ? error.message : 'toJSON or a getter threw';
     const problem = `the Socket.IO packet cannot be encoded: ${reason}; use JSON values and binary data`;
@@ -67,9 +78,12 @@ export function decodeFrame(frame: Buffer): Message {
   const reviver = text.includes('"\\u0000')
     ? (_: string, value: unknown): unknown => attached(value, binary)
     : undefined;
-  const message = JSON.parse(text, reviver) as Message | null;
-  if (typeof message?.from === 'string' && typeof message.seq === 'number') return message;
-  throw malformed('a message has no sender');
+  const message = JSON.parse(text, reviver) as (Message & Container) | null;
+  if (typeof message?.from !== 'string' || typeof message.seq !== 'number')
+    throw malformed('a message has no sender');
+  if (message.types === undefined) return message;
+  const { types: tree, ...fields } = message;
+  return restoreTypes(fields, tree) as Message;
 }
 
 export function encodeAppend(frames: readonly Buffer[]): Buffer {
@@ -94,20 +108,39 @@ export function framesIn(append: Buffer): Buffer[] {
 }
 
 /** A copy for `JSON.stringify`. A replacer would see a Buffer only after its costly `toJSON`. */
-function detached(given: unknown, attachments: Attachments, depth: number): unknown {
-  const value = jsonValueOf(given);
-  if (typeof value === 'string') return value.startsWith(marker) ? marker + value : value;
-  if (typeof value !== 'object' || value === null) return value;
-  const bytes = bytesOf(value);
-  if (bytes !== undefined) {
-    attachments.parts.push(bytes);
-    return `${marker}${attachments.bytes},${(attachments.bytes += bytes.length)}`;
-  }
+function detachedMembers(
+  value: object,
+  container: Container,
+  attachments: Attachments,
+  depth: number,
+): object {
   if (depth >= depthMax) throw new Error(`it is circular, or has more than ${depthMax} levels`);
-  if (Array.isArray(value)) return value.map((each) => detached(each, attachments, depth + 1));
-  return Object.fromEntries(
-    Object.entries(value).map(([key, each]) => [key, detached(each, attachments, depth + 1)]),
-  );
+  const detached = (given: unknown, key: string | number): unknown => {
+    const json = jsonValueOf(given);
+    addType(container, key, leafOf(given, json));
+    if (typeof json === 'string') return json.startsWith(marker) ? marker + json : json;
+    if (typeof json !== 'object' || json === null) return json;
+    const bytes = bytesOf(json);
+    if (bytes !== undefined) {
+      attachments.parts.push(bytes);
+      return `${marker}${attachments.bytes},${(attachments.bytes += bytes.length)}`;
+    }
+    const inner: Container = {};
+    const copy = detachedMembers(json, inner, attachments, depth + 1);
+    addType(container, key, inner.types);
+    return copy;
+  };
+  if (Array.isArray(value)) return value.map(detached);
+  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, detached(each, key)]));
+}
+
+function addType(
+  container: Container,
+  key: string | number,
+  type: TypeTree[string] | undefined,
+): void {
+  // Without a prototype, `__proto__` is an ordinary key.
+  if (type !== undefined) (container.types ??= Object.create(null) as TypeTree)[key] = type;
 }
 
 function jsonValueOf(value: unknown): unknown {

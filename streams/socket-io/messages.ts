@@ -45,6 +45,8 @@ export interface Reply {
   readonly to: string;
   readonly request: number;
   readonly values: readonly unknown[];
+  /** Set if the only value is undefined, which JSON stores as null. */
+  readonly isVoid?: boolean | undefined;
   readonly last: boolean;
   readonly error?: string | undefined;
 }

@@ -52,7 +52,7 @@ export class Requests {
     if (members.size === 0) this.#end(seq);
   }
 
-  onReply({ from, to, request, values, last, error }: Reply & Envelope): void {
+  onReply({ from, to, request, values, isVoid, last, error }: Reply & Envelope): void {
     const pending = to === this.#context.id ? this.#pending.get(request) : undefined;
     if (pending?.waiting === undefined) return;
     if (error !== undefined) {
@@ -61,7 +61,7 @@ export class Requests {
     }
     if (last) pending.waiting.delete(from);
     else pending.waiting.set(from, true);
-    pending.collector.onValues(values);
+    pending.collector.onValues(isVoid === true ? [undefined] : values);
     if (pending.waiting.size === 0) this.#end(request);
   }
 
@@ -76,22 +76,35 @@ export class Requests {
 
   /** After a reply that cannot be sent, the request fails: a later one would make it look complete. */
   responderTo({ from: to, seq: request }: Envelope): Respond {
+    const header = { type: 'reply', to, request } as const;
     let isDone = false;
-    const reply = (fields: Pick<Reply, 'values' | 'last' | 'error'>): void => {
+    const respond: Respond = (values, last) => {
+      if (isDone) return;
       try {
-        this.#outbox.send({ type: 'reply', to, request, ...fields });
+        const isVoid = (values.length === 1 && values[0] === undefined) || undefined;
+        this.#outbox.send({ ...header, values, isVoid, last });
+        isDone = last;
       } catch (error) {
+        const { code, message } = asLogLogError(error);
+        if (code === 'ENTRY_TOO_LARGE' && values.length > 1) {
+          const half = Math.floor(values.length / 2);
+          respond(values.slice(0, half), false);
+          return respond(values.slice(half), last);
+        }
         isDone = true;
         this.#context.warnings.dropped('reply', error);
-        if (fields.error === undefined)
-          reply({ values: [], last: true, error: asLogLogError(error).message });
+        this.#sendFailure({ ...header, values: [], last: true, error: message });
       }
     };
-    return (values, last) => {
-      if (isDone) return;
-      isDone = last;
-      reply({ values, last });
-    };
+    return respond;
+  }
+
+  #sendFailure(reply: Reply): void {
+    try {
+      this.#outbox.send(reply);
+    } catch (error) {
+      this.#context.warnings.dropped('reply', error);
+    }
   }
 
   #timeOut(seq: number): void {

@@ -1,5 +1,6 @@
 /** The stored format of Socket.IO messages. */
 import assert from 'node:assert/strict';
+import { runInNewContext } from 'node:vm';
 import t from 'tap';
 import { LogLogError } from '../../proto/errors.js';
 import {
@@ -28,13 +29,15 @@ const { value: anyValue } = fc.letrec((tie) => ({
     text,
     fc.constantFrom(null, true, false),
     fc.integer(),
+    fc.constantFrom(NaN, Infinity, -Infinity),
+    fc.date({ noInvalidDate: true }),
     fc.uint8Array().map((bytes) => Buffer.from(bytes)),
     fc.array(tie('value')),
     fc.array(fc.tuple(text, tie('value'))).map((entries) => Object.fromEntries(entries)),
   ),
 }));
 
-t.test('any JSON value with binary data survives, in any batch', async () => {
+t.test('any JSON value with binary data, dates and infinities survives, in any batch', async () => {
   const property = fc.property(fc.array(anyValue), (values) => {
     const messages = values.map((data, seq) => ({ from: 'a', seq, data }));
     const append = encodeAppend(messages.map(encodeFrame));
@@ -66,6 +69,34 @@ t.test('version 1 has these bytes', async (t) => {
   t.throws(() => framesIn(Buffer.of(2)), { code: 'FORMAT_UNKNOWN', message: /upgrade LogLog/ });
 });
 
+t.test('dates and infinities have their JSON forms where earlier releases read them', async (t) => {
+  const data = ['e', { at: new Date(5), max: Infinity }];
+  t.strictSame(JSON.parse(encodeFrame({ ...envelope, data }).toString('utf8', 8)), {
+    ...envelope,
+    data: ['e', { at: '1970-01-01T00:00:00.005Z', max: null }],
+    types: { data: { 1: { at: 5, max: 'Infinity' } } },
+  });
+});
+
+t.test('a date stays one unless it has a JSON form of its own', async (t) => {
+  class Day extends Date {
+    override toJSON(): string {
+      return this.toISOString().slice(0, 10);
+    }
+  }
+  const given = [new Date(NaN), runInNewContext('new Date(7)'), new Day(0)];
+  const [invalid, ...others] = roundTrip(given) as unknown[];
+  t.ok(invalid instanceof Date && Number.isNaN(invalid.getTime()));
+  t.strictSame(others, [new Date(7), '1970-01-01']);
+});
+
+t.test('unknown types and keys are ignored, and never reach a prototype', async (t) => {
+  const types = JSON.parse('{"data":{"a":"Later","b":1,"__proto__":{"valueOf":1}}}') as object;
+  const { from, seq, ...rest } = decodeFrame(encodeFrame({ ...envelope, data: { a: 1 }, types }));
+  t.strictSame([{ from, seq }, rest], [envelope, { data: { a: 1 } }]);
+  t.type(Reflect.get({}, 'valueOf'), 'function');
+});
+
 t.test('other values are converted as for a client', async (t) => {
   const { buffer } = Uint8Array.of(1, 2, 3, 4);
   t.strictSame(roundTrip([buffer, new DataView(buffer, 1, 2), { toJSON: () => Buffer.of(9) }]), [
@@ -73,7 +104,7 @@ t.test('other values are converted as for a client', async (t) => {
     Buffer.of(2, 3),
     Buffer.of(9),
   ]);
-  const values = [new Date(0), undefined, NaN, { a: undefined, f() {} }, Object('s'), new Map()];
+  const values = [undefined, { a: undefined, f() {} }, Object('s'), new Map()];
   t.strictSame(roundTrip(values), JSON.parse(JSON.stringify(values)));
 });
 
