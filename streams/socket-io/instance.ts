@@ -21,7 +21,7 @@ import { Warnings } from './warnings.js';
 
 const startMsMax = 60_000;
 
-/** How long closing waits for the queued messages. */
+/** How long closing waits for each append of the queued messages. */
 const flushMsMax = 1000;
 
 /** The adapter of one namespace. */
@@ -71,7 +71,7 @@ export class Instance {
       },
       onGap: () => this.#onGap(),
       onResume: () => {
-        for (const endpoint of this.#endpoints.values()) endpoint.dropClients();
+        this.#dropClients();
         void this.members.rejoin();
       },
       onMessage: (received) => this.#onMessage(received),
@@ -124,12 +124,17 @@ export class Instance {
       this.#scope.abort(new LogLogError('CLOSED', 'the Socket.IO adapter is closed'));
       this.#left = this.members.leave();
     }
-    const scope = new Scope(clock, 'closing', { timeoutMs: flushMsMax });
-    // The outbox reports the messages that it cannot store.
-    await untilAborted(Promise.all([this.#left, this.outbox.stored()]), scope.signal).catch(
-      () => {},
-    );
-    scope.end();
+    for (const step of [...this.outbox.pendingAppends(), this.#left]) {
+      const scope = new Scope(clock, 'closing', { timeoutMs: flushMsMax });
+      try {
+        await untilAborted(step, scope.signal);
+      } catch {
+        // The outbox reports the messages that it cannot store.
+        return;
+      } finally {
+        scope.end();
+      }
+    }
   }
 
   async #leave(): Promise<void> {
@@ -143,6 +148,16 @@ export class Instance {
   #onGap(): void {
     this.history.clear();
     this.sessions.clear();
+  }
+
+  #dropClients(): void {
+    for (const endpoint of this.#endpoints.values()) endpoint.dropClients();
+  }
+
+  #onOverflow(instance: string): void {
+    const problem = `the send queue of instance ${instance} was full; see its log`;
+    this.context.warnings.missed(new LogLogError('RESOURCE_EXHAUSTED', problem));
+    this.#dropClients();
   }
 
   #onMessage(received: Received): void {
@@ -159,6 +174,9 @@ export class Instance {
         return this.members.add(message.from);
       case 'gone':
         return this.#onGone(message.instance, isLive);
+      case 'gap':
+        if (isLive && !isOwn && message.reconnect === true) this.#onOverflow(message.from);
+        return;
       case 'reply':
         return this.requests.onReply(message);
       case 'session':

@@ -69,7 +69,12 @@ export interface SessionRecord {
 
 /** `present` answers `hello`. `gap` stands for messages that the sender had to drop. */
 export type Control =
-  | { readonly type: 'hello' | 'present' | 'gap' }
+  | { readonly type: 'hello' | 'present' }
+  | {
+      readonly type: 'gap';
+      /** Set once the sender's queue has recovered, if the clients of other instances have missed something. */
+      readonly reconnect?: boolean | undefined;
+    }
   | { readonly type: 'gone'; readonly instance: string };
 
 export type Body = Command | Request | Reply | SessionRecord | Control;

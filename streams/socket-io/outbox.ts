@@ -9,8 +9,11 @@ import type { Context } from './context.js';
 import { encodeAppend, encodeFrame } from './encoding.js';
 import type { Body, Control } from './messages.js';
 
-const queuedBytesMax = 32 * 2 ** 20;
-const queuedMessagesMax = 100_000;
+/** Nothing is stored while the application runs a loop, so the queue must hold all that one loop emits. */
+const queuedBytesMax = 256 * 2 ** 20;
+
+/** Limits the outdated volatile events that follow an outage. */
+const stalledVolatileBytesMax = 16 * 2 ** 20;
 
 /** An append is longer only if a single message is. */
 const batchBytesMax = 2 ** 20;
@@ -18,13 +21,22 @@ const batchBytesMax = 2 ** 20;
 /** An election is shorter. */
 const quietRetryMs = 5000;
 
+/** The messages whose loss no timeout reports to their sender, and that concern the clients of other instances. */
+const clientCommands: ReadonlySet<Body['type']> = new Set([
+  'broadcast',
+  'join',
+  'leave',
+  'disconnect',
+]);
+
 export interface Sent {
   readonly seq: number;
   readonly frame: Buffer;
 }
 
 interface Batch {
-  readonly frames: Buffer[];
+  /** Joined into one buffer when the batch is full, because a small Buffer costs more memory than its content. */
+  frames: Buffer[];
   bytes: number;
   readonly stored: Deferred<void>;
 }
@@ -38,8 +50,11 @@ export class Outbox {
   /** The last batch, until its append begins. */
   #open: Batch | undefined;
   #bytes = 0;
-  #messages = 0;
   #gapSeq: number | undefined;
+  /** Whether a client command was dropped, and the other instances have not been told yet. */
+  #owesReconnect = false;
+  /** When the append in flight began. */
+  #appendBeganMs: number | undefined;
   #epoch = 0;
   #sequence = 0;
 
@@ -50,20 +65,23 @@ export class Outbox {
 
   /** Volatile events are dropped early, which leaves space for the others. */
   get isCongested(): boolean {
-    return this.#bytes > queuedBytesMax / 2 || this.#messages > queuedMessagesMax / 2;
+    return (
+      this.#bytes > queuedBytesMax / 2 ||
+      (this.#bytes > stalledVolatileBytesMax && this.#isStalled())
+    );
   }
 
   /** Throws if the message cannot be encoded, the queue is full, or the streams are closed. */
   send(body: Body): Sent {
     const frame = this.#encode(body);
     if (this.#closing.aborted) throw reasonOf(this.#closing);
-    if (this.#bytes + frame.length <= queuedBytesMax && this.#messages < queuedMessagesMax)
-      return this.#enqueue(frame);
+    if (this.#bytes + frame.length <= queuedBytesMax) return this.#enqueue(frame);
+    if (clientCommands.has(body.type)) this.#owesReconnect = true;
     if (this.#gapSeq !== this.seq) {
       this.sendControl({ type: 'gap' });
       this.#gapSeq = this.seq;
     }
-    const problem = `${this.#messages} Socket.IO messages with ${this.#bytes} bytes are waiting to be stored; check that a quorum is running, or send less`;
+    const problem = `${this.#bytes} bytes of Socket.IO messages are waiting to be stored, and the limit is ${queuedBytesMax}; check that a quorum is running, or send less`;
     throw new LogLogError('RESOURCE_EXHAUSTED', problem);
   }
 
@@ -77,19 +95,30 @@ export class Outbox {
     await this.#batches.at(-1)?.stored.promise;
   }
 
+  /** One promise for each append that the messages so far need, in order. */
+  pendingAppends(): Promise<void>[] {
+    return this.#batches.map(({ stored }) => stored.promise);
+  }
+
+  #isStalled(): boolean {
+    const nowMs = this.#context.clock.monotonicMs();
+    return nowMs - (this.#appendBeganMs ?? nowMs) > quietRetryMs;
+  }
+
   #encode(body: Body): Buffer {
     return encodeFrame({ from: this.#context.id, seq: this.seq + 1, ...body });
   }
 
   #enqueue(frame: Buffer): Sent {
     if (this.#open === undefined || this.#open.bytes + frame.length > batchBytesMax) {
+      if (this.#open !== undefined && this.#open.frames.length > 1)
+        this.#open.frames = [Buffer.concat(this.#open.frames)];
       this.#open = { frames: [], bytes: 0, stored: deferred() };
       if (this.#batches.push(this.#open) === 1) this.#context.clock.soon(() => void this.#drain());
     }
     this.#open.frames.push(frame);
     this.#open.bytes += frame.length;
     this.#bytes += frame.length;
-    this.#messages += 1;
     return { seq: (this.seq += 1), frame };
   }
 
@@ -97,10 +126,13 @@ export class Outbox {
     try {
       for (let batch = this.#batches[0]; batch !== undefined; batch = this.#batches[0]) {
         if (batch === this.#open) this.#open = undefined;
+        this.#appendBeganMs = this.#context.clock.monotonicMs();
         await this.#append(encodeAppend(batch.frames));
-        this.#batches.shift();
+        this.#appendBeganMs = undefined;
         this.#bytes -= batch.bytes;
-        this.#messages -= batch.frames.length;
+        // Before the shift, because a message that finds no batch starts another drain.
+        this.#reportLoss();
+        this.#batches.shift();
         batch.stored.resolve();
       }
     } catch (error) {
@@ -109,10 +141,16 @@ export class Outbox {
     }
   }
 
+  /** Waits until half of the queue is free, so that a lasting overload does not reconnect the clients at every append. */
+  #reportLoss(): void {
+    if (!this.#owesReconnect || this.#bytes > queuedBytesMax / 2) return;
+    this.#owesReconnect = false;
+    this.sendControl({ type: 'gap', reconnect: true });
+  }
+
   /** Rejects only when the streams are closed. */
   async #append(bytes: Buffer): Promise<void> {
     const { streams, path, id, clock, random, warnings } = this.#context;
-    const beganMs = clock.monotonicMs();
     for (const backoff = new Backoff(random); ;) {
       try {
         const producer = { id, epoch: this.#epoch, sequence: this.#sequence };
@@ -126,7 +164,7 @@ export class Outbox {
           this.#epoch += 1;
           this.#sequence = 0;
         }
-        if (clock.monotonicMs() - beganMs > quietRetryMs) warnings.retrying(error);
+        if (this.#isStalled()) warnings.retrying(error);
         await sleep(clock, backoff.next(), this.#closing);
       }
     }

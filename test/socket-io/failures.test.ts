@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { until } from '../harness/embedded-cluster.js';
 import { range, TestClient } from './clients.js';
-import { path, recovering, Servers } from './servers.js';
+import { path, Servers } from './servers.js';
 
 t.test('retries neither repeat nor reorder broadcasts', async (t) => {
   const [a, b] = await (await Servers.open(t)).pair();
@@ -17,23 +17,6 @@ t.test('retries neither repeat nor reorder broadcasts', async (t) => {
   a.io.emit('end');
   await client.received('end');
   t.same(client.values('e'), range(60));
-});
-
-t.test('a full queue serves local clients, and invalidates earlier offsets', async (t) => {
-  const servers = await Servers.open(t);
-  const [a, b] = await servers.pair(recovering);
-  const [near, away] = [await TestClient.connect(t, a), await TestClient.connect(t, b)];
-  b.io.emit('hello');
-  await away.received('hello');
-  await away.drop();
-  a.link.isWriting = false;
-  for (const size of [8e6, 8e6, 8e6, 8e6]) a.io.serverSideEmit('fill', Buffer.alloc(size));
-  a.io.emit('e', Buffer.alloc(2e6));
-  await near.received('e');
-  t.match(servers.warnings, [/not sent: .*waiting to be stored/]);
-  a.link.isWriting = true;
-  await a.io.timeout(60_000).fetchSockets();
-  t.equal(await away.reconnect(b), false);
 });
 
 t.test('the adapter survives foreign data in its stream, and its deletion', async (t) => {

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ServerOptions, Socket } from 'socket.io';
 import { Server } from 'socket.io';
 import type { Test } from 'tap';
@@ -28,6 +29,7 @@ export class Link {
   isWriting = true;
   /** The number of appends that are stored, but reported as failed. */
   lostReplies = 0;
+  appendDelayMs = 0;
   readonly streams: Streams;
 
   constructor(real: Streams) {
@@ -49,6 +51,7 @@ export class Link {
       consumer: (...args) => real.consumer(...args),
       append: async (...args) => {
         const unavailable = new LogLogError('UNAVAILABLE', 'the link is down');
+        if (this.appendDelayMs > 0) await sleep(this.appendDelayMs);
         if (!this.isWriting) throw unavailable;
         const appended = await real.append(...args);
         if (this.lostReplies === 0) return appended;
@@ -90,10 +93,11 @@ export class Servers {
 
   async start(options: Partial<ServerOptions> = {}, name?: string): Promise<TestServer> {
     const link = new Link(this.loglog.streams);
+    const adapter = options.adapter ?? (await createAdapter(link, { name }));
     const http = createServer().listen(0, '127.0.0.1');
     await once(http, 'listening');
     const io = new Server(http, options);
-    io.adapter(options.adapter ?? (await createAdapter(link, { name })));
+    io.adapter(adapter);
     this.#started.push(io);
     return { io, port: (http.address() as AddressInfo).port, link };
   }
