@@ -4,8 +4,13 @@
  *
  * Failures are detected on demand: every instance answers a request or a `hello` at once, and the sender declares those
  * gone that stay silent. A live instance that reads this about itself joins again.
+ *
+ * A process that exits within seconds evicts no one, so its registration can stay until the stream's limit is reached.
+ * The instance that then cannot register waits for the evictions.
  */
 import { Backoff, sleep } from '../../common/call-scope.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { consumersMax } from '../state/consumers.js';
 import type { Context } from './context.js';
 import type { Outbox } from './outbox.js';
 import type { Reader } from './reader.js';
@@ -56,9 +61,8 @@ export class Members {
   }
 
   async join(): Promise<void> {
-    const { streams, path, id, leaving } = this.#context;
-    await streams.consumer(path, id).save('now');
-    if (!leaving.aborted) this.#outbox.sendControl({ type: 'hello' });
+    if (!(await this.#register())) await this.#registerAfterEvictions();
+    if (!this.#context.leaving.aborted) this.#outbox.sendControl({ type: 'hello' });
   }
 
   /** Retries until the instance leaves. Never rejects. */
@@ -80,7 +84,36 @@ export class Members {
     return this.#unregister(this.#context.id);
   }
 
-  /** After a failure the registration remains, and the next instance that starts evicts it. */
+  /** False if the stream has reached its limit of consumers. */
+  async #register(): Promise<boolean> {
+    const { streams, path, id } = this.#context;
+    try {
+      await streams.consumer(path, id).save('now');
+      return true;
+    } catch (error) {
+      if (asLogLogError(error).code === 'STREAM_CONFLICT') return false;
+      throw error;
+    }
+  }
+
+  async #registerAfterEvictions(): Promise<void> {
+    const { streams, path, clock, leaving } = this.#context;
+    // This includes the instances that are known to be gone, but whose registration has remained.
+    const registered = (await streams.inspect(path))?.consumers.map(({ name }) => name) ?? [];
+    leaving.throwIfAborted();
+    for (const instance of registered) this.add(instance);
+    this.#outbox.sendControl({ type: 'hello' });
+    await this.#outbox.stored();
+    await this.#reader.caughtUp(leaving);
+    const silent = [...this.#suspects];
+    while (silent.some(([instance, suspect]) => this.#suspects.get(instance) === suspect))
+      await sleep(clock, roundMs, leaving);
+    if (await this.#register()) return;
+    const problem = `${path} has reached its limit of ${consumersMax} Socket.IO instances, and none could be evicted; stop some, or use another adapter name`;
+    throw new LogLogError('STREAM_CONFLICT', problem);
+  }
+
+  /** After a failure the registration remains, until a later instance evicts it. */
   async #unregister(instance: string): Promise<void> {
     const consumer = this.#context.streams.consumer(this.#context.path, instance);
     await consumer.remove().catch(() => {});
@@ -100,15 +133,17 @@ export class Members {
         // Without a leader, no instance can answer.
         continue;
       }
+      const dead: string[] = [];
       for (const [instance, suspect] of round.filter(isSilent))
-        if ((suspect.rounds += 1) === silentRoundsMax) void this.#evict(instance);
+        if ((suspect.rounds += 1) === silentRoundsMax) dead.push(instance);
+      if (dead.length > 0) this.#context.warnings.evicted(dead);
+      for (const instance of dead) void this.#evict(instance);
     }
     this.#isWatching = false;
   }
 
   /** The message comes last, so that the new registration of a live instance is not removed. */
   async #evict(instance: string): Promise<void> {
-    this.#context.warnings.evicted(instance);
     await this.#unregister(instance);
     this.#outbox.sendControl({ type: 'gone', instance });
   }

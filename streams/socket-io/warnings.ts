@@ -39,8 +39,10 @@ export class Warnings {
       this.#logger?.error({ err: error }, 'Socket.IO message could not be handled');
   }
 
-  evicted(instance: string): void {
-    this.#logger?.warn({ instance }, 'Socket.IO instance does not respond; continuing without it');
+  /** Names only the first, because a thousand may be evicted together. */
+  evicted(instances: readonly string[]): void {
+    const fields = { instance: instances[0], count: instances.length };
+    this.#logger?.warn(fields, 'Socket.IO instance does not respond; continuing without it');
   }
 
   #isDue(key: string): boolean {
