@@ -1,5 +1,5 @@
 /** Real Socket.IO clients that record their events, and move between servers on request. */
-import type { Socket } from 'socket.io-client';
+import type { ManagerOptions, Socket } from 'socket.io-client';
 import { io } from 'socket.io-client';
 import type { Test } from 'tap';
 import { until } from '../harness/embedded-cluster.js';
@@ -13,19 +13,21 @@ export class TestClient {
     t: Pick<Test, 'teardown'>,
     { port }: { readonly port: number },
     nsp = '/',
+    options: Partial<ManagerOptions> = {},
   ): Promise<TestClient> {
-    const client = new TestClient(port, nsp);
+    const client = new TestClient(port, nsp, options);
     t.teardown(() => void client.socket.disconnect());
     await client.reconnect({ port });
     return client;
   }
 
-  private constructor(port: number, nsp: string) {
+  private constructor(port: number, nsp: string, options: Partial<ManagerOptions>) {
     this.socket = io(`http://127.0.0.1:${port}${nsp}`, {
       transports: ['websocket'],
       forceNew: true,
       autoConnect: false,
       reconnection: false,
+      ...options,
     });
     this.socket.onAny((...event: unknown[]) => void this.events.push(event));
   }
