@@ -42,8 +42,9 @@ export interface HistoryEntry extends Audience, Envelope {
 export class History {
   #stored: HistoryEntry[] = [];
   #bytes = 0;
-  /** By `seq`. */
-  readonly #unconfirmed = new Map<number, HistoryEntry>();
+  /** In the order of `seq`. The first `#confirmedCount` are obsolete, and are removed together. */
+  #unconfirmed: HistoryEntry[] = [];
+  #confirmedCount = 0;
   #unconfirmedBytes = 0;
   /** The `seq` of the last unconfirmed broadcast that exceeded the limits, until it is read back. */
   #omittedSeq: number | undefined;
@@ -58,11 +59,15 @@ export class History {
   /** Called when a message of this instance is read. */
   confirm(seq: number): void {
     if (seq >= (this.#omittedSeq ?? Infinity)) this.#omittedSeq = undefined;
-    for (const entry of this.#unconfirmed.values()) {
-      if (entry.seq > seq) break;
-      this.#unconfirmed.delete(entry.seq);
+    for (;;) {
+      const entry = this.#unconfirmed[this.#confirmedCount];
+      if (entry === undefined || entry.seq > seq) break;
+      this.#confirmedCount += 1;
       this.#unconfirmedBytes -= entry.frame.length;
     }
+    if (this.#confirmedCount <= this.#unconfirmed.length * droppedFraction) return;
+    this.#unconfirmed = this.#unconfirmed.slice(this.#confirmedCount);
+    this.#confirmedCount = 0;
   }
 
   add(broadcast: Audience & Envelope, frame: Buffer, position?: Position): void {
@@ -93,7 +98,8 @@ export class History {
   missedSince(offset: ClientOffset, nsp: string, rooms: ReadonlySet<string>): HistoryEntry[] {
     const start = this.#stored.findLastIndex(({ position = '' }) => position <= offset.position);
     const isJoined = (room: string): boolean => rooms.has(room);
-    return [...this.#stored.slice(start + 1), ...this.#unconfirmed.values()].filter(
+    const unconfirmed = this.#unconfirmed.slice(this.#confirmedCount);
+    return [...this.#stored.slice(start + 1), ...unconfirmed].filter(
       (entry) =>
         entry.nsp === nsp &&
         (entry.from !== offset.instance || entry.seq > offset.seq) &&
@@ -103,11 +109,12 @@ export class History {
   }
 
   #addUnconfirmed(entry: HistoryEntry): void {
-    if (this.#unconfirmedBytes > bytesMax || this.#unconfirmed.size >= entriesMax) {
+    const count = this.#unconfirmed.length - this.#confirmedCount;
+    if (this.#unconfirmedBytes > bytesMax || count >= entriesMax) {
       this.#omittedSeq = entry.seq;
       return;
     }
-    this.#unconfirmed.set(entry.seq, entry);
+    this.#unconfirmed.push(entry);
     this.#unconfirmedBytes += entry.frame.length;
   }
 }
