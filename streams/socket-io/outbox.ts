@@ -21,12 +21,13 @@ const batchBytesMax = 2 ** 20;
 /** An election is shorter. */
 const quietRetryMs = 5000;
 
-/** The messages whose loss no timeout reports to their sender, and that concern the clients of other instances. */
-const clientCommands: ReadonlySet<Body['type']> = new Set([
+/** The messages of the application whose loss no timeout reports. */
+const commandTypes: ReadonlySet<Body['type']> = new Set([
   'broadcast',
   'join',
   'leave',
   'disconnect',
+  'serverSideEmit',
 ]);
 
 export interface Sent {
@@ -51,7 +52,7 @@ export class Outbox {
   #open: Batch | undefined;
   #bytes = 0;
   #gapSeq: number | undefined;
-  /** Whether a client command was dropped, and the other instances have not been told yet. */
+  /** Whether a command was dropped, and the other instances have not been told yet. */
   #owesReconnect = false;
   /** When the append in flight began. */
   #appendBeganMs: number | undefined;
@@ -76,7 +77,7 @@ export class Outbox {
     const frame = this.#encode(body);
     if (this.#closing.aborted) throw reasonOf(this.#closing);
     if (this.#bytes + frame.length <= queuedBytesMax) return this.#enqueue(frame);
-    if (clientCommands.has(body.type)) this.#owesReconnect = true;
+    if (commandTypes.has(body.type)) this.#owesReconnect = true;
     if (this.#gapSeq !== this.seq) {
       this.sendControl({ type: 'gap' });
       this.#gapSeq = this.seq;
