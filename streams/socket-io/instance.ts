@@ -166,6 +166,7 @@ export class Instance {
     if (message.type === 'gap') this.history.clear();
     this.history.advance(position);
     if (isOwn) this.history.confirm(message.seq);
+    else if (isLive) this.members.onLiveMessage(frame.length);
     this.members.heardFrom(message.from);
     switch (message.type) {
       case 'hello':

@@ -19,6 +19,10 @@ import type { Reader } from './reader.js';
 const roundMs = 500;
 const silentRoundsMax = 5;
 
+/** A busy instance sends `present` when it has read this much, and this time has passed, since it last did. */
+const busyBytes = 512 * 2 ** 10;
+const busyIntervalMs = 1000;
+
 export class Members {
   readonly others = new Set<string>();
   readonly #context: Context;
@@ -27,6 +31,8 @@ export class Members {
   /** The instances that owe a message. */
   readonly #suspects = new Map<string, { rounds: number }>();
   #isWatching = false;
+  #readBytes = 0;
+  #presentMs = -Infinity;
 
   constructor(context: Context, outbox: Outbox, reader: Reader) {
     this.#context = context;
@@ -51,6 +57,17 @@ export class Members {
 
   heardFrom(instance: string): void {
     this.#suspects.delete(instance);
+  }
+
+  /** A request may be waiting behind a long burst, and its sender must not take the delay for a failure. */
+  onLiveMessage(bytes: number): void {
+    if ((this.#readBytes += bytes) < busyBytes) return;
+    const { clock, leaving } = this.#context;
+    const nowMs = clock.monotonicMs();
+    if (nowMs - this.#presentMs < busyIntervalMs || leaving.aborted) return;
+    this.#readBytes = 0;
+    this.#presentMs = nowMs;
+    this.#outbox.sendControl({ type: 'present' });
   }
 
   /** Called when a message that everyone answers has been stored. */

@@ -67,12 +67,12 @@ export interface SessionRecord {
   readonly keepMs: number;
 }
 
-/** `present` answers `hello`. `gap` stands for messages that the sender had to drop. */
+/** `present` answers `hello`, or shows that a busy instance is alive. `gap` stands for messages that the sender had to drop. */
 export type Control =
   | { readonly type: 'hello' | 'present' }
   | {
       readonly type: 'gap';
-      /** Set once the sender's queue has recovered, if the clients of other instances have missed something. */
+      /** Set once the sender's queue has recovered, if it had to drop a command. */
       readonly reconnect?: boolean | undefined;
     }
   | { readonly type: 'gone'; readonly instance: string };

@@ -1,5 +1,6 @@
 /** Loops that emit faster than the stream stores, on a healthy cluster and during an outage. */
 import t from 'tap';
+import { atQuickSize } from '../harness/sizes.js';
 import { until } from '../harness/embedded-cluster.js';
 import { range, TestClient } from './clients.js';
 import { greeted, recovering, Servers, settled, socketOf } from './servers.js';
@@ -10,13 +11,13 @@ const roomCount = 120_000;
 
 const bursts = [
   { name: 'small events', bytes: 20, options: {} },
-  { name: 'recoverable events', bytes: 20, options: recovering },
+  { name: 'recoverable events', bytes: 20, options: recovering, skip: atQuickSize },
   { name: 'volatile events', bytes: 20, options: {}, isVolatile: true },
-  { name: 'more than the stream retains', bytes: 1000, options: {} },
+  { name: 'more than the stream retains', bytes: 1000, options: {}, skip: atQuickSize },
 ];
 
-for (const { name, bytes, options, isVolatile } of bursts) {
-  t.test(`one loop reaches 120,000 rooms: ${name}`, async (t) => {
+for (const { name, bytes, options, isVolatile, skip = false } of bursts) {
+  t.test(`one loop reaches 120,000 rooms: ${name}`, { skip }, async (t) => {
     const servers = await Servers.open(t);
     const [a, b] = await servers.pair(options);
     const client = await TestClient.connect(t, b);
@@ -36,6 +37,16 @@ for (const { name, bytes, options, isVolatile } of bursts) {
     t.same(servers.warnings, []);
   });
 }
+
+t.test('an instance that is still delivering a burst is not evicted', async (t) => {
+  const servers = await Servers.open(t);
+  const [a, b] = await servers.pair();
+  await TestClient.connect(t, b);
+  b.link.readDelayMs = 200;
+  for (const _ of range(25)) a.io.to('empty').emit('e', Buffer.alloc(600_000));
+  t.equal((await a.io.timeout(120_000).fetchSockets()).length, 1);
+  t.same(servers.warnings, []);
+});
 
 t.test('closing waits for a long queue while it is being stored', async (t) => {
   const servers = await Servers.open(t);

@@ -30,13 +30,16 @@ export class Link {
   /** The number of appends that are stored, but reported as failed. */
   lostReplies = 0;
   appendDelayMs = 0;
+  readDelayMs = 0;
   readonly streams: Streams;
 
   constructor(real: Streams) {
     const isReading = (): boolean => this.isReading;
+    const delayMs = (): number => this.readDelayMs;
     async function* gated<Chunk>(chunks: AsyncIterable<Chunk>, signal: AbortSignal | undefined) {
       for await (const chunk of chunks) {
         await until('the link', () => isReading() || signal?.aborted === true);
+        if (delayMs() > 0) await sleep(delayMs());
         yield chunk;
       }
     }
