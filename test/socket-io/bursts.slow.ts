@@ -5,8 +5,6 @@ import { until } from '../harness/embedded-cluster.js';
 import { range, TestClient } from './clients.js';
 import { greeted, recovering, Servers, settled, socketOf } from './servers.js';
 
-t.setTimeout(300_000);
-
 const roomCount = 120_000;
 
 const bursts = [

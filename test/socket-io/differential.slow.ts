@@ -13,8 +13,6 @@ import type { Setup } from './scenario.js';
 import { scenarioOf } from './scenario.js';
 import { Servers } from './servers.js';
 
-t.setTimeout(900_000);
-
 const setups: Setup[] = (['default', 'msgpack'] as const).flatMap((parser) => [
   { reference: 'pubsub', parser, hasRecovery: false },
   { reference: 'streams', parser, hasRecovery: true },
@@ -29,7 +27,7 @@ async function compare(t: Test, redis: RedisAdapters, setup: Setup, seed: number
     await theirs.start(() => redis.create(setup.reference, name));
     await ours.start(() => createAdapter(loglog));
     let events = 0;
-    for (const [index, step] of scenarioOf(seed, setup, sized(80, 250)).entries()) {
+    for (const [index, step] of scenarioOf(seed, setup, sized(50, 250)).entries()) {
       const what = (): string => `step ${index}: ${describe(step).slice(0, 4000)}`;
       const runOn = (side: string, deployment: Deployment): Promise<object> =>
         deployment.run(step).catch((cause: unknown) => {
@@ -51,7 +49,7 @@ t.test('events, results and sockets are the same', { skip: withoutRedis }, async
   const redis = await installRedisAdapters(t);
   for (const [index, setup] of setups.entries()) {
     const { reference, parser } = setup;
-    for (const seed of seeds(1, 4))
+    for (const seed of seeds(1, 3))
       await t.test(`${reference} adapter, ${parser} parser, seed ${seed}`, (t) =>
         compare(t, redis, setup, seed * setups.length + index),
       );

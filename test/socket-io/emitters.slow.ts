@@ -7,8 +7,6 @@ import { range, TestClient } from './clients.js';
 import { encodeAppend, encodeFrame } from '../../streams/socket-io/encoding.js';
 import { path, Servers } from './servers.js';
 
-t.setTimeout(300_000);
-
 /** Stores what each emitter leaves: its registration, and messages from a producer of its own. */
 async function leaveBehind({ loglog: { streams } }: Servers, count: number): Promise<void> {
   const leave = async (index: number): Promise<void> => {
