@@ -18,7 +18,7 @@ export const flowJobsMax = 20_000;
 export const queuesMax = 100_000;
 export const metaFieldsMax = 64;
 
-/** Every key is in the memory of each replica. A job takes three, and a log row or a dependency one. */
+/** Every key is in the memory of each replica. A job takes two, and large data, a log row or a dependency one more. */
 export const keysMax = 10_000_000;
 
 /** Beyond these, the oldest are dropped. */
