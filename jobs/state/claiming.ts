@@ -81,7 +81,9 @@ export function claimNext(queue: Queue, worker: Claimant, nowMs: number): Claim 
   if (!isOpen(queue)) return {};
   const job = queue.first('waiting') ?? queue.first('prioritized');
   if (job === undefined) return { dueMs: queue.firstScore('delayed') ?? 0 };
-  if (max !== undefined)
+  // The worker fails such a job without running its handler.
+  const isExempt = job.deferredFailure !== undefined && queue.transaction.version >= 2;
+  if (max !== undefined && !isExempt)
     countClaim(queue, Math.floor(queue.setting('duration') ?? worker.limiter?.duration ?? 0));
   const { token, lockMs } = worker;
   job.lock =

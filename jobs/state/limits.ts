@@ -6,6 +6,9 @@ export const nameBytesMax = 1024;
 /** The IDs of its jobs are up to 24 bytes longer. */
 export const schedulerIdBytesMax = 1000;
 
+/** Times with a job that a new or changed scheduler skips, as in BullMQ. Version 1 skips one. */
+export const skippedSlotsMax = 32;
+
 export const dataBytesMax = 4 * 2 ** 20;
 export const resultBytesMax = 2 * 2 ** 20;
 

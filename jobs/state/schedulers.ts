@@ -3,7 +3,7 @@ import type { Checked } from './checks.js';
 import { flag, milliseconds, name, optional, shape, text, wellFormed } from './checks.js';
 import type { Job } from './job-record.js';
 import { sortable } from './keys.js';
-import { schedulerIdBytesMax } from './limits.js';
+import { schedulerIdBytesMax, skippedSlotsMax } from './limits.js';
 import { createJob, priority } from './new-job.js';
 import { queueOperation } from './operation.js';
 import type { Queue } from './queue.js';
@@ -41,6 +41,16 @@ function firstTimeMs(
 /** Missed intervals are skipped. */
 function followingTimeMs({ nextMs, offsetMs }: Scheduler, everyMs: number, nowMs: number): number {
   return nextMs + everyMs >= nowMs ? nextMs + everyMs : slotAfter(nowMs, everyMs, offsetMs);
+}
+
+/** Skips the times that have a job, such as the promoted jobs of an earlier scheduler with this ID. */
+function freeTimeMs(queue: Queue, id: string, fromMs: number, everyMs: number): number {
+  const skipsMax = queue.transaction.version >= 2 ? skippedSlotsMax : 1;
+  for (let skips = 0; skips <= skipsMax; skips += 1) {
+    const timeMs = fromMs + skips * everyMs;
+    if (queue.find(iterationId(id, timeMs)) === undefined) return timeMs;
+  }
+  throw new Refusal('slotsBusy');
 }
 
 function unindex(queue: Queue, id: string): void {
@@ -101,13 +111,14 @@ export const upsertScheduler = queueOperation(
     if (every !== undefined) {
       // An application that upserts at every start must not shift its interval.
       if (before?.settings.every !== every) nextMs = firstTimeMs(settings, every, nowMs);
-      else nextMs = isWithdrawn ? before.nextMs : followingTimeMs(before, every, nowMs);
+      else if (isWithdrawn) nextMs = before.nextMs;
+      else {
+        // A scheduler that has fallen behind resumes in its new phase.
+        const offsetMs = queue.transaction.version >= 2 ? (settings.offset ?? 0) : before.offsetMs;
+        nextMs = followingTimeMs({ ...before, offsetMs }, every, nowMs);
+      }
     }
-    const isTaken = (): boolean => queue.find(iterationId(id, nextMs)) !== undefined;
-    if (every !== undefined && isTaken()) {
-      nextMs += every;
-      if (isTaken()) throw new Refusal('slotsBusy');
-    }
+    if (every !== undefined) nextMs = freeTimeMs(queue, id, nextMs, every);
     const taken = queue.find(iterationId(id, nextMs));
     if (taken !== undefined) {
       if (!isWithdrawn) throw new Refusal('idCollision');

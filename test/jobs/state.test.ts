@@ -6,11 +6,12 @@ import { callOf, resultOf } from '../../jobs/service/job-client.js';
 import { applyCommand, perform, sessionMs } from '../../jobs/state/apply.js';
 import type { Claim } from '../../jobs/state/claiming.js';
 import { prefixes } from '../../jobs/state/keys.js';
-import { keysMax, stepsMax } from '../../jobs/state/limits.js';
+import { keysMax, skippedSlotsMax, stepsMax } from '../../jobs/state/limits.js';
 import type { OperationName, RequestOf, ResultOf } from '../../jobs/state/operations.js';
 import type { Outcome } from '../../jobs/state/refusal.js';
 import { Refusal } from '../../jobs/state/refusal.js';
 import { Transaction } from '../../jobs/state/transaction.js';
+import { jobsVersions } from '../../jobs/state/versions.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { LevelDisk } from '../../machine/level/level-disk.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
@@ -25,6 +26,7 @@ class Replica {
   store: KeyValueStore;
   timeMs = 1_700_000_000_000;
   term = 1;
+  version = jobsVersions.length;
   #sequence = 0;
 
   static async open(): Promise<Replica> {
@@ -35,10 +37,10 @@ class Replica {
     this.store = store;
   }
 
-  apply(command: unknown, { timeMs, term }: Replica = this): readonly Outcome[] {
+  apply(command: unknown, { timeMs, term, version }: Replica = this): readonly Outcome[] {
     const bytes = Buffer.isBuffer(command) ? command : Buffer.from(JSON.stringify(command) ?? '');
     const { store } = this;
-    const { outcomes } = store.transact(() => applyCommand(store, bytes, timeMs, 1, term));
+    const { outcomes } = store.transact(() => applyCommand(store, bytes, timeMs, version, term));
     void store.advance(store.applied + 1);
     return JSON.parse(JSON.stringify(outcomes)) as Outcome[];
   }
@@ -119,6 +121,8 @@ async function randomRun(seed: number, succeeded: Set<unknown>): Promise<string[
     await Replica.open(),
   ];
   for (let step = 0; step < 150; step += 1) {
+    // Each run passes through all versions, so that a later one meets the records of the earlier ones.
+    main.version = 1 + Math.floor((step / 150) * jobsVersions.length);
     random.nowMs = main.timeMs += dice.below(30) === 0 ? 70_000 : dice.below(1000);
     if (dice.below(30) === 0) main.term += 1;
     const valid = Array.from({ length: 1 + dice.below(8) }, () => random.next());
@@ -132,7 +136,7 @@ async function randomRun(seed: number, succeeded: Set<unknown>): Promise<string[
     for (const [index, outcome] of outcomes.entries()) {
       const call = calls[index];
       assert.doesNotMatch(JSON.stringify(outcome), /failed unexpectedly/, JSON.stringify(call));
-      const read = perform(new Transaction(main.store, main.timeMs, 1), call);
+      const read = perform(new Transaction(main.store, main.timeMs, main.version), call);
       if (outcome.refused !== undefined && read.refused !== undefined) continue;
       succeeded.add(valid[index]?.[0]);
       const { claimed, fence } = Object(Object(outcome).value) as Claim & { fence?: number };
@@ -287,6 +291,62 @@ t.test('the job of a scheduler with the longest ID can be completed', async (t) 
   const { id } = upsert('s'.repeat(1000));
   replica.complete(replica.claim('t') ?? '', 't');
   t.equal(replica.do('stateOf', { queue, id }), 'completed');
+});
+
+t.test('from version 2 on, a deferred failure does not count against a limiter', async (t) => {
+  const claimsIn = async (version: number) => {
+    const replica = Object.assign(await Replica.open(), { version });
+    replica.add({ id: 'stalled' }, { id: 'next' });
+    replica.claim('t');
+    replica.timeMs += 1000;
+    replica.do('recoverStalled', { queue, stallsMax: 0 });
+    const worker = { token: 't', lockMs: 1000, limiter: { max: 1, duration: 1000 } };
+    return [1, 2].map(() => replica.do('claim', { queue, worker, nowMs: 0 }).claimed?.id);
+  };
+  t.same(await claimsIn(1), ['stalled', undefined]);
+  t.same(await claimsIn(2), ['stalled', 'next']);
+});
+
+function upsertEverySecond(replica: Replica, offset?: number): number {
+  const settings = { name: 'job', data: '{}', options: '{}', every: 1000, offset };
+  const request = { queue, id: 's', settings, next: { options: '{}' }, nowMs: replica.timeMs };
+  return replica.do('upsertScheduler', request).delay;
+}
+
+t.test('from version 2 on, a new scheduler skips several times that have a job', async (t) => {
+  const withJobs = async (version: number, length: number) => {
+    const replica = Object.assign(await Replica.open(), { version });
+    const idAt = (slot: number) => `repeat:s:${replica.timeMs + slot * 1000}`;
+    replica.add(...Array.from({ length }, (_, slot) => ({ id: idAt(slot) })));
+    return () => upsertEverySecond(replica);
+  };
+  t.equal(refusalOf(await withJobs(1, 2)), 'slotsBusy');
+  t.equal((await withJobs(2, skippedSlotsMax))(), skippedSlotsMax * 1000);
+  t.equal(refusalOf(await withJobs(2, skippedSlotsMax + 1)), 'slotsBusy');
+});
+
+t.test('from version 2 on, a scheduler that has fallen behind takes its new offset', async (t) => {
+  const delayIn = async (version: number) => {
+    const replica = Object.assign(await Replica.open(), { version });
+    upsertEverySecond(replica, 700);
+    replica.timeMs += 5000;
+    replica.claim('t');
+    return upsertEverySecond(replica, 300);
+  };
+  t.same([await delayIn(1), await delayIn(2)], [700, 300]);
+});
+
+t.test('a parent from version 1 is released by children of both versions', async (t) => {
+  const replica = Object.assign(await Replica.open(), { version: 1 });
+  const parent = { queue, id: 'parent' };
+  replica.add({ id: 'parent', hasChildren: true }, { parent });
+  replica.version = 2;
+  replica.add({ parent });
+  const states = [1, 2].map(() => {
+    replica.complete(replica.claim('t') ?? '', 't');
+    return replica.do('stateOf', parent);
+  });
+  t.same(states, ['waiting-children', 'waiting']);
 });
 
 t.test('a command cannot store copies of a large job as its outcomes', async (t) => {
