@@ -4,6 +4,7 @@
  */
 import type { Job } from './job-record.js';
 import type { Attachment } from './keys.js';
+import { childHash, sortable } from './keys.js';
 import type { Queue } from './queue.js';
 
 export type ChildOutcome = Exclude<Attachment, 'logs' | 'successor'>;
@@ -31,8 +32,18 @@ export function parentOf({ queue, job }: Located): Located | undefined {
   return parent && { queue: parentQueue, job: parent };
 }
 
-function childKey(parent: Located, outcome: ChildOutcome, child: Located): string {
-  return parent.queue.attachmentKey(parent.job, outcome, child.queue.jobKey(child.job.id));
+function childKey({ queue, job }: Located, outcome: ChildOutcome, jobKey: string): string {
+  const order = job.listsChildrenByHash ? sortable(childHash(jobKey)) : '';
+  return queue.attachmentKey(job, outcome, order + jobKey);
+}
+
+/** A parent that has children from version 1 keeps their order, because rewriting them would be unbounded work. */
+function chooseOrder(parent: Located): void {
+  const { queue, job } = parent;
+  if (queue.transaction.version < 2 || job.listsChildrenByHash) return;
+  if (childOutcomes.some((outcome) => hasChildren(parent, outcome))) return;
+  job.listsChildrenByHash = true;
+  queue.save(job);
 }
 
 export function listChild(
@@ -41,20 +52,23 @@ export function listChild(
   child: Located,
   value?: string,
 ): void {
+  chooseOrder(parent);
   const entry: ChildEntry = [child.queue.name, child.job.id, value ?? ''];
-  parent.queue.attach(parent.job, childKey(parent, outcome, child), entry);
+  const key = childKey(parent, outcome, child.queue.jobKey(child.job.id));
+  parent.queue.attach(parent.job, key, entry);
 }
 
 /** Returns whether the child was listed under this outcome. */
 export function unlistChild(parent: Located, outcome: ChildOutcome, child: Located): boolean {
-  const key = childKey(parent, outcome, child);
-  if (!isListed(parent, outcome, child.queue.jobKey(child.job.id))) return false;
-  parent.queue.transaction.delete(key);
+  const { transaction } = parent.queue;
+  const key = childKey(parent, outcome, child.queue.jobKey(child.job.id));
+  if (transaction.text(key) === undefined) return false;
+  transaction.delete(key);
   return true;
 }
 
-export function isListed({ queue, job }: Located, outcome: ChildOutcome, jobKey: string): boolean {
-  return queue.transaction.text(queue.attachmentKey(job, outcome, jobKey)) !== undefined;
+export function isListed(parent: Located, outcome: ChildOutcome, jobKey: string): boolean {
+  return parent.queue.transaction.text(childKey(parent, outcome, jobKey)) !== undefined;
 }
 
 export function hasChildren({ queue, job }: Located, outcome: ChildOutcome): boolean {

@@ -61,6 +61,8 @@ export interface Job {
   /** The next worker fails the job with this reason instead of running it. */
   deferredFailure: string | undefined;
   hasAttachments: boolean | undefined;
+  /** The keys of its children begin with their `childHash`. Set from version 2 on. */
+  listsChildrenByHash: boolean | undefined;
 }
 
 type Identity = 'id' | 'number' | 'name' | 'options' | 'timestamp';
@@ -95,6 +97,7 @@ export function copyOfJob(job: Readonly<Pick<Job, Identity> & Partial<Job>>): Jo
     stacktrace: job.stacktrace,
     deferredFailure: job.deferredFailure,
     hasAttachments: job.hasAttachments,
+    listsChildrenByHash: job.listsChildrenByHash,
   };
 }
 

@@ -1,4 +1,5 @@
 /** The keys of the store. They are a stored format. */
+import { createHash } from 'node:crypto';
 
 export const rootKey = 'root';
 
@@ -66,6 +67,11 @@ export function sortable(value: number): string {
 export function numberAt(key: string, at: number): { value: number; end: number } {
   const end = at + 1 + Number.parseInt(key.charAt(at), 36);
   return { value: Number.parseInt(key.slice(at + 1, end), 36), end };
+}
+
+/** Orders the children of a parent, so that a number can be a cursor. It is never 0, which ends a scan. */
+export function childHash(jobKey: string): number {
+  return 1 + createHash('sha256').update(jobKey).digest().readUIntBE(0, 6);
 }
 
 /** The least text after all keys with this prefix, whose last character must not be the largest. */

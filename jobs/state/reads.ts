@@ -53,6 +53,11 @@ function prefixOf(queue: Queue, { index, attachment }: Collection): string | und
   return owner && queue.attachmentKey(owner, attachment.kind);
 }
 
+function isByHash(queue: Queue, { attachment }: Collection): boolean {
+  if (attachment === undefined || attachment.kind === 'logs') return false;
+  return queue.find(attachment.id)?.listsChildrenByHash === true;
+}
+
 export const count = queueOperation(
   { of: list(collection, operationsMax), dueBeforeMs: optional(milliseconds) },
   (queue, { of, dueBeforeMs }): number[] =>
@@ -83,6 +88,8 @@ export interface ItemPage {
   readonly total: number;
   /** Where to continue, if the range did not fit. */
   readonly rest?: { readonly after: string; readonly count: number };
+  /** The items are children in the order of their `childHash`. */
+  readonly isByHash?: true;
 }
 
 const position = integer(-msMax);
@@ -105,6 +112,7 @@ export const page = queueOperation(
     const last = end < 0 ? total + end : Math.min(end, total - 1);
     const wanted = rest?.count ?? last - first + 1;
     if (wanted <= 0) return { items: [], total };
+    const order = isByHash(queue, of) && ({ isByHash: true } as const);
     const step = (key: string): string | undefined =>
       isReversed ? transaction.previousKey(prefix, key) : transaction.nextKey(prefix, key);
     const items: string[] = [];
@@ -120,9 +128,10 @@ export const page = queueOperation(
         return {
           items,
           total,
+          ...order,
           rest: { after: key.slice(prefix.length), count: wanted - items.length },
         };
     }
-    return { items, total };
+    return { items, total, ...order };
   },
 );
