@@ -5,9 +5,10 @@ import { sleep, timeoutMsMax } from '../../common/call-scope.js';
 import { LogLogError } from '../../proto/errors.js';
 import { shown } from '../../common/option-types.js';
 import type { EventId } from '../state/events.js';
-import type { Connection } from './connection.js';
+import { splitKey } from './child-queues.js';
 import { whole } from './conversions.js';
 import { closedConnection } from './errors.js';
+import type { OrderedConnection } from './ordered-connection.js';
 
 export type BackendOptions = Partial<Omit<WorkerOptions, 'connection'>>;
 
@@ -43,7 +44,7 @@ let announcements = 0;
 
 export class BackendBase {
   readonly qualifiedName: string;
-  protected readonly connection: Connection;
+  protected readonly connection: OrderedConnection;
   protected readonly name: string;
   protected readonly options: BackendOptions;
   protected readonly prefix: string;
@@ -54,7 +55,7 @@ export class BackendBase {
   #newEvents: Promise<EventId> | undefined;
 
   constructor(
-    connection: Connection,
+    connection: OrderedConnection,
     name: string,
     options: BackendOptions,
     ownsConnection: boolean,
@@ -76,9 +77,7 @@ export class BackendBase {
   }
 
   parseNodeKey(key: string): { prefix: string; queueName: string; id: string } {
-    const parts = key.split(':');
-    const [queueName = '', id = ''] = parts.slice(-2);
-    return { prefix: parts.slice(0, -2).join(':'), queueName, id };
+    return splitKey(this.connection, key);
   }
 
   clientName(suffix = ''): string {

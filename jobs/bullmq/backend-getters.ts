@@ -3,8 +3,11 @@ import type { DependenciesOpts, IQueueBackend, JobJson, JobState, JobType } from
 import type { ChildEntry, ChildOutcome } from '../state/flows.js';
 import type { JobState as State } from '../state/keys.js';
 import { jobStates } from '../state/keys.js';
+import { keysMax } from '../state/limits.js';
 import type { Collection, JobWithData } from '../state/reads.js';
 import { BackendBase } from './backend-base.js';
+import { rememberQueue } from './child-queues.js';
+import { ChildReader, keyOf } from './child-reader.js';
 import { jobJsonOf, positive, schedulerFieldsOf, whole } from './conversions.js';
 
 type Result<Method extends 'getDependencies' | 'paginate'> = Awaited<
@@ -26,10 +29,6 @@ function collectionOf(type: string): Collection {
 /** Query strings and Infinity reach the backend as they are. */
 function positionOf(value: number): number {
   return value < 0 ? -whole(-value) : whole(value);
-}
-
-function keyOf([queue, id]: ChildEntry): string {
-  return `${queue}:${id}`;
 }
 
 function valuesOf(entries: readonly ChildEntry[]): Record<string, string> {
@@ -93,7 +92,9 @@ export class BackendGetters extends BackendBase {
   }
 
   async getRanges(types: JobType[], start = 0, end = 1, asc = false): Promise<[string][]> {
-    const ranges = types.map(async (type) => {
+    // BullMQ skips other types, such as `paused`, when it decides by position which ranges to reverse.
+    const known = types.filter((type) => collectionOf(type).index !== undefined);
+    const ranges = known.map(async (type) => {
       const { items } = await this.#range<string | [string]>(collectionOf(type), start, end, !asc);
       const ids = items.map((item) => (typeof item === 'string' ? item : item[0]));
       // BullMQ reverses the ascending range of these two states.
@@ -125,17 +126,16 @@ export class BackendGetters extends BackendBase {
       cursorName: string,
       convert: (entries: readonly ChildEntry[]) => unknown,
     ): Promise<object> => {
-      if (isAll) return { [kind]: convert((await this.#children(jobId, kind)).items) };
+      const children = this.#children(jobId, kind);
+      if (isAll) return { [kind]: convert(await children.all()) };
       if (!opts[kind]) return {};
-      const { cursor = 0, count = childrenPerPage } = opts[kind];
-      const { items, total } = await this.#children(
-        jobId,
-        kind,
-        cursor,
-        cursor + Math.max(count, 1) - 1,
+      const { cursor, count } = opts[kind];
+      const page = await children.page(
+        positive(cursor) ?? 0,
+        Math.min(positive(count) ?? childrenPerPage, keysMax),
       );
-      const next = cursor + items.length;
-      return { [kind]: convert(items), [cursorName]: next < total ? next : 0 };
+      for (const [queue] of page.entries) rememberQueue(this.connection, queue);
+      return { [kind]: convert(page.entries), [cursorName]: page.cursor };
     };
     const parts = await Promise.all([
       part('processed', 'nextProcessedCursor', resultsOf),
@@ -147,11 +147,11 @@ export class BackendGetters extends BackendBase {
   }
 
   async getProcessedChildrenValues(jobId: string): Promise<Record<string, string>> {
-    return valuesOf((await this.#children(jobId, 'processed')).items);
+    return valuesOf(await this.#children(jobId, 'processed').all());
   }
 
   async getIgnoredChildrenFailures(jobId: string): Promise<Record<string, string>> {
-    return valuesOf((await this.#children(jobId, 'ignored')).items);
+    return valuesOf(await this.#children(jobId, 'ignored').all());
   }
 
   /** BullMQ uses it for the keys `<job>:processed` and `<job>:dependencies`. */
@@ -161,12 +161,8 @@ export class BackendGetters extends BackendBase {
   ): Promise<Result<'paginate'>> {
     const isProcessed = key.endsWith(':processed');
     const id = key.slice(this.toKey('').length, key.lastIndexOf(':'));
-    const { items, total } = await this.#children(
-      id,
-      isProcessed ? 'processed' : 'unprocessed',
-      start,
-      end,
-    );
+    const of: Collection = { attachment: { id, kind: isProcessed ? 'processed' : 'unprocessed' } };
+    const { items, total } = await this.#range<ChildEntry>(of, start, end, false);
     const found = await Promise.all(
       fetchJobs ? items.map(([queue, child]) => this.find(child, queue)) : [],
     );
@@ -245,13 +241,8 @@ export class BackendGetters extends BackendBase {
     return this.connection.read('job', { queue, id: String(id) });
   }
 
-  #children(
-    id: string,
-    kind: ChildOutcome,
-    start = 0,
-    end = -1,
-  ): Promise<{ items: ChildEntry[]; total: number }> {
-    return this.#range<ChildEntry>({ attachment: { id, kind } }, start, end, false);
+  #children(id: string, kind: ChildOutcome): ChildReader {
+    return new ChildReader(this.connection, this.qualifiedName, id, kind);
   }
 
   /** A long range takes several reads, and is not a snapshot. */

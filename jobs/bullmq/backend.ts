@@ -4,22 +4,28 @@
  */
 import type { FinishedStatus, IQueueBackend, JobJson, JobProgress, JobsOptions } from 'bullmq';
 import type { MinimalJob, ParentKeyOpts, RepeatableOptions, RetryOptions } from 'bullmq';
-import { LogLogError } from '../../proto/errors.js';
 import { shown } from '../../common/option-types.js';
 import type { JobState } from '../state/keys.js';
-import { flowJobsMax, msMax } from '../state/limits.js';
-import type { RequestOf } from '../state/operations.js';
+import { msMax } from '../state/limits.js';
 import { stateNamed } from './backend-getters.js';
 import { BackendWorker } from './backend-worker.js';
-import { iterationOf, newJobOf, positive, schedulerSettingsOf, whole } from './conversions.js';
-import { missingParentCode } from './errors.js';
+import type { QueuedJob } from './bulk-parts.js';
+import { flowPartsOf, partsOf } from './bulk-parts.js';
+import {
+  iterationOf,
+  logRowOf,
+  newJobOf,
+  positive,
+  schedulerSettingsOf,
+  whole,
+} from './conversions.js';
+import { invalidArgument, missingParentCode, partlyAdded } from './errors.js';
+import type { Turn } from './ordered-connection.js';
 
-type QueuedJob = RequestOf<'add'>['jobs'][number];
 type FlowEntry = Parameters<IQueueBackend['addFlow']>[0][number];
 type BulkEntry = Parameters<IQueueBackend['addJobs']>[0][number];
 
-/** The text in one part of a bulk. With escapes and multibyte characters, it still fits into one operation. */
-const bulkLengthMax = 4 * 2 ** 20;
+const adding = { command: 'addJob' };
 
 export class Backend extends BackendWorker implements IQueueBackend {
   forQueue(queueName: string, prefix = this.prefix): Backend {
@@ -27,42 +33,35 @@ export class Backend extends BackendWorker implements IQueueBackend {
   }
 
   async addJob(job: JobJson, jobId: string, parentKeyOpts?: ParentKeyOpts): Promise<string> {
-    const [id = ''] = await this.#add([
-      this.#queued({ job, jobId, ...(parentKeyOpts && { parentKeyOpts }) }),
-    ]);
-    return id;
+    const jobs = [this.#queued({ job, jobId, ...(parentKeyOpts && { parentKeyOpts }) })];
+    const [id] = await this.connection.write('add', { jobs, nowMs: Date.now() }, adding);
+    return id ?? '';
   }
 
-  /** Each part is atomic, and a part that fails ends the call. */
   async addJobs(
     entries: BulkEntry[],
     onJobAdded?: (index: number, id: string) => void,
   ): Promise<string[]> {
     const ids: string[] = [];
-    for (const part of partsOf(entries.map((entry) => this.#queued(entry)))) {
-      const added = await this.#add(part).catch((error: unknown) => {
-        throw ids.length === 0 ? error : partlyAdded(error, ids.length);
-      });
-      for (const id of added) {
-        onJobAdded?.(ids.length, id);
-        ids.push(id);
-      }
-    }
+    const jobs = entries.map((entry) => this.#queued(entry));
+    await this.#addInParts(jobs, 'jobs', (position, id) => {
+      ids[position] = id ?? '';
+      onJobAdded?.(position, id ?? '');
+    });
     return ids;
   }
 
+  /** `entries` has the jobs of one flow, or of all flows of a bulk. */
   async addFlow(entries: FlowEntry[]): Promise<[null, string | number][]> {
-    if (entries.length > flowJobsMax) {
-      const message = `a flow may have at most ${flowJobsMax} jobs, got ${entries.length}; add further children with addBulk and the option parent`;
-      throw new LogLogError('INVALID_ARGUMENT', message, { limit: flowJobsMax });
-    }
     const jobs = entries.map(({ jobData, jobId, parentKeyOpts, prefix, queueName }) => ({
       queue: `${prefix}:${queueName}`,
       ...newJobOf(jobData, jobId, parentKeyOpts.addToWaitingChildren),
     }));
-    const request = { jobs, skipsOrphans: true, nowMs: Date.now() };
-    const ids = await this.connection.write('add', request, { command: 'addJob' });
-    return ids.map((id) => [null, id ?? missingParentCode]);
+    const results = jobs.map((): [null, string | number] => [null, missingParentCode]);
+    await this.#addInParts(jobs, 'flows', (position, id) => {
+      if (id !== null) results[position] = [null, id];
+    });
+    return results;
   }
 
   async addJobScheduler(
@@ -112,7 +111,7 @@ export class Backend extends BackendWorker implements IQueueBackend {
   }
 
   addLog(jobId: string, logRow: string, keepLogs?: number): Promise<number> {
-    const request = { ...this.#job(jobId), row: String(logRow ?? ''), keep: positive(keepLogs) };
+    const request = { ...this.#job(jobId), row: logRowOf(logRow), keep: positive(keepLogs) };
     return this.connection.write('addLog', request, { command: 'addLog', jobId });
   }
 
@@ -205,9 +204,11 @@ export class Backend extends BackendWorker implements IQueueBackend {
   async cleanJobsByState(type: string, timestamp: number, limit = 0): Promise<string[]> {
     const state = stateNamed(type);
     if (state === undefined && type !== 'paused')
-      throw new LogLogError('INVALID_ARGUMENT', `cannot clean jobs of the state ${shown(type)}`);
+      throw invalidArgument(`cannot clean jobs of the state ${shown(type)}`);
     const ids =
-      state === undefined ? [] : await this.#clean(state, whole(timestamp), positive(limit));
+      state === undefined
+        ? []
+        : await this.#clean(this.connection, state, whole(timestamp), positive(limit));
     await this.connection.write('reportCleaned', { queue: this.qualifiedName, count: ids.length });
     return ids;
   }
@@ -218,10 +219,13 @@ export class Backend extends BackendWorker implements IQueueBackend {
       'prioritized',
       ...(delayed ? (['delayed'] as const) : []),
     ];
-    // The counts bound the work, so that the call ends although producers keep adding jobs.
-    const counts = await this.getCounts(states);
-    for (const [index, state] of states.entries())
-      await this.#clean(state, undefined, counts[index]);
+    await this.connection.takeTurn(async (turn) => {
+      // The counts bound the work, so that the call ends although other producers keep adding jobs.
+      const of = states.map((index) => ({ index }));
+      const counts = await turn.read('count', { queue: this.qualifiedName, of });
+      for (const [index, state] of states.entries())
+        await this.#clean(turn, state, undefined, counts[index]);
+    });
   }
 
   async obliterate({ force }: { force: boolean }): Promise<number> {
@@ -284,16 +288,39 @@ export class Backend extends BackendWorker implements IQueueBackend {
     };
   }
 
-  #add(jobs: QueuedJob[]): Promise<string[]> {
-    const request = { jobs, nowMs: Date.now() };
-    return this.connection.write('add', request, { command: 'addJob' }) as Promise<string[]>;
+  /** Each part is atomic, and a part that fails ends the call. The ID is null for a flow whose parent is missing. */
+  async #addInParts(
+    all: readonly QueuedJob[],
+    unit: 'jobs' | 'flows',
+    onAdded: (position: number, id: string | null) => void,
+  ): Promise<void> {
+    const parts = unit === 'flows' ? flowPartsOf(all) : partsOf(all);
+    const skipsOrphans = unit === 'flows' || undefined;
+    const addAll = async (turn: Turn): Promise<void> => {
+      let added = 0;
+      for (const { positions, flows } of parts) {
+        const jobs = positions.flatMap((position) => all[position] ?? []);
+        const request = { jobs, skipsOrphans, nowMs: Date.now() };
+        const ids = await turn.write('add', request, adding).catch((error: unknown) => {
+          throw added === 0 ? error : partlyAdded(error, `${added} ${unit}`);
+        });
+        for (const [index, position] of positions.entries()) onAdded(position, ids[index] ?? null);
+        added += flows;
+      }
+    };
+    await (parts.length > 1 ? this.connection.takeTurn(addAll) : addAll(this.connection));
   }
 
-  async #clean(state: JobState, beforeMs: number | undefined, limit = msMax): Promise<string[]> {
+  async #clean(
+    turn: Turn,
+    state: JobState,
+    beforeMs: number | undefined,
+    limit = msMax,
+  ): Promise<string[]> {
     const removed: string[] = [];
     for (let after: string | undefined; removed.length < limit;) {
       const request = { queue: this.qualifiedName, state, beforeMs, after };
-      const cleaned = await this.connection.write('clean', {
+      const cleaned = await turn.write('clean', {
         ...request,
         limit: limit - removed.length,
       });
@@ -304,12 +331,6 @@ export class Backend extends BackendWorker implements IQueueBackend {
   }
 }
 
-function partlyAdded(cause: unknown, count: number): LogLogError {
-  const code = cause instanceof LogLogError ? cause.code : 'INVALID_ARGUMENT';
-  const message = `addBulk added its first ${count} jobs, and then failed: ${(cause as Error).message}`;
-  return new LogLogError(code, message, { outcome: 'unknown', cause });
-}
-
 async function untilDone<Result extends { readonly isDone: boolean }>(
   step: () => Promise<Result>,
 ): Promise<Result> {
@@ -317,20 +338,4 @@ async function untilDone<Result extends { readonly isDone: boolean }>(
     const result = await step();
     if (result.isDone) return result;
   }
-}
-
-function* partsOf(jobs: readonly QueuedJob[]): Generator<QueuedJob[]> {
-  let part: QueuedJob[] = [];
-  let length = 0;
-  for (const job of jobs) {
-    const jobLength =
-      job.data.length + job.options.length + job.name.length + job.queue.length + 100;
-    if (part.length === flowJobsMax || (part.length > 0 && length + jobLength > bulkLengthMax)) {
-      yield part;
-      [part, length] = [[], 0];
-    }
-    part.push(job);
-    length += jobLength;
-  }
-  if (part.length > 0) yield part;
 }

@@ -119,6 +119,27 @@ export function retentionOf(
   };
 }
 
+function truncationNote(text: string): string {
+  return `... [truncated from ${Buffer.byteLength(text)} bytes]`;
+}
+
+/** The result has at most `lengthMax` characters, including a note if it is truncated. */
+function shortened(text: string, lengthMax: number): string {
+  if (text.length <= lengthMax) return text;
+  const note = truncationNote(text);
+  return text.slice(0, lengthMax - note.length).toWellFormed() + note;
+}
+
+/** A long row is truncated, because logging must not fail a job. */
+export function logRowOf(given: unknown): string {
+  const row = String(given ?? '');
+  if (Buffer.byteLength(row) <= fieldBytesMax) return row;
+  const note = truncationNote(row);
+  // It encodes whole characters only.
+  const { read } = new TextEncoder().encodeInto(row, new Uint8Array(fieldBytesMax - note.length));
+  return row.slice(0, read) + note;
+}
+
 /** A failure must be recorded however long its texts are, so they are shortened, and the oldest traces are dropped. */
 export function failureOf(
   fields: { failedReason?: unknown; stacktrace?: string } | undefined,
@@ -126,16 +147,16 @@ export function failureOf(
   if (fields === undefined) return undefined;
   const { failedReason, stacktrace } = fields;
   const lengthMax = Math.floor(fieldBytesMax / 3);
-  const reason = typeof failedReason === 'string' ? failedReason : JSON.stringify(failedReason);
-  if (stacktrace === undefined || stacktrace.length <= lengthMax)
-    return { reason: reason?.slice(0, lengthMax), stacktrace };
+  const text = typeof failedReason === 'string' ? failedReason : JSON.stringify(failedReason);
+  const reason = text && shortened(text, lengthMax);
+  if (stacktrace === undefined || stacktrace.length <= lengthMax) return { reason, stacktrace };
   // An escape takes up to six characters.
   const traces = (JSON.parse(stacktrace) as unknown[]).map((each) =>
-    JSON.stringify(String(each).slice(0, lengthMax / 8)),
+    JSON.stringify(shortened(String(each), Math.floor(lengthMax / 8))),
   );
   let length = traces.reduce((sum, each) => sum + each.length + 1, 1);
   while (length > lengthMax) length -= (traces.shift()?.length ?? 0) + 1;
-  return { reason: reason?.slice(0, lengthMax), stacktrace: `[${traces.join()}]` };
+  return { reason, stacktrace: `[${traces.join()}]` };
 }
 
 export function schedulerSettingsOf(

@@ -1,9 +1,13 @@
 /** The errors that BullMQ and its users expect. Applications match these messages and codes, so they are BullMQ's. */
+import type { ErrorExtras } from '../../proto/errors.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Reason } from '../state/refusal.js';
 import { Refusal } from '../state/refusal.js';
 
 export const missingParentCode = -5;
+
+/** BullMQ does not retry a job that has failed with an error of this name. */
+const unrecoverable = 'UnrecoverableError';
 
 export interface ErrorContext {
   /** BullMQ's name for the operation. */
@@ -60,12 +64,28 @@ function described(
 }
 
 export function errorFor(error: unknown, context: ErrorContext): unknown {
+  if (error instanceof LogLogError && error.code === 'INVALID_ARGUMENT')
+    return Object.assign(error, { name: unrecoverable });
   if (!(error instanceof Refusal)) return error;
   const parentKey = error.message || (context.parentKey ?? '');
   const [code, message] = described(error.reason, { ...context, parentKey });
-  // BullMQ does not retry a job that has failed with an error of this name.
-  const name = error.reason === 'failedChildren' ? 'UnrecoverableError' : 'Error';
+  const name = error.reason === 'failedChildren' ? unrecoverable : 'Error';
   return Object.assign(new Error(message), { name }, code !== undefined && { code });
+}
+
+/** Another attempt would repeat the handler's side effects, and then exceed the same limit. */
+export function invalidArgument(message: string, extras?: ErrorExtras): LogLogError {
+  const error = new LogLogError('INVALID_ARGUMENT', message, extras);
+  return Object.assign<LogLogError, object>(error, { name: unrecoverable });
+}
+
+/** `added` names what the earlier parts of the bulk have added. */
+export function partlyAdded(cause: unknown, added: string): LogLogError {
+  const message = `addBulk added its first ${added}, and then failed: ${(cause as Error).message}`;
+  const extras = { outcome: 'unknown', cause } as const;
+  if (!(cause instanceof LogLogError)) return new LogLogError('INVALID_ARGUMENT', message, extras);
+  if (cause.code === 'INVALID_ARGUMENT') return invalidArgument(message, extras);
+  return new LogLogError(cause.code, message, extras);
 }
 
 /** BullMQ knows this message, and does not report it as an error of a worker that is closing. */

@@ -10,7 +10,7 @@ import { s3Variables } from '../harness/seaweed.js';
 import { installPacked } from '../harness/installed-package.js';
 import { atQuickSize } from '../harness/sizes.js';
 import { linksIn } from './markdown.js';
-import { filesBelow, readText } from './repository.js';
+import { filesBelow, readText, repositoryRoot } from './repository.js';
 import { runSnippet, snippetsIn } from './snippets.js';
 
 const snippetTimeoutMs = 30_000;
@@ -58,6 +58,24 @@ t.test('the packed package installs, and the examples in the documents run with 
     t.equal(result.exitCode, 0, name, { result });
     if (snippet.output !== undefined) t.equal(result.stdout, snippet.output, `${name} prints it`);
   }
+});
+
+t.test('its BullMQ backend compiles with BullMQ 6.2.0, without skipLibCheck', async (t) => {
+  const { directory } = await installPacked(t, 'bullmq@6.2.0', 'ioredis@5', '@types/node@20');
+  const program = `
+    import { open } from '@loglog/loglog';
+    import { createBackend } from '@loglog/loglog/bullmq';
+    import { Queue, setDefaultBackendFactory } from 'bullmq';
+    const backend = await createBackend(await open());
+    setDefaultBackendFactory(backend);
+    new Queue('emails', { connection: {} }, backend);`;
+  await writeFile(join(directory, 'program.mts'), program);
+  const options = ['--strict', '--noEmit', '--module', 'nodenext', '--types', 'node'];
+  const tsc = join(repositoryRoot, 'node_modules', 'typescript', 'bin', 'tsc');
+  const checked = await run(process.execPath, [tsc, ...options, 'program.mts'], {
+    cwd: directory,
+  }).catch((error: { stdout: string }) => error);
+  t.equal(checked.stdout, '');
 });
 
 t.test(
