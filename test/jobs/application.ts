@@ -30,7 +30,7 @@ export async function application(
     flows: (): FlowProducer => own(new FlowProducer({ connection }, factory)),
     events: (more = {}): QueueEvents =>
       own(new QueueEvents('jobs', { connection, ...more }, factory)),
-    worker: (processor: Processor | null, more: Partial<WorkerOptions> = {}): Worker =>
+    worker: (processor: Processor | string | null, more: Partial<WorkerOptions> = {}): Worker =>
       own(new Worker('jobs', processor, { connection, ...more }, factory)),
   };
 }
