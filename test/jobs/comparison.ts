@@ -3,8 +3,8 @@ import { isDeepStrictEqual } from 'node:util';
 import type { BackendFactory, IQueueBackend, Job, JobType } from 'bullmq';
 import { FlowProducer, Queue, Worker } from 'bullmq';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
-import type { Listing, Side } from './random-steps.js';
-import { queueNames, randomStep } from './random-steps.js';
+import type { Overview, Side, Theme } from './random-steps.js';
+import { deduplicationIds, queueNames, randomStep } from './random-steps.js';
 
 const states: JobType[] = [
   'waiting',
@@ -18,6 +18,7 @@ const states: JobType[] = [
 
 function openSide(
   prefix: string,
+  theme: Theme,
   connection: object,
   factory?: BackendFactory<IQueueBackend, unknown>,
 ): Side {
@@ -28,6 +29,7 @@ function openSide(
     lockDuration: 3_600_000,
     stalledInterval: 1,
     metrics: { maxDataPoints: 5 },
+    ...(theme === 'limits' && { limiter: { max: 3, duration: 3_600_000 } }),
   };
   const each = <Made>(make: (name: string) => Made) =>
     Object.fromEntries(queueNames.map((name) => [name, make(name)]));
@@ -54,7 +56,7 @@ function withoutReleaseOfRemoved(events: string[][]): string[] {
 }
 
 /** Everything that a user can see of a queue, and its events since the last call. */
-async function observe(queue: Queue, lastEventIds: Map<Queue, string>) {
+async function observe(queue: Queue, theme: Theme, lastEventIds: Map<Queue, string>) {
   const listing: Record<string, string[]> = {};
   const jobs: Record<string, object> = {};
   await Promise.all(
@@ -64,7 +66,7 @@ async function observe(queue: Queue, lastEventIds: Map<Queue, string>) {
       // Redis orders the parents of one flow by their IDs.
       listing[state] = state === 'waiting-children' ? ids.sort() : ids;
       await Promise.all(
-        found.map(async (job) => (jobs[job.id ?? ''] = await describeJob(queue, job))),
+        found.map(async (job) => (jobs[`#${job.id}`] = await describeJob(queue, job))),
       );
     }),
   );
@@ -73,18 +75,16 @@ async function observe(queue: Queue, lastEventIds: Map<Queue, string>) {
   const read = await queue.getBackend().readEvents(lastEventIds.get(queue) ?? '0', 1000);
   const entries = read?.[0]?.[1] ?? [];
   lastEventIds.set(queue, entries.at(-1)?.[0] ?? '0');
-  const [counts, priorities, schedulers, metrics, isMaxed, x, y, ttl] = await Promise.all([
+  const [counts, priorities, schedulers, metrics, isMaxed, deduplicated, ttl] = await Promise.all([
     queue.getJobCounts(),
     queue.getCountsPerPriority([0, 1, 2, 3]),
     queue.getJobSchedulers(0, -1, true),
     queue.getMetrics('completed'),
     queue.isMaxed(),
-    queue.getDeduplicationJobId('x'),
-    queue.getDeduplicationJobId('y'),
+    Promise.all(deduplicationIds(theme).map((id) => queue.getDeduplicationJobId(id))),
     queue.getRateLimitTtl(),
   ]);
   const events = withoutReleaseOfRemoved(entries.map(([, fields]) => fields.slice(1)).slice(0, -1));
-  const deduplicated = [x, y];
   return {
     listing,
     events,
@@ -115,25 +115,27 @@ function difference(redis: unknown, loglog: unknown, path = ''): string | undefi
 
 /** Describes the first difference, if there is one. */
 export async function compare(
+  theme: Theme,
   seed: number,
   steps: number,
   redis: object,
   factory: BackendFactory<IQueueBackend, unknown>,
 ): Promise<string | undefined> {
   const dice = diceOf(seededRandom(seed));
-  const sides = [openSide(`seed${seed}`, redis), openSide(`seed${seed}`, {}, factory)];
+  const prefix = theme === 'ids' ? `{é}:${theme}:${seed}` : `${theme}${seed}`;
+  const sides = [openSide(prefix, theme, redis), openSide(prefix, theme, {}, factory)];
   const lastEventIds = new Map<Queue, string>();
   const { now } = Date;
   let nowMs = Date.UTC(2020, 0, 1);
   Date.now = () => nowMs;
-  let listing: Listing = {};
+  let overview: Overview = { listing: {}, latest: new Set() };
   try {
     await Promise.all(
       sides.flatMap(({ queues }) => Object.values(queues).map((queue) => queue.getVersion())),
     );
     for (let number = 0; number < steps; number += 1) {
       nowMs += 1 + (dice.below(40) === 0 ? dice.below(150_000) : dice.below(400));
-      const step = randomStep(dice, listing, number);
+      const step = randomStep(dice, overview, number, theme);
 
       const [expected, actual] = await Promise.all(
         sides.map(async (side) => {
@@ -141,14 +143,19 @@ export async function compare(
             .run(side)
             .catch((error: Error) => `${error.name}: ${error.message}`);
           const [a, b] = await Promise.all(
-            Object.values(side.queues).map((queue) => observe(queue, lastEventIds)),
+            Object.values(side.queues).map((queue) => observe(queue, theme, lastEventIds)),
           );
           return { result, a, b };
         }),
       );
       const found = difference(expected, actual);
       if (found !== undefined) return `${found}\n  after step ${number}, ${step.what}`;
-      listing = { a: expected?.a?.listing ?? {}, b: expected?.b?.listing ?? {} };
+      const { a, b } = expected ?? {};
+      const schedulers = [a, b].flatMap((queue) => queue?.schedulers ?? []);
+      overview = {
+        listing: { a: a?.listing ?? {}, b: b?.listing ?? {} },
+        latest: new Set(schedulers.map(({ key, next }) => `repeat:${key}:${next}`)),
+      };
     }
     return undefined;
   } finally {

@@ -4,15 +4,17 @@ import { open } from '../../index.js';
 import { createBackend } from '../../jobs/bullmq/index.js';
 import { sized } from '../harness/sizes.js';
 import { compare } from './comparison.js';
+import { themes } from './random-steps.js';
 import { startRedis, withoutRedis } from './redis-server.js';
 
 /** Fixed, because a new seed is more likely to find an accident of Redis's ordering than a defect. */
-const seeds = Array.from({ length: sized(4, 16) }, (_, index) => index + 1);
+const seeds = Array.from({ length: sized(1, 6) }, (_, index) => index + 1);
 
 t.test('results, jobs and events are the same', { skip: withoutRedis }, async (t) => {
   const redis = await startRedis(t);
   await using loglog = await open({ temporary: true });
   const factory = await createBackend(loglog);
-  for (const seed of seeds)
-    t.equal(await compare(seed, 120, redis, factory), undefined, `seed ${seed}`);
+  for (const theme of themes)
+    for (const seed of seeds)
+      t.equal(await compare(theme, seed, 120, redis, factory), undefined, `${theme}, seed ${seed}`);
 });

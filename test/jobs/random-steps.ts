@@ -1,9 +1,51 @@
 /** Random uses of BullMQ's public API. A step is drawn once, and can then run on any backend. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlowJob, FlowProducer, Job, JobsOptions, Queue, Worker } from 'bullmq';
+import type {
+  FlowJob,
+  FlowProducer,
+  Job,
+  JobNode,
+  JobsOptions,
+  JobType,
+  Queue,
+  Worker,
+} from 'bullmq';
 import type { Dice } from '../../testing/seeded-random.js';
+import { missedByScan, randomBurst } from './overlapping-steps.js';
 
 export const queueNames = ['a', 'b'] as const;
+
+/** What a run does more often than the others. */
+export const themes = [
+  'mixed',
+  'overlap',
+  'schedulers',
+  'limits',
+  'cursors',
+  'ids',
+  'deduplication',
+] as const;
+
+export type Theme = (typeof themes)[number];
+
+const unusualIds = [
+  'tenant:order:7',
+  '::',
+  'a:b',
+  'é😀\u0000 "',
+  '007',
+  '1e3',
+  '-0',
+  '12',
+  '__proto__',
+  'constructor',
+  '',
+  'x'.repeat(900),
+];
+
+export function deduplicationIds(theme: Theme): string[] {
+  return theme === 'ids' ? ['__proto__', 'é:1'] : ['x', 'y'];
+}
 
 export interface Side {
   readonly flows: FlowProducer;
@@ -12,8 +54,12 @@ export interface Side {
   readonly workers: Record<string, Worker>;
 }
 
-/** The IDs of the jobs of each queue, by state. */
-export type Listing = Record<string, Record<string, string[]>>;
+export interface Overview {
+  /** The IDs of the jobs of each queue, by state. */
+  readonly listing: Record<string, Record<string, string[]>>;
+  /** The ID of the latest job of each scheduler. */
+  readonly latest: ReadonlySet<string>;
+}
 
 export interface Step {
   readonly what: string;
@@ -23,8 +69,23 @@ export interface Step {
 const hourMs = 3_600_000;
 const token = 'token';
 
-export function randomStep(dice: Dice, listing: Listing, number: number): Step {
+/** Redis splits an ID with colons into the queue's name and a shorter ID, so a job is described by its whole key. */
+function treeOf(node: JobNode | undefined): string {
+  if (node === undefined) return 'missing';
+  const children = (node.children ?? []).map(treeOf).sort();
+  return `${node.job.queueQualifiedName}:${node.job.id} [${children.join()}]`;
+}
+
+export function randomStep(
+  dice: Dice,
+  { listing, latest }: Overview,
+  number: number,
+  theme: Theme,
+): Step {
   const { pick } = dice;
+  const weight = (usual: number, more: Partial<Record<Theme, number>>) => more[theme] ?? usual;
+  const schedulerId = () =>
+    pick(theme === 'ids' ? unusualIds : theme === 'schedulers' ? ['s', 's', 't'] : ['s', 't']);
   const sometimes = <Value extends object>(oneIn: number, value: Value): Partial<Value> =>
     dice.below(oneIn) === 0 ? value : {};
   const name = pick(queueNames);
@@ -38,7 +99,7 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
   };
   const keep = () => pick([true, 1, 3, { age: 2 }, { age: 5, count: 2 }]);
   const options = (): JobsOptions => ({
-    ...sometimes(4, { delay: 100 * dice.below(30) }),
+    ...sometimes(theme === 'deduplication' ? 2 : 4, { delay: 100 * dice.below(30) }),
     ...sometimes(4, { priority: 1 + dice.below(3) }),
     ...sometimes(6, { lifo: true }),
     ...sometimes(3, { attempts: 2 + dice.below(2), ...sometimes(2, { backoff: 700 }) }),
@@ -47,25 +108,31 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
     ...sometimes(6, { keepLogs: 2 }),
   });
   const deduplication = () => ({
-    id: pick(['x', 'y']),
+    id: pick(deduplicationIds(theme)),
     ...pick([
       {},
       { ttl: hourMs },
       { ttl: hourMs, extend: true },
       { replace: true },
       { reschedule: true },
+      { ttl: hourMs, replace: true },
+      { ttl: hourMs, replace: true, extend: true },
+      { ttl: hourMs, keepLastIfActive: true, extend: true },
+      { extend: true },
       { keepLastIfActive: true },
       { keepLastIfActive: true, replace: true },
     ]),
   });
   const onFailure = () =>
-    pick([
-      {},
-      { failParentOnFailure: true },
-      { continueParentOnFailure: true },
-      { ignoreDependencyOnFailure: true },
-      { removeDependencyOnFailure: true },
-    ]);
+    theme === 'limits' && dice.below(2) === 0
+      ? { failParentOnFailure: true }
+      : pick([
+          {},
+          { failParentOnFailure: true },
+          { continueParentOnFailure: true },
+          { ignoreDependencyOnFailure: true },
+          { removeDependencyOnFailure: true },
+        ]);
   const flow = (id: string, depth: number): FlowJob => ({
     name: 'node',
     queueName: pick(queueNames),
@@ -73,6 +140,18 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
     opts: { ...options(), ...(depth > 0 && onFailure()), jobId: id },
     children: Array.from({ length: depth > 1 ? 0 : 1 - depth + dice.below(2) }, (_, index) =>
       flow(`${id}-${index}`, depth + 1),
+    ),
+  });
+  // No ID has colons: Redis would skip such a child when it removes a tree, and not release such a parent.
+  const wideFlow = (): FlowJob => ({
+    ...flow(`w${number}`, 0),
+    children: Array.from({ length: 3 + dice.below(4) }, (_, index) =>
+      flow(
+        theme === 'ids'
+          ? `${pick(['é😀', '0', '__proto__'])}${number}-${index}`
+          : `w${number}-${index}`,
+        2,
+      ),
     ),
   });
   const step = <const Arguments extends unknown[]>(
@@ -107,12 +186,21 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
     other === name ? [] : ids['waiting-children'],
   );
   const canDrain = parents.length < 2 && !states.waiting?.some((id) => id.startsWith('repeat:'));
+  // Redis never removes the last job of a scheduler that has ended.
+  const lastJobs = [...(states.completed ?? []), ...(states.failed ?? [])].filter((id) =>
+    latest.has(id),
+  );
+  const canClean = (state: string) => !states[state]?.some((id) => lastJobs.includes(id));
+  const removableId = (...wanted: string[]): string => {
+    const id = idIn(...wanted);
+    return lastJobs.includes(id) ? 'missing' : id;
+  };
   // Redis orders the jobs that were moved to the front of one priority by their IDs.
   const isAlone = states.prioritized?.length === 0;
   const anyToken = () => (dice.below(12) === 0 ? 'another' : token);
   const choices: [weight: number, make: () => Step][] = [
     [
-      10,
+      weight(10, { schedulers: 2, limits: 3, deduplication: 2 }),
       () =>
         step(
           'add',
@@ -121,16 +209,16 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
         ),
     ],
     [
-      3,
+      weight(3, { ids: 20 }),
       () =>
         step(
           'add',
-          [{ ...options(), jobId: pick(['one', 'two']) }],
+          [{ ...options(), jobId: pick(theme === 'ids' ? unusualIds : ['one', 'two']) }],
           async ({ queue }, o) => (await queue.add('named', { number }, o)).id,
         ),
     ],
     [
-      6,
+      weight(6, { deduplication: 60 }),
       () =>
         step(
           'add',
@@ -148,7 +236,7 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
         ),
     ],
     [
-      4,
+      weight(4, { limits: 10, schedulers: 0, deduplication: 1 }),
       () =>
         step(
           'flow',
@@ -171,11 +259,11 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
     [
       26,
       () =>
-        step(
-          'claim',
-          [],
-          async ({ worker }) => (await worker.getNextJob(token, { block: false }))?.id,
-        ),
+        step('claim', [], async ({ worker }) => {
+          // A worker that has met the rate limit would not ask again for an hour.
+          Object.assign(worker, { limitUntil: 0 });
+          return (await worker.getNextJob(token, { block: false }))?.id;
+        }),
     ],
     [
       14,
@@ -190,7 +278,7 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
         ),
     ],
     [
-      9,
+      weight(9, { limits: 25 }),
       () =>
         onJob('fail', idIn('active'), [], async (job) => {
           // Redis promotes delayed jobs even when it refuses a retry.
@@ -234,7 +322,10 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
           return stalled;
         }),
     ],
-    [2, () => onJob('promote', idIn('delayed'), [], (job) => job.promote())],
+    [
+      weight(2, { schedulers: 15 }),
+      () => onJob('promote', idIn('delayed'), [], (job) => job.promote()),
+    ],
     [
       2,
       () =>
@@ -272,7 +363,7 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
     [
       4,
       () =>
-        step('remove', [idIn(), dice.below(3) > 0], ({ queue }, id, removeChildren) =>
+        step('remove', [removableId(), dice.below(3) > 0], ({ queue }, id, removeChildren) =>
           queue.remove(id, { removeChildren }),
         ),
     ],
@@ -296,7 +387,7 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
     [
       1,
       () =>
-        step('removeDeduplicationKey', [pick(['x', 'y'])], ({ queue }, id) =>
+        step('removeDeduplicationKey', [pick(deduplicationIds(theme))], ({ queue }, id) =>
           queue.removeDeduplicationKey(id),
         ),
     ],
@@ -316,7 +407,10 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
           queue.setGlobalRateLimit(n, hourMs),
         ),
     ],
-    [2, () => step('removeRateLimitKey', [], ({ queue }) => queue.removeRateLimitKey())],
+    [
+      weight(2, { limits: 10 }),
+      () => step('removeRateLimitKey', [], ({ queue }) => queue.removeRateLimitKey()),
+    ],
     [1, () => step('promoteJobs', [], ({ queue }) => queue.promoteJobs())],
     [
       1,
@@ -334,7 +428,8 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
             100 * dice.below(30),
             pick(['completed', 'failed', 'wait', 'delayed', 'prioritized'] as const),
           ],
-          async ({ queue }, grace, state) => (await queue.clean(grace, 0, state)).sort(),
+          async ({ queue }, grace, state) =>
+            canClean(state) && (await queue.clean(grace, 0, state)).sort(),
         ),
     ],
     [
@@ -347,17 +442,21 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
         ),
     ],
     [
-      3,
+      weight(3, { schedulers: 20, ids: 8 }),
       () =>
         step(
           'upsertJobScheduler',
           [
-            pick(['s', 't']),
+            schedulerId(),
             pick([
               { every: 1000 },
               { every: 3000, limit: 3 },
               { every: 2000, offset: 300 },
               { pattern: '*/2 * * * * *' },
+              { pattern: '*/2 * * * * *', limit: 2, tz: 'Asia/Kolkata' },
+              { every: 1000, offset: 500 },
+              { every: 1000, startDate: Date.now() + 2000 },
+              { every: 2000, endDate: Date.now() + 5000 },
             ]),
             pick([{}, { data: { number } }, { opts: { priority: 2 } }]),
           ],
@@ -366,10 +465,114 @@ export function randomStep(dice: Dice, listing: Listing, number: number): Step {
         ),
     ],
     [
-      1,
+      weight(1, { schedulers: 6, ids: 3 }),
       () =>
-        step('removeJobScheduler', [pick(['s', 't'])], ({ queue }, id) =>
+        step('removeJobScheduler', [schedulerId()], ({ queue }, id) =>
           queue.removeJobScheduler(id),
+        ),
+    ],
+    [
+      weight(0, { schedulers: 4 }),
+      () =>
+        step(
+          'run a scheduler ahead, and create it again',
+          [2 + dice.below(3)],
+          async ({ queue, worker }, runs) => {
+            const upsert = () => queue.upsertJobScheduler('ahead', { every: 5000, offset: 100 });
+            await upsert();
+            for (let run = 0; run < runs; run += 1) {
+              await queue.promoteJobs();
+              await worker.getNextJob(token, { block: false });
+            }
+            await queue.removeJobScheduler('ahead');
+            return (await upsert())?.id;
+          },
+        ),
+    ],
+    [
+      weight(1, { overlap: 40 }),
+      () => {
+        const burst = randomBurst(dice, { jobId: removableId(), canDrain, options });
+        return step(`without waiting, ${burst.what}`, [], ({ queue }) => burst.run(queue));
+      },
+    ],
+    [
+      weight(0, { cursors: 8, ids: 4, limits: 2 }),
+      () =>
+        step('flows', [wideFlow(), flow(`f${number}`, 1)], async ({ side }, ...roots) =>
+          (await side.flows.addBulk(roots)).map(({ job }) => job.id),
+        ),
+    ],
+    [
+      weight(1, { cursors: 20 }),
+      () =>
+        step(
+          'scan',
+          [
+            idIn('waiting-children'),
+            1 + dice.below(2),
+            [removableId('waiting'), removableId('waiting')],
+          ],
+          async ({ queue, worker }, id, count, removed) => {
+            const parent = await queue.getJob(id);
+            const complete = async () =>
+              (await worker.getNextJob(token, { block: false }))?.moveToCompleted(
+                number,
+                token,
+                false,
+              );
+            const removals = removed.map((child) => () => queue.remove(child));
+            // Redis orders the jobs that finish in one millisecond by their IDs, so only one does.
+            return parent && missedByScan(parent, count, [complete, ...removals]);
+          },
+        ),
+    ],
+    [
+      weight(0, { ids: 3 }),
+      () =>
+        step(
+          'getFlow with colons',
+          [`${pick(['t:o:', '::'])}${number}`],
+          async ({ queue, side }, jobId) => {
+            const id = `c${number}`;
+            const children = [{ name: 'node', queueName: name, opts: { jobId } }];
+            await side.flows.add({ name: 'node', queueName: name, opts: { jobId: id }, children });
+            const tree = treeOf(await side.flows.getFlow({ id, queueName: name }));
+            await queue.remove(jobId);
+            return tree;
+          },
+        ),
+    ],
+    [
+      weight(1, { ids: 10, cursors: 5 }),
+      () =>
+        step('getFlow', [idIn('waiting-children')], async ({ side }, id) =>
+          treeOf(await side.flows.getFlow({ id, queueName: name })),
+        ),
+    ],
+    [
+      3,
+      () =>
+        step(
+          'getJobs',
+          [
+            Array.from(
+              { length: 3 },
+              () =>
+                pick([
+                  'paused',
+                  'waiting',
+                  'active',
+                  'delayed',
+                  'prioritized',
+                  'repeat',
+                ]) as JobType,
+            ),
+            pick([0, 0, 1, -2, 50]),
+            pick([-1, -1, -2, 0, 3]),
+            dice.below(3) > 0,
+          ],
+          async ({ queue }, ...range) => (await queue.getJobs(...range)).map(({ id }) => id),
         ),
     ],
   ];
