@@ -88,18 +88,22 @@ function deduplicate(queue: Queue, id: string, given: NewJob): string | undefine
   const { id: key, ttl, extend, replace, reschedule, keepLastIfActive } = given.deduplication;
   const freshUntilMs = ttl && !keepLastIfActive ? queue.transaction.timeMs + ttl : undefined;
   const entry = deduplicationOf(queue, key);
-  if (entry === undefined) {
+  const current = entry && queue.find(entry.jobId);
+  const isVersion1 = queue.transaction.version < 2;
+  // Only the end of its job frees an ID without a TTL. If that job is gone, every later job would be dropped.
+  const isStale = !isVersion1 && current === undefined && entry?.untilMs === undefined;
+  if (entry === undefined || isStale) {
     setDeduplication(queue, key, { jobId: id, untilMs: freshUntilMs });
     return undefined;
   }
   const report = (kept: string, dropped: string): void =>
     queue.emit('deduplicated', 'jobId', kept, 'deduplicationId', key, 'deduplicatedJobId', dropped);
-  const current = queue.find(entry.jobId);
   const untilMs = keepLastIfActive || (extend && ttl) ? freshUntilMs : entry.untilMs;
   if (replace && current?.state === 'delayed') {
     removeJob({ queue, job: current });
     report(id, current.id);
-    setDeduplication(queue, key, { ...entry, jobId: id, untilMs });
+    // A replacement without a TTL does not inherit one.
+    setDeduplication(queue, key, { jobId: id, untilMs: ttl || isVersion1 ? untilMs : undefined });
     return undefined;
   }
   if (keepLastIfActive && current?.state === 'active') {
@@ -108,7 +112,7 @@ function deduplicate(queue: Queue, id: string, given: NewJob): string | undefine
   } else if (replace) {
     // BullMQ reports no event for a job that was too late to replace the other.
     return entry.jobId;
-  } else if (extend) {
+  } else if (extend && (ttl || isVersion1)) {
     setDeduplication(queue, key, { ...entry, untilMs });
   }
   report(entry.jobId, id);

@@ -7,6 +7,7 @@ import { applyCommand, perform, sessionMs } from '../../jobs/state/apply.js';
 import type { Claim } from '../../jobs/state/claiming.js';
 import { prefixes } from '../../jobs/state/keys.js';
 import { keysMax, skippedSlotsMax, stepsMax } from '../../jobs/state/limits.js';
+import type { NewJob } from '../../jobs/state/new-job.js';
 import type { OperationName, RequestOf, ResultOf } from '../../jobs/state/operations.js';
 import type { Outcome } from '../../jobs/state/refusal.js';
 import { Refusal } from '../../jobs/state/refusal.js';
@@ -334,6 +335,31 @@ t.test('from version 2 on, a scheduler that has fallen behind takes its new offs
     return upsertEverySecond(replica, 300);
   };
   t.same([await delayIn(1), await delayIn(2)], [700, 300]);
+});
+
+t.test('from version 2 on, a deduplication ID ends when it does on Redis', async (t) => {
+  type Options = Omit<NonNullable<NewJob['deduplication']>, 'id'>;
+  const ttl = 2 ** 40;
+  /** In each version: whether the ID is free after adding `before`, completing one job, and adding `after`. */
+  const isFreeAfter = async (before: Options[], after: Options[] = []) => {
+    const results = [];
+    for (const version of [1, 2]) {
+      const replica = Object.assign(await Replica.open(), { version });
+      const add = (options: Options) =>
+        replica.add({ delay: 1, deduplication: { id: 'k', ...options } });
+      before.forEach(add);
+      replica.timeMs += 1;
+      const ending = { state: 'completed', keep: { count: 0 }, nowMs: replica.timeMs } as const;
+      replica.do('finish', { queue, id: replica.claim('t') ?? '', token: 't', ...ending });
+      after.forEach(add);
+      results.push(replica.add({ id: 'new', deduplication: { id: 'k' } })[0] === 'new');
+    }
+    return results;
+  };
+  t.same(await isFreeAfter([{ ttl }, { replace: true }]), [false, true], 'replaced without a TTL');
+  const keptLast = { extend: true, keepLastIfActive: true };
+  t.same(await isFreeAfter([{ ttl }, keptLast]), [true, false], 'extended without a TTL');
+  t.same(await isFreeAfter([{ ttl }], [{ ttl, ...keptLast }]), [false, true], 'its job is gone');
 });
 
 t.test('a parent from version 1 is released by children of both versions', async (t) => {
