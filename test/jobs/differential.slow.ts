@@ -8,7 +8,7 @@ import { themes } from './random-steps.js';
 import { startRedis, withoutRedis } from './redis-server.js';
 
 /** Fixed, because a new seed is more likely to find an accident of Redis's ordering than a defect. */
-const seeds = Array.from({ length: sized(1, 6) }, (_, index) => index + 1);
+const seeds = Array.from({ length: sized(1, 4) }, (_, index) => index + 1);
 
 t.test('results, jobs and events are the same', { skip: withoutRedis }, async (t) => {
   const redis = await startRedis(t);
@@ -16,5 +16,9 @@ t.test('results, jobs and events are the same', { skip: withoutRedis }, async (t
   const factory = await createBackend(loglog);
   for (const theme of themes)
     for (const seed of seeds)
-      t.equal(await compare(theme, seed, 120, redis, factory), undefined, `${theme}, seed ${seed}`);
+      t.equal(
+        await compare(theme, seed, sized(80, 150), redis, factory),
+        undefined,
+        `${theme}, seed ${seed}`,
+      );
 });

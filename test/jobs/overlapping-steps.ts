@@ -13,7 +13,7 @@ export interface Burst {
 interface Ingredients {
   readonly jobId: string;
   readonly canDrain: boolean;
-  options(): JobsOptions;
+  readonly options: () => JobsOptions;
 }
 
 /** More than BullMQ needs to reach either backend. No reply can arrive between microtasks. */
