@@ -7,7 +7,7 @@ import { keysMax } from '../state/limits.js';
 import type { Collection, JobWithData } from '../state/reads.js';
 import { BackendBase } from './backend-base.js';
 import { rememberQueue } from './child-queues.js';
-import { ChildReader, keyOf } from './child-reader.js';
+import { byKey, ChildReader, keyOf } from './child-reader.js';
 import { jobJsonOf, positive, schedulerFieldsOf, whole } from './conversions.js';
 
 type Result<Method extends 'getDependencies' | 'paginate'> = Awaited<
@@ -163,6 +163,7 @@ export class BackendGetters extends BackendBase {
     const id = key.slice(this.toKey('').length, key.lastIndexOf(':'));
     const of: Collection = { attachment: { id, kind: isProcessed ? 'processed' : 'unprocessed' } };
     const { items, total } = await this.#range<ChildEntry>(of, start, end, false);
+    items.sort(byKey);
     const found = await Promise.all(
       fetchJobs ? items.map(([queue, child]) => this.find(child, queue)) : [],
     );

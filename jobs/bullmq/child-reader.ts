@@ -96,6 +96,6 @@ function hashed(item: string): Hashed {
   return { entry, hash: childHash(keyOf(entry)) };
 }
 
-function byKey(one: ChildEntry, other: ChildEntry): number {
+export function byKey(one: ChildEntry, other: ChildEntry): number {
   return keyOf(one) < keyOf(other) ? -1 : 1;
 }

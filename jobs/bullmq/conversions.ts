@@ -22,11 +22,16 @@ export function positive(value: number | null | undefined): number | undefined {
 
 /** Null options are dropped, as with Redis. JSON would also turn `attempts: Infinity` into null, and so into no retries. */
 function optionsJsonOf(options: object): string {
-  const json = JSON.stringify(options);
-  if (!json.includes('null')) return json;
-  return JSON.stringify(options, (_, value: unknown) =>
-    value === Infinity ? Number.MAX_SAFE_INTEGER : (value ?? undefined),
-  );
+  try {
+    const json = JSON.stringify(options);
+    if (!json.includes('null')) return json;
+  } catch {
+    // Redis stores a BigInt as a number. Any other error is thrown again below.
+  }
+  return JSON.stringify(options, (_, value: unknown) => {
+    if (typeof value === 'bigint') return Number(value);
+    return value === Infinity ? Number.MAX_SAFE_INTEGER : (value ?? undefined);
+  });
 }
 
 export function newJobOf(json: JobJson, id: string | undefined, hasChildren?: boolean): NewJob {
@@ -131,7 +136,7 @@ function shortened(text: string, lengthMax: number): string {
 }
 
 /** A long row is truncated, because logging must not fail a job. */
-export function logRowOf(given: unknown): string {
+export function logRowOf(given: string | undefined): string {
   const row = String(given ?? '');
   if (Buffer.byteLength(row) <= fieldBytesMax) return row;
   const note = truncationNote(row);

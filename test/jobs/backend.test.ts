@@ -125,6 +125,11 @@ t.test('on one instance', async (t) => {
     t.equal(await queue.getJobState(id), 'delayed');
   });
 
+  await onEmptyQueue('a BigInt among the options becomes a number', async (t) => {
+    const { id = '' } = await queue.add('job', {}, { attempts: 5n as never });
+    t.equal((await queue.getJob(id))?.opts.attempts, 5);
+  });
+
   await onEmptyQueue('a worker that has lost its lock cannot complete the job', async (t) => {
     const options = { lockDuration: 1, skipLockRenewal: true };
     const [slow, other] = [app.worker(null, options), app.worker(null)];

@@ -16,6 +16,21 @@ t.test('a type without jobs does not reverse the types after it', async (t) => {
   t.same(await idsOf(queue, 'paused', 'delayed', 'waiting'), ['3', '4', '1', '2']);
 });
 
+t.test('children are listed in the order of their IDs', async (t) => {
+  const app = await application(t);
+  const ids = ['c1', 'c2', 'c3', 'c4'];
+  const node = (jobId: string) => ({ name: 'job', queueName: 'jobs', opts: { jobId } });
+  const { job } = await app.flows().add({ ...node('p'), children: ids.map(node) });
+  const keys = ids.map((id) => `bull:jobs:${id}`);
+  t.same((await job.getDependencies()).unprocessed, keys);
+  t.same((await job.getDependencies({ unprocessed: {} })).unprocessed, keys);
+  const { items } = await app.queue().getDependencies('p', 'pending', 0, -1);
+  t.same(
+    items.map(({ id }) => id),
+    keys,
+  );
+});
+
 t.test('drain leaves a job that is added before it has resolved', async (t) => {
   const app = await application(t);
   const queue = app.queue();
