@@ -76,6 +76,12 @@ function treeOf(node: JobNode | undefined): string {
   return `${node.job.queueQualifiedName}:${node.job.id} [${children.join()}]`;
 }
 
+function claim(worker: Worker): Promise<Job | undefined> {
+  // A worker that has met the rate limit would not ask again for an hour.
+  Object.assign(worker, { limitUntil: 0 });
+  return worker.getNextJob(token, { block: false });
+}
+
 export function randomStep(
   dice: Dice,
   { listing, latest }: Overview,
@@ -256,15 +262,7 @@ export function randomStep(
           },
         ),
     ],
-    [
-      26,
-      () =>
-        step('claim', [], async ({ worker }) => {
-          // A worker that has met the rate limit would not ask again for an hour.
-          Object.assign(worker, { limitUntil: 0 });
-          return (await worker.getNextJob(token, { block: false }))?.id;
-        }),
-    ],
+    [26, () => step('claim', [], async ({ worker }) => (await claim(worker))?.id)],
     [
       14,
       () =>
@@ -482,10 +480,28 @@ export function randomStep(
             await upsert();
             for (let run = 0; run < runs; run += 1) {
               await queue.promoteJobs();
-              await worker.getNextJob(token, { block: false });
+              await claim(worker);
             }
             await queue.removeJobScheduler('ahead');
             return (await upsert())?.id;
+          },
+        ),
+    ],
+    [
+      weight(0, { limits: 15 }),
+      () =>
+        step(
+          'fail a child under the limiter',
+          [onFailure()],
+          async ({ queue, worker, side }, o) => {
+            const node = { name: 'node', queueName: name };
+            const children = [{ ...node, opts: { ...o, jobId: `l${number}-0`, lifo: true } }];
+            await side.flows.add({ ...node, opts: { jobId: `l${number}` }, children });
+            await queue.removeRateLimitKey();
+            await (await claim(worker))?.moveToFailed(failure(), token);
+            const claimed = [];
+            for (let count = 0; count < 4; count += 1) claimed.push((await claim(worker))?.id);
+            return claimed;
           },
         ),
     ],
@@ -516,11 +532,7 @@ export function randomStep(
           async ({ queue, worker }, id, count, removed) => {
             const parent = await queue.getJob(id);
             const complete = async () =>
-              (await worker.getNextJob(token, { block: false }))?.moveToCompleted(
-                number,
-                token,
-                false,
-              );
+              (await claim(worker))?.moveToCompleted(number, token, false);
             const removals = removed.map((child) => () => queue.remove(child));
             // Redis orders the jobs that finish in one millisecond by their IDs, so only one does.
             return parent && missedByScan(parent, count, [complete, ...removals]);
