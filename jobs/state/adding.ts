@@ -11,6 +11,7 @@ import { operation } from './operation.js';
 import type { Queue } from './queue.js';
 import { Refusal } from './refusal.js';
 import { removeJob } from './removal.js';
+import { secondVersion } from './versions.js';
 
 /**
  * Adds jobs atomically, parents before their children. Returns the ID of each, or of the job that it duplicates. With
@@ -89,7 +90,7 @@ function deduplicate(queue: Queue, id: string, given: NewJob): string | undefine
   const freshUntilMs = ttl && !keepLastIfActive ? queue.transaction.timeMs + ttl : undefined;
   const entry = deduplicationOf(queue, key);
   const current = entry && queue.find(entry.jobId);
-  const isVersion1 = queue.transaction.version < 2;
+  const isVersion1 = queue.transaction.version < secondVersion;
   // Only the end of its job frees an ID without a TTL. If that job is gone, every later job would be dropped.
   const isStale = !isVersion1 && current === undefined && entry?.untilMs === undefined;
   if (entry === undefined || isStale) {

@@ -8,6 +8,7 @@ import { notYet, queueOperation } from './operation.js';
 import type { Queue } from './queue.js';
 import { Refusal } from './refusal.js';
 import { schedulerOf } from './scheduler-record.js';
+import { secondVersion } from './versions.js';
 
 /** BullMQ's token for a caller that uses no lock. */
 const noToken = '0';
@@ -82,7 +83,7 @@ export function claimNext(queue: Queue, worker: Claimant, nowMs: number): Claim 
   const job = queue.first('waiting') ?? queue.first('prioritized');
   if (job === undefined) return { dueMs: queue.firstScore('delayed') ?? 0 };
   // The worker fails such a job without running its handler.
-  const isExempt = job.deferredFailure !== undefined && queue.transaction.version >= 2;
+  const isExempt = job.deferredFailure !== undefined && queue.transaction.version >= secondVersion;
   if (max !== undefined && !isExempt)
     countClaim(queue, Math.floor(queue.setting('duration') ?? worker.limiter?.duration ?? 0));
   const { token, lockMs } = worker;

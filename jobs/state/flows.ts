@@ -6,6 +6,7 @@ import type { Job } from './job-record.js';
 import type { Attachment } from './keys.js';
 import { childHash, sortable } from './keys.js';
 import type { Queue } from './queue.js';
+import { secondVersion } from './versions.js';
 
 export type ChildOutcome = Exclude<Attachment, 'logs' | 'successor'>;
 
@@ -40,7 +41,7 @@ function childKey({ queue, job }: Located, outcome: ChildOutcome, jobKey: string
 /** A parent that has children from version 1 keeps their order, because rewriting them would be unbounded work. */
 function chooseOrder(parent: Located): void {
   const { queue, job } = parent;
-  if (queue.transaction.version < 2 || job.listsChildrenByHash) return;
+  if (queue.transaction.version < secondVersion || job.listsChildrenByHash) return;
   if (childOutcomes.some((outcome) => hasChildren(parent, outcome))) return;
   job.listsChildrenByHash = true;
   queue.save(job);

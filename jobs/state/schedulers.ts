@@ -11,6 +11,7 @@ import { Refusal } from './refusal.js';
 import { eraseJob } from './removal.js';
 import type { Scheduler, SchedulerSettings } from './scheduler-record.js';
 import { iterationId, schedulerOf, schedulerSettings } from './scheduler-record.js';
+import { secondVersion } from './versions.js';
 
 /** The next job, as BullMQ has prepared it. With `every`, the machine chooses its time. */
 const iteration = shape({
@@ -45,7 +46,7 @@ function followingTimeMs({ nextMs, offsetMs }: Scheduler, everyMs: number, nowMs
 
 /** Skips the times that have a job, such as the promoted jobs of an earlier scheduler with this ID. */
 function freeTimeMs(queue: Queue, id: string, fromMs: number, everyMs: number): number {
-  const skipsMax = queue.transaction.version >= 2 ? skippedSlotsMax : 1;
+  const skipsMax = queue.transaction.version >= secondVersion ? skippedSlotsMax : 1;
   for (let skips = 0; skips <= skipsMax; skips += 1) {
     const timeMs = fromMs + skips * everyMs;
     if (queue.find(iterationId(id, timeMs)) === undefined) return timeMs;
@@ -114,7 +115,8 @@ export const upsertScheduler = queueOperation(
       else if (isWithdrawn) nextMs = before.nextMs;
       else {
         // A scheduler that has fallen behind resumes in its new phase.
-        const offsetMs = queue.transaction.version >= 2 ? (settings.offset ?? 0) : before.offsetMs;
+        const offsetMs =
+          queue.transaction.version >= secondVersion ? (settings.offset ?? 0) : before.offsetMs;
         nextMs = followingTimeMs({ ...before, offsetMs }, every, nowMs);
       }
     }

@@ -1,17 +1,14 @@
 /**
  * The versions of the jobs machine. What `apply` does in a released version is a format: replicas of two releases run
  * side by side, and every release replays old commands. That includes refusing the operations, and ignoring the fields,
- * that the version does not have. test/vectors/jobs pins version 1.
+ * that the version does not have. test/vectors/jobs pins each version.
  *
  * To change `apply`, add a version here, with a peer protocol version that no earlier release supports, and make the
  * change depend on `Transaction.version`. `loglog upgrade finalize` then enables it. A replica that does not support the
  * version stops with FORMAT_UNKNOWN where the log raises it, before any command that it would misunderstand.
  */
 
-/**
- * From version 2 on, a command can shorten the outage before it (transaction.ts), and the event ring records what it has
- * dropped and keeps large results apart (events.ts).
- */
+/** docs/reference/format.md lists what it changes. */
 export const secondVersion = 2;
 
 export interface JobsVersion {

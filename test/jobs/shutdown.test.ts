@@ -3,7 +3,7 @@ import t from 'tap';
 import { internal } from '../../client/internal.js';
 import { quiet } from '../../common/logger.js';
 import { Backend } from '../../jobs/bullmq/backend.js';
-import { Connection } from '../../jobs/bullmq/connection.js';
+import { OrderedConnection } from '../../jobs/bullmq/ordered-connection.js';
 import { openJobs } from '../../jobs/open-jobs.js';
 import { firstSeed } from '../harness/seeds.js';
 import { JobCluster } from './job-cluster.js';
@@ -14,7 +14,7 @@ async function signalledDuringJob() {
   const logger = { ...quiet, warn: (...warning: unknown[]) => void warnings.push(warning) };
   const opened = openJobs(jobs.cluster.client(), logger);
   const client = opened.locks[internal];
-  const connection = new Connection(client, client.workers);
+  const connection = new OrderedConnection(client, client.workers);
   const worker = new Backend(connection, 'work', { lockDuration: 600_000 }, true);
   await jobs.run(
     jobs

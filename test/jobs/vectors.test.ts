@@ -1,5 +1,5 @@
 /**
- * Version 1 of the jobs machine does exactly what LogLog 0.5.0 has recorded in test/vectors/jobs. If a change makes this
+ * Version 1 of the jobs machine does exactly what LogLog 0.5.0 has recorded in test/vectors/jobs, and version 2 what 0.8.0 has. If a change makes this
  * fail, it needs a new version of the machine; see jobs/state/versions.ts.
  */
 import assert from 'node:assert/strict';
@@ -43,6 +43,11 @@ const constants = JSON.parse(bytesOf('constants.json').toString()) as {
   operations: string[];
 };
 
+function changesIn(store: KeyValueStore): string {
+  const keys = [...store.changedKeys()].sort();
+  return JSON.stringify(keys.map((key) => [key, String(encoded(store.cached(key) ?? 'deleted'))]));
+}
+
 /** Compares JSON as text, because outcomes are stored, and so the order of their fields is part of the state. */
 function replay(store: KeyValueStore, steps: readonly Step[]): void {
   for (const { timeMs, term, command, outcomes, changes, read } of steps) {
@@ -51,10 +56,7 @@ function replay(store: KeyValueStore, steps: readonly Step[]): void {
       applyCommand(store, Buffer.from(command), timeMs, 1, term),
     );
     assert.equal(JSON.stringify(applied.outcomes), JSON.stringify(outcomes), `outcomes of ${what}`);
-    const changed = [...store.changedKeys()]
-      .sort()
-      .map((key) => [key, String(encoded(store.cached(key) ?? 'deleted'))]);
-    const hash = createHash('sha256').update(JSON.stringify(changed)).digest('hex');
+    const hash = createHash('sha256').update(changesIn(store)).digest('hex');
     assert.equal(hash.slice(0, changes.length), changes, `changes of ${what}`);
     for (const [call, outcome] of read) {
       const answer = perform(new Transaction(store, timeMs, 1), call);
@@ -108,3 +110,55 @@ t.test('a snapshot and a store of 0.5.0 have the same state, and continue', asyn
     t.doesNotThrow(() => replay(store, steps.slice(applied)), `the ${name} store continues`);
   }
 });
+
+/** What no history of version 1 has: a limited outage, and large results of jobs that are kept. */
+function stepsOfVersion2(): Pick<Step, 'timeMs' | 'term' | 'command'>[] {
+  const [queue, nowMs] = ['bull:a', 1_700_000_000_000];
+  const job = { queue, name: 'job', data: '{}', options: '{}', timestamp: nowMs };
+  const calls = [2048, 2049].flatMap((length, index) => [
+    ['add', { jobs: [job], nowMs }],
+    ['claim', { queue, nowMs, worker: { token: 't', lockMs: 1000 } }],
+    [
+      'finish',
+      {
+        queue,
+        nowMs,
+        id: `${index + 1}`,
+        token: 't',
+        state: 'completed',
+        keep: {},
+        returnValue: '1'.repeat(length),
+      },
+    ],
+  ]);
+  const commands = [
+    { session: 's', sequence: 1, calls },
+    { outageMsMax: 300 },
+    { outageMsMax: 5000 },
+    { outageMsMax: -1 },
+  ];
+  return commands.map((command, term) => ({
+    timeMs: nowMs + 1000 * term,
+    term,
+    command: JSON.stringify(command),
+  }));
+}
+
+t.test(
+  'in version 2, commands have the outcomes and the effects that they had in 0.8.0',
+  async (t) => {
+    const digests: Record<string, string> = {};
+    for (const { name, steps } of [...histories, { name: 'version 2', steps: stepsOfVersion2() }]) {
+      const store = await KeyValueStore.open(null);
+      const hash = createHash('sha256');
+      for (const { timeMs, term, command } of steps) {
+        const applied = store.transact(() =>
+          applyCommand(store, Buffer.from(command), timeMs, 2, term),
+        );
+        hash.update(JSON.stringify(applied.outcomes)).update(changesIn(store));
+      }
+      digests[name] = hash.digest('hex').slice(0, 16);
+    }
+    t.same(digests, JSON.parse(bytesOf('version-2.json').toString()));
+  },
+);

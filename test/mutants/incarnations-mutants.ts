@@ -194,7 +194,7 @@ export const incarnationMutations: readonly Mutation[] = [
     'incarnations end',
     'acknowledgement-forgotten',
     'accepts a copy that lacks acknowledged batches',
-    ['Math.max(link.matchOffset, message.matchOffset)', '0'],
+    ['Math.max(link.matchOffset, message.matchOffset)', '0', 'observeTerm'],
   ),
   breaks(
     'incarnations end',

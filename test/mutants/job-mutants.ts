@@ -17,8 +17,8 @@ export const jobMutations: readonly Mutation[] = [
     ],
   ),
   breaks(once, 'job-lock-lapses', 'lets a lock expire while the result waits for disk space', [
-    'this.extend([...this.#ending], this.#lockMs)',
-    'this.extend([], this.#lockMs)',
+    'this.#send([...this.#ending], this.#lockMs)',
+    'this.#send([], this.#lockMs)',
     'JobLocks',
   ]),
   breaks(
@@ -66,5 +66,28 @@ export const jobMutations: readonly Mutation[] = [
     'this.timeMs - this.root.outagesMs',
     'this.timeMs',
     'Transaction',
+  ]),
+  breaks(
+    'a lease measures silence',
+    'quiet-lease-paused',
+    'writes nothing while a lease runs out',
+    ['lastMs + leaseTickMs <= transaction.timeMs', 'false', 'JobReplica'],
+  ),
+  breaks(
+    'a lease measures silence',
+    'closed-directory-outage',
+    'prolongs leases by the time without a process',
+    ['Math.min(outageMs, outageMsMax)', 'outageMs', 'Transaction'],
+  ),
+  breaks(
+    'a lease measures silence',
+    'frozen-node-awaited',
+    'sends a renewal to a frozen node until it times out',
+    ['answering.length === 0 ||', 'true ||', 'abortIfSilent'],
+  ),
+  breaks(once, 'wait-forgotten', 'starts a new watch without the waits of the last', [
+    'new Set(this.#waits.values())',
+    'new Set()',
+    'Waits',
   ]),
 ];

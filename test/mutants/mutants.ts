@@ -254,6 +254,8 @@ export const areas: readonly Area[] = [
     tests: [
       'jobs/state.test.js',
       'jobs/faults.test.js',
+      'jobs/waits.test.js',
+      'jobs/lease-time.test.js',
       'jobs/versions.test.js',
       'jobs/short-space.test.js',
     ],

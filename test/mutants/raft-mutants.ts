@@ -76,6 +76,7 @@ export const raftMutations: readonly Mutation[] = [
   breaks('leaders are sticky', 'not-sticky', 'votes although it hears a leader', [
     'hearsLeader(core) && !request.transfer',
     'false',
+    'onVoteRequest',
   ]),
   breaks(
     'dead leaders are replaced early',
