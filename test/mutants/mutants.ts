@@ -255,6 +255,7 @@ export const areas: readonly Area[] = [
       'jobs/state.test.js',
       'jobs/faults.test.js',
       'jobs/waits.test.js',
+      'jobs/vectors.test.js',
       'jobs/lease-time.test.js',
       'jobs/versions.test.js',
       'jobs/short-space.test.js',
