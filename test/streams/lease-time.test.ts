@@ -148,13 +148,13 @@ t.test(
       await pause(8000);
       await loseQuorum(cluster, 60_000);
     }
+    t.same(await ended(observer), [true, true]);
     const client = cluster.client('admin');
     // Replicas compare their state once after a change.
     await pause(90_000);
     const before = await client.end();
     await pause(60_000);
     t.same(await client.end(), before);
-    t.same(await ended(observer), [true, true]);
   }),
 );
 
@@ -185,8 +185,10 @@ t.test('a worker without a replica keeps a short lease while the leader is froze
     await cluster.clock.run(streams.consume(`g${index}`, options, handler));
   }
   await cluster.clock.pass(3000);
-  (await cluster.leader()).pause(15_000);
-  await cluster.clock.pass(20_000);
+  for (let round = 0; round < 3; round += 1) {
+    (await cluster.leader()).pause(15_000);
+    await cluster.clock.pass(20_000);
+  }
   t.same(
     signals.map(({ aborted }) => aborted),
     Array(12).fill(false),
