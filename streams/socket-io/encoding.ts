@@ -116,7 +116,7 @@ function detachedMembers(
 ): object {
   if (depth >= depthMax) throw new Error(`it is circular, or has more than ${depthMax} levels`);
   const detached = (given: unknown, key: string | number): unknown => {
-    const json = jsonValueOf(given);
+    const json = jsonValueOf(given, key);
     addType(container, key, leafOf(given, json));
     if (typeof json === 'string') return json.startsWith(marker) ? marker + json : json;
     if (typeof json !== 'object' || json === null) return json;
@@ -143,9 +143,9 @@ function addType(
   if (type !== undefined) (container.types ??= Object.create(null) as TypeTree)[key] = type;
 }
 
-function jsonValueOf(value: unknown): unknown {
+function jsonValueOf(value: unknown, key: string | number): unknown {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
-  if ('toJSON' in value && typeof value.toJSON === 'function') return value.toJSON();
+  if ('toJSON' in value && typeof value.toJSON === 'function') return value.toJSON(String(key));
   return types.isBoxedPrimitive(value) ? value.valueOf() : value;
 }
 

@@ -104,7 +104,7 @@ t.test('other values are converted as for a client', async (t) => {
     Buffer.of(2, 3),
     Buffer.of(9),
   ]);
-  const values = [undefined, { a: undefined, f() {} }, Object('s'), new Map()];
+  const values = [undefined, { a: undefined, f() {} }, Object('s'), new Map(), { toJSON: String }];
   t.strictSame(roundTrip(values), JSON.parse(JSON.stringify(values)));
 });
 
