@@ -65,7 +65,8 @@ export async function openGateway(
   turns.isAfterReplay = true;
   const cold = new ColdReads(machine, client, settings.cacheBytes);
   packer = new Packer({ machine, client, cold, hotBytes: settings.hotBytes, logger });
-  sweeper = new Sweeper({ machine, turns, clock, random, logger });
+  const isOnNode = client.environment.localNode !== undefined;
+  sweeper = new Sweeper({ machine, turns, clock, random, logger, isOnNode });
   return new Gateway({
     logger: settings.logger,
     client,

@@ -48,6 +48,8 @@ export interface SweeperParts {
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly logger: Logger | undefined;
+  /** The gateway closes with a node, which may end the term. */
+  readonly isOnNode: boolean;
 }
 
 export class Sweeper {
@@ -103,7 +105,7 @@ export class Sweeper {
 
   /** Whether leases would lose the time since the last command if the term ended now. Some may be unknown here. */
   get hasUncountedTime(): boolean {
-    return this.#isDue(() => this.#tickMs);
+    return this.#parts.isOnNode && this.#isDue(() => this.#tickMs);
   }
 
   /** For a process that ends before its turn comes. Never rejects. */

@@ -4,7 +4,7 @@
  * total of the outages when it is renewed, and a command that finds it expired first extends it by those since then.
  *
  * In an idle log this would overestimate. The sweeper therefore submits a command when a term begins, about every second
- * while a lease is running, and when its gateway closes. A log that has never had a lease records nothing.
+ * while a lease is running, and when its node stops. A log that has never had a lease records nothing.
  */
 import type { KeyValues } from '../../machine/store/key-value-store.js';
 import { rawOf } from '../../machine/store/key-value-store.js';

@@ -1,5 +1,6 @@
 /** A lease measures the silence of its holder: outages, replays, slow links and late commands. */
 import t from 'tap';
+import { createClient } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import type { Client, Delivery } from '../../index.js';
 import { Streams } from '../../index.js';
@@ -164,7 +165,9 @@ t.test(
     const ended = await abandonLeases(cluster, 20_000);
     for (let run = 0; run < 4; run += 1) {
       await loseQuorum(cluster, 60_000);
-      const streams = await Streams.open(cluster.client());
+      const environment = { ...cluster.client().environment, localNode: 'n1' };
+      const seeds = cluster.nodes.map(({ address }) => address);
+      const streams = await Streams.open(createClient({ ...environment, seeds }));
       await pause(8000);
       await streams.close();
     }
