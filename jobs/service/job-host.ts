@@ -20,7 +20,7 @@ import { jobsService } from './endpoint.js';
 import type { ReplicaOptions } from './job-replica.js';
 import { JobReplica } from './job-replica.js';
 import { Attendees } from './presence.js';
-import { relayHandler } from './relay.js';
+import { RelayedEndpoint, relayHandler } from './relay.js';
 import type { SpaceDemand } from './space-demand.js';
 import { serveSummaries } from './summary-service.js';
 
@@ -127,7 +127,7 @@ export class JobHost implements Endpoint {
   }
 
   async #open(): Promise<JobReplica> {
-    const { log, client, relays: _, ...options } = this.#parts;
+    const { log, client, relays, ...options } = this.#parts;
     const { signal } = this.#scope;
     try {
       await this.#retiring;
@@ -136,6 +136,7 @@ export class JobHost implements Endpoint {
       const replica = await JobReplica.open(log, client, { ...options, ...limits });
       replica.machine.once('stopped', () => this.#retire(replica));
       this.#lastFailure = undefined;
+      if (relays !== undefined) void new RelayedEndpoint(client, signal).loadEverywhere();
       return (this.#replica = replica);
     } catch (error) {
       const { code, message: reason } = asLogLogError(error);

@@ -3,6 +3,7 @@
  * of disk space, followed by the command. Every other request needs `read`, and is JSON with one of the fields of
  * `Request`. Replies are JSON.
  */
+import { Scope } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
@@ -98,6 +99,8 @@ export class RelayedEndpoint implements Endpoint {
   readonly #client: Client;
   readonly #closing: AbortSignal;
   #node: string | undefined;
+  /** Aborted when `#node` has failed, so that a long poll leaves it with the other calls. */
+  #choice: Scope;
   #knownHosts: readonly string[] = [];
   #failed: { readonly node: string; readonly term: number } | undefined;
   #refreshedMs = -Infinity;
@@ -107,6 +110,11 @@ export class RelayedEndpoint implements Endpoint {
   constructor(client: Client, closing: AbortSignal) {
     this.#client = client;
     this.#closing = closing;
+    this.#choice = this.#newChoice();
+  }
+
+  #newChoice(): Scope {
+    return new Scope(this.#client.environment.clock, 'the wait', {}, this.#closing);
   }
 
   get #local(): LocalRelay | undefined {
@@ -129,7 +137,8 @@ export class RelayedEndpoint implements Endpoint {
   }
 
   /** An earlier release takes the request for the empty one, and lists its attendees. */
-  async watch(watch: WatchRequest, signal?: AbortSignal): Promise<WatchReply> {
+  async watch(watch: WatchRequest): Promise<WatchReply> {
+    const { signal } = this.#choice;
     const reply = await this.#ask<WatchReply | Attendance[]>({ watch }, waitMsMax, signal);
     return Array.isArray(reply) ? { isUnsupported: true } : reply;
   }
@@ -145,6 +154,14 @@ export class RelayedEndpoint implements Endpoint {
 
   async announce(attendance: Attendance): Promise<void> {
     await this.#ask({ announce: attendance });
+  }
+
+  /** Makes the other hosts open their replicas now. During a failover, that would take too long for a short lease. */
+  async loadEverywhere(): Promise<void> {
+    const { localNode } = this.#client.environment;
+    const others = (await this.#hosts().catch(() => [])).filter((node) => node !== localNode);
+    const payload = Buffer.from('{"read":[]}');
+    await Promise.allSettled(others.map((node) => this.#send(node, 'read', payload, attemptMs)));
   }
 
   /** What all hosts know, without those that do not answer. */
@@ -177,8 +194,11 @@ export class RelayedEndpoint implements Endpoint {
       return await this.#send<Reply>(node, right, payload, timeoutMs, signal);
     } catch (error) {
       const { term } = this.#client[internal].view.leader;
-      if (this.#node === node && asLogLogError(error).code !== 'CANCELLED')
+      if (this.#node === node && asLogLogError(error).code !== 'CANCELLED') {
         [this.#node, this.#failed] = [undefined, { node, term }];
+        this.#choice.abort(new LogLogError('UNAVAILABLE', `a call to node ${node} has failed`));
+        this.#choice = this.#newChoice();
+      }
       throw error;
     }
   }

@@ -79,7 +79,6 @@ for (const [kind, abandon] of Object.entries(kinds)) {
 t.test('clients keep short leases while the leader is frozen', async (t) => {
   for (const seed of seeds(5, 50)) {
     const jobs = await JobCluster.start(seed);
-    await jobs.run(Promise.all(jobs.ids.map((id) => jobs.on(id).jobs.ready())));
     const held = [4000, 4500, 5000].map((ms) => holdForever(jobs.outside(), ms, `${ms}`));
     const locks = await jobs.run(Promise.all(held));
     await jobs.cluster.clock.pass(12_000 + 331 * (seed % 7));

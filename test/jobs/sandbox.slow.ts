@@ -40,7 +40,13 @@ for (const useWorkerThreads of [false, true]) {
 
     const app = await application(t, { directory });
     const queue = app.queue();
-    const worker = app.worker(processor, { useWorkerThreads, concurrency: 2 });
+    // A thread rejects the V8 flags of the test runner.
+    const workerThreadsOptions = { execArgv: [], stdout: true, stderr: true };
+    const worker = app.worker(processor, {
+      useWorkerThreads,
+      workerThreadsOptions,
+      concurrency: 2,
+    });
     for (const noteLength of [1, 2, fieldBytesMax, 3])
       await queue.add('job', { noteLength }, { attempts: 3 });
     const finished = () => queue.getJobCountByTypes('completed', 'failed');

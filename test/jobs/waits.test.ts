@@ -100,3 +100,18 @@ t.test('a node that ignores the watch gets each wait alone', async (t) => {
     t.equal(ended.pop(), queue);
   }
 });
+
+t.test('waits leave a frozen node with the first write of their process', async (t) => {
+  const jobs = await JobCluster.start(firstSeed);
+  const { clock } = jobs.cluster;
+  const process = jobs.outside();
+  await jobs.run(process.add({}));
+  await clock.pass(6000);
+  await jobs.run(process.add({}));
+  const ended = awaitMany(process, 1);
+  await clock.pass(100);
+  (await jobs.cluster.leader()).pause(15_000);
+  await jobs.run(process.add({ queue: 'q0' }));
+  await clock.pass(1000);
+  t.same(ended, ['q0']);
+});
