@@ -5,7 +5,8 @@ import { median } from '../ratio.js';
 import { table } from '../report.js';
 import type { Backend } from './backends.js';
 
-const settleMs = 15_000;
+/** V8 compiles the idle paths, and shrinks its heap. */
+const settleMs = 35_000;
 
 /** One period of BullMQ's check for stalled jobs. */
 const idleMs = 30_000;

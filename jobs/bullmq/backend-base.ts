@@ -9,6 +9,7 @@ import { splitKey } from './child-queues.js';
 import { whole } from './conversions.js';
 import { closedConnection } from './errors.js';
 import type { OrderedConnection } from './ordered-connection.js';
+import { idleTimeoutMs } from './standing-waits.js';
 
 export type BackendOptions = Partial<Omit<WorkerOptions, 'connection'>>;
 
@@ -169,8 +170,9 @@ export class BackendBase {
     const after = id === '$' ? await this.#startOfNewEvents() : eventIdOf(id);
     const request = { queue: this.qualifiedName, after };
     const { clock } = this.connection.client.caller;
+    const timeoutMs = Math.min(idleTimeoutMs(clock, blockTimeout), timeoutMsMax);
     const found = await this.connection.wait('readEvents', request, (onTimeout) =>
-      blockTimeout > 0 ? clock.after(Math.min(blockTimeout, timeoutMsMax), onTimeout) : undefined,
+      timeoutMs > 0 ? clock.after(timeoutMs, onTimeout) : undefined,
     );
     if (found === undefined || found === 'timeout') return null;
     // A reader that asks for all events expects only those that remain.

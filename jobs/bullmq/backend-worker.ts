@@ -1,6 +1,7 @@
 /** The part of a BullMQ backend that workers use: claiming, waiting, locks, and the end of an attempt. */
 import type { KeepJobs, MinimalJob, MoveToDelayedOpts, MoveToWaitingChildrenOpts } from 'bullmq';
 import type { RetryJobOpts } from 'bullmq';
+import { sleep } from '../../common/call-scope.js';
 import type { RunningWorker } from '../service/running-work.js';
 import { SpaceRefusal } from '../service/space-demand.js';
 import type { Claim } from '../state/claiming.js';
@@ -11,6 +12,7 @@ import { failureOf, jobJsonOf, positive, retentionOf, whole } from './conversion
 import type { ErrorContext } from './errors.js';
 import { closedConnection } from './errors.js';
 import { JobLocks } from './job-locks.js';
+import { idleTimeoutMs } from './standing-waits.js';
 
 type Removal = boolean | number | KeepJobs | undefined;
 type FinishedJob = Pick<MinimalJob, 'id' | 'opts'>;
@@ -31,6 +33,8 @@ const timerMsMax = 2 ** 31 - 1;
 /** A shorter wait may end before the replica has looked at the queue. */
 const conclusiveWaitMsMin = 1000;
 
+const sharedCheckMs = 1000;
+
 export class BackendWorker extends BackendGetters {
   readonly minimumBlockTimeout = 0.001;
   /** The last claim found a job, or a wait has reported one. Otherwise a claim reads first, and usually writes nothing. */
@@ -39,6 +43,8 @@ export class BackendWorker extends BackendGetters {
   #knownDueMs = 0;
   /** BullMQ claims right after a wait has timed out. That needs no read, because the wait still stands. */
   #hasWaitedInVain = false;
+  /** Monotonic: the last check for stalled jobs. */
+  #checkedMs: number | undefined;
   #started: Promise<unknown> | undefined;
   /** The jobs that this worker is running. */
   readonly #held = new Set<string>();
@@ -89,7 +95,11 @@ export class BackendWorker extends BackendGetters {
     if (this.closing !== undefined) throw closedConnection();
     // A paused worker does not wait, so this one was resumed. BullMQ ends the interruption only if its loop had ended.
     this.connection.allowWaits();
-    const timeoutMs = Math.min(Math.ceil(blockTimeout * 1000), timerMsMax);
+    const givenMs = Math.ceil(blockTimeout * 1000);
+    const roundedMs = idleTimeoutMs(this.connection.client.caller.clock, givenMs);
+    const isJobDue =
+      this.#knownDueMs > 0 && this.#knownDueMs <= Date.now() + Math.max(givenMs, roundedMs);
+    const timeoutMs = Math.min(isJobDue ? givenMs : roundedMs, timerMsMax);
     // During a shutdown, a queue without jobs stands in for this one.
     const queue = this.connection.client.running.isStopping ? '' : this.qualifiedName;
     const request = { queue, knownDueMs: this.#knownDueMs };
@@ -190,6 +200,7 @@ export class BackendWorker extends BackendGetters {
   }
 
   async moveStalledJobsToWait(): Promise<string[]> {
+    await this.#untilSharedCheck();
     const request = {
       queue: this.qualifiedName,
       stallsMax: whole(this.options.maxStalledCount ?? 1),
@@ -206,6 +217,17 @@ export class BackendWorker extends BackendGetters {
     for (const id of this.#held) this.#letGo(id);
     this.connection.client.running.workers.delete(this.#running);
     await super.close(force);
+  }
+
+  /** After the first, rare checks for stalled jobs begin at whole seconds, so that those of a process share a read. */
+  async #untilSharedCheck(): Promise<void> {
+    const { clock, closing } = this.connection.client.caller;
+    const [lastMs, nowMs] = [this.#checkedMs, clock.monotonicMs()];
+    this.#checkedMs = nowMs;
+    if (lastMs === undefined || nowMs - lastMs < 10 * sharedCheckMs) return;
+    await sleep(clock, Math.ceil(sharedCheckMs - (nowMs % sharedCheckMs)), closing).catch(
+      () => undefined,
+    );
   }
 
   /** Undefined while the backend or the process is shutting down. */

@@ -3,7 +3,7 @@
  * timeouts, so an idle worker or event reader sends nothing.
  */
 import { deferred } from '../../common/call-scope.js';
-import type { Timer } from '../../common/clock.js';
+import type { Clock, Timer } from '../../common/clock.js';
 import type { Call } from '../state/operations.js';
 import type { Outcome } from '../state/refusal.js';
 
@@ -11,6 +11,17 @@ import type { Outcome } from '../state/refusal.js';
 type Begin = (call: Call, topic: string, signal: AbortSignal) => Promise<Outcome | undefined>;
 
 export type StartTimer = (onTimeout: () => void) => Timer | undefined;
+
+/** Long timeouts end at multiples of this, so that hundreds of idle workers wake their process together. */
+const idleStepMs = 500;
+
+/** A timeout that is too short to be rounded is returned unchanged. */
+export function idleTimeoutMs(clock: Clock, timeoutMs: number): number {
+  if (timeoutMs < 10 * idleStepMs) return timeoutMs;
+  const nowMs = Math.floor(clock.monotonicMs());
+  // Rounding up would add a whole step to each timeout that begins just after one.
+  return Math.round((nowMs + timeoutMs) / idleStepMs) * idleStepMs - nowMs;
+}
 
 interface Standing {
   readonly controller: AbortController;

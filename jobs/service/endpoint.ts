@@ -64,7 +64,7 @@ export interface Endpoint {
   /** Linearizable. Answers at least the first call, and the others as far as the size of a reply allows. */
   read(calls: readonly Call[]): Promise<readonly Outcome[]>;
   watch(request: WatchRequest, signal?: AbortSignal): Promise<WatchReply>;
-  /** One wait alone, if the client or the node is older than 0.8.0. */
+  /** One wait alone, if it cannot be part of a watch. */
   wait(wait: Wait, signal?: AbortSignal): Promise<Outcome>;
   announce(attendance: Attendance): Promise<void>;
 }

@@ -4,6 +4,7 @@ import type { Client } from '../../client/client.js';
 import type { Logger } from '../../common/logger.js';
 import { asLogLogError, LogLogError, withOutcome } from '../../proto/errors.js';
 import { operationsMax } from '../state/limits.js';
+import { notYet } from '../state/operation.js';
 import type { Call, OperationName, RequestOf, ResultOf } from '../state/operations.js';
 import type { Outcome } from '../state/refusal.js';
 import { Refusal } from '../state/refusal.js';
@@ -93,24 +94,33 @@ export class JobClient {
 
   /** Returns the first outcome that is not pending, or undefined when the signal is aborted. */
   async wait(call: Call, topic: string, signal: AbortSignal): Promise<Outcome | undefined> {
-    const { clock } = this.caller;
-    const scope = new Scope(clock, 'the wait', { signal }, this.#scope.signal);
-    const caller = { ...this.caller, closing: scope.signal };
-    const alone = (): Promise<Outcome> =>
-      this.#endpoint.wait({ call, topic, timeoutMs: waitMsMax }, scope.signal);
     try {
       for (;;) {
-        const nextMs = clock.monotonicMs() + pollMs;
-        const outcome = await (this.#waits.isSupported
-          ? this.#waits.wait(call, topic, scope.signal)
-          : withRetries(caller, holdMs, alone));
-        if (!isPending(outcome)) return outcome;
-        const pauseMs = nextMs - clock.monotonicMs();
-        if (pauseMs > 0) await sleep(clock, pauseMs, scope.signal);
+        const outcome = this.#waits.isSupported
+          ? await this.#waits.wait(call, topic, signal)
+          : { value: notYet };
+        if (outcome === undefined || !isPending(outcome)) return outcome;
+        const alone = await this.#waitAlone(call, topic, signal);
+        if (!isPending(alone)) return alone;
       }
     } catch (error) {
       if (signal.aborted) return undefined;
       throw withOutcome(asLogLogError(error), 'none');
+    }
+  }
+
+  /** For a node that is older than 0.8.0, or has reached its limit of waits. */
+  async #waitAlone(call: Call, topic: string, signal: AbortSignal): Promise<Outcome> {
+    const { clock } = this.caller;
+    const scope = new Scope(clock, 'the wait', { signal }, this.#scope.signal);
+    const nextMs = clock.monotonicMs() + pollMs;
+    try {
+      const outcome = await withRetries({ ...this.caller, closing: scope.signal }, holdMs, () =>
+        this.#endpoint.wait({ call, topic, timeoutMs: waitMsMax }, scope.signal),
+      );
+      const pauseMs = nextMs - clock.monotonicMs();
+      if (isPending(outcome) && pauseMs > 0) await sleep(clock, pauseMs, scope.signal);
+      return outcome;
     } finally {
       scope.end();
     }

@@ -25,7 +25,7 @@ const pollsMax = 2;
 const unsupportedMs = 60_000;
 
 interface Waiting extends KeyedWait {
-  readonly resolve: (outcome: Outcome) => void;
+  readonly resolve: (outcome: Outcome | undefined) => void;
   readonly reject: (error: LogLogError) => void;
 }
 
@@ -54,6 +54,8 @@ export class Waits {
     this.#caller = caller;
     this.#endpoint = endpoint;
     this.#watch = this.#newWatch();
+    // One listener for all: the cost of adding and removing one grows with their number.
+    caller.closing.addEventListener('abort', () => this.#rejectAll(reasonOf(caller.closing)));
   }
 
   /** False while the node is older than 0.8.0. Each wait is then a call of its own. */
@@ -61,18 +63,24 @@ export class Waits {
     return this.#caller.clock.monotonicMs() >= this.#unsupportedUntilMs;
   }
 
-  /** The outcome is still pending if the node cannot keep the wait. `signal` is that of a scope. */
-  wait(call: Call, topic: string, signal: AbortSignal): Promise<Outcome> {
-    if (signal.aborted) return Promise.reject(reasonOf(signal));
+  /** The outcome is still pending if the node cannot keep the wait, and undefined if the signal is aborted. */
+  wait(call: Call, topic: string, signal: AbortSignal): Promise<Outcome | undefined> {
+    const { closing } = this.#caller;
+    if (signal.aborted) return Promise.resolve(undefined);
+    if (closing.aborted) return Promise.reject(reasonOf(closing));
     const key = (this.#lastKey += 1);
-    const giveUp = (): void => this.#take(key)?.reject(reasonOf(signal));
+    const giveUp = (): void => this.#take(key)?.resolve(undefined);
     signal.addEventListener('abort', giveUp, { once: true });
-    return new Promise<Outcome>((resolve, reject) => {
+    return new Promise<Outcome | undefined>((resolve, reject) => {
       const waiting = { key, call, topic, resolve, reject };
       this.#waits.set(key, waiting);
       this.#watch.added.add(waiting);
       this.#schedule();
     }).finally(() => signal.removeEventListener('abort', giveUp));
+  }
+
+  #rejectAll(error: LogLogError): void {
+    for (const key of this.#waits.keys()) this.#take(key)?.reject(error);
   }
 
   #newWatch(): Watch {
@@ -145,7 +153,7 @@ export class Waits {
       this.#attempts ??= new Attempts(this.#caller, holdMs);
       await this.#attempts.pauseAfter(cause, unavailableFor(holdMs));
     } catch (error) {
-      for (const key of this.#waits.keys()) this.#take(key)?.reject(asLogLogError(error));
+      this.#rejectAll(asLogLogError(error));
     }
     if (this.#waits.size === 0) this.#attempts = undefined;
     watch.state = 'new';
