@@ -314,6 +314,9 @@ export class BackendWorker extends BackendGetters {
     this.#knownDueMs = dueMs;
     const found =
       claimed && (claim.found === undefined ? await this.find(claimed.id) : claim.found);
+    // BullMQ sleeps as soon as it is told of a rate limit, and would not start a job that the same batch has claimed.
+    if (limitMs > 0)
+      await new Promise<void>((resolve) => this.connection.client.caller.clock.soon(resolve));
     if (!found) return limitMs + dueMs > 0 ? [null, 0, limitMs, dueMs] : [];
     const { id } = found.job;
     if (!this.#held.has(id) && this.closing === undefined) {

@@ -115,7 +115,10 @@ export class Connection extends EventEmitter {
     const outcome = await this.#poll(this.client.read(callOf('claim', request)));
     if (outcome?.refused === 'needsWrite')
       return this.write('claim', request, undefined, expectedBytes);
-    return outcome && resultOf<'claim'>(outcome);
+    const claim = outcome && resultOf<'claim'>(outcome);
+    // The read may have seen a later write reach the rate limit, whose job must be returned first.
+    if (claim?.limitMs !== undefined) await this.#lastWrite?.catch(() => undefined);
+    return claim;
   }
 
   /** BullMQ polls in a loop. After LogLog is closed, that stops here until the worker or reader is closed too. */

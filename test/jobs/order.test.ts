@@ -54,3 +54,17 @@ t.test('later calls, and close, wait for all parts of a bulk', async (t) => {
   t.same([(await bulk).length, (await later).id], [3, '4']);
   t.ok((await count) >= 3);
 });
+
+t.test('a job is returned before the rate limit that its claim has reached', async (t) => {
+  const app = await application(t);
+  await app.queue().addBulk(bulkOf(3));
+  const worker = app.worker(null, { limiter: { max: 2, duration: 60_000 } });
+  const first = await worker.getNextJob('a');
+  const backend = worker.getBackend();
+  const order: string[] = [];
+  await Promise.all([
+    backend.moveToCompleted(first as never, 1, false, 'a', true).then(() => order.push('job')),
+    backend.moveToActive('b').then(() => order.push('limit')),
+  ]);
+  t.same(order, ['job', 'limit']);
+});
