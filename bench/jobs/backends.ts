@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process';
 import { chmod } from 'node:fs/promises';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { BackendFactory, IQueueBackend } from 'bullmq';
 import { createPostgresBackend, createRedisBackend, Queue } from 'bullmq';
@@ -26,7 +27,7 @@ export type Defer = (stop: () => Promise<unknown> | void) => void;
 export interface BackendSystem {
   readonly title: string;
   /** Undefined if its server is not installed. */
-  start(directory: string, defer: Defer): Promise<Backend | undefined>;
+  start(directory: string, defer: Defer, checkout?: string): Promise<Backend | undefined>;
 }
 
 async function planOne(directory: string): Promise<ServerPlan> {
@@ -100,6 +101,20 @@ const embedded: BackendSystem = {
   },
 };
 
+const otherCheckout: BackendSystem = {
+  title: 'LogLog, the other checkout',
+  async start(directory, defer, checkout) {
+    if (checkout === undefined) return undefined;
+    const load = (path: string): Promise<unknown> =>
+      import(pathToFileURL(join(checkout, 'dist', path)).href);
+    const library = (await load('index.js')) as { open: typeof open };
+    const bullmq = (await load('jobs/bullmq/index.js')) as { createBackend: typeof createBackend };
+    const loglog = await library.open({ directory, handleSignals: false });
+    defer(loglog.close);
+    return { connection: {}, factory: await bullmq.createBackend(loglog) };
+  },
+};
+
 const threeNodes: BackendSystem = {
   title: 'LogLog, three nodes',
   async start(directory, defer) {
@@ -131,6 +146,7 @@ async function openAllReplicas(client: Client): Promise<void> {
 
 export const systems = {
   embedded,
+  checkout: otherCheckout,
   'three-nodes': threeNodes,
   redis: syncedRedis,
   postgres,

@@ -22,6 +22,7 @@ interface Flags {
   readonly rounds: number;
   readonly backlog?: number;
   readonly idle?: number;
+  readonly checkout?: string;
   readonly directory: string;
 }
 
@@ -32,6 +33,7 @@ const turnMs = 400;
 const warmUpMs = 4000;
 
 const comparisons: readonly (readonly [SystemName, SystemName])[] = [
+  ['embedded', 'checkout'],
   ['embedded', 'redis'],
   ['embedded', 'postgres'],
   ['embedded', 'redis-defaults'],
@@ -53,6 +55,7 @@ const command = new Command(script)
   .addOption(
     number('--idle <count>', 'instead, measure this many idle queues', { min: 1, max: 100_000 }),
   )
+  .option('--checkout <directory>', "a built checkout of another commit, for the system 'checkout'")
   .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 
 type Samples = Map<SystemName, Rates[]>;
@@ -126,7 +129,7 @@ async function run(
   await chmod(directory, 0o755);
   for (const name of backlog === undefined ? wanted : (['embedded'] as const)) {
     await mkdir(join(directory, name));
-    const backend = await systems[name].start(join(directory, name), defer);
+    const backend = await systems[name].start(join(directory, name), defer, flags.checkout);
     if (backend === undefined) tell(`skipping ${name}, which is not installed`);
     else if (backlog === undefined) backends.set(name, backend);
     else return [await measureBacklogs(backend, [Math.round(backlog / 10), backlog])];
