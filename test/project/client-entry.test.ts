@@ -16,7 +16,7 @@ const program = `
 async function modulesOf(entry: string): Promise<string[]> {
   const args = ['--input-type=module', '--eval', program, entry];
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: repositoryRoot });
-  return [...new Set(stdout.split('\n'))].filter((url) => url.includes('/dist/'));
+  return [...new Set(stdout.split('\n'))].filter((url) => /^file:.*\/dist\//.test(url));
 }
 
 t.test('the client comes without the server, the machines and the streams', async (t) => {
