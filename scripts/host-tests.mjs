@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { root } from './run-tap.mjs';
 
 /** Each host test, and `npm test` on Node.js 20, has passed with its paths as they are in this commit. */
-const verifiedCommit = 'da087e04eae4f06b19c5496e7f1e10f027e7661d';
+const verifiedCommit = '9347d587aacd3324f6f2b69696865d9ecb6d46be';
 
 const pinnedVersions = 'test/interop/third-party.ts';
 const hostProcess = 'test/hosts/host-process.ts';
