@@ -3,7 +3,8 @@ import t from 'tap';
 import { firstSeed, runs } from '../harness/seeds.js';
 import { runBlackouts } from './blackouts.js';
 
-const count = runs(20, 1000);
+/** About a fifth hit a node in appending mode, so a smaller sample may have none. */
+const count = runs(150, 1000);
 
 t.test('all nodes lose power at once, and nothing that was acknowledged is lost', async (t) => {
   const { acknowledged, whileAppending, lost } = await runBlackouts(firstSeed, count);
