@@ -142,7 +142,9 @@ t.test('an expired deadline aborts the signal of the service', async (t) => {
       resolve,
     );
   });
-  t.match(errorFromGrpc(await failed, 'unknown'), { code: 'DEADLINE', outcome: 'unknown' });
+  const { code, outcome, message } = errorFromGrpc(await failed, 'unknown');
+  // Both sides have the same deadline. If the node's reply comes first, it knows that a read has no effect.
+  t.same([code, outcome], ['DEADLINE', message.startsWith('grpc-timeout') ? 'none' : 'unknown']);
   await until(() => service.signals[0]?.aborted === true);
 });
 
