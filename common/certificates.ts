@@ -1,9 +1,8 @@
 /** Certificates and keys in PEM files, and the names in certificates. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import type { Socket } from 'node:net';
 import type { Server, TlsOptions } from 'node:tls';
-import { createSecureContext, TLSSocket } from 'node:tls';
+import { createSecureContext } from 'node:tls';
 import { LogLogError } from '../proto/errors.js';
 import type { Clock } from './clock.js';
 import { LiveFiles } from './live-files.js';
@@ -110,27 +109,6 @@ export function renewCertificates(server: Server, certificates: LiveFiles<Certif
     installed = certificates.content;
     server.setSecureContext(installed);
   });
-}
-
-/** Who the other side is, as its certificate says. */
-export interface CertificateNames {
-  readonly commonName: string;
-  /** Names such as `loglog://prod/node/n1`. */
-  readonly uris: readonly string[];
-}
-
-/** Undefined without TLS, and for a certificate that our authority has not signed. */
-export function namesOfPeer(socket: Socket): CertificateNames | undefined {
-  if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
-  const { subject, subjectaltname = '' } = socket.getPeerCertificate();
-  if (subject === undefined) return undefined;
-  return { commonName: String(subject.CN ?? ''), uris: urisIn(subjectaltname) };
-}
-
-/** Node.js puts names with a comma in quotes; what they hold is no name of its own. */
-export function urisIn(alternativeNames: string): string[] {
-  const names = alternativeNames.replace(/"(?:[^"\\]|\\.)*"/g, '""').split(', ');
-  return names.filter((name) => name.startsWith('URI:')).map((name) => name.slice(4));
 }
 
 function messageOf(error: unknown): string {

@@ -28,6 +28,11 @@ export class LiveFiles<Content> {
     return this.#content;
   }
 
+  /** Identifies the files that `content` was read from. */
+  get version(): string {
+    return this.#version;
+  }
+
   /**
    * Reads the files if they have changed, and never throws. Returns true only to the first caller that sees a
    * change: code that shares an instance must compare `content` instead.

@@ -15,6 +15,7 @@ export type { VerifyReport } from './offline/verify-directory.js';
 export { verifyDirectory } from './offline/verify-directory.js';
 export type { NodeEvent } from './replica/node-event.js';
 export { checkNode, ServerNode } from './node/node.js';
+export { createUsageMemory } from './access/shared-usage.js';
 export type { StreamsSecurity } from './node/streams-security.js';
 export { openStreamsSecurity } from './node/streams-security.js';
 export type { Monitoring } from './node/monitoring.js';
@@ -32,7 +33,7 @@ export {
   parseArchiveOption,
   parseZone,
 } from './settings/options.js';
-export { nodeUri } from './identity/node-certificates.js';
+export { nodeUri } from '../common/certificate-names.js';
 export { loadIdentity } from './identity/identity.js';
 export { checkMigrated } from './identity/migration-state.js';
 export type { Migrated } from './offline/migration.js';

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Caller } from '../../common/caller.js';
-import { namesOfPeer } from '../../common/certificates.js';
+import { namesOfPeer } from '../../common/certificate-names.js';
 import type { Clock, Timer } from '../../common/clock.js';
 import type { LiveFiles } from '../../common/live-files.js';
 import type { Logger } from '../../common/logger.js';
@@ -18,6 +18,7 @@ import { ClientUsage } from './client-usage.js';
 import type { LiveRules } from './live-rules.js';
 import type { RulesLookup } from './principal.js';
 import { Principal } from './principal.js';
+import type { SharedUsage } from './shared-usage.js';
 import type { Claims } from './web-tokens.js';
 
 export interface AccessOptions {
@@ -26,6 +27,8 @@ export interface AccessOptions {
   readonly nodeUris: string;
   /** Without a file, whoever has a certificate of the authority may do everything, and nobody else. */
   readonly asksForCertificate: boolean;
+  /** Set if other threads serve the same clients. */
+  readonly sharedUsage?: SharedUsage | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -109,7 +112,7 @@ export class Access {
       address: socket.remoteAddress ?? '',
       currentRules,
       usageOf: (rules) => {
-        const usage = this.#usages.get(rules) ?? new ClientUsage(clock);
+        const usage = this.#usages.get(rules) ?? this.#newUsage(rules);
         this.#usages.set(rules, usage);
         usage.connect(socket, rules);
         return usage;
@@ -124,6 +127,12 @@ export class Access {
     });
     this.#known.set(socket, { authorization, principal });
     return principal;
+  }
+
+  #newUsage({ name, limits }: ClientRules): ClientUsage {
+    const { clock, sharedUsage } = this.#options;
+    if (Object.keys(limits).length === 0) return new ClientUsage(clock);
+    return new ClientUsage(clock, sharedUsage?.countersOf(`${this.#rules?.version} ${name}`));
   }
 
   #deny({ socket }: Caller, error: unknown): never {

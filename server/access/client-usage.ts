@@ -7,63 +7,77 @@ import type { ClientLimits, ClientRules } from './client-rules.js';
 /** What a client may take at once after a pause. */
 const burstMs = 1000;
 
-/** Counts up to a number per second: whoever takes more has to wait. */
-class Pace {
-  readonly #clock: Clock;
-  #paidMs = -Infinity;
+export interface Counters {
+  connections: number;
+  streams: number;
+  /** The monotonic time until which the client has used up its rate of bytes. */
+  bytesPaidMs: number;
+  /** The monotonic time until which the client has used up its rate of appends. */
+  appendsPaidMs: number;
+}
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
+/** Gives exclusive access to a client's counters, which other threads may share. `use` must not change them if it throws. */
+export type WithCounters = <Result>(use: (counters: Counters) => Result) => Result;
 
-  take(amount: number, perSecond: number): void {
-    this.#paidMs = Math.max(this.#clock.monotonicMs(), this.#paidMs) + (amount * 1000) / perSecond;
-  }
-
-  /** Until it may take more. */
-  get waitMs(): number {
-    return Math.max(0, this.#paidMs - burstMs - this.#clock.monotonicMs());
-  }
+function ownCounters(): WithCounters {
+  const counters = { connections: 0, streams: 0, bytesPaidMs: -Infinity, appendsPaidMs: -Infinity };
+  return (use) => use(counters);
 }
 
 export class ClientUsage {
   readonly #sockets = new Set<Socket>();
-  readonly #bytes: Pace;
-  readonly #appends: Pace;
-  #streams = 0;
+  readonly #clock: Clock;
+  readonly #withCounters: WithCounters;
 
-  constructor(clock: Clock) {
-    this.#bytes = new Pace(clock);
-    this.#appends = new Pace(clock);
+  constructor(clock: Clock, withCounters = ownCounters()) {
+    this.#clock = clock;
+    this.#withCounters = withCounters;
   }
 
   /** A call has come on this connection. Throws RESOURCE_EXHAUSTED if the client has too many others. */
   connect(socket: Socket, rules: ClientRules): void {
     // A closed socket would never be removed.
     if (this.#sockets.has(socket) || socket.destroyed) return;
-    checkLimit(this.#sockets.size, 'connections', rules);
+    const release = this.#acquire('connections', rules);
     this.#sockets.add(socket);
-    socket.once('close', () => this.#sockets.delete(socket));
+    socket.once('close', () => {
+      this.#sockets.delete(socket);
+      release();
+    });
   }
 
   /** Throws RESOURCE_EXHAUSTED if there are too many. Call the result when the stream has closed. */
   openStream(rules: ClientRules): () => void {
-    checkLimit(this.#streams, 'streams', rules);
-    this.#streams += 1;
+    return this.#acquire('streams', rules);
+  }
+
+  #acquire(what: 'connections' | 'streams', rules: ClientRules): () => void {
+    this.#withCounters((counters) => {
+      checkLimit(counters[what], what, rules);
+      counters[what] += 1;
+    });
     let isOpen = true;
     return () => {
-      if (isOpen) this.#streams -= 1;
+      if (isOpen) this.#withCounters((counters) => (counters[what] -= 1));
       isOpen = false;
     };
   }
 
-  transferred(bytes: number, { bytesPerSecond = Infinity }: ClientLimits): void {
-    this.#bytes.take(bytes, bytesPerSecond);
+  transferred(bytes: number, { bytesPerSecond }: ClientLimits): void {
+    if (bytesPerSecond !== undefined) this.#charge('bytesPaidMs', bytes / bytesPerSecond);
   }
 
   appended(bytes: number, limits: ClientLimits): void {
     this.transferred(bytes, limits);
-    this.#appends.take(1, limits.appendsPerSecond ?? Infinity);
+    if (limits.appendsPerSecond !== undefined)
+      this.#charge('appendsPaidMs', 1 / limits.appendsPerSecond);
+  }
+
+  #charge(rate: 'bytesPaidMs' | 'appendsPaidMs', seconds: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#withCounters(
+      (counters) => (counters[rate] = Math.max(nowMs, counters[rate]) + 1000 * seconds),
+    );
   }
 
   /** Throws RESOURCE_EXHAUSTED while the client is over a rate limit. */
@@ -76,7 +90,8 @@ export class ClientUsage {
 
   /** Until the client may transfer more. */
   get waitMs(): number {
-    return Math.max(this.#bytes.waitMs, this.#appends.waitMs);
+    const paidMs = this.#withCounters((each) => Math.max(each.bytesPaidMs, each.appendsPaidMs));
+    return Math.max(0, paidMs - burstMs - this.#clock.monotonicMs());
   }
 }
 

@@ -8,21 +8,13 @@ import type { RequestListener, Server as HttpServer, ServerOptions } from 'node:
 import { Agent, createServer } from 'node:https';
 import type { Socket } from 'node:net';
 import type { PeerCertificate } from 'node:tls';
+import { namesOfPeer, nodeUri, urisIn } from '../../common/certificate-names.js';
 import type { Certificates } from '../../common/certificates.js';
-import {
-  namesOfPeer,
-  renewCertificates,
-  serverOptions,
-  urisIn,
-} from '../../common/certificates.js';
+import { renewCertificates, serverOptions } from '../../common/certificates.js';
 import type { LiveFiles } from '../../common/live-files.js';
 import type { Logger } from '../../common/logger.js';
 import type { NodeId } from '../raft/types.js';
 import { invalid } from '../settings/host-port.js';
-
-export function nodeUri(clusterName: string, id: NodeId): string {
-  return `loglog://${clusterName}/node/${id}`;
-}
 
 /** Throws CONFIG_INVALID if the other nodes would reject this certificate of a node, in PEM. */
 export function checkNodeCertificate(

@@ -17,7 +17,7 @@ import type { TailStream, UploadStream } from '../../proto/service.js';
 import { Access } from '../../server/access/access.js';
 import { guard } from '../../server/access/guarded-service.js';
 import { GrpcServer } from '../../server/api/grpc-server.js';
-import { nodeUri } from '../../server/identity/node-certificates.js';
+import { nodeUri } from '../../common/certificate-names.js';
 import { RecordingService } from '../api/recording-service.js';
 import { TestAuthority } from '../harness/certificates.js';
 

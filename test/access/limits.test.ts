@@ -6,7 +6,7 @@ import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { Access } from '../../server/access/access.js';
 import { guard } from '../../server/access/guarded-service.js';
-import { nodeUri } from '../../server/identity/node-certificates.js';
+import { nodeUri } from '../../common/certificate-names.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
 import { until } from '../api/grpc-fixture.js';
 import { page, RecordingService } from '../api/recording-service.js';

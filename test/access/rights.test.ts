@@ -5,7 +5,7 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import type { ClientIdentity } from '../../client/transport/grpc-transport.js';
-import { urisIn } from '../../common/certificates.js';
+import { urisIn } from '../../common/certificate-names.js';
 import { quiet } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';
 import type { LogLogError } from '../../proto/errors.js';

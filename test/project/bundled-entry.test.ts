@@ -60,7 +60,7 @@ t.test(
     t.ok(names.includes('true') && names.includes('false'), 'both threads have reported');
     t.same(
       names.filter((name) =>
-        /node_modules.ws.|grpc-js.*client|NativeModule (http2|.*undici)$/.test(name),
+        /node_modules.ws.|grpc-js.*client|NativeModule (http2|https|tls|.*undici)$/.test(name),
       ),
       [],
     );
