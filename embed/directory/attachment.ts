@@ -319,10 +319,10 @@ export class Attachment implements LocalRelay {
     link.send([{ call: 0, type: isPrepared ? 'prepared' : 'declined' }]);
   }
 
-  /** Reports an owner that is stopped, and bounds the wait of calls. */
+  /** Reports an owner that is stopped, and bounds the wait of calls. A process that owns the directory does so until it closes. */
   async #watch(): Promise<void> {
     const { directory, logger } = this.#parts;
-    for (await this.#pause(beatMs); this.isUsable; await this.#pause(beatMs)) {
+    for (await this.#pause(beatMs); this.isUsable && !this.isOwner; await this.#pause(beatMs)) {
       const current = this.#current;
       this.#silentBeats = current?.isOwn === false ? this.#silentBeats + 1 : 0;
       this.#heldBeats = this.#route.isBound ? 0 : this.#heldBeats + 1;

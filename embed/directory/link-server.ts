@@ -45,12 +45,12 @@ export class LinkServer {
   /** The last event about the leader, and the last about the disk. After a takeover, processes connect too late for them. */
   readonly #events = new Map<boolean, OwnerControl>();
   #service: Service | undefined;
+  #isBeating = false;
 
   constructor(clock: Clock, owner: { readonly pid: number; readonly release: string }) {
     this.#clock = clock;
     this.#greeting = { call: 0, type: 'greeting', versions: [linkVersion], ...owner };
     this.#scope = new Scope(clock, 'the links', {});
-    void this.#beat();
   }
 
   get closed(): AbortSignal {
@@ -63,6 +63,7 @@ export class LinkServer {
     this.#attached.add(attached);
     // The own application may be blocked, and needs no round trip to agree on a version.
     if (isOwn) attached.hasSaidHello = true;
+    else if (!this.#isBeating) void this.#beat();
     link.send([this.#greeting, ...this.#events.values()]);
     link.listen(
       (message) => this.#received(attached, message),
@@ -158,10 +159,13 @@ export class LinkServer {
     for (const { link, isOwn } of this.#attached) if (!isOwn) link.send([message]);
   }
 
+  /** Runs while other processes are attached. */
   async #beat(): Promise<void> {
-    while (!this.closed.aborted) {
+    this.#isBeating = true;
+    while (!this.closed.aborted && [...this.#attached].some(({ isOwn }) => !isOwn)) {
       await sleep(this.#clock, beatMs, this.closed).catch(() => undefined);
       this.#toOthers({ call: 0, type: 'beat' });
     }
+    this.#isBeating = false;
   }
 }
