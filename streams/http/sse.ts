@@ -46,6 +46,9 @@ const sseHeaders: Headers = {
 /** Replaces a temporary error for a reconnecting `EventSource`, which gives up after any status other than 200. */
 export const reconnectLater: Answer = { status: 200, headers: sseHeaders, body: retryField };
 
+/** Readers at the same position share a page, and those with the same cursor also its events. */
+const eventsByCursor = new WeakMap<StreamPage, Map<string, Buffer>>();
+
 export class SseReader {
   readonly #context: HttpContext;
   readonly #response: Responder;
@@ -137,27 +140,27 @@ export class SseReader {
     const range = rangeOf(memory, page);
     const isOver = page.stream.isClosed && page.position === page.stream.tail;
     const isNews = page.bytes.length > 0 || !this.#isUpToDate || isOver;
-    const control = isNews ? this.#controlEvent(page, isOver) : '';
+    const isFirst = !this.#hasBegun;
     this.#place = { stream: page.stream, position: page.position, offset: page.offset };
     this.#isUpToDate = page.isUpToDate;
     this.#hasBegun = true;
     if (range.bytes.length < range.position - range.from) {
       this.#isLastEvent = isOver;
+      const control = this.#controlEvent(page, isOver, isFirst);
       this.#rest = this.#eventPieces(range, new DataEncoder(page), control);
       return this.#advance();
     }
-    const fields = dataFields(page);
-    if (isNews)
-      this.#write(fields === '' ? control : `event: data\n${fields}${idField(page)}${control}`);
+    if (isNews) this.#write(this.#eventsOf(page, isOver, isFirst));
     if (isOver) this.#end();
-    else if (this.#unsent === undefined) this.#advance();
+    // node:http sends the events of all readers after this turn's promises, and asking for the next page would delay that.
+    else if (this.#unsent === undefined) this.#context.service.clock.soon(() => this.#advance());
   }
 
   async #sendPiece(rest: AsyncGenerator<string, void>): Promise<void> {
     const { done, value } = await rest.next();
     if (this.#follower === undefined) return;
     if (done) this.#rest = undefined;
-    else this.#write(value);
+    else this.#write(Buffer.from(value));
     if (done && this.#isLastEvent) this.#end();
     else if (this.#unsent === undefined) this.#advance();
   }
@@ -173,9 +176,21 @@ export class SseReader {
     yield `${encoder.end()}\n${idField(range)}${control}`;
   }
 
-  #write(text: string): void {
-    // Given a string, Node.js 24.24 reports backpressure by its bytes but emits `drain` by its characters, so none may come.
-    const bytes = Buffer.from(text);
+  /** A reader's first events have a field of their own, and are not shared. */
+  #eventsOf(page: StreamPage, isOver: boolean, isFirst: boolean): Buffer {
+    const known = isFirst ? undefined : eventsByCursor.get(page)?.get(this.#cursor);
+    if (known !== undefined) return known;
+    const [fields, control] = [dataFields(page), this.#controlEvent(page, isOver, isFirst)];
+    const events = Buffer.from(
+      fields === '' ? control : `event: data\n${fields}${idField(page)}${control}`,
+    );
+    if (!isFirst)
+      eventsByCursor.set(page, (eventsByCursor.get(page) ?? new Map()).set(this.#cursor, events));
+    return events;
+  }
+
+  /** Given a string, Node.js 24.24 reports backpressure by its bytes but emits `drain` by its characters, so none may come. */
+  #write(bytes: Buffer): void {
     if (this.#response.write(bytes)) return;
     this.#unsent = this.#context.memory.open(bytes.length, () => this.#destroy());
   }
@@ -185,7 +200,11 @@ export class SseReader {
     this.#unsent = undefined;
   }
 
-  #controlEvent({ stream, offset, isUpToDate }: StreamPage, isOver: boolean): string {
+  #controlEvent(
+    { stream, offset, isUpToDate }: StreamPage,
+    isOver: boolean,
+    isFirst: boolean,
+  ): string {
     const control = JSON.stringify({
       streamNextOffset: offset,
       ...(isOver
@@ -194,7 +213,7 @@ export class SseReader {
       ...(isUpToDate && { upToDate: true }),
     });
     const id = isOver ? offset + finalIdSuffix : offset;
-    return `event: control\ndata:${control}\nid:${id}\n${this.#hasBegun ? '' : retryField}\n`;
+    return `event: control\ndata:${control}\nid:${id}\n${isFirst ? retryField : ''}\n`;
   }
 
   #checkLater(): void {
