@@ -5,7 +5,8 @@ import { setFlagsFromString } from 'node:v8';
  * heap whenever that has grown by a share of its size, and buffers count as growth: with megabytes passing
  * through the 15 MB heap of a node, that took a third of the CPU time. So the heap may grow tenfold first.
  * And V8 optimises a function after it has run often, which takes seconds at a few hundred appends per
- * second, so the thresholds are lowered. Versions of V8 differ in their flags, and complain about those that
+ * second, so the thresholds are lowered. Less inlining shortens the compilation, which competes with the node for
+ * its cores. Versions of V8 differ in their flags, and complain about those that
  * they do not know.
  */
 export function v8Flags(version: string): readonly string[] {
@@ -21,6 +22,7 @@ export function v8Flags(version: string): readonly string[] {
           '--invocation-count-for-maglev=50',
           '--invocation-count-for-turbofan=250',
           '--minimum-invocations-after-ic-update=100',
+          '--max-inlined-bytecode-size-cumulative=200',
         ]),
   ];
 }
