@@ -7,6 +7,8 @@ export interface ListenAddress {
   readonly host: string;
   /** 0 lets the system choose. */
   readonly port: number;
+  /** Lets other threads bind the same address. The kernel then distributes the connections. */
+  readonly reusePort?: boolean | undefined;
 }
 
 /** Resolves to the address that was bound, as `host:port`; throws ADDRESS_IN_USE or CONFIG_INVALID. */
@@ -14,10 +16,13 @@ export async function listen(server: Server, at: ListenAddress, logger: Logger):
   await new Promise<void>((resolve, reject) => {
     const fail = (error: Error) => reject(listenError(error, hostPort(at.host, at.port)));
     server.once('error', fail);
-    server.listen({ host: at.host, port: at.port }, () => {
-      server.off('error', fail);
-      resolve();
-    });
+    server.listen(
+      { host: at.host, port: at.port, ...(at.reusePort && { reusePort: true }) },
+      () => {
+        server.off('error', fail);
+        resolve();
+      },
+    );
   });
   // Emitted if the process has run out of file descriptors, for example: keep listening.
   server.on('error', (error) => logger.error({ err: error }, 'connection not accepted'));

@@ -19,6 +19,8 @@ import { HttpMemory } from './http/http-memory.js';
 import { checkedReducers } from './service/reducer.js';
 import { RootGateway } from './service/root-gateway.js';
 import { StreamService } from './service/stream-service.js';
+import type { ThreadLimits } from './service/thread-limits.js';
+import { threadLimits } from './service/thread-limits.js';
 import type { ShardDisks } from './shards/hosted-shards.js';
 import type { StreamsOptions } from './streams-options.js';
 import { streamsOptionTypes } from './streams-options.js';
@@ -81,7 +83,7 @@ async function openByDefault(
 
 async function openWith(
   log: MachineLog,
-  options: StreamsOptions & OpeningLimits,
+  options: StreamsOptions & OpeningLimits & { readonly [threadLimits]?: ThreadLimits },
 ): Promise<HttpContext> {
   const { authorize, longPollMs = longPollMsDefault } = options;
   const { logger = 'client' in log ? log.logger : undefined, [opening]: limits } = options;
@@ -99,7 +101,14 @@ async function openWith(
   const root =
     options.replica === false ? undefined : await RootGateway.open(log, settings, machine);
   const disks = directory === undefined ? undefined : shardDisks(directory);
-  const service = new StreamService(log, { ...settings, root, disks, reducers });
+  const shared = options[threadLimits];
+  const service = new StreamService(log, {
+    ...settings,
+    root,
+    disks,
+    reducers,
+    readers: shared?.readers,
+  });
   try {
     if (root !== undefined) await upgradeIfNew(root.gateway);
     await service.reductions.bind();
@@ -109,7 +118,7 @@ async function openWith(
   }
   return {
     service,
-    memory: new HttpMemory(service.clock),
+    memory: new HttpMemory(service.clock, shared),
     longPollMs,
     catchUpBytesMax,
     authorize,

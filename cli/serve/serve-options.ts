@@ -27,6 +27,7 @@ import {
   longPollOption,
   streamsOriginsOption,
   streamsPort,
+  threadsOption,
 } from './serve-streams.js';
 
 type Tuning = Exclude<keyof typeof defaults, `${'retain' | 'archive'}${string}`>;
@@ -118,6 +119,7 @@ export const processOptions: readonly Option[] = [
     .preset(`127.0.0.1:${streamsPort}`)
     .helpGroup('Streams:'),
   streamsOriginsOption(),
+  threadsOption(),
   hotBytesOption(),
   longPollOption(),
   ...consoleOptions(),

@@ -1,6 +1,7 @@
 /** `--streams`: named streams over HTTP, for `loglog dev` and `loglog serve`. */
 import { Option } from 'commander';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { ListenAddress } from '../../common/listen.js';
 import { listen } from '../../common/listen.js';
 import type { Logger } from '../../common/logger.js';
 import { invalidAddress, splitAddress, splitList } from '../../common/parse/address.js';
@@ -11,12 +12,17 @@ import { internal } from '../../client/internal.js';
 import { openJobs } from '../../jobs/open-jobs.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { StreamsSecurity } from '../../server/index.js';
-import { parseBytes, parseDuration } from '../shared/command-options.js';
+import { parseBytes, parseCount, parseDuration } from '../shared/command-options.js';
+import { deferredHandler } from './deferred-handler.js';
+import type { HttpThreads } from './http-threads.js';
+import { canShareAPort } from './http-threads.js';
 
 /** The default port of the Durable Streams protocol. */
 export const streamsPort = 4437;
 
 const retryMs = 1000;
+
+const threadsMax = 16;
 
 export interface StreamsFlags {
   /** Host and port. */
@@ -25,6 +31,7 @@ export interface StreamsFlags {
   /** Milliseconds. */
   readonly longPoll?: number;
   readonly streamsHotBytes?: number;
+  readonly streamsThreads?: number;
 }
 
 export function longPollOption(): Option {
@@ -40,6 +47,24 @@ export function hotBytesOption(): Option {
   )
     .argParser(parseBytes)
     .helpGroup('Streams:');
+}
+
+export function threadsOption(): Option {
+  return new Option(
+    '--streams-threads <count>',
+    "threads that serve --streams, including the node's own (default: 1)",
+  )
+    .argParser(parseThreads)
+    .helpGroup('Streams:');
+}
+
+function parseThreads(text: string): number {
+  const count = parseCount('the number of threads', text, threadsMax);
+  if (count <= 2 || canShareAPort(process.platform, process.versions.node)) return count;
+  throw new LogLogError(
+    'CONFIG_INVALID',
+    'more than 2 threads require Linux and Node.js 22.12 or later; upgrade Node.js, or use 2',
+  );
 }
 
 export function streamsOriginsOption(): Option {
@@ -63,40 +88,50 @@ export interface ServedStreams {
   readonly url: string;
 }
 
+interface StoreOptions {
+  readonly directory: string;
+  readonly hotBytes: number | undefined;
+  readonly logger: Logger;
+}
+
 export async function serveStreams(
   log: Node | Client,
   address: string,
   security: StreamsSecurity,
-  {
-    longPoll,
-    hotBytes,
-    ...options
-  }: {
-    directory: string;
-    hotBytes: number | undefined;
-    longPoll: number | undefined;
-    logger: Logger;
-  },
+  { longPoll, ...options }: StoreOptions & { readonly longPoll: number | undefined },
 ): Promise<ServedStreams> {
-  const at = splitAddress(address);
-  if (at === undefined) throw new LogLogError('CONFIG_INVALID', invalidAddress(address));
-  const opening = openStreams(log, {
-    ...options,
+  const at = listenAddress(address);
+  const opening = openStreams(log, options, {
     authorize: security.authorize,
-    ...(hotBytes !== undefined && { hotBytes }),
     ...(longPoll !== undefined && { longPollMs: longPoll }),
   });
-  // Requests that come early wait.
   const handling = opening.then((streams) => streams.handler({ origins: security.origins }));
-  const server = security.createServer((request, response) => {
-    handling.then((handle) => handle(request, response)).catch(() => response.destroy());
-  });
+  const server = security.createServer(deferredHandler(handling));
   const listening = listen(server, at, options.logger);
   const [streams, bound] = await Promise.all([opening, listening, handling]);
-  return {
-    streams,
-    url: `${'setSecureContext' in server ? 'https' : 'http'}://${bound}/v1/stream/`,
-  };
+  return { streams, url: urlOf(bound, 'setSecureContext' in server) };
+}
+
+export async function serveStreamsOnThreads(
+  node: Node,
+  address: string,
+  threads: HttpThreads,
+  { isTls, ...options }: StoreOptions & { readonly isTls: boolean },
+): Promise<ServedStreams> {
+  const listening = threads.listen(listenAddress(address));
+  const [streams, bound] = await Promise.all([openStreams(node, options), listening]);
+  await threads.open(streams);
+  return { streams, url: urlOf(bound, isTls) };
+}
+
+function listenAddress(address: string): ListenAddress {
+  const at = splitAddress(address);
+  if (at === undefined) throw new LogLogError('CONFIG_INVALID', invalidAddress(address));
+  return at;
+}
+
+function urlOf(bound: string, isTls: boolean): string {
+  return `${isTls ? 'https' : 'http'}://${bound}/v1/stream/`;
 }
 
 /** A node that serves streams also serves jobs and locks. Returns a function that ends that. */
@@ -121,8 +156,10 @@ export function serveJobs(
 /** A node that starts alone waits for the others. */
 async function openStreams(
   log: Node | Client,
-  options: StreamsOptions & { logger: Logger },
+  { hotBytes, ...store }: StoreOptions,
+  http: StreamsOptions = {},
 ): Promise<Streams> {
+  const options = { ...http, ...store, ...(hotBytes !== undefined && { hotBytes }) };
   for (;;) {
     try {
       return await Streams.open(log, options);

@@ -1,15 +1,14 @@
 /** `loglog serve`: runs one node until a signal or a failure ends it. */
 import { Command, Option } from 'commander';
 import { execFile } from 'node:child_process';
-import { join } from 'node:path';
 import pino from 'pino';
 import { printable } from '../../common/printable.js';
 import { noteTermination } from '../../common/termination.js';
-import type { Logger, NodeOptions, Streams } from '../../index.js';
+import type { Logger } from '../../index.js';
 import { Node } from '../../index.js';
-import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { LogLogError } from '../../proto/errors.js';
 import type { DeprecatedNodeOptions } from '../../server/index.js';
-import { checkNode, currentOptions, openStreamsSecurity } from '../../server/index.js';
+import { checkNode, currentOptions } from '../../server/index.js';
 import type { LogLevel } from '../shared/command-options.js';
 import { examples, orDeadline } from '../shared/command-options.js';
 import { Configuration } from './configuration.js';
@@ -17,8 +16,7 @@ import { colour, exitCodes, printLines, warn } from '../shared/output.js';
 import { checkConsoleFlags, serveNodeConsole } from './serve-console.js';
 import type { ProcessOptions } from './serve-options.js';
 import { nodeOptions, processOptions } from './serve-options.js';
-import type { ServedStreams } from './serve-streams.js';
-import { serveJobs, serveStreams } from './serve-streams.js';
+import { startStreams } from './node-streams.js';
 import { announce, writeOrDrop } from './service-output.js';
 import { limitGarbage } from '../shared/garbage.js';
 
@@ -153,47 +151,6 @@ function tellSystemd(logger: Logger): void {
     if (error === null) return;
     logger.error({ reason: error.message }, 'cannot notify systemd of readiness');
   });
-}
-
-/** `failed` resolves if streams are configured but cannot be served. */
-function startStreams(
-  node: Node,
-  options: NodeOptions,
-  { streams, streamsOrigins, streamsHotBytes, longPoll, data }: ProcessOptions,
-  logger: Logger,
-): {
-  readonly failed: Promise<LogLogError>;
-  readonly opened: () => Streams | undefined;
-  close(): Promise<void>;
-} {
-  let served: ServedStreams | undefined;
-  let closeJobs: (() => Promise<void>) | undefined;
-  const failed = new Promise<LogLogError>((resolve) => {
-    if (streams === undefined) return;
-    const open = async () => {
-      const security = await openStreamsSecurity(streams, options, logger, streamsOrigins);
-      return serveStreams(node, streams, security, {
-        directory: join(data, 'streams'),
-        hotBytes: streamsHotBytes,
-        longPoll,
-        logger,
-      });
-    };
-    open()
-      .then((started) => {
-        served = started;
-        closeJobs = serveJobs(node, started.streams, data, logger);
-        announce(`${node.id} serves streams below ${started.url}`);
-      })
-      .catch(async (error: unknown) => {
-        await node.stop();
-        resolve(asLogLogError(error));
-      });
-  });
-  const close = async (): Promise<void> => {
-    await Promise.all([closeJobs?.(), served?.streams.close()]);
-  };
-  return { failed, opened: () => served?.streams, close };
 }
 
 /**

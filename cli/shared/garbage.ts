@@ -38,6 +38,15 @@ export function limitGarbage(): void {
 }
 
 /**
+ * For one of `threads` worker threads. Together they may keep half as many buffers as the node's thread. Each may keep half
+ * its heap, because less would not hold the young generation.
+ */
+export function limitThreadGarbage(threads: number): void {
+  const collect = runInNewContext('gc') as Collect;
+  setInterval(garbageCheck(collect, 0.5 / threads, 0.5), intervalMs).unref();
+}
+
+/**
  * A major collection, which also compacts the heap if V8 can be asked to. V8 11, of Node.js 20, runs a minor one for
  * these options, and a major one without any.
  */
@@ -51,14 +60,19 @@ export function youngGrowthFlag(grows: boolean): string {
 }
 
 /** Whether a heap may keep its garbage. `residentBytes` is a system call, which most checks avoid. */
-export function heapFits(bytes: number, liveBytes: number, residentBytes: () => number): boolean {
-  if (bytes < Math.max(heapBytesMax, liveBytes * (1 + garbageShareMax))) return true;
+export function heapFits(
+  bytes: number,
+  liveBytes: number,
+  residentBytes: () => number,
+  share = 1,
+): boolean {
+  if (bytes < Math.max(share * heapBytesMax, liveBytes * (1 + garbageShareMax))) return true;
   if (bytes >= liveBytes * heapGrowthMax) return residentBytes() < residentBytesMax;
   return liveBytes > callsHeapBytesMax || residentBytes() < crowdedBytesMin;
 }
 
 /** V8 allows garbage in proportion to the heap. Without this, a node takes 845 MiB under greedy clients. */
-function garbageCheck(collect: Collect): () => void {
+function garbageCheck(collect: Collect, buffersShare = 1, heapShare = 1): () => void {
   let usedBytes = 0;
   let liveHeapBytes = 0;
   return () => {
@@ -66,8 +80,13 @@ function garbageCheck(collect: Collect): () => void {
     // V8 frees buffers in the background after a collection: the least that is seen is in use.
     usedBytes = Math.min(usedBytes, bytes);
     liveHeapBytes = Math.min(liveHeapBytes, heapBytes);
-    const buffersFit = bytes < Math.max(buffersBytesMax, usedBytes * (1 + garbageShareMax));
-    if (buffersFit && heapFits(heapBytes, liveHeapBytes, () => process.memoryUsage.rss())) return;
+    const buffersFit =
+      bytes < Math.max(buffersShare * buffersBytesMax, usedBytes * (1 + garbageShareMax));
+    if (
+      buffersFit &&
+      heapFits(heapBytes, liveHeapBytes, () => process.memoryUsage.rss(), heapShare)
+    )
+      return;
     collect();
     usedBytes = bytes;
     liveHeapBytes = heapBytes;

@@ -14,9 +14,10 @@ import { quiet } from '../../common/logger.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import { systemClock, systemRandom } from '../../common/system.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import type { LocalRelay } from '../../proto/local-relay.js';
 import { Attachment } from './attachment.js';
 import { connectToOwner, socketName } from './directory-socket.js';
-import type { LinkToOwner } from './link.js';
+import type { LinkToOwner, NodeFacts } from './link.js';
 import type { SharedOptions } from './plan.js';
 import { socketLink } from './socket-link.js';
 
@@ -25,12 +26,17 @@ export function linkTo(directory: string): Promise<LinkToOwner | undefined> {
   return connectToOwner(directory).then(socketLink<never, never>, () => undefined);
 }
 
+/** An attachment, or the link of a thread to the node of its own process. */
+export interface NodeAccess extends LocalRelay, Pick<Attachment, 'channel'> {
+  readonly owner: { readonly node: Pick<NodeFacts, 'id' | 'address' | 'clusterId'> };
+}
+
 /**
  * Without `others`, the owner passes on the calls for the other nodes of its cluster, so that this process needs neither
  * its certificate nor its network.
  */
 export function clientOf(
-  attachment: Attachment,
+  attachment: NodeAccess,
   environment: Partial<Pick<Environment, 'clock' | 'random' | 'localLogger'>> = {},
   others?: Transport,
 ): Client {

@@ -2,12 +2,14 @@
 import { PortChannel } from '../../client/transport/port-channel.js';
 import type { LogLogError } from '../../proto/errors.js';
 import type { FromNode, ToNode } from '../../proto/port.js';
-import type { LinkToOwner } from './link.js';
+import type { Link } from './link.js';
+
+type Sender = Pick<Link<ToNode, unknown>, 'send'>;
 
 export class Route {
   readonly channel: PortChannel;
   #deliver: (messages: readonly FromNode[]) => void = () => undefined;
-  #link: LinkToOwner | undefined;
+  #link: Sender | undefined;
   /** By call. Each caller limits what it has in flight. */
   readonly #held = new Map<number, ToNode[]>();
 
@@ -25,7 +27,7 @@ export class Route {
     return this.#link !== undefined;
   }
 
-  bind(link: LinkToOwner): void {
+  bind(link: Sender): void {
     this.#link = link;
     link.send([...this.#held.values()].flat());
     this.#held.clear();

@@ -1,12 +1,12 @@
 /** The program of a node's worker thread. It loads the rest on demand, because a contender that loses needs little. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Scope, untilAborted } from '../../common/call-scope.js';
-import type { Logger } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';
 import { noteTermination } from '../../common/termination.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { plainError } from '../directory/link.js';
 import { portLink } from '../directory/port-link.js';
+import { threadLogger } from './thread-logger.js';
 import type {
   FromThread,
   NodeTask,
@@ -15,24 +15,7 @@ import type {
   ThreadData,
 } from './thread-messages.js';
 
-const logger: Logger = {
-  debug: (fields, message) => log('debug', fields, message),
-  info: (fields, message) => log('info', fields, message),
-  warn: (fields, message) => log('warn', fields, message),
-  error: (fields, message) => log('error', fields, message),
-};
-
-function log(level: keyof Logger, fields: object, message: string): void {
-  const plain = Object.entries(fields).map(([name, value]) => [name, withoutCause(value)]);
-  tell({ type: 'log', level, fields: Object.fromEntries(plain), message });
-}
-
-/** The cause of an error may hold functions, which cannot be sent to another thread. */
-function withoutCause(value: unknown): unknown {
-  if (!(value instanceof Error)) return value;
-  const { message, stack } = value;
-  return Object.assign(new Error(message), { stack });
-}
+const logger = threadLogger(tell);
 
 function tell(message: FromThread): void {
   parentPort?.postMessage(message);

@@ -1,9 +1,9 @@
 /** What a node's worker thread and the application's thread tell each other, besides calls. */
 import type { MessagePort } from 'node:worker_threads';
-import type { Logger } from '../../common/logger.js';
 import type { NodeEvent, NodeOptions } from '../../server/index.js';
 import type { NodeFacts, PlainError } from '../directory/link.js';
 import type { Plan } from '../directory/plan.js';
+import type { LogRecord } from './thread-logger.js';
 
 /** The thread of `Node.start`. The ports carry calls to the node, and those that it relays to the application. */
 export interface NodeTask {
@@ -30,12 +30,7 @@ export type FromThread =
   | { readonly type: 'prepared' }
   /** The last message; with an error, the node could not start, or not close everything. */
   | { readonly type: 'stopped'; readonly error?: PlainError }
-  | {
-      readonly type: 'log';
-      readonly level: keyof Logger;
-      readonly fields: object;
-      readonly message: string;
-    };
+  | LogRecord;
 
 /** The only message to the thread. */
 export interface StopRequest {

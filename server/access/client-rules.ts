@@ -62,8 +62,10 @@ export function coversLog({ logs }: ClientRules, right: Right, log: string): boo
   return logs.some((prefix) => prefix === everyLog || log.startsWith(prefix));
 }
 
-export function coversStream({ streams = [''] }: ClientRules, path: string): boolean {
-  return streams.some((prefix) => canonicalName(path).startsWith(canonicalName(prefix)));
+export function coversStream({ streams }: ClientRules, path: string): boolean {
+  if (streams === undefined) return true;
+  const name = canonicalName(path);
+  return streams.some((prefix) => name.startsWith(canonicalName(prefix)));
 }
 
 /** Whether the client may know the log's name and status. It needs that of the default log to connect. */

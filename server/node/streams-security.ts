@@ -7,6 +7,8 @@ import { createServer } from 'node:http';
 import type { Server } from 'node:net';
 import { createHttp2Server } from '../../common/http-server.js';
 import type { Logger } from '../../common/logger.js';
+import { systemClock } from '../../common/system.js';
+import { SharedUsage } from '../access/shared-usage.js';
 import type { StreamRequest } from '../access/stream-access.js';
 import { authorizeWith } from '../access/stream-access.js';
 import { StreamQuotas } from '../access/stream-quotas.js';
@@ -26,15 +28,20 @@ export interface StreamsSecurity {
   createServer(onRequest: RequestListener): Server;
 }
 
-/** Throws CONFIG_INVALID if unauthenticated clients could reach `address`. */
+/**
+ * Throws CONFIG_INVALID if unauthenticated clients could reach `address`. Threads that serve the same address pass the
+ * same `usageMemory`.
+ */
 export async function openStreamsSecurity(
   address: string,
   options: SecurityOptions & { readonly clusterName: string },
   logger: Logger,
   origins: readonly string[] = ['*'],
+  usageMemory?: SharedArrayBuffer,
 ): Promise<StreamsSecurity> {
   checkSecurity(options, [parseHostPort('--streams', address)], false);
-  const { access, certificates } = await openSecurity({ ...options, logger });
+  const sharedUsage = usageMemory && new SharedUsage(usageMemory, systemClock);
+  const { access, certificates } = await openSecurity({ ...options, logger }, sharedUsage);
   const quotas = new StreamQuotas();
   const authorize = authorizeWith(access, (asked, allowed) => quotas.admit(asked, allowed));
   const { tls, access: file, insecure = false } = options;

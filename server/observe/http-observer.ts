@@ -21,7 +21,7 @@ import { exportZones } from './zone-metrics.js';
 /** For a request, and for a client to take more of the answer. */
 const silenceMsMax = 5_000;
 
-/** The oldest gives way to the next one: whoever holds connections open cannot make a probe fail. */
+/** The oldest is closed for a new one, so a client that holds connections open cannot make a probe fail. */
 const connectionsMax = 64;
 
 interface Answer {
@@ -105,7 +105,7 @@ export class HttpObserver implements Observer {
     response.writeHead(status, {
       'Content-Type': 'text/plain; charset=utf-8',
       'Cache-Control': 'no-store',
-      // Probes and scrapes are rare, and nobody keeps a connection from the next one.
+      // Probes and scrapes are rare, so no client needs to keep its connection.
       Connection: 'close',
       ...headers,
     });
@@ -124,7 +124,7 @@ export class HttpObserver implements Observer {
       case '/metrics':
         return this.#metricsAnswer(request);
       case '/livez':
-        // Whoever gets no answer restarts the node. That cures a process that hangs. It does not bring
+        // A supervisor that gets no answer restarts the node. That cures a process that hangs. It does not bring
         // back a leader, or room on the disk, and takes one more node from a cluster in trouble.
         return checksAnswer('livez', [{ name: 'process' }], isVerbose);
       case '/readyz':

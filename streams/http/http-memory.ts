@@ -6,17 +6,21 @@
  *   otherwise fill with incomplete bodies.
  * - A response never waits. If its data does not fit, it is read from the store piece by piece.
  * - While an upload is paused or the budget is far exceeded, clients that stall lose their transfers.
+ *
+ * The HTTP threads of a node divide the budget, and take turns at the upload that may exceed it.
  */
 import type { Clock, Timer } from '../../common/clock.js';
+import type { ThreadLimits } from '../service/thread-limits.js';
 import { Rejected } from '../state/rejected.js';
+import { TicketLock } from './ticket-lock.js';
 
 /** A body is copied several times on its way to the log and the store, so the process needs a multiple of this. */
 export const httpBytesMax = 32 * 2 ** 20;
 
-/** Above this, stalled transfers are ended even if no upload is paused. */
-const overdrawnBytes = 3 * httpBytesMax;
+/** Above this multiple of the budget, stalled transfers are ended even if no upload is paused. */
+const overdraftFactor = 3;
 
-/** An upload of up to this size pauses only if uploads alone reach `overdrawnBytes`, so readers never delay it. */
+/** An upload of up to this size pauses only if uploads alone exceed the overdraft, so readers never delay it. */
 const smallBytesMax = 64 * 2 ** 10;
 
 const waitingMax = 10_000;
@@ -25,6 +29,9 @@ const waitingMax = 10_000;
 export const stallMsMax = 10_000;
 const progressBytesMin = 256 * 2 ** 10;
 const stallCheckMs = 1000;
+
+/** How often a thread that waits for the exemption tries again. */
+const exemptionPollMs = 5;
 
 export interface Transfer {
   bytes: number;
@@ -40,6 +47,9 @@ export interface Transfer {
 
 export class HttpMemory {
   readonly #clock: Clock;
+  readonly #bytesMax: number;
+  readonly #overdrawnBytes: number;
+  readonly #waitingMax: number;
   /** Oldest first. */
   readonly #transfers = new Set<Transfer>();
   /** Paused uploads, with the functions that resume them. */
@@ -47,12 +57,20 @@ export class HttpMemory {
   readonly #large = new Map<Transfer, () => void>();
   /** The upload that may exceed the budget, until it is closed. */
   #exempt: Transfer | undefined;
+  /** Held while `#exempt` is set. */
+  readonly #exemption: TicketLock;
+  #exemptionPoll: Timer | undefined;
   #usedBytes = 0;
   #uploadedBytes = 0;
   #stallCheck: Timer | undefined;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, shared?: Pick<ThreadLimits, 'threads' | 'exemption'>) {
+    const threads = shared?.threads ?? 1;
     this.#clock = clock;
+    this.#exemption = new TicketLock(shared?.exemption);
+    this.#bytesMax = httpBytesMax / threads;
+    this.#overdrawnBytes = overdraftFactor * this.#bytesMax;
+    this.#waitingMax = Math.ceil(waitingMax / threads);
   }
 
   get usedBytes(): number {
@@ -60,7 +78,7 @@ export class HttpMemory {
   }
 
   fits(bytes: number): boolean {
-    return this.#usedBytes + bytes <= httpBytesMax;
+    return this.#usedBytes + bytes <= this.#bytesMax;
   }
 
   /** The transfer must be closed. */
@@ -97,11 +115,14 @@ export class HttpMemory {
   /** Whether an upload may read more. If not, `resume` is called when it may. Throws if too many are paused. */
   mayRead(upload: Transfer, resume: () => void): boolean {
     const isSmall = upload.bytes <= smallBytesMax;
-    if (isSmall ? this.#uploadedBytes <= overdrawnBytes : this.fits(0)) return true;
-    this.#exempt ??= upload;
+    if (isSmall ? this.#uploadedBytes <= this.#overdrawnBytes : this.fits(0)) return true;
+    if (this.#exempt === undefined && this.#pausedCount === 0) this.#tryExempting(upload);
     if (this.#exempt === upload) return true;
-    if (this.#pausedCount >= waitingMax)
-      throw new Rejected('UNAVAILABLE', `${waitingMax} requests are already queued; retry later`);
+    if (this.#pausedCount >= this.#waitingMax)
+      throw new Rejected(
+        'UNAVAILABLE',
+        `${this.#waitingMax} requests are already queued; retry later`,
+      );
     (isSmall ? this.#small : this.#large).set(upload, resume);
     return false;
   }
@@ -119,7 +140,10 @@ export class HttpMemory {
     this.received(transfer);
     this.#usedBytes -= transfer.bytes;
     this.#uploadedBytes -= transfer.uploadedBytes;
-    if (this.#exempt === transfer) this.#exempt = undefined;
+    if (this.#exempt === transfer) {
+      this.#exempt = undefined;
+      this.#exemption.release();
+    }
     if (this.#pausedCount > 0) this.#resumeUploads();
   }
 
@@ -131,14 +155,34 @@ export class HttpMemory {
     if (this.#exempt === undefined) {
       for (const transfer of this.#transfers) {
         if (!this.#isPaused(transfer)) continue;
-        this.#exempt = transfer;
-        this.#resume(transfer);
+        if (this.#tryExempting(transfer)) this.#resume(transfer);
         break;
       }
     }
-    if (this.#uploadedBytes <= overdrawnBytes)
+    if (this.#uploadedBytes <= this.#overdrawnBytes)
       for (const upload of [...this.#small.keys()]) this.#resume(upload);
     if (this.fits(0)) for (const upload of [...this.#large.keys()]) this.#resume(upload);
+  }
+
+  #tryExempting(upload: Transfer): boolean {
+    if (!this.#exemption.tryAcquire()) {
+      this.#pollExemption();
+      return false;
+    }
+    this.#exempt = upload;
+    this.#checkStallsLater();
+    return true;
+  }
+
+  #pollExemption(): void {
+    this.#exemptionPoll ??= this.#clock.after(exemptionPollMs, () => {
+      this.#exemptionPoll = undefined;
+      this.#resumeUploads();
+      if (this.#exempt !== undefined || !this.#exemption.hasTicket) return;
+      // The next thread waits for this turn to pass, even if no upload needs it any more.
+      if (this.#pausedCount === 0 && this.#exemption.tryAcquire()) this.#exemption.release();
+      else this.#pollExemption();
+    });
   }
 
   #resume(upload: Transfer): void {
@@ -159,7 +203,7 @@ export class HttpMemory {
   }
 
   #checkStallsLater(): void {
-    if (this.fits(0) || this.#stallCheck !== undefined) return;
+    if ((this.fits(0) && this.#exempt === undefined) || this.#stallCheck !== undefined) return;
     this.#stallCheck = this.#clock.after(stallCheckMs, () => {
       this.#stallCheck = undefined;
       this.#abortStalled();
@@ -170,7 +214,8 @@ export class HttpMemory {
   #abortStalled(): void {
     const limitMs = this.#clock.monotonicMs() - stallMsMax;
     for (const transfer of this.#transfers) {
-      if (this.#pausedCount === 0 && this.#usedBytes <= overdrawnBytes) return;
+      const isAwaited = this.#pausedCount > 0 || this.#exemption.isContended;
+      if (!isAwaited && this.#usedBytes <= this.#overdrawnBytes) return;
       const { abort, sinceMs } = transfer;
       if (abort === undefined || sinceMs > limitMs || this.#isPaused(transfer)) continue;
       abort();

@@ -31,11 +31,14 @@ export class Followers {
   readonly #perform: Perform;
   readonly #pages = new Map<string, SharedPage>();
   readonly #shutdowns = new Set<() => void>();
+  readonly #readers: Int32Array;
   #lastUnshared = 0;
   #isClosed = false;
 
-  constructor(perform: Perform, clock: Clock) {
+  /** See `ThreadLimits` for `readers`. */
+  constructor(perform: Perform, clock: Clock, readers: Int32Array = new Int32Array(1)) {
     this.#perform = perform;
+    this.#readers = readers;
     // A failed renewal is repeated at the next interval.
     this.renewals = new TtlRenewals(
       clock,
@@ -46,14 +49,19 @@ export class Followers {
   /** When the streams are closed, `next` rejects and `onShutdown` is called. */
   open(path: string, start: ResolvedOffset, bytesMax: number, onShutdown?: () => void): Follower {
     if (this.#isClosed) throw shuttingDown();
-    if (this.#shutdowns.size >= watchersMax) throw tooManyReaders();
+    if (Atomics.add(this.#readers, 0, 1) >= watchersMax) {
+      Atomics.sub(this.#readers, 0, 1);
+      throw tooManyReaders();
+    }
     const release = this.renewals.hold(path, start.stream);
     const [previous = ''] = start.offset.split('_');
     let { stream, position, isAtStart } = start;
     let leave: (() => void) | undefined;
     const stop = (): void => {
       leave?.();
-      if (this.#shutdowns.delete(shutdown)) release();
+      if (!this.#shutdowns.delete(shutdown)) return;
+      Atomics.sub(this.#readers, 0, 1);
+      release();
     };
     const shutdown = (): void => {
       stop();

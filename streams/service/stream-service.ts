@@ -44,6 +44,8 @@ export interface ServiceSettings extends GatewaySettings {
   readonly root: RootGateway | undefined;
   readonly disks?: ShardDisks | undefined;
   readonly reducers?: ReadonlyMap<string, Reducer | null>;
+  /** See `ThreadLimits`. */
+  readonly readers?: Int32Array | undefined;
 }
 
 export class StreamService {
@@ -84,7 +86,7 @@ export class StreamService {
     const hosted = (name: string | undefined): Perform | undefined =>
       name === undefined ? root?.perform : this.#shards?.get(name);
     this.router = new ShardRouter(root?.perform, new Forwarder(client, hosted, closing));
-    this.followers = new Followers(this.router.perform, this.clock);
+    this.followers = new Followers(this.router.perform, this.clock, settings.readers);
     this.lastingReads = new Followers(this.router.perform, this.clock);
     this.localHandler = relayHandler(hosted, true);
     this.reductions = new Reductions(this.router.perform, this.clock, reducers);

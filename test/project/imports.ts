@@ -12,6 +12,7 @@ export const entryFiles = [
   'jobs/bullmq/index.ts',
   'cli/main.ts',
   'cli/start.ts',
+  'cli/serve/http-thread-main.ts',
   'embed/thread/thread-main.ts',
   'embed/thread/cached-main.ts',
 ];

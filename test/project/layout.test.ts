@@ -53,6 +53,11 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^jobs\/state\//, /^(machine|jobs\/state)\//],
   [/^jobs\/service\//, /^(proto|common|client|machine|jobs\/(state|service))\//],
   [/^jobs\//, /^(proto|common|client|machine|jobs)\//],
+  // Not server/index.ts: an HTTP thread runs no node, and must not load one.
+  [
+    /^cli\/serve\/http-thread/,
+    /^((cli|client|proto|common|embed\/thread)\/|(server\/(index|node\/streams-security)|index)\.ts$)/,
+  ],
   [
     /^cli\//,
     /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|jobs\/open-jobs|embed\/(salvage|directory\/connect)|index)\.ts$)/,

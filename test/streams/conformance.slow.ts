@@ -1,4 +1,4 @@
-/** The tests of the Durable Streams protocol: on shards, on tiered data, and under Hono. */
+/** The tests of the Durable Streams protocol: on shards, on several threads, on tiered data, and under Hono. */
 import { execFile } from 'node:child_process';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import type { RequestListener } from 'node:http';
@@ -11,6 +11,7 @@ import { until } from '../harness/embedded-cluster.js';
 import { installInto } from '../harness/installed-package.js';
 import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
+import { serveNode, severalThreads } from './served-node.js';
 import { serveListener, serveStreams, serveTieredStreams } from './streams-server.js';
 import { extentsIn } from './tiered-cluster.js';
 
@@ -98,6 +99,11 @@ t.test('the protocol holds on shards, with requests rotating over three nodes', 
     'the stores of moved shards are removed',
     async () => (await readdir(join(directory, 'n3', 'shards'))).length === 1,
   );
+});
+
+t.test('the protocol holds for serve with several threads', { skip: atQuickSize }, async (t) => {
+  const { url } = await serveNode(t, severalThreads, [`--long-poll=${longPollMs}ms`, '--insecure']);
+  await checkProtocol(t, new URL(url).origin);
 });
 
 t.test(

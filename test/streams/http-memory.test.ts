@@ -131,3 +131,34 @@ t.test('stalled clients delay no small upload, and give way to a large one', asy
   memory.close(ballast);
   t.equal(memory.usedBytes, 0);
 });
+
+t.test('threads take turns at the upload that exceeds the budget', async (t) => {
+  const clock = new VirtualClock();
+  const shared = { threads: 3, exemption: new Int32Array(2) };
+  const events: string[] = [];
+  const upload = (memory: HttpMemory, name: string) => {
+    const transfer = memory.open(0, () => events.push(`${name} is aborted`));
+    memory.grow(transfer, httpBytesMax / 2);
+    const resume = () => void events.push(`${name} continues`);
+    if (memory.mayRead(transfer, resume)) resume();
+    return () => memory.close(transfer);
+  };
+  const [a, b, c] = [1, 2, 3].map(() => new HttpMemory(clock, shared)) as [
+    HttpMemory,
+    HttpMemory,
+    HttpMemory,
+  ];
+  const [closeA1, closeB] = [upload(a, 'a1'), upload(b, 'b')];
+  upload(c, 'c');
+  upload(a, 'a2');
+  clock.advance(100);
+  t.same(events.splice(0), ['a1 continues']);
+
+  closeB();
+  closeA1();
+  clock.advance(100);
+  t.same(events.splice(0), ['c continues'], 'a thread that no longer waits passes its turn');
+
+  clock.advance(stallMsMax + 2000);
+  t.same(events, ['c is aborted', 'a2 continues'], 'a stalled upload does not block other threads');
+});

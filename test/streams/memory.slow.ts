@@ -5,21 +5,22 @@ import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Test } from 'tap';
 import t from 'tap';
-import { mainFile } from '../../cli/serve/local-cluster.js';
-import { Printed } from '../cli/shell.js';
-import { runExample } from '../examples/run-example.js';
+import { serveNode, severalThreads } from './served-node.js';
 
 const residentMibMax = 768;
 const streamCount = 24;
 
 const options = { skip: process.platform !== 'linux' };
 
-t.test('24 clients store 14 MiB each, and 48 read them by long poll', options, async (t) => {
-  const addresses = ['--listen=127.0.0.1:0', '--streams=127.0.0.1:0'];
-  const args = ['serve', '--id=n1', '--cluster-name=test', '--data=data', ...addresses];
-  const child = await runExample(t, mainFile, { args });
-  const [url] = await new Printed(child).match(/http:\S+\/v1\/stream\//);
+for (const threads of [1, severalThreads]) {
+  const name = `24 clients store 14 MiB each, and 48 read them by long poll, with --streams-threads ${threads}`;
+  t.test(name, options, (t) => checkPeak(t, threads));
+}
+
+async function checkPeak(t: Test, threads: number) {
+  const { child, url } = await serveNode(t, threads);
   const agent = new Agent({ keepAlive: true, timeout: 60_000 });
   t.teardown(() => agent.destroy());
   const call = async (method: string, path: string, body?: Buffer): Promise<IncomingMessage> => {
@@ -51,4 +52,4 @@ t.test('24 clients store 14 MiB each, and 48 read them by long poll', options, a
   const status = await readFile(`/proc/${child.pid}/status`, 'utf8');
   const peakMib = Number(/VmHWM:\s+(\d+)/.exec(status)?.[1]) / 1024;
   t.ok(peakMib < residentMibMax, `${Math.round(peakMib)} MiB at the peak`);
-});
+}

@@ -1,4 +1,7 @@
-/** Sharded streams on real processes with mTLS and an access file. Two of the five nodes must forward every request. */
+/**
+ * Sharded streams on real processes with mTLS and an access file. Two of the five nodes must forward every request, and
+ * every second one serves HTTP on another thread.
+ */
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import t from 'tap';
@@ -22,6 +25,8 @@ const site = await planWithTls(t, 5);
 await writeFile(site.path('access.json'), JSON.stringify({ clients }));
 await site.run('for name in alice gateway unscoped; do loglog certs client $name; done');
 for (const id of site.ids) site.node(id).flags['access'] = site.path('access.json');
+for (const id of site.ids.filter((_, index) => index % 2 === 0))
+  site.node(id).flags['streams-threads'] = '2';
 await site.start(...site.ids);
 await site.retry('loglog streams shard chats/ --logs 1');
 

@@ -1,0 +1,141 @@
+/**
+ * `--streams-threads`: worker threads that accept the connections of `--streams`, and do everything that needs no stream
+ * data: TLS, HTTP, access control, compression and the fan-out to live readers. The logs and the state machines stay on
+ * the node's thread.
+ *
+ * The threads share the node's limits: see `ThreadLimits` and `SharedUsage`. If one fails, the node stops.
+ */
+import { createServer } from 'node:net';
+import { setFlagsFromString } from 'node:v8';
+import type { MessagePort } from 'node:worker_threads';
+import { MessageChannel, Worker } from 'node:worker_threads';
+import type { Deferred } from '../../common/call-scope.js';
+import { deferred } from '../../common/call-scope.js';
+import type { ListenAddress } from '../../common/listen.js';
+import { listen } from '../../common/listen.js';
+import type { Logger } from '../../common/logger.js';
+import { splitAddress } from '../../common/parse/address.js';
+import type { NodeFacts } from '../../embed/thread/gateway-link.js';
+import { serveGateway } from '../../embed/thread/gateway-link.js';
+import type { Streams } from '../../index.js';
+import { assert, LogLogError } from '../../proto/errors.js';
+import { createUsageMemory } from '../../server/index.js';
+import type { FromHttpThread, HttpSettings } from './http-thread-messages.js';
+import type { HttpThreadCommand, HttpThreadData } from './http-thread-messages.js';
+
+/** The young generation of a thread, which is three semi-spaces, has a fixed size. */
+const semiSpaceMib = 8;
+
+/** Several threads accept connections on one port with SO_REUSEPORT, which only Linux uses to distribute them. */
+export function canShareAPort(platform: string, nodeVersion: string): boolean {
+  const [major = 0, minor = 0] = nodeVersion.split('.').map(Number);
+  const hasOption = major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12);
+  return platform === 'linux' && hasOption;
+}
+
+export class HttpThreads {
+  readonly #threads: readonly HttpThread[];
+  readonly #node: NodeFacts;
+  readonly #logger: Logger;
+  readonly #failed = deferred<LogLogError>();
+  #unlinks: (() => void)[] = [];
+
+  constructor(count: number, node: NodeFacts, settings: HttpSettings, logger: Logger) {
+    const { id, clusterId, address, peerAddress, httpAddress } = node;
+    this.#node = { id, clusterId, address, peerAddress, httpAddress };
+    this.#logger = logger;
+    const data = {
+      ...settings,
+      node: this.#node,
+      limits: { threads: count, readers: sharedCells(1), exemption: sharedCells(2) },
+      usageMemory: createUsageMemory(),
+      unwrittenRecords: sharedCells(1),
+    };
+    // The flag with which garbage.ts stops the growth of the node's young generation applies to all threads.
+    setFlagsFromString(`--min-semi-space-size=${semiSpaceMib}`);
+    this.#threads = Array.from(
+      { length: count },
+      (_, index) => new HttpThread(index + 1, data, logger, this.#failed.resolve),
+    );
+  }
+
+  /** Resolves if a thread has crashed. */
+  get failed(): Promise<LogLogError> {
+    return this.#failed.promise;
+  }
+
+  /** Resolves with the bound address. Requests wait until `open`. */
+  async listen(wanted: ListenAddress): Promise<string> {
+    await Promise.all(this.#threads.map((thread) => thread.started));
+    // An exclusive bind chooses the port, and fails if another node shares it among its own threads.
+    const probe = createServer((socket) => socket.destroy());
+    const bound = await listen(probe, wanted, this.#logger);
+    await new Promise((resolve) => probe.close(resolve));
+    const at = splitAddress(bound);
+    assert(at !== undefined, 'a bound address is valid');
+    await this.#all({ type: 'listen', at: { ...at, reusePort: this.#threads.length > 1 } });
+    return bound;
+  }
+
+  async open(streams: Streams): Promise<void> {
+    this.#unlinks = this.#threads.map(({ port }) =>
+      serveGateway(port, this.#node, streams, this.#logger),
+    );
+    await this.#all({ type: 'open' });
+  }
+
+  /** Ends live readers, and waits for the writes in progress. Until the process ends, requests get status 503. */
+  async close(): Promise<void> {
+    await this.#all({ type: 'close' });
+    for (const unlink of this.#unlinks) unlink();
+  }
+
+  async #all(command: HttpThreadCommand): Promise<void> {
+    await Promise.all(this.#threads.map((thread) => thread.run(command)));
+  }
+}
+
+class HttpThread {
+  readonly port: MessagePort;
+  readonly started: Promise<void>;
+  readonly #worker: Worker;
+  /** For the one command in progress. */
+  #answer: Deferred<void> = deferred();
+
+  constructor(
+    number: number,
+    data: Omit<HttpThreadData, 'port'>,
+    logger: Logger,
+    onCrash: (error: LogLogError) => void,
+  ) {
+    const { port1, port2 } = new MessageChannel();
+    this.port = port1;
+    this.started = this.#answer.promise;
+    this.#worker = new Worker(new URL('http-thread-main.js', import.meta.url), {
+      name: `loglog http ${number}`,
+      workerData: { ...data, port: port2 } satisfies HttpThreadData,
+      transferList: [port2],
+      resourceLimits: { maxYoungGenerationSizeMb: 3 * semiSpaceMib },
+    });
+    this.#worker.on('message', (message: FromHttpThread) => {
+      if (message.type === 'done') return this.#answer.resolve();
+      if (message.type === 'failed')
+        return this.#answer.reject(new LogLogError(message.code, message.message));
+      Atomics.sub(data.unwrittenRecords, 0, 1);
+      logger[message.level](message.fields, message.message);
+    });
+    const crashed = (cause: unknown): void =>
+      onCrash(new LogLogError('INTERNAL', `HTTP thread ${number} has exited: ${String(cause)}`));
+    this.#worker.on('error', crashed).on('exit', (status) => crashed(`status ${status}`));
+  }
+
+  run(command: HttpThreadCommand): Promise<void> {
+    this.#answer = deferred();
+    this.#worker.postMessage(command);
+    return this.#answer.promise;
+  }
+}
+
+function sharedCells(count: number): Int32Array {
+  return new Int32Array(new SharedArrayBuffer(count * Int32Array.BYTES_PER_ELEMENT));
+}

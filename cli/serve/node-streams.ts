@@ -1,0 +1,66 @@
+/** The streams and jobs of `loglog serve`, from the start of the node to its shutdown. */
+import { join } from 'node:path';
+import type { Logger, Node, NodeOptions, Streams } from '../../index.js';
+import type { LogLogError } from '../../proto/errors.js';
+import { asLogLogError } from '../../proto/errors.js';
+import { openStreamsSecurity } from '../../server/index.js';
+import type { HttpSettings } from './http-thread-messages.js';
+import { HttpThreads } from './http-threads.js';
+import type { ProcessOptions } from './serve-options.js';
+import type { ServedStreams } from './serve-streams.js';
+import { serveJobs, serveStreams, serveStreamsOnThreads } from './serve-streams.js';
+import { announce } from './service-output.js';
+
+export interface NodeStreams {
+  /** Resolves if streams are configured but cannot be served. The node has stopped then. */
+  readonly failed: Promise<LogLogError>;
+  readonly opened: () => Streams | undefined;
+  close(): Promise<void>;
+}
+
+export function startStreams(
+  node: Node,
+  options: NodeOptions,
+  flags: ProcessOptions,
+  logger: Logger,
+): NodeStreams {
+  const { streamsOrigins: origins, streamsThreads = 1, longPoll, data } = flags;
+  const store = { directory: join(data, 'streams'), hotBytes: flags.streamsHotBytes, logger };
+  let served: ServedStreams | undefined;
+  let threads: HttpThreads | undefined;
+  let closeJobs: (() => Promise<void>) | undefined;
+  const failed = new Promise<LogLogError>((resolve) => {
+    const fail = async (error: unknown): Promise<void> => {
+      await node.stop();
+      resolve(asLogLogError(error));
+    };
+    const open = async (address: string): Promise<ServedStreams> => {
+      if (streamsThreads === 1) {
+        const security = await openStreamsSecurity(address, options, logger, origins);
+        return serveStreams(node, address, security, { ...store, longPoll });
+      }
+      const { tls, access, insecure, clusterName } = options;
+      const security = { tls, access, insecure, clusterName } as HttpSettings['security'];
+      const settings = { address, security, origins, longPollMs: longPoll };
+      threads = new HttpThreads(streamsThreads - 1, node, settings, logger);
+      void threads.failed.then(fail);
+      return serveStreamsOnThreads(node, address, threads, { ...store, isTls: tls !== undefined });
+    };
+    if (flags.streams === undefined) return;
+    open(flags.streams)
+      .then((started) => {
+        served = started;
+        closeJobs = serveJobs(node, started.streams, data, logger);
+        announce(`${node.id} serves streams below ${started.url}`);
+      })
+      .catch(fail);
+  });
+  const closeStreams = async ({ streams }: ServedStreams): Promise<void> => {
+    await threads?.close();
+    await streams.close();
+  };
+  const close = async (): Promise<void> => {
+    await Promise.all([closeJobs?.(), served && closeStreams(served)]);
+  };
+  return { failed, opened: () => served?.streams, close };
+}

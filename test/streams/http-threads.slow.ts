@@ -1,0 +1,144 @@
+/** `serve --streams-threads`: what the threads of a node must share. Every request has a new connection, so all threads get some. */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { rename, writeFile } from 'node:fs/promises';
+import type { IncomingMessage, RequestOptions } from 'node:http';
+import { Agent, request } from 'node:http';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import t from 'tap';
+import { mainFile } from '../../cli/serve/local-cluster.js';
+import { runExample } from '../examples/run-example.js';
+import { until } from '../harness/embedded-cluster.js';
+import { temporaryDirectory } from '../harness/temporary.js';
+import { serveArguments, serveNode, severalThreads } from './served-node.js';
+
+/** With three HTTP threads, one of them gets none of these connections once in 60,000 runs. No assertion depends on that. */
+const connections = 30;
+
+async function send(url: string, options: RequestOptions = {}, body?: string) {
+  const headers = { 'content-type': 'text/plain', ...options.headers };
+  const sent = request(url, { agent: false, ...options, headers });
+  return (await once(sent.end(body), 'response'))[0] as IncomingMessage;
+}
+
+const statusOf = async (...call: Parameters<typeof send>) =>
+  (await send(...call)).resume().statusCode;
+
+const times = <Result>(count: number, call: (index: number) => Promise<Result>) =>
+  Promise.all(Array.from({ length: count }, (_, index) => call(index)));
+
+const countOf = (statuses: unknown[], status: number) =>
+  statuses.filter((each) => each === status).length;
+
+t.test('the limits and permissions of the access file hold for the node', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const limits = {
+    free: {},
+    readers: { streams: 2 },
+    sockets: { connections: 2 },
+    bytes: { 'bytes-per-second': 1000 },
+  };
+  const saveAccess = async (names: (keyof typeof limits)[]) => {
+    const clients = names.map((name) => {
+      const tokens = [`sha256:${createHash('sha256').update(name).digest('hex')}`];
+      return [name, { rights: ['append', 'read'], tokens, limits: limits[name] }];
+    });
+    await writeFile(
+      join(directory, 'new'),
+      JSON.stringify({ clients: Object.fromEntries(clients) }),
+    );
+    await rename(join(directory, 'new'), join(directory, 'access.json'));
+  };
+  await saveAccess(['free', 'readers', 'sockets', 'bytes']);
+  const { url, child } = await serveNode(t, severalThreads, ['--access=access.json'], directory);
+  let log = '';
+  child.stderr.on('data', (data) => (log += data));
+  const as = (name: string, method = 'GET') => ({
+    method,
+    headers: { authorization: `Bearer ${name}` },
+  });
+  const live = `${url}a?offset=now&live=sse`;
+  t.equal(await statusOf(`${url}a`, as('free', 'PUT')), 201);
+
+  const anonymous = await times(connections, () => statusOf(`${url}a`));
+  t.equal(countOf(anonymous, 403), connections);
+  await until('each denial is logged', () => log.split('"denied"').length === connections + 1);
+
+  const readers = await times(connections, () => send(live, as('readers')));
+  const following = readers.filter(({ statusCode }) => statusCode === 200);
+  t.equal(following.length, 2, 'live reads');
+
+  const agent = new Agent({ keepAlive: true });
+  t.teardown(() => agent.destroy());
+  const sockets = await times(connections, () => statusOf(`${url}a`, { ...as('sockets'), agent }));
+  t.equal(countOf(sockets, 200), 2, 'connections');
+  agent.destroy();
+  await until(
+    'closed connections are not counted',
+    async () => (await statusOf(`${url}a`, as('sockets'))) === 200,
+  );
+
+  t.equal(await statusOf(`${url}a`, as('bytes', 'POST'), 'x'.repeat(500_000)), 204);
+  const inDebt = await times(connections, () => statusOf(`${url}a`, as('bytes', 'HEAD')));
+  t.equal(countOf(inDebt, 429), connections, 'bytes');
+
+  await saveAccess(['free']);
+  await Promise.all(following.map((response) => text(response)));
+  await until('every thread has reloaded the file', async () => {
+    const revoked = await times(connections, () => statusOf(`${url}a`, as('readers')));
+    return countOf(revoked, 403) === connections;
+  });
+});
+
+t.test('a shutdown ends live readers, and keeps what was acknowledged', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const { url, child } = await serveNode(t, severalThreads, [], directory);
+  await statusOf(`${url}a`, { method: 'PUT' });
+  const readers = await times(connections, () => send(`${url}a?offset=-1&live=sse`));
+  const events = Promise.all(readers.map((response) => text(response)));
+  const acknowledged: string[] = [];
+  const writers = times(connections, async (writer) => {
+    for (let count = 0; ; count += 1) {
+      const entry = `<${writer}.${count}>`;
+      const status = await statusOf(`${url}a`, { method: 'POST' }, entry).catch(() => undefined);
+      if (status !== 204) return;
+      acknowledged.push(entry);
+    }
+  });
+  await until('appends', () => acknowledged.length > 200);
+  const seenByAll = acknowledged[0] ?? '';
+  child.kill('SIGTERM');
+  t.same(await once(child, 'exit'), [0, null]);
+  await writers;
+  t.equal((await events).filter((each) => each.includes(seenByAll)).length, connections);
+
+  const restarted = await serveNode(t, 1, [], directory);
+  const stored: string[] = (await text(await send(`${restarted.url}a`))).match(/<.*?>/g) ?? [];
+  t.equal(new Set(stored).size, stored.length, 'no append is stored twice');
+  t.same(
+    acknowledged.filter((entry) => !stored.includes(entry)),
+    [],
+  );
+});
+
+t.test('a second node cannot use the same port', async (t) => {
+  const { host } = new URL((await serveNode(t, severalThreads)).url);
+  const args = [...serveArguments, `--streams=${host}`, `--streams-threads=${severalThreads}`];
+  const second = await runExample(t, mainFile, { args });
+  const [errors, [status]] = await Promise.all([text(second.stderr), once(second, 'exit')]);
+  t.match(errors, `address ${host} is already in use`);
+  t.not(status, 0);
+});
+
+t.test('the node has the same metrics', async (t) => {
+  const namesWith = async (threads: number) => {
+    const { printed } = await serveNode(t, threads, ['--http=127.0.0.1:0']);
+    const [, address] = await printed.match(/readyz on (\S+)/);
+    const metrics = await text(await send(`http://${address}/metrics`));
+    return metrics.match(/^# TYPE \S+/gm) ?? [];
+  };
+  const [one, several] = await Promise.all([namesWith(1), namesWith(severalThreads)]);
+  t.ok(one.length > 50);
+  t.same(several, one);
+});

@@ -1,0 +1,26 @@
+/** One `loglog serve --streams` process. */
+import type { Test } from 'tap';
+import { mainFile } from '../../cli/serve/local-cluster.js';
+import { canShareAPort } from '../../cli/serve/http-threads.js';
+import { Printed } from '../cli/shell.js';
+import { runExample } from '../examples/run-example.js';
+
+/** Four where the platform allows it. */
+export const severalThreads = canShareAPort(process.platform, process.versions.node) ? 4 : 2;
+
+export const serveArguments = [
+  'serve',
+  '--id=n1',
+  '--cluster-name=test',
+  '--data=data',
+  '--listen=127.0.0.1:0',
+];
+
+/** `url` ends with a slash. */
+export async function serveNode(t: Test, threads: number, flags: string[] = [], cwd?: string) {
+  const args = [...serveArguments, '--streams=127.0.0.1:0', `--streams-threads=${threads}`];
+  const child = await runExample(t, mainFile, { args: [...args, ...flags], ...(cwd && { cwd }) });
+  const printed = new Printed(child);
+  const [url] = await printed.match(/https?:\S+\/v1\/stream\//);
+  return { child, printed, url };
+}
