@@ -54,6 +54,7 @@ export async function runContest(
   workloads: readonly Workload[],
   flags: ContestFlags,
   signal: AbortSignal,
+  coldSeconds = quickSeconds,
 ): Promise<SavedResults> {
   const { directory, rounds, peers } = flags;
   await checkDisk(directory);
@@ -66,6 +67,7 @@ export async function runContest(
     rounds,
     turnSeconds: Math.ceil((10 * measuredSeconds) / rounds) / 10,
     warmUpSeconds: flags.quick ? quickSeconds : warmUpSeconds,
+    coldSeconds: flags.quick ? quickSeconds : coldSeconds,
   };
   const samples = await run({
     contenders: present.map(({ contender }) => contender),

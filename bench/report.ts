@@ -7,7 +7,6 @@ import type { Contender, ContenderName } from './contender.js';
 import { contenderNames } from './contender.js';
 import { ratioText, tieOf } from './ratio.js';
 import type { Result, Summary, WorkloadResult } from './results.js';
-import { coldSeconds } from './run.js';
 import { isLatency } from './workloads.js';
 
 export const titles: Record<ContenderName, string> = {
@@ -47,6 +46,7 @@ export interface ReportContext {
   readonly rounds: number;
   readonly turnSeconds: number;
   readonly warmUpSeconds: number;
+  readonly coldSeconds: number;
 }
 
 /** What `--json` writes and `bench:report` reads. */
@@ -75,7 +75,7 @@ export function reportOf(summary: Summary, context: ReportContext): string {
     ...ratioTable(summary, names),
     ...figureTable(summary, names),
     '',
-    ...coldRatios(summary, names),
+    ...coldRatios(summary, names, context),
     ...(doubts.length === 0 ? [] : ['Doubtful:', '', ...doubts.map((line) => `- ${line}`), '']),
     ...context.contenders.map(
       ({ contender, version }) =>
@@ -152,7 +152,11 @@ function figureTable({ workloads }: Summary, names: readonly ContenderName[]): s
 }
 
 /** Against the peer that is closest in durability and design. */
-function coldRatios({ workloads }: Summary, names: readonly ContenderName[]): string[] {
+function coldRatios(
+  { workloads }: Summary,
+  names: readonly ContenderName[],
+  { coldSeconds }: ReportContext,
+): string[] {
   const peer = names.find((name) => name === 'jetstreamSynced' || name === 'ursula');
   if (peer === undefined) return [];
   const ratios = workloads.flatMap(({ name, loglog, [peer]: other }) => {

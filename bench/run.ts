@@ -14,9 +14,6 @@ import type { Workload } from './workloads.js';
 /** For any one step, such as filling a log to read. */
 const stepMsMax = 300_000;
 
-/** The beginning of the warm-up, which is reported separately. */
-export const coldSeconds = 2;
-
 export interface Sample {
   readonly workload: string;
   readonly contender: ContenderName;
@@ -34,6 +31,8 @@ export interface RunOptions {
   readonly rounds: number;
   readonly turnSeconds: number;
   readonly warmUpSeconds: number;
+  /** The beginning of the warm-up, which is reported separately. */
+  readonly coldSeconds: number;
   /** Temporary directories are made below, and removed. */
   readonly directory: string;
   readonly signal: AbortSignal;
@@ -55,7 +54,7 @@ export async function run(options: RunOptions): Promise<Sample[]> {
 async function runWorkload(
   workload: Workload,
   directory: string,
-  { contenders, rounds, turnSeconds, warmUpSeconds, signal }: RunOptions,
+  { contenders, rounds, turnSeconds, warmUpSeconds, coldSeconds, signal }: RunOptions,
 ): Promise<Sample[]> {
   const clusters: Cluster[] = [];
   const loads: [ContenderName, Load][] = [];

@@ -25,6 +25,8 @@ export interface ReadWorkload extends Named {
 /** Entries one at a time, and a reader on a node that does not lead which waits for each. */
 export interface TailWorkload extends Named {
   readonly kind: 'tail';
+  /** Instead of one reader, this many, which are spread over all nodes. */
+  readonly readers?: number;
 }
 
 export type Workload = AppendWorkload | BulkWorkload | ReadWorkload | TailWorkload;
@@ -49,6 +51,7 @@ export const streamWorkloads: readonly Workload[] = [
   { name: 'http-1', kind: 'append', entryBytes: 100, inFlight: 1 },
   { name: 'http-256', kind: 'append', entryBytes: 100, inFlight: 256 },
   { name: 'http-sse', kind: 'tail', entryBytes: 100 },
+  { name: 'http-sse-1000', kind: 'tail', entryBytes: 100, readers: 1000 },
 ];
 
 /** Whether the figure of a workload is its median latency rather than its throughput. */
@@ -69,6 +72,7 @@ export function titleOf(name: string): string {
     case 'read':
       return `${size}, ${workload.kind}`;
     case 'tail':
+      if (workload.readers !== undefined) return `HTTP, latency to ${workload.readers} SSE readers`;
       return isHttp ? 'HTTP, append-to-SSE latency' : 'Append-to-reader latency';
   }
 }

@@ -7,11 +7,8 @@ import { promisify } from 'node:util';
 import type { BackendFactory, IQueueBackend } from 'bullmq';
 import { createPostgresBackend, createRedisBackend, Queue } from 'bullmq';
 import { freeBasePort, LocalCluster, localHost } from '../../cli/serve/local-cluster.js';
-import { internal } from '../../client/internal.js';
-import type { Client } from '../../index.js';
 import { open } from '../../index.js';
 import { createBackend } from '../../jobs/bullmq/index.js';
-import { jobsService } from '../../jobs/service/endpoint.js';
 import { RedisConnection } from '../peers/redis-connection.js';
 import type { ServerPlan } from '../servers.js';
 import { eventually, killServers, planServers, ServerProcess, versionOf } from '../servers.js';
@@ -127,22 +124,9 @@ const threeNodes: BackendSystem = {
     await cluster.start();
     const loglog = await open({ cluster: cluster.addresses, handleSignals: false });
     defer(loglog.close);
-    const factory = await createBackend(loglog);
-    await openAllReplicas(loglog.client);
-    return { connection: {}, factory };
+    return { connection: {}, factory: await createBackend(loglog) };
   },
 };
-
-/** Otherwise the followers would begin to apply jobs only up to a minute later, which would flatter the first turns. */
-async function openAllReplicas(client: Client): Promise<void> {
-  const call = {
-    service: jobsService,
-    right: 'read',
-    payload: Buffer.from('{"read":[]}'),
-  } as const;
-  for (const { id } of (await client.status()).nodes)
-    await eventually([], () => client[internal].relay({ node: id, ...call }));
-}
 
 export const systems = {
   embedded,

@@ -1,9 +1,7 @@
 /** The throughput of one host with two nodes, divided by that of one node with the same two logs. */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import type { LocalClusterOptions } from '../../cli/serve/local-cluster.js';
 import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
@@ -17,8 +15,8 @@ import { withRange } from '../compare/ratios.js';
 import { repeat } from '../driving.js';
 import { table } from '../report.js';
 import { rotated } from '../run.js';
-import { contentType } from '../streams/http-appender.js';
 import { create } from '../streams/stream-requests.js';
+import { body, runWrk, wrkScript } from '../streams/wrk.js';
 import { GatewayCluster } from './setup.js';
 import { usageDuring } from './usage.js';
 
@@ -33,7 +31,6 @@ export interface CoresOptions {
 const halves = ['a', 'b'];
 const streamsPerHalf = 500;
 const concurrencyPerHalf = 128;
-const body = 'x'.repeat(100);
 
 /** Two nodes compile the same code twice, so a cold start would favour one. */
 const warmUpSeconds = 4;
@@ -111,27 +108,15 @@ async function startHost(scope: Scope, nodeCount: number): Promise<Host> {
     let next = 0;
     const prefix = `http://${cluster.gatewayOf(index % nodeCount)}/v1/stream/${half}/`;
     await repeat(streamsPerHalf, 100, () => create(new URL(`${prefix}${next++}`)));
-    await writeFile(join(directory, `${half}.lua`), wrkScript([half]));
+    await writeFile(join(directory, `${half}.lua`), scriptFor([half]));
   }
-  await writeFile(join(directory, 'both.lua'), wrkScript(halves));
+  await writeFile(join(directory, 'both.lua'), scriptFor(halves));
   return { cluster, client, directory };
 }
 
-/** The requests are formatted in advance, because wrk shares the cores with the nodes. */
-function wrkScript(prefixes: readonly string[]): string {
-  return `requests, i = {}, 0
-init = function()
-  for stream = 0, ${streamsPerHalf - 1} do
-    for _, prefix in ipairs({ ${prefixes.map((prefix) => `"${prefix}"`).join()} }) do
-      local path = "/v1/stream/" .. prefix .. "/" .. stream
-      table.insert(requests, wrk.format("POST", path, { ["Content-Type"] = "${contentType}" }, "${body}"))
-    end
-  end
-end
-request = function()
-  i = i % #requests + 1
-  return requests[i]
-end`;
+function scriptFor(prefixes: readonly string[]): string {
+  const numbers = Array.from({ length: streamsPerHalf }, (_, number) => number);
+  return wrkScript(numbers.flatMap((number) => prefixes.map((prefix) => `${prefix}/${number}`)));
 }
 
 async function post(
@@ -142,11 +127,7 @@ async function post(
   const rates = halves.map(async (half, index) => {
     const url = `http://${cluster.gatewayOf(index % cluster.nodes.length)}`;
     const script = join(directory, `${scriptOf(half)}.lua`);
-    const args = ['-t1', `-c${concurrencyPerHalf}`, `-d${Math.ceil(seconds)}s`, '-s', script, url];
-    const { stdout } = await promisify(execFile)('wrk', args);
-    const rate = /Requests\/sec:\s+([\d.]+)/.exec(stdout)?.[1];
-    if (rate === undefined || stdout.includes('Non-2xx')) throw new Error(`wrk failed: ${stdout}`);
-    return Number(rate);
+    return (await runWrk(url, script, concurrencyPerHalf, seconds)).perSecond;
   });
   return (await Promise.all(rates)).reduce((sum, rate) => sum + rate);
 }

@@ -4,6 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Load } from '../contender.js';
 import { appendFor, tailLoad } from '../driving.js';
 import type { TailWorkload, Workload } from '../workloads.js';
+import { fanOutLoad } from './fan-out.js';
 import { HttpAppender, labelOf } from './http-appender.js';
 import { create, subscribe, verify } from './stream-requests.js';
 
@@ -48,6 +49,7 @@ async function sseLoad(
 ): Promise<Load> {
   // This append follows any redirect, so that the reader can choose a different node.
   await appender.append();
+  if (workload.readers !== undefined) return fanOutLoad(roots, appender, workload.readers);
   const other = roots.find((root) => new URL(root).host !== appender.url.host);
   const url = new URL(appender.url.pathname, other ?? appender.url);
   let response: IncomingMessage | undefined;

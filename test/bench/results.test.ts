@@ -104,6 +104,7 @@ t.test('the report shows where LogLog is behind, and who is missing', async (t) 
     date: new Date(0),
     rounds: 3,
     turnSeconds: 2,
+    coldSeconds: 2,
     warmUpSeconds: 4,
   });
   const lines = report.split('\n');
