@@ -1,6 +1,7 @@
 /** One call that gives an application a node or client, and its streams. */
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
+import type { Keys } from '../jobs/keys.js';
 import type { Locks } from '../jobs/locks.js';
 import type { Streams } from '../streams/streams.js';
 import { sameDirectoryIn } from './data-directory.js';
@@ -14,6 +15,7 @@ import { ShutdownSignals } from './shutdown-signals.js';
 export interface LogLog extends AsyncDisposable {
   readonly streams: Streams;
   readonly locks: Locks;
+  readonly keys: Keys;
   /** For the log itself, named logs and state machines. */
   readonly client: Client;
   /** The node of the directory, whichever process runs it. Undefined if this process is a client of a cluster. */
@@ -103,6 +105,7 @@ async function start(
     });
     return shared.closed.then(() => closing);
   };
+  const { locks, keys } = jobs;
   const { endLiveReaders, reconfigure } = streams[internal];
   const finishJobs = (limits: { readonly signal: AbortSignal }): Promise<unknown> =>
     Promise.all([streams[internal].finishJobs(limits), jobs.finish(limits.signal)]);
@@ -110,7 +113,7 @@ async function start(
     ? registry.signals.add({ endLiveReaders, finishJobs, close })
     : undefined;
   const shared: Shared = {
-    instance: { streams, locks: jobs.locks, client, node, close, [Symbol.asyncDispose]: close },
+    instance: { streams, locks, keys, client, node, close, [Symbol.asyncDispose]: close },
     async update(later) {
       if (running.failure !== undefined) throw running.failure;
       const changed = changedOptions(options, later);

@@ -1,4 +1,4 @@
-/** Puts jobs and locks together for `open` and `loglog serve`. */
+/** Puts jobs, locks and keys together for `open` and `loglog serve`. */
 import { join } from 'node:path';
 import { Scope, untilAborted } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
@@ -6,6 +6,7 @@ import { internal } from '../client/internal.js';
 import type { Logger } from '../common/logger.js';
 import type { Neighbors } from '../machine/space/admission.js';
 import type { RelayHost } from '../proto/relay.js';
+import { Keys } from './keys.js';
 import { Locks } from './locks.js';
 import { JobClient } from './service/job-client.js';
 import { JobHost } from './service/job-host.js';
@@ -24,6 +25,7 @@ export interface HostingNode {
 
 export interface Jobs {
   readonly locks: Locks;
+  readonly keys: Keys;
   /**
    * Stops claiming jobs, and waits for the running ones and for the holders of locks. There is no timeout for the handlers
    * of a worker that the application is closing. Never rejects.
@@ -47,6 +49,7 @@ export function openJobs(client: Client, logger: Logger, hosting?: HostingNode):
   const jobs = new JobClient(client, host, logger);
   return {
     locks: new Locks(jobs),
+    keys: new Keys(jobs),
     async finish(signal) {
       const { running, caller } = jobs;
       do {

@@ -1,4 +1,5 @@
 /** What a process can ask of a replica of the job store, whether that is in the process or behind a relay. */
+import { unknownOperation } from '../state/apply.js';
 import type { Call } from '../state/operations.js';
 import type { Outcome } from '../state/refusal.js';
 import type { SpaceDemand } from './space-demand.js';
@@ -71,4 +72,9 @@ export interface Endpoint {
 
 export function isPending(outcome: Outcome): boolean {
   return outcome.refused === undefined && Object(outcome.value).isPending === true;
+}
+
+/** Whether the machine's version, or the release of the node, lacks the operation. */
+export function isUnknown(outcome: Outcome): boolean {
+  return outcome.refused === 'invalid' && outcome.detail === unknownOperation;
 }

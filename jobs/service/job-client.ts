@@ -48,6 +48,7 @@ export class JobClient {
   readonly workers: Session;
   readonly locks: Session;
   readonly lockRenewals: Session;
+  readonly keys: Session;
   readonly presence: Presence;
   readonly running = new RunningWork();
   readonly #scope: Scope;
@@ -72,16 +73,17 @@ export class JobClient {
     this.workers = new Session(this.caller, endpoint, { timeoutMs: Infinity, onNoSpace });
     this.locks = new Session(this.caller, endpoint, { timeoutMs: holdMs });
     this.lockRenewals = new Session(this.caller, endpoint, { timeoutMs: holdMs, isUrgent: true });
+    this.keys = new Session(this.caller, endpoint, { timeoutMs: holdMs });
     this.#waits = new Waits(this.caller, endpoint);
     const id = random.bytes(12).toString('base64url');
     this.presence = new Presence(clock, id, (attendance) => endpoint.announce(attendance));
     client.environment.localRelay?.onTakeover(() => this.presence.repeat());
   }
 
-  /** Resolves when a replica answers. A local one may take as long as it needs to load. */
-  async ready(): Promise<void> {
+  /** Resolves when a replica answers the read. A local one may take as long as it needs to load. */
+  async ready(probe = callOf('lastEvent', {})): Promise<Outcome> {
     await this.#endpoint.load().catch(() => undefined);
-    await this.read(callOf('lastEvent', {}));
+    return this.read(probe);
   }
 
   /** The reads of one turn of the event loop share a barrier. An operation that would write has the outcome `needsWrite`. */
@@ -142,7 +144,8 @@ export class JobClient {
 
   /** Waits up to `timeoutMs` for the writes in progress, whose outcome would otherwise be unknown. */
   async close(timeoutMs: number): Promise<void> {
-    const idle = Promise.all([this.producers, this.workers, this.locks].map((each) => each.idle()));
+    const sessions = [this.producers, this.workers, this.locks, this.keys];
+    const idle = Promise.all(sessions.map((each) => each.idle()));
     await Promise.race([idle, sleep(this.caller.clock, timeoutMs, this.#scope.signal)]).catch(
       () => undefined,
     );

@@ -18,6 +18,7 @@ import type { Claim } from '../state/claiming.js';
 import { nextSweepMs } from '../state/expiry.js';
 import type { NotYet } from '../state/operation.js';
 import type { Call } from '../state/operations.js';
+import { largeReads } from '../state/operations.js';
 import { Queues } from '../state/queue.js';
 import { withData } from '../state/reads.js';
 import type { Outcome } from '../state/refusal.js';
@@ -25,7 +26,7 @@ import { Transaction } from '../state/transaction.js';
 import type { JobsVersion } from '../state/versions.js';
 import { jobsVersions } from '../state/versions.js';
 import type { Wait, WriteReply } from './endpoint.js';
-import { isPending, waitMsMax } from './endpoint.js';
+import { isPending, isUnknown, waitMsMax } from './endpoint.js';
 import { LogTime } from '../../machine/host/log-time.js';
 import type { SpaceDemand } from './space-demand.js';
 import { Topics } from '../../machine/host/topics.js';
@@ -77,6 +78,8 @@ export interface ReplicaOptions
 export class JobReplica {
   readonly machine: Machine<Applied>;
   readonly watches: Watches;
+  readonly #client: Client;
+  readonly #versions: readonly JobsVersion[];
   readonly #clock: Clock;
   readonly #topics: Topics;
   readonly #time: LogTime;
@@ -97,7 +100,7 @@ export class JobReplica {
       topics.notifyAll();
     };
     const remedy =
-      'remove jobs with queue.clean() or queue.drain(), and events with queue.trimEvents(0)';
+      'remove jobs with queue.clean() or queue.drain(), events with queue.trimEvents(0), and keys with keys.delete()';
     const host: HostOptions = {
       [internal]: {
         neighbors,
@@ -129,22 +132,26 @@ export class JobReplica {
         return applied;
       },
     });
-    const replica = new JobReplica(machine, clock, topics, time, leases);
+    const replica = new JobReplica(machine, client, versions, topics, time, leases);
     if (privateSinceMs !== undefined)
       await replica.#limitOutage(privateSinceMs).catch(() => undefined);
     void replica.#keepUp(random);
-    await replica.#upgrade(client, versions);
+    await replica.#upgrade();
     return replica;
   }
 
   private constructor(
     machine: Machine<Applied>,
-    clock: Clock,
+    client: Client,
+    versions: readonly JobsVersion[],
     topics: Topics,
     time: LogTime,
     leases: RunningLeases,
   ) {
+    const { clock } = client.environment;
     this.machine = machine;
+    this.#client = client;
+    this.#versions = versions;
     this.#clock = clock;
     this.#topics = topics;
     this.#time = time;
@@ -172,13 +179,15 @@ export class JobReplica {
 
   async read(calls: readonly Call[]): Promise<Outcome[]> {
     await this.machine.barrier(attempt);
-    const transaction = this.#reading();
-    const outcomes: Outcome[] = [];
-    for (const call of calls) {
-      outcomes.push(perform(transaction, call));
-      if (transaction.isSpent) break;
-    }
-    return outcomes;
+    const outcomes = performAll(this.#reading(), calls);
+    // An application may use a new operation right after it has finalized the upgrade.
+    if (outcomes.some(isUnknown) && (await this.#tryUpgrade())) return this.read(calls);
+    // A key has expired, but the log does not say so yet; see stored-keys.ts.
+    const needsTime = ({ refused }: Outcome, index: number): boolean =>
+      refused === 'needsWrite' && largeReads.has(calls[index]?.[0]);
+    if (!outcomes.some(needsTime)) return outcomes;
+    await this.write(sweepCommand, undefined);
+    return performAll(this.#reading(0), calls);
   }
 
   /** Looks at this replica only. After a wait in vain, a barrier confirms that it still follows the log. */
@@ -243,13 +252,21 @@ export class JobReplica {
   }
 
   /** Resolves after the first attempt, so that a new cluster has its version before its first command. */
-  async #upgrade(client: Client, versions: readonly JobsVersion[]): Promise<void> {
-    const { signal } = this.#scope;
-    await upgradeIfAllowed(this.machine, client, versions, signal).catch(() => undefined);
-    if (this.machine.version >= versions.length) return;
-    sleep(this.#clock, upgradeCheckMs, signal)
-      .then(() => this.#upgrade(client, versions))
+  async #upgrade(): Promise<void> {
+    await this.#tryUpgrade();
+    if (this.machine.version >= this.#versions.length) return;
+    sleep(this.#clock, upgradeCheckMs, this.#scope.signal)
+      .then(() => this.#upgrade())
       .catch(() => undefined);
+  }
+
+  /** Resolves with whether the version has risen. */
+  async #tryUpgrade(): Promise<boolean> {
+    const { machine } = this;
+    const before = machine.version;
+    const { signal } = this.#scope;
+    await upgradeIfAllowed(machine, this.#client, this.#versions, signal).catch(() => undefined);
+    return machine.version > before;
   }
 
   /** Only the first command of a term can limit the outage. Version 1 ignores the field. */
@@ -280,4 +297,14 @@ export class JobReplica {
       }
     }
   }
+}
+
+/** Stops when the outcomes fill a reply. */
+function performAll(transaction: Transaction, calls: readonly Call[]): Outcome[] {
+  const outcomes: Outcome[] = [];
+  for (const call of calls) {
+    outcomes.push(perform(transaction, call));
+    if (transaction.isSpent) break;
+  }
+  return outcomes;
 }

@@ -1,5 +1,5 @@
 /**
- * The state machine of jobs and locks. A command is a batch of operations from one session, as JSON. The session's last
+ * The state machine of jobs, locks and keys. A command is a batch of operations from one session, as JSON. The session's last
  * outcomes are stored, so a batch that is sent again after an unknown outcome takes effect once. Nothing in a command
  * can make `apply` throw. Read versions.ts before you change what it does.
  */
@@ -26,6 +26,9 @@ export const machineName = 'loglog/jobs';
 
 /** How long the outcomes of a session's last batch are kept, in lease time. */
 export const sessionMs = 600_000;
+
+/** The detail of the refusal. Outcomes are stored, so it cannot change. */
+export const unknownOperation = 'the nodes do not know this operation; upgrade them first';
 
 /** A command without a session only sweeps. */
 const commandFields = {
@@ -123,7 +126,7 @@ export function perform(transaction: Transaction, call: unknown, pending?: Pendi
 function operationNamed(given: unknown, version: number): Operation<unknown, unknown> {
   if (isOperationName(given) && operationTraits[given].since <= version)
     return operations[given] as Operation<unknown, unknown>;
-  throw new Refusal('invalid', 'the nodes do not know this operation; upgrade them first');
+  throw new Refusal('invalid', unknownOperation);
 }
 
 function isOperationName(given: unknown): given is OperationName {

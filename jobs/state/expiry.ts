@@ -2,7 +2,7 @@
  * What later commands remove: records that expire, and ranges of keys that were too large to delete at once.
  *
  * An expiring record has one entry in an index by log time. Extending the record leaves that entry alone: a sweep that
- * finds it due moves it to the new end.
+ * finds it due moves it to the new end. The keys of applications move their own entries, because their records can be large.
  */
 import { numberAt, prefixes, sortable } from './keys.js';
 import type { Transaction } from './transaction.js';
@@ -17,7 +17,7 @@ export interface Expiring {
 /** Keys of each kind that a command removes in addition to its own work, which may have used up its budget. */
 const sweptKeysMin = 32;
 
-function indexKey(key: string, timeMs: number): string {
+export function expiryKey(key: string, timeMs: number): string {
   return prefixes.expiry + sortable(timeMs) + key;
 }
 
@@ -45,12 +45,12 @@ export function putExpiring(
   let { indexedMs } = transaction.record<Expiring>(key) ?? {};
   const endMs = transaction.timeMs + leftMs(transaction, key, record);
   if (indexedMs !== undefined && (endMs < indexedMs || endMs === Infinity)) {
-    transaction.delete(indexKey(key, indexedMs));
+    transaction.delete(expiryKey(key, indexedMs));
     indexedMs = undefined;
   }
   if (indexedMs === undefined && endMs !== Infinity) {
     indexedMs = endMs;
-    transaction.putText(indexKey(key, indexedMs), '0');
+    transaction.putText(expiryKey(key, indexedMs), '0');
   }
   transaction.putRecord(key, { ...record, indexedMs }, estimatedBytes);
 }
@@ -58,7 +58,7 @@ export function putExpiring(
 export function deleteExpiring(transaction: Transaction, key: string): void {
   const record = transaction.record<Expiring>(key);
   if (record === undefined) return;
-  if (record.indexedMs !== undefined) transaction.delete(indexKey(key, record.indexedMs));
+  if (record.indexedMs !== undefined) transaction.delete(expiryKey(key, record.indexedMs));
   transaction.delete(key);
 }
 
@@ -103,6 +103,10 @@ function expireOne(transaction: Transaction): boolean {
   if (dueMs > transaction.timeMs) return false;
   transaction.discard(entry);
   const key = entry.slice(end);
+  if (key.startsWith(prefixes.key)) {
+    transaction.discard(key);
+    return true;
+  }
   const record = transaction.record<Expiring>(key);
   if (record === undefined) return true;
   const remainingMs = leftMs(transaction, key, record);
@@ -111,7 +115,7 @@ function expireOne(transaction: Transaction): boolean {
     return true;
   }
   const indexedMs = transaction.timeMs + remainingMs;
-  transaction.putText(indexKey(key, indexedMs), '0');
+  transaction.putText(expiryKey(key, indexedMs), '0');
   transaction.putRecord(key, { ...record, indexedMs });
   return true;
 }

@@ -9,6 +9,8 @@ export const prefixes = {
   queue: 'q',
   session: 's',
   lock: 'l',
+  /** The keys of applications. */
+  key: 'k',
   expiry: 'x',
   garbage: 'g',
 } as const;

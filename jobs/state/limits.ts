@@ -21,7 +21,10 @@ export const flowJobsMax = 20_000;
 export const queuesMax = 100_000;
 export const metaFieldsMax = 64;
 
-/** Every key is in the memory of each replica. A job takes two, and large data, a log row or a dependency one more. */
+/**
+ * Every key is in the memory of each replica. A job takes two, and large data, a log row or a dependency one more.
+ * An application's key takes one, or two if it expires.
+ */
 export const keysMax = 10_000_000;
 
 /** Beyond these, the oldest are dropped. */
@@ -29,6 +32,12 @@ export const logRowsMax = 100_000;
 export const eventsMax = 1_000_000;
 export const eventBytesMax = 32 * 2 ** 20;
 export const metricPointsMax = 100_000;
+
+/** The value of an application's key, as JSON or bytes. */
+export const valueBytesMax = 2 ** 20;
+
+/** In one page of a listing. */
+export const listedKeysMax = 1000;
 
 /** Requests that hold or await one lock. */
 export const lockRequestsMax = 10_000;

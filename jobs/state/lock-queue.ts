@@ -14,9 +14,6 @@ import type { Transaction } from './transaction.js';
 
 const request = { name, fence: integer(1, Number.MAX_SAFE_INTEGER) };
 
-/** Fences follow the time in microseconds, so that they also increase across the restore of an older backup. */
-const fencesPerMs = 1000;
-
 /** Also the prefix of the lock's keys. */
 export function lockTopic(lock: string): string {
   return `${prefixes.lock}${sortable(lock.length)}${lock}/`;
@@ -51,8 +48,7 @@ export const requestLock = operation(
     // Locks must keep working after jobs have reached their limit.
     if (transaction.keyCount >= 1.1 * keysMax)
       throw new Refusal('limit', 'the store of jobs and locks is full; remove finished jobs');
-    const fence = Math.max(transaction.root.fence + 1, transaction.timeMs * fencesPerMs);
-    transaction.root = { ...transaction.root, fence };
+    const fence = transaction.nextFence();
     const untilMs = transaction.leaseTimeMs + leaseMs;
     putExpiring(transaction, lockTopic(name) + sortable(fence), { untilMs });
     return { fence, isHeld };

@@ -28,6 +28,8 @@ export const operationTraits: Readonly<Record<OperationName, OperationTraits>> =
   add: { since: 1, space: 'work' },
   upsertScheduler: { since: 1, space: 'work' },
   publishEvent: { since: 1, space: 'work' },
+  setKey: { since: 3, space: 'work' },
+  incrementKey: { since: 3, space: 'work' },
 
   claim: { since: 1, space: 'claim' },
 
@@ -50,6 +52,7 @@ export const operationTraits: Readonly<Record<OperationName, OperationTraits>> =
   clearLogs: { since: 1, space: 'frees' },
   trimEvents: { since: 1, space: 'frees' },
   releaseLock: { since: 1, space: 'frees' },
+  deleteKey: { since: 3, space: 'frees' },
 
   extendLocks: { since: 1, space: 'bounded' },
   recoverStalled: { since: 1, space: 'bounded' },
@@ -82,4 +85,6 @@ export const operationTraits: Readonly<Record<OperationName, OperationTraits>> =
   readEvents: { since: 1, space: 'none' },
   scheduler: { since: 1, space: 'none' },
   stateOf: { since: 1, space: 'none' },
+  getKey: { since: 3, space: 'none' },
+  listKeys: { since: 3, space: 'none' },
 };

@@ -12,6 +12,7 @@ import { count, countByPriority, job, maxed, page, stateOf } from './reads.js';
 import { clean, obliterate, remove, removeDependency } from './removal.js';
 import { removeUnprocessedChildren, reportCleaned } from './removal.js';
 import * as schedulers from './schedulers.js';
+import { deleteKey, getKey, incrementKey, listKeys, setKey } from './stored-keys.js';
 
 export const operations = {
   add,
@@ -46,6 +47,11 @@ export const operations = {
   releaseLock,
   renewLock,
   requestLock,
+  deleteKey,
+  getKey,
+  incrementKey,
+  listKeys,
+  setKey,
 };
 
 export type OperationName = keyof typeof operations;
@@ -54,7 +60,9 @@ export type ResultOf<Name extends OperationName> = ReturnType<(typeof operations
 
 /** Not allowed in a command, which stores its outcomes: their results can be far larger than their requests. */
 export const largeReads: ReadonlySet<unknown> = new Set<OperationName>([
+  'getKey',
   'job',
+  'listKeys',
   'meta',
   'metrics',
   'page',

@@ -15,13 +15,16 @@ export interface Root {
   readonly lastMs: number;
   /** The sum of the gaps between the last command of a term and the first of the next. */
   readonly outagesMs: number;
-  /** The last number that a queue, an event and a lock request received. None is reused. */
+  /** The last number that a queue, an event, and a lock request or the version of a key received. None is reused. */
   readonly queue: number;
   readonly event: number;
   readonly fence: number;
 }
 
 const emptyRoot: Root = { term: 0, lastMs: 0, outagesMs: 0, queue: 0, event: 0, fence: 0 };
+
+/** Fences follow the time in microseconds, so that they also increase across the restore of an older backup. */
+const fencesPerMs = 1000;
 
 const needsWrite = new Refusal('needsWrite');
 
@@ -84,6 +87,13 @@ export class Transaction {
   spend(bytes = 0): void {
     this.#steps -= 1;
     this.#bytes -= bytes;
+  }
+
+  /** A number that is greater than all earlier ones. */
+  nextFence(): number {
+    const fence = Math.max(this.root.fence + 1, this.timeMs * fencesPerMs);
+    this.root = { ...this.root, fence };
+    return fence;
   }
 
   atomically<Result>(operation: () => Result): Result {

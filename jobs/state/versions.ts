@@ -22,4 +22,6 @@ export interface JobsVersion {
 export const jobsVersions: readonly JobsVersion[] = [
   { release: '0.5.0', peerVersion: 10 },
   { release: '0.8.0', peerVersion: 11 },
+  // It only adds the operations of stored-keys.ts.
+  { release: '0.9.0', peerVersion: 12 },
 ];

@@ -6,6 +6,7 @@ import { internal } from '../../client/internal.js';
 import { quiet } from '../../common/logger.js';
 import type { NodeOptions } from '../../index.js';
 import { LogLogError, Streams } from '../../index.js';
+import { Keys } from '../../jobs/keys.js';
 import { Locks } from '../../jobs/locks.js';
 import { callOf, JobClient, resultOf } from '../../jobs/service/job-client.js';
 import { JobHost } from '../../jobs/service/job-host.js';
@@ -29,6 +30,7 @@ export class JobProcess {
   readonly clock: ProcessClock;
   readonly jobs: JobClient;
   readonly locks: Locks;
+  readonly keys: Keys;
   isAlive = true;
 
   constructor(name: string, clock: ProcessClock, client: Client, host?: JobHost) {
@@ -36,6 +38,7 @@ export class JobProcess {
     this.clock = clock;
     this.jobs = new JobClient(client, host);
     this.locks = new Locks(this.jobs);
+    this.keys = new Keys(this.jobs);
   }
 
   async write<Name extends OperationName>(

@@ -96,6 +96,9 @@ export class RandomCalls {
     const keep = { count: this.#maybe(below(3), 2), ageMs: this.#maybe(10_000) };
     const field = pick(['max', 'duration', 'concurrency', 'opts.maxLenEvents', '7', '__proto__']);
     const value = this.#maybe(pick(['3', '2.5', '-1', 'Infinity', 'x']));
+    const key = pick(ids);
+    const ttlMs = this.#maybe(1 + below(20_000), 2);
+    const expect = this.#maybe(pick([null, lock.fence]));
     return {
       add: () => ({
         jobs: Array.from({ length: 1 + below(3) }, () => this.#job()),
@@ -165,6 +168,16 @@ export class RandomCalls {
       readEvents: () => ({ queue, after: { timeMs: nowMs - 5000, number: 0 } }),
       scheduler: () => scheduler,
       stateOf: () => job,
+      setKey: () => ({
+        key,
+        ...pick([{ json: '7' }, { json: text }, { base64: text }]),
+        ttlMs,
+        expect,
+      }),
+      incrementKey: () => ({ key, by: below(5) - 2, ttlMs }),
+      deleteKey: () => ({ key, expect }),
+      getKey: () => ({ key }),
+      listKeys: () => ({ prefix: pick(['', key]), after: this.#maybe(id) }),
     };
   }
 }

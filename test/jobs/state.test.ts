@@ -80,8 +80,8 @@ class Replica {
     this.timeMs += sessionMs;
     for (let sweeps = 0; sweeps < 5; sweeps += 1) this.apply({});
     checkStore(this.store);
-    // A mutated lease may last for millennia.
-    return keysOf(this.store).filter((key) => !/^(x.{9,11})?l/.test(key));
+    // A mutated lease may last for millennia, and a key forever.
+    return keysOf(this.store).filter((key) => !/^(x.{9,11})?[lk]/.test(key));
   }
 }
 
