@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import type { BackendFactory, IQueueBackend } from 'bullmq';
 import { createPostgresBackend, createRedisBackend, Queue } from 'bullmq';
 import { freeBasePort, LocalCluster, localHost } from '../../cli/serve/local-cluster.js';
+import type { LogLog } from '../../index.js';
 import { open } from '../../index.js';
 import { createBackend } from '../../jobs/bullmq/index.js';
 import { RedisConnection } from '../peers/redis-connection.js';
@@ -112,19 +113,27 @@ const otherCheckout: BackendSystem = {
   },
 };
 
+/** Resolves with a client without a disk. */
+export async function startThreeNodes(directory: string, defer: Defer): Promise<LogLog> {
+  const basePort = await freeBasePort(3);
+  const flags = ['--streams', `${localHost}:0`];
+  const options = { directory, basePort, count: 3, name: 'bench', flags };
+  const cluster = new LocalCluster({ ...options, logLevel: 'error' });
+  process.once('exit', () => cluster.kill());
+  defer(() => cluster.stop());
+  await cluster.start();
+  const loglog = await open({ cluster: cluster.addresses, handleSignals: false });
+  defer(loglog.close);
+  return loglog;
+}
+
 const threeNodes: BackendSystem = {
   title: 'LogLog, three nodes',
   async start(directory, defer) {
-    const basePort = await freeBasePort(3);
-    const flags = ['--streams', `${localHost}:0`];
-    const options = { directory, basePort, count: 3, name: 'bench', flags };
-    const cluster = new LocalCluster({ ...options, logLevel: 'error' });
-    process.once('exit', () => cluster.kill());
-    defer(() => cluster.stop());
-    await cluster.start();
-    const loglog = await open({ cluster: cluster.addresses, handleSignals: false });
-    defer(loglog.close);
-    return { connection: {}, factory: await createBackend(loglog) };
+    return {
+      connection: {},
+      factory: await createBackend(await startThreeNodes(directory, defer)),
+    };
   },
 };
 
