@@ -2,7 +2,7 @@
  * What later commands remove: records that expire, and ranges of keys that were too large to delete at once.
  *
  * An expiring record has one entry in an index by log time. Extending the record leaves that entry alone: a sweep that
- * finds it due moves it to the new end. The keys of applications move their own entries, because their records can be large.
+ * finds it due moves it to the new end.
  */
 import { numberAt, prefixes, sortable } from './keys.js';
 import type { Transaction } from './transaction.js';
@@ -17,13 +17,14 @@ export interface Expiring {
 /** Keys of each kind that a command removes in addition to its own work, which may have used up its budget. */
 const sweptKeysMin = 32;
 
-export function expiryKey(key: string, timeMs: number): string {
+function indexKey(key: string, timeMs: number): string {
   return prefixes.expiry + sortable(timeMs) + key;
 }
 
 /** The remaining life of a record: 0 if it has expired, and Infinity if it never does. */
 export function leftMs(transaction: Transaction, key: string, { untilMs }: Expiring): number {
-  const nowMs = key.startsWith(prefixes.queue) ? transaction.timeMs : transaction.leaseTimeMs;
+  const isLease = key.startsWith(prefixes.session) || key.startsWith(prefixes.lock);
+  const nowMs = isLease ? transaction.leaseTimeMs : transaction.timeMs;
   return Math.max(0, (untilMs ?? Infinity) - nowMs);
 }
 
@@ -42,23 +43,34 @@ export function putExpiring(
   record: Expiring,
   estimatedBytes?: number,
 ): void {
-  let { indexedMs } = transaction.record<Expiring>(key) ?? {};
   const endMs = transaction.timeMs + leftMs(transaction, key, record);
+  const indexedMs = reindex(transaction, key, transaction.record<Expiring>(key), endMs);
+  transaction.putRecord(key, { ...record, indexedMs }, estimatedBytes);
+}
+
+/** Returns the `indexedMs` of a record that replaces `before`, and ends at the log time `endMs`. */
+export function reindex(
+  transaction: Transaction,
+  key: string,
+  before: Expiring | undefined,
+  endMs: number,
+): number | undefined {
+  let indexedMs = before?.indexedMs;
   if (indexedMs !== undefined && (endMs < indexedMs || endMs === Infinity)) {
-    transaction.delete(expiryKey(key, indexedMs));
+    transaction.delete(indexKey(key, indexedMs));
     indexedMs = undefined;
   }
   if (indexedMs === undefined && endMs !== Infinity) {
     indexedMs = endMs;
-    transaction.putText(expiryKey(key, indexedMs), '0');
+    transaction.putText(indexKey(key, indexedMs), '0');
   }
-  transaction.putRecord(key, { ...record, indexedMs }, estimatedBytes);
+  return indexedMs;
 }
 
 export function deleteExpiring(transaction: Transaction, key: string): void {
   const record = transaction.record<Expiring>(key);
   if (record === undefined) return;
-  if (record.indexedMs !== undefined) transaction.delete(expiryKey(key, record.indexedMs));
+  if (record.indexedMs !== undefined) transaction.delete(indexKey(key, record.indexedMs));
   transaction.delete(key);
 }
 
@@ -103,10 +115,6 @@ function expireOne(transaction: Transaction): boolean {
   if (dueMs > transaction.timeMs) return false;
   transaction.discard(entry);
   const key = entry.slice(end);
-  if (key.startsWith(prefixes.key)) {
-    transaction.discard(key);
-    return true;
-  }
   const record = transaction.record<Expiring>(key);
   if (record === undefined) return true;
   const remainingMs = leftMs(transaction, key, record);
@@ -115,7 +123,10 @@ function expireOne(transaction: Transaction): boolean {
     return true;
   }
   const indexedMs = transaction.timeMs + remainingMs;
-  transaction.putText(expiryKey(key, indexedMs), '0');
-  transaction.putRecord(key, { ...record, indexedMs });
+  transaction.putText(indexKey(key, indexedMs), '0');
+  // Only the key of an application can be large.
+  const bytes = key.startsWith(prefixes.key) ? JSON.stringify(record).length : undefined;
+  if (bytes !== undefined) transaction.spend(bytes);
+  transaction.putRecord(key, { ...record, indexedMs }, bytes);
   return true;
 }

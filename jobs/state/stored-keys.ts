@@ -1,12 +1,13 @@
 /**
- * The keys of applications. Each has one record, and an entry in the index of expiry.ts at exactly the time of its end.
+ * The keys of applications. Each has one record, which may expire (expiry.ts).
  *
  * A key has expired once the time of the log has reached its end. A read only estimates that time, and a replica with a
  * slower clock would still return the key. So a read that finds a key expired by its estimate alone needs a command first.
  */
 import type { Check } from './checks.js';
 import { integer, name, optional, text, wellFormed } from './checks.js';
-import { expiryKey } from './expiry.js';
+import type { Expiring } from './expiry.js';
+import { deleteExpiring, reindex } from './expiry.js';
 import { prefixes } from './keys.js';
 import { keysMax, listedKeysMax, nameBytesMax, valueBytesMax } from './limits.js';
 import { operation } from './operation.js';
@@ -19,10 +20,9 @@ export interface EncodedValue {
   readonly base64?: string | undefined;
 }
 
-interface KeyRecord extends EncodedValue {
+/** It expires in log time, which also passes during an outage. */
+interface KeyRecord extends EncodedValue, Expiring {
   readonly version: number;
-  /** In log time, so that it also passes during an outage. */
-  readonly untilMs?: number | undefined;
 }
 
 export interface FoundKey extends EncodedValue {
@@ -116,8 +116,7 @@ export const deleteKey = operation(
     const actual = record?.version ?? null;
     if (request.expect !== undefined && request.expect !== actual) return { actual };
     if (record === undefined) return { existed: false };
-    if (record.untilMs !== undefined) transaction.delete(expiryKey(stored, record.untilMs));
-    transaction.delete(stored);
+    deleteExpiring(transaction, stored);
     return { existed: true };
   },
 );
@@ -155,11 +154,8 @@ function write(
       'limit',
       `the store of jobs, locks and keys has reached its limit of ${keysMax} records; delete keys, or remove finished jobs`,
     );
-  if (before?.untilMs !== untilMs) {
-    if (before?.untilMs !== undefined) transaction.delete(expiryKey(stored, before.untilMs));
-    if (untilMs !== undefined) transaction.putText(expiryKey(stored, untilMs), '0');
-  }
-  const record = { version: transaction.nextFence(), untilMs, json, base64 };
-  transaction.putRecord(stored, record, 60 + lengthOf(record));
+  const indexedMs = reindex(transaction, stored, before, untilMs ?? Infinity);
+  const record = { version: transaction.nextFence(), untilMs, indexedMs, json, base64 };
+  transaction.putRecord(stored, record, 90 + lengthOf(record));
   return record;
 }

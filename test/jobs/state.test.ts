@@ -386,9 +386,12 @@ t.test('a command cannot store copies of a large job as its outcomes', async (t)
 t.test('a full store refuses jobs and log rows, and still hands out jobs', async (t) => {
   const replica = await Replica.open();
   replica.add({});
+  replica.do('setKey', { key: 'old', json: '1' });
   Object.defineProperty(replica.store, 'size', { value: keysMax });
   const full = { code: 'RESOURCE_EXHAUSTED' };
   t.throws(() => replica.add({}), full);
+  t.throws(() => replica.do('incrementKey', { key: 'new', by: 1 }), full);
+  t.equal(replica.do('incrementKey', { key: 'old', by: 1 }).json, '2');
   t.throws(() => replica.do('addLog', { queue, id: '1', row: 'row' }), full);
   t.equal(
     replica.do('claim', { queue, worker: { token: 't', lockMs: 1 }, nowMs: 0 }).claimed?.id,

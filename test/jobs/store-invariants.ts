@@ -31,10 +31,7 @@ export function checkStore(store: RawKeyValues): void {
   unowned.delete('root');
   ownExpiring(prefixes.session);
   ownExpiring(prefixes.lock);
-  for (const [key, { untilMs }] of store.entries<Expiring>({ prefix: prefixes.key })) {
-    own(key);
-    if (untilMs !== undefined) own(prefixes.expiry + sortable(untilMs) + key);
-  }
+  ownExpiring(prefixes.key);
   for (const key of keysOf(store, prefixes.garbage)) {
     own(key);
     ownAll(key.slice(prefixes.garbage.length));

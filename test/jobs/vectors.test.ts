@@ -1,5 +1,5 @@
 /**
- * Version 1 of the jobs machine does exactly what LogLog 0.5.0 has recorded in test/vectors/jobs, and version 2 what 0.8.0 has. If a change makes this
+ * Version 1 of the jobs machine does exactly what LogLog 0.5.0 has recorded in test/vectors/jobs, version 2 what 0.8.0 has, and version 3 what 0.9.0 has. If a change makes this
  * fail, it needs a new version of the machine; see jobs/state/versions.ts.
  */
 import assert from 'node:assert/strict';
@@ -144,21 +144,55 @@ function stepsOfVersion2(): Pick<Step, 'timeMs' | 'term' | 'command'>[] {
   }));
 }
 
-t.test(
-  'in version 2, commands have the outcomes and the effects that they had in 0.8.0',
-  async (t) => {
+/** Every operation on keys, with a record that is renewed, shortened, made permanent and expired. */
+function stepsOfVersion3(): Pick<Step, 'timeMs' | 'term' | 'command'>[] {
+  const callsByStep = [
+    ['a', 'b', 'c', 'd'].map((key) => ['setKey', { key, json: '1', ttlMs: 1500, expect: null }]),
+    [
+      ['setKey', { key: 'a', base64: 'AA==', ttlMs: 2500 }],
+      ['setKey', { key: 'b', json: '2', ttlMs: 1 }],
+      ['setKey', { key: 'c', json: '3' }],
+      ['setKey', { key: 'd', json: '4', expect: 7 }],
+      ['setKey', { key: 'd' }],
+      ...['a', 'd', 'e'].map((key) => ['incrementKey', { key, by: -3, ttlMs: 9000 }]),
+      ['getKey', { key: 'a' }],
+    ],
+    ['b', 'c'].map((key) => ['deleteKey', { key }]),
+    [['deleteKey', { key: 'e', expect: null }]],
+    [['requestLock', { name: 'a', leaseMs: 1000 }]],
+  ];
+  return callsByStep.map((calls, sequence) => ({
+    timeMs: 1_700_000_000_000 + 1000 * sequence,
+    term: sequence,
+    command: JSON.stringify({ session: 's', sequence, calls }),
+  }));
+}
+
+for (const [version, release, own] of [
+  [2, '0.8.0', [{ name: 'version 2', steps: stepsOfVersion2() }]],
+  [
+    3,
+    '0.9.0',
+    [
+      { name: 'version 2', steps: stepsOfVersion2() },
+      { name: 'version 3', steps: stepsOfVersion3() },
+    ],
+  ],
+] as const) {
+  const title = `in version ${version}, commands have the outcomes and the effects that they had in ${release}`;
+  t.test(title, async (t) => {
     const digests: Record<string, string> = {};
-    for (const { name, steps } of [...histories, { name: 'version 2', steps: stepsOfVersion2() }]) {
+    for (const { name, steps } of [...histories, ...own]) {
       const store = await KeyValueStore.open(null);
       const hash = createHash('sha256');
       for (const { timeMs, term, command } of steps) {
         const applied = store.transact(() =>
-          applyCommand(store, Buffer.from(command), timeMs, 2, term),
+          applyCommand(store, Buffer.from(command), timeMs, version, term),
         );
         hash.update(JSON.stringify(applied.outcomes)).update(changesIn(store));
       }
       digests[name] = hash.digest('hex').slice(0, 16);
     }
-    t.same(digests, JSON.parse(bytesOf('version-2.json').toString()));
-  },
-);
+    t.same(digests, JSON.parse(bytesOf(`version-${version}.json`).toString()));
+  });
+}
