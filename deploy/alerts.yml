@@ -268,6 +268,6 @@ groups:
         annotations:
           summary: 'The job store of {{ $labels.job }} uses {{ $value | humanizePercentage }} of its key limit'
           description: >-
-            At the limit, new jobs are refused. `loglog status` shows the queues with the most jobs.
+            At the limit, new jobs and application keys are refused. `loglog status` shows the queues with the most jobs.
             Remove finished jobs with `queue.clean()`, and set `removeOnComplete` and `removeOnFail`.
-            If most jobs are waiting, start or add workers.
+            If most jobs are waiting, start or add workers. If it shows many application keys, give them a `ttlMs`.

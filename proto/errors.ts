@@ -102,7 +102,7 @@ export const errorCodes = {
 
   /** The membership change is invalid or not yet possible. See the message. */
   CHANGE_REJECTED: facts('FAILED_PRECONDITION', 'no', 'conflict'),
-  /** Entries were appended after `expect`. Read up to `end` and reevaluate. */
+  /** Entries were appended after `expect`. Read up to `end` and reevaluate. Also a key with another version. */
   CONDITION_FAILED: facts('FAILED_PRECONDITION', 'no', 'conflict'),
   /** `expect` is past `end`. Use an offset returned by this log. */
   CONDITION_AHEAD: facts('FAILED_PRECONDITION', 'no', 'conflict', { retryable: true }),

@@ -37,6 +37,8 @@ export interface LockSummary {
 export interface JobSummary {
   readonly keys: number;
   readonly keysMax: number;
+  /** The keys of applications, including expired ones that await removal. Absent if there is none. */
+  readonly applicationKeys?: number;
   /** Those with the most unfinished jobs, and then with the most finished ones, in the order of their names. */
   readonly queues: readonly QueueSummary[];
   /** The total of the queues that are not listed. */

@@ -24,7 +24,10 @@ export interface SummarySource {
 export async function summarize(source: SummarySource): Promise<JobSummary> {
   const queues = await summarizeQueues(source);
   const locks = await summarizeLocks(source);
-  return { keys: source.reading().keyCount, keysMax, ...queues, ...locks };
+  const transaction = source.reading();
+  const applicationKeys = transaction.count(prefixes.key);
+  const usage = { keys: transaction.keyCount, keysMax };
+  return { ...usage, ...(applicationKeys > 0 && { applicationKeys }), ...queues, ...locks };
 }
 
 async function summarizeQueues(

@@ -10,8 +10,13 @@ import type { PrometheusMetrics } from './prometheus.js';
 const gauges: readonly (readonly [string, string, (summary: JobSummary) => number])[] = [
   [
     'job_keys_used_ratio',
-    'Share of the key limit of jobs and locks that is in use. At 1, new jobs are refused.',
+    'Share of the key limit of jobs and locks that is in use. At 1, new jobs and application keys are refused.',
     ({ keys, keysMax }) => keys / keysMax,
+  ],
+  [
+    'application_keys',
+    'Keys that applications have stored.',
+    (summary) => summary.applicationKeys ?? 0,
   ],
   ['locks_held', 'Named locks that have a holder.', (summary) => lockTotals(summary).held],
   [

@@ -61,15 +61,16 @@ export async function checkJobs(
 
 export function jobLines({ summary }: JobsCheck = {}): string[] {
   if (summary === undefined) return [];
-  const { keys, keysMax } = summary;
+  const { keys, keysMax, applicationKeys } = summary;
   const usage = `jobs and locks: ${keys} of ${keysMax} keys (${keysPercent(summary)})`;
   const tables = [queueRows(summary), lockRows(summary)].filter((rows) => rows.length > 1);
-  return ['', usage, ...tables.flatMap((rows) => ['', ...formatTable(rows)])];
+  const stored = applicationKeys === undefined ? [] : [`application keys: ${applicationKeys}`];
+  return ['', usage, ...stored, ...tables.flatMap((rows) => ['', ...formatTable(rows)])];
 }
 
 export function jobProblems({ summary }: JobsCheck = {}): string[] {
   if (summary === undefined || summary.keys < summary.keysMax) return [];
-  return [`the job store has reached its key limit, so new jobs are refused; ${keysRemedy}`];
+  return [`the job store has reached its key limit, so ${consequence(summary)}`];
 }
 
 /** These change neither the exit status nor `problems`. */
@@ -79,8 +80,13 @@ export function jobNotices({ summary, failure }: JobsCheck = {}): string[] {
   const share = summary.keys / summary.keysMax;
   if (share < keysWarningShare || share >= 1) return [];
   return [
-    `note: the job store uses ${keysPercent(summary)} of its key limit, at which new jobs are refused; ${keysRemedy}`,
+    `note: the job store uses ${keysPercent(summary)} of its key limit, at which ${consequence(summary)}`,
   ];
+}
+
+function consequence({ applicationKeys }: JobSummary): string {
+  if (applicationKeys === undefined) return `new jobs are refused; ${keysRemedy}`;
+  return `new jobs and application keys are refused; delete keys or give them a ttlMs, ${keysRemedy}`;
 }
 
 /** Rounded down, so that 100 % means that the limit is reached. */
