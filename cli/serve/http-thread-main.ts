@@ -41,7 +41,7 @@ function answer(work: Promise<unknown>): void {
 }
 
 async function start(): Promise<void> {
-  const { address, origins, usageMemory, port, node, limits, longPollMs } = data;
+  const { address, origins, usageMemory, port, limits, longPollMs } = data;
   const security = await openStreamsSecurity(address, data.security, logger, origins, usageMemory);
   const opened = deferred<RequestHandler>();
   const server = security.createServer(deferredHandler(opened.promise));
@@ -51,7 +51,7 @@ async function start(): Promise<void> {
       case 'listen':
         return listen(server, command.at, logger);
       case 'open':
-        streams = await openGateway(port, node, limits, {
+        streams = await openGateway(port, command.node, limits, {
           logger,
           authorize: security.authorize,
           ...(longPollMs !== undefined && { longPollMs }),
@@ -65,5 +65,5 @@ async function start(): Promise<void> {
   parentPort?.on('message', (command: HttpThreadCommand) => answer(run(command)));
 }
 
-limitThreadGarbage(data.limits.threads);
+limitThreadGarbage(data.limits.usedBytes.length);
 answer(start());

@@ -14,7 +14,6 @@ export interface HttpSettings {
 }
 
 export interface HttpThreadData extends HttpSettings {
-  readonly node: NodeFacts;
   /** The link to the streams. The node's thread reads it once they are open. */
   readonly port: MessagePort;
   readonly limits: ThreadLimits;
@@ -26,7 +25,7 @@ export interface HttpThreadData extends HttpSettings {
 /** In this order. The thread answers each with `done` or `failed`, and also its own start. */
 export type HttpThreadCommand =
   | { readonly type: 'listen'; readonly at: ListenAddress }
-  | { readonly type: 'open' }
+  | { readonly type: 'open'; readonly node: NodeFacts }
   | { readonly type: 'close' };
 
 export type FromHttpThread =

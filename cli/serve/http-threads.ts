@@ -16,7 +16,7 @@ import { listen } from '../../common/listen.js';
 import type { Logger } from '../../common/logger.js';
 import { splitAddress } from '../../common/parse/address.js';
 import type { NodeFacts } from '../../embed/thread/gateway-link.js';
-import { serveGateway } from '../../embed/thread/gateway-link.js';
+import { createThreadLimits, serveGateway } from '../../embed/thread/gateway-link.js';
 import type { Streams } from '../../index.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import { createUsageMemory } from '../../server/index.js';
@@ -35,27 +35,18 @@ export function canShareAPort(platform: string, nodeVersion: string): boolean {
 
 export class HttpThreads {
   readonly #threads: readonly HttpThread[];
-  readonly #node: NodeFacts;
   readonly #logger: Logger;
   readonly #failed = deferred<LogLogError>();
   #unlinks: (() => void)[] = [];
 
-  constructor(count: number, node: NodeFacts, settings: HttpSettings, logger: Logger) {
-    const { id, clusterId, address, peerAddress, httpAddress } = node;
-    this.#node = { id, clusterId, address, peerAddress, httpAddress };
+  constructor(count: number, settings: HttpSettings, logger: Logger) {
     this.#logger = logger;
-    const data = {
-      ...settings,
-      node: this.#node,
-      limits: { threads: count, readers: sharedCells(1), exemption: sharedCells(2) },
-      usageMemory: createUsageMemory(),
-      unwrittenRecords: sharedCells(1),
-    };
+    const unwrittenRecords = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+    const data = { ...settings, usageMemory: createUsageMemory(), unwrittenRecords };
     // The flag with which garbage.ts stops the growth of the node's young generation applies to all threads.
     setFlagsFromString(`--min-semi-space-size=${semiSpaceMib}`);
-    this.#threads = Array.from(
-      { length: count },
-      (_, index) => new HttpThread(index + 1, data, logger, this.#failed.resolve),
+    this.#threads = createThreadLimits(count).map(
+      (limits) => new HttpThread({ ...data, limits }, logger, this.#failed.resolve),
     );
   }
 
@@ -77,11 +68,13 @@ export class HttpThreads {
     return bound;
   }
 
-  async open(streams: Streams): Promise<void> {
+  async open(facts: NodeFacts, streams: Streams): Promise<void> {
+    const { id, clusterId, address, peerAddress, httpAddress } = facts;
+    const node = { id, clusterId, address, peerAddress, httpAddress };
     this.#unlinks = this.#threads.map(({ port }) =>
-      serveGateway(port, this.#node, streams, this.#logger),
+      serveGateway(port, node, streams, this.#logger),
     );
-    await this.#all({ type: 'open' });
+    await this.#all({ type: 'open', node });
   }
 
   /** Ends live readers, and waits for the writes in progress. Until the process ends, requests get status 503. */
@@ -103,11 +96,11 @@ class HttpThread {
   #answer: Deferred<void> = deferred();
 
   constructor(
-    number: number,
     data: Omit<HttpThreadData, 'port'>,
     logger: Logger,
     onCrash: (error: LogLogError) => void,
   ) {
+    const number = data.limits.thread + 1;
     const { port1, port2 } = new MessageChannel();
     this.port = port1;
     this.started = this.#answer.promise;
@@ -124,8 +117,14 @@ class HttpThread {
       Atomics.sub(data.unwrittenRecords, 0, 1);
       logger[message.level](message.fields, message.message);
     });
-    const crashed = (cause: unknown): void =>
-      onCrash(new LogLogError('INTERNAL', `HTTP thread ${number} has exited: ${String(cause)}`));
+    const crashed = (cause: unknown): void => {
+      const error = new LogLogError(
+        'INTERNAL',
+        `HTTP thread ${number} has exited: ${String(cause)}`,
+      );
+      this.#answer.reject(error);
+      onCrash(error);
+    };
     this.#worker.on('error', crashed).on('exit', (status) => crashed(`status ${status}`));
   }
 
@@ -134,8 +133,4 @@ class HttpThread {
     this.#worker.postMessage(command);
     return this.#answer.promise;
   }
-}
-
-function sharedCells(count: number): Int32Array {
-  return new Int32Array(new SharedArrayBuffer(count * Int32Array.BYTES_PER_ELEMENT));
 }

@@ -8,7 +8,7 @@ import type { HttpSettings } from './http-thread-messages.js';
 import { HttpThreads } from './http-threads.js';
 import type { ProcessOptions } from './serve-options.js';
 import type { ServedStreams } from './serve-streams.js';
-import { serveJobs, serveStreams, serveStreamsOnThreads } from './serve-streams.js';
+import { listenAddress, openStreams, serveJobs, serveStreams, urlOf } from './serve-streams.js';
 import { announce } from './service-output.js';
 
 export interface NodeStreams {
@@ -18,16 +18,37 @@ export interface NodeStreams {
   close(): Promise<void>;
 }
 
+export interface ListeningThreads {
+  readonly threads: HttpThreads;
+  readonly url: string;
+}
+
+/**
+ * Undefined if the node's own thread serves HTTP. It precedes the start of the node, which would otherwise report that it
+ * is ready while the threads are still loading.
+ */
+export async function listenOnThreads(
+  { tls, access, insecure, clusterName }: NodeOptions,
+  { streams: address, streamsThreads = 1, streamsOrigins: origins, longPoll }: ProcessOptions,
+  logger: Logger,
+): Promise<ListeningThreads | undefined> {
+  if (address === undefined || streamsThreads === 1) return undefined;
+  const security = { tls, access, insecure, clusterName } as HttpSettings['security'];
+  const settings = { address, security, origins, longPollMs: longPoll };
+  const threads = new HttpThreads(streamsThreads - 1, settings, logger);
+  return { threads, url: urlOf(await threads.listen(listenAddress(address)), tls !== undefined) };
+}
+
 export function startStreams(
   node: Node,
   options: NodeOptions,
   flags: ProcessOptions,
   logger: Logger,
+  listening: ListeningThreads | undefined,
 ): NodeStreams {
-  const { streamsOrigins: origins, streamsThreads = 1, longPoll, data } = flags;
+  const { streamsOrigins: origins, longPoll, data } = flags;
   const store = { directory: join(data, 'streams'), hotBytes: flags.streamsHotBytes, logger };
   let served: ServedStreams | undefined;
-  let threads: HttpThreads | undefined;
   let closeJobs: (() => Promise<void>) | undefined;
   const failed = new Promise<LogLogError>((resolve) => {
     const fail = async (error: unknown): Promise<void> => {
@@ -35,17 +56,15 @@ export function startStreams(
       resolve(asLogLogError(error));
     };
     const open = async (address: string): Promise<ServedStreams> => {
-      if (streamsThreads === 1) {
+      if (listening === undefined) {
         const security = await openStreamsSecurity(address, options, logger, origins);
         return serveStreams(node, address, security, { ...store, longPoll });
       }
-      const { tls, access, insecure, clusterName } = options;
-      const security = { tls, access, insecure, clusterName } as HttpSettings['security'];
-      const settings = { address, security, origins, longPollMs: longPoll };
-      threads = new HttpThreads(streamsThreads - 1, node, settings, logger);
-      void threads.failed.then(fail);
-      return serveStreamsOnThreads(node, address, threads, { ...store, isTls: tls !== undefined });
+      const streams = await openStreams(node, store);
+      await listening.threads.open(node, streams);
+      return { streams, url: listening.url };
     };
+    void listening?.threads.failed.then(fail);
     if (flags.streams === undefined) return;
     open(flags.streams)
       .then((started) => {
@@ -56,7 +75,7 @@ export function startStreams(
       .catch(fail);
   });
   const closeStreams = async ({ streams }: ServedStreams): Promise<void> => {
-    await threads?.close();
+    await listening?.threads.close();
     await streams.close();
   };
   const close = async (): Promise<void> => {

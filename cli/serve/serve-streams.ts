@@ -14,7 +14,6 @@ import { LogLogError } from '../../proto/errors.js';
 import type { StreamsSecurity } from '../../server/index.js';
 import { parseBytes, parseCount, parseDuration } from '../shared/command-options.js';
 import { deferredHandler } from './deferred-handler.js';
-import type { HttpThreads } from './http-threads.js';
 import { canShareAPort } from './http-threads.js';
 
 /** The default port of the Durable Streams protocol. */
@@ -59,7 +58,7 @@ export function threadsOption(): Option {
 }
 
 function parseThreads(text: string): number {
-  const count = parseCount('the number of threads', text, threadsMax);
+  const count = parseCount('--streams-threads', text, threadsMax);
   if (count <= 2 || canShareAPort(process.platform, process.versions.node)) return count;
   throw new LogLogError(
     'CONFIG_INVALID',
@@ -112,25 +111,13 @@ export async function serveStreams(
   return { streams, url: urlOf(bound, 'setSecureContext' in server) };
 }
 
-export async function serveStreamsOnThreads(
-  node: Node,
-  address: string,
-  threads: HttpThreads,
-  { isTls, ...options }: StoreOptions & { readonly isTls: boolean },
-): Promise<ServedStreams> {
-  const listening = threads.listen(listenAddress(address));
-  const [streams, bound] = await Promise.all([openStreams(node, options), listening]);
-  await threads.open(streams);
-  return { streams, url: urlOf(bound, isTls) };
-}
-
-function listenAddress(address: string): ListenAddress {
+export function listenAddress(address: string): ListenAddress {
   const at = splitAddress(address);
   if (at === undefined) throw new LogLogError('CONFIG_INVALID', invalidAddress(address));
   return at;
 }
 
-function urlOf(bound: string, isTls: boolean): string {
+export function urlOf(bound: string, isTls: boolean): string {
   return `${isTls ? 'https' : 'http'}://${bound}/v1/stream/`;
 }
 
@@ -154,7 +141,7 @@ export function serveJobs(
 }
 
 /** A node that starts alone waits for the others. */
-async function openStreams(
+export async function openStreams(
   log: Node | Client,
   { hotBytes, ...store }: StoreOptions,
   http: StreamsOptions = {},

@@ -16,7 +16,7 @@ import { colour, exitCodes, printLines, warn } from '../shared/output.js';
 import { checkConsoleFlags, serveNodeConsole } from './serve-console.js';
 import type { ProcessOptions } from './serve-options.js';
 import { nodeOptions, processOptions } from './serve-options.js';
-import { startStreams } from './node-streams.js';
+import { listenOnThreads, startStreams } from './node-streams.js';
 import { announce, writeOrDrop } from './service-output.js';
 import { limitGarbage } from '../shared/garbage.js';
 
@@ -92,6 +92,7 @@ async function runServe(
   const startsNoLonger = endBeforeServing();
   limitGarbage();
   const options = await currentOptions({ ...given, logger });
+  const listening = await listenOnThreads(options, flags, logger);
   const starting = Node.start({ ...options, thread: false });
   const node = await orDeadline(timeout, `starting ${id}`, starting);
   const stopping = stopReason(node);
@@ -100,7 +101,7 @@ async function runServe(
   if (node.httpAddress !== undefined) {
     announce(`${node.id} answers /metrics, /livez and /readyz on ${node.httpAddress}`);
   }
-  const streams = startStreams(node, options, flags, logger);
+  const streams = startStreams(node, options, flags, logger, listening);
   if (flags.console) {
     const opened = flags.streams === undefined ? undefined : streams.opened;
     announce(

@@ -20,6 +20,7 @@ import { portLink } from '../directory/port-link.js';
 import { Route } from '../directory/route.js';
 
 export type { NodeFacts, ThreadLimits };
+export { createThreadLimits } from '../../streams/service/thread-limits.js';
 
 /** In the node's thread, whose `streams` must be open on the node. Returns a function that ends the link. */
 export function serveGateway(

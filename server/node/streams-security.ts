@@ -20,6 +20,8 @@ import { openSecurity } from './security.js';
 /** Proxies keep idle connections for a minute. Closing one before they do may fail a request. */
 const idleMsMax = 75_000;
 
+const refreshMs = 1000;
+
 export interface StreamsSecurity {
   /** For `Streams.open`. */
   readonly authorize: (asked: StreamRequest) => boolean | Promise<boolean>;
@@ -42,6 +44,9 @@ export async function openStreamsSecurity(
   checkSecurity(options, [parseHostPort('--streams', address)], false);
   const sharedUsage = usageMemory && new SharedUsage(usageMemory, systemClock);
   const { access, certificates } = await openSecurity({ ...options, logger }, sharedUsage);
+  // A thread without new connections would miss a renewal, and fall back to older files than the others.
+  if (sharedUsage !== undefined && certificates !== undefined)
+    setInterval(() => certificates.refresh(), refreshMs).unref();
   const quotas = new StreamQuotas();
   const authorize = authorizeWith(access, (asked, allowed) => quotas.admit(asked, allowed));
   const { tls, access: file, insecure = false } = options;

@@ -7,20 +7,22 @@
  * - A response never waits. If its data does not fit, it is read from the store piece by piece.
  * - While an upload is paused or the budget is far exceeded, clients that stall lose their transfers.
  *
- * The HTTP threads of a node divide the budget, and take turns at the upload that may exceed it.
+ * The HTTP threads of a node share the budget, and take turns at the upload that may exceed it. They cannot wake each
+ * other, so a thread polls while it has a paused upload.
  */
 import type { Clock, Timer } from '../../common/clock.js';
 import type { ThreadLimits } from '../service/thread-limits.js';
+import { Total } from '../service/thread-limits.js';
 import { Rejected } from '../state/rejected.js';
 import { TicketLock } from './ticket-lock.js';
 
 /** A body is copied several times on its way to the log and the store, so the process needs a multiple of this. */
 export const httpBytesMax = 32 * 2 ** 20;
 
-/** Above this multiple of the budget, stalled transfers are ended even if no upload is paused. */
-const overdraftFactor = 3;
+/** Above this, stalled transfers are ended even if no upload is paused. */
+const overdrawnBytes = 3 * httpBytesMax;
 
-/** An upload of up to this size pauses only if uploads alone exceed the overdraft, so readers never delay it. */
+/** An upload of up to this size pauses only if uploads alone reach `overdrawnBytes`, so readers never delay it. */
 const smallBytesMax = 64 * 2 ** 10;
 
 const waitingMax = 10_000;
@@ -30,8 +32,7 @@ export const stallMsMax = 10_000;
 const progressBytesMin = 256 * 2 ** 10;
 const stallCheckMs = 1000;
 
-/** How often a thread that waits for the exemption tries again. */
-const exemptionPollMs = 5;
+const pollMs = 5;
 
 export interface Transfer {
   bytes: number;
@@ -47,9 +48,7 @@ export interface Transfer {
 
 export class HttpMemory {
   readonly #clock: Clock;
-  readonly #bytesMax: number;
-  readonly #overdrawnBytes: number;
-  readonly #waitingMax: number;
+  readonly #isShared: boolean;
   /** Oldest first. */
   readonly #transfers = new Set<Transfer>();
   /** Paused uploads, with the functions that resume them. */
@@ -59,26 +58,27 @@ export class HttpMemory {
   #exempt: Transfer | undefined;
   /** Held while `#exempt` is set. */
   readonly #exemption: TicketLock;
-  #exemptionPoll: Timer | undefined;
-  #usedBytes = 0;
-  #uploadedBytes = 0;
+  readonly #usedBytes: Total;
+  readonly #uploadedBytes: Total;
+  readonly #paused: Total;
+  #poll: Timer | undefined;
   #stallCheck: Timer | undefined;
 
-  constructor(clock: Clock, shared?: Pick<ThreadLimits, 'threads' | 'exemption'>) {
-    const threads = shared?.threads ?? 1;
+  constructor(clock: Clock, shared?: ThreadLimits) {
     this.#clock = clock;
+    this.#isShared = shared !== undefined;
     this.#exemption = new TicketLock(shared?.exemption);
-    this.#bytesMax = httpBytesMax / threads;
-    this.#overdrawnBytes = overdraftFactor * this.#bytesMax;
-    this.#waitingMax = Math.ceil(waitingMax / threads);
+    this.#usedBytes = new Total(shared?.usedBytes, shared?.thread);
+    this.#uploadedBytes = new Total(shared?.uploadedBytes, shared?.thread);
+    this.#paused = new Total(shared?.pausedUploads, shared?.thread);
   }
 
   get usedBytes(): number {
-    return this.#usedBytes;
+    return this.#usedBytes.all;
   }
 
   fits(bytes: number): boolean {
-    return this.#usedBytes + bytes <= this.#bytesMax;
+    return this.#usedBytes.all + bytes <= httpBytesMax;
   }
 
   /** The transfer must be closed. */
@@ -91,7 +91,7 @@ export class HttpMemory {
       abort,
     };
     this.#transfers.add(transfer);
-    this.#usedBytes += bytes;
+    this.#usedBytes.own += bytes;
     this.#checkStallsLater();
     return transfer;
   }
@@ -100,8 +100,8 @@ export class HttpMemory {
   grow(upload: Transfer, bytes: number): void {
     upload.bytes += bytes;
     upload.uploadedBytes += bytes;
-    this.#usedBytes += bytes;
-    this.#uploadedBytes += bytes;
+    this.#usedBytes.own += bytes;
+    this.#uploadedBytes.own += bytes;
     this.advance(upload, bytes);
     this.#checkStallsLater();
   }
@@ -115,40 +115,40 @@ export class HttpMemory {
   /** Whether an upload may read more. If not, `resume` is called when it may. Throws if too many are paused. */
   mayRead(upload: Transfer, resume: () => void): boolean {
     const isSmall = upload.bytes <= smallBytesMax;
-    if (isSmall ? this.#uploadedBytes <= this.#overdrawnBytes : this.fits(0)) return true;
-    if (this.#exempt === undefined && this.#pausedCount === 0) this.#tryExempting(upload);
+    if (isSmall ? this.#uploadedBytes.all <= overdrawnBytes : this.fits(0)) return true;
+    if (this.#exempt === undefined && this.#paused.own === 0) this.#tryExempting(upload);
     if (this.#exempt === upload) return true;
-    if (this.#pausedCount >= this.#waitingMax)
-      throw new Rejected(
-        'UNAVAILABLE',
-        `${this.#waitingMax} requests are already queued; retry later`,
-      );
+    if (this.#paused.all >= waitingMax)
+      throw new Rejected('UNAVAILABLE', `${waitingMax} requests are already queued; retry later`);
     (isSmall ? this.#small : this.#large).set(upload, resume);
+    this.#paused.own = this.#small.size + this.#large.size;
+    this.#pollLater();
     return false;
   }
 
   /** The upload is complete. Its bytes count until it is closed. */
   received(upload: Transfer): void {
     upload.abort = undefined;
-    this.#small.delete(upload);
-    this.#large.delete(upload);
+    this.#unpause(upload);
   }
 
   /** Idempotent. */
   close(transfer: Transfer): void {
     if (!this.#transfers.delete(transfer)) return;
     this.received(transfer);
-    this.#usedBytes -= transfer.bytes;
-    this.#uploadedBytes -= transfer.uploadedBytes;
+    this.#usedBytes.own -= transfer.bytes;
+    this.#uploadedBytes.own -= transfer.uploadedBytes;
     if (this.#exempt === transfer) {
       this.#exempt = undefined;
       this.#exemption.release();
     }
-    if (this.#pausedCount > 0) this.#resumeUploads();
+    if (this.#paused.own > 0) this.#resumeUploads();
   }
 
-  get #pausedCount(): number {
-    return this.#small.size + this.#large.size;
+  #unpause(upload: Transfer): void {
+    this.#small.delete(upload);
+    this.#large.delete(upload);
+    this.#paused.own = this.#small.size + this.#large.size;
   }
 
   #resumeUploads(): void {
@@ -159,36 +159,33 @@ export class HttpMemory {
         break;
       }
     }
-    if (this.#uploadedBytes <= this.#overdrawnBytes)
+    if (this.#uploadedBytes.all <= overdrawnBytes)
       for (const upload of [...this.#small.keys()]) this.#resume(upload);
     if (this.fits(0)) for (const upload of [...this.#large.keys()]) this.#resume(upload);
   }
 
   #tryExempting(upload: Transfer): boolean {
-    if (!this.#exemption.tryAcquire()) {
-      this.#pollExemption();
-      return false;
-    }
-    this.#exempt = upload;
-    this.#checkStallsLater();
-    return true;
+    if (this.#exemption.tryAcquire()) this.#exempt = upload;
+    else this.#pollLater();
+    return this.#exempt === upload;
   }
 
-  #pollExemption(): void {
-    this.#exemptionPoll ??= this.#clock.after(exemptionPollMs, () => {
-      this.#exemptionPoll = undefined;
+  #pollLater(): void {
+    if (!this.#isShared) return;
+    this.#poll ??= this.#clock.after(pollMs, () => {
+      this.#poll = undefined;
       this.#resumeUploads();
-      if (this.#exempt !== undefined || !this.#exemption.hasTicket) return;
+      const isQueued = (): boolean => this.#exempt === undefined && this.#exemption.hasTicket;
       // The next thread waits for this turn to pass, even if no upload needs it any more.
-      if (this.#pausedCount === 0 && this.#exemption.tryAcquire()) this.#exemption.release();
-      else this.#pollExemption();
+      if (isQueued() && this.#paused.own === 0 && this.#exemption.tryAcquire())
+        this.#exemption.release();
+      if (isQueued() || this.#paused.own > 0) this.#pollLater();
     });
   }
 
   #resume(upload: Transfer): void {
     const resume = this.#small.get(upload) ?? this.#large.get(upload);
-    this.#small.delete(upload);
-    this.#large.delete(upload);
+    this.#unpause(upload);
     this.#renew(upload);
     resume?.();
   }
@@ -203,7 +200,9 @@ export class HttpMemory {
   }
 
   #checkStallsLater(): void {
-    if ((this.fits(0) && this.#exempt === undefined) || this.#stallCheck !== undefined) return;
+    // Another thread may exhaust the budget at any time.
+    const isDue = this.#isShared ? this.#transfers.size > 0 : !this.fits(0);
+    if (!isDue || this.#stallCheck !== undefined) return;
     this.#stallCheck = this.#clock.after(stallCheckMs, () => {
       this.#stallCheck = undefined;
       this.#abortStalled();
@@ -214,8 +213,7 @@ export class HttpMemory {
   #abortStalled(): void {
     const limitMs = this.#clock.monotonicMs() - stallMsMax;
     for (const transfer of this.#transfers) {
-      const isAwaited = this.#pausedCount > 0 || this.#exemption.isContended;
-      if (!isAwaited && this.#usedBytes <= this.#overdrawnBytes) return;
+      if (this.#paused.all === 0 && this.#usedBytes.all <= overdrawnBytes) return;
       const { abort, sinceMs } = transfer;
       if (abort === undefined || sinceMs > limitMs || this.#isPaused(transfer)) continue;
       abort();

@@ -16,12 +16,6 @@ export class TicketLock {
     return this.#ticket !== undefined;
   }
 
-  /** Whether a thread is waiting behind the holder. */
-  get isContended(): boolean {
-    // The counters wrap around.
-    return ((Atomics.load(this.#cells, nextAt) - Atomics.load(this.#cells, servedAt)) | 0) > 1;
-  }
-
   tryAcquire(): boolean {
     this.#ticket ??= Atomics.add(this.#cells, nextAt, 1);
     return Atomics.load(this.#cells, servedAt) === this.#ticket;

@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import t from 'tap';
 import { FetchRequest, FetchResponder } from '../../streams/http/fetch-adapter.js';
+import { createThreadLimits } from '../../streams/service/thread-limits.js';
 import { httpBytesMax, HttpMemory, stallMsMax } from '../../streams/http/http-memory.js';
 import { withBody } from '../../streams/http/request-bodies.js';
 import { send } from '../../streams/http/responses.js';
@@ -132,22 +133,32 @@ t.test('stalled clients delay no small upload, and give way to a large one', asy
   t.equal(memory.usedBytes, 0);
 });
 
-t.test('threads take turns at the upload that exceeds the budget', async (t) => {
+t.test('threads share the budget, and take turns at the upload that exceeds it', async (t) => {
   const clock = new VirtualClock();
-  const shared = { threads: 3, exemption: new Int32Array(2) };
   const events: string[] = [];
-  const upload = (memory: HttpMemory, name: string) => {
+  const upload = (memory: HttpMemory, name: string, bytes = httpBytesMax + 1) => {
     const transfer = memory.open(0, () => events.push(`${name} is aborted`));
-    memory.grow(transfer, httpBytesMax / 2);
+    memory.grow(transfer, bytes);
     const resume = () => void events.push(`${name} continues`);
     if (memory.mayRead(transfer, resume)) resume();
     return () => memory.close(transfer);
   };
-  const [a, b, c] = [1, 2, 3].map(() => new HttpMemory(clock, shared)) as [
+  const [a, b, c] = createThreadLimits(3).map((shared) => new HttpMemory(clock, shared)) as [
     HttpMemory,
     HttpMemory,
     HttpMemory,
   ];
+  const closeWithin = upload(a, 'within the budget', httpBytesMax - 1);
+  const closeExempt = upload(b, 'exempt', mib);
+  const closePaused = upload(c, 'paused', mib);
+  t.same(events.splice(0), ['within the budget continues', 'exempt continues']);
+  closeWithin();
+  clock.advance(100);
+  t.same(events.splice(0), ['paused continues'], 'memory that one thread frees is there for all');
+  closeExempt();
+  closePaused();
+  clock.advance(100);
+
   const [closeA1, closeB] = [upload(a, 'a1'), upload(b, 'b')];
   upload(c, 'c');
   upload(a, 'a2');

@@ -7,13 +7,14 @@ import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import t from 'tap';
-import { mainFile } from '../../cli/serve/local-cluster.js';
+import { freeBasePort, mainFile } from '../../cli/serve/local-cluster.js';
+import { Printed } from '../cli/shell.js';
 import { runExample } from '../examples/run-example.js';
 import { until } from '../harness/embedded-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { serveArguments, serveNode, severalThreads } from './served-node.js';
 
-/** With three HTTP threads, one of them gets none of these connections once in 60,000 runs. No assertion depends on that. */
+/** Enough to reach every thread. No assertion depends on how the kernel distributes them. */
 const connections = 30;
 
 async function send(url: string, options: RequestOptions = {}, body?: string) {
@@ -129,6 +130,14 @@ t.test('a second node cannot use the same port', async (t) => {
   const [errors, [status]] = await Promise.all([text(second.stderr), once(second, 'exit')]);
   t.match(errors, `address ${host} is already in use`);
   t.not(status, 0);
+});
+
+t.test('the port of the streams is open before the node can report that it is ready', async (t) => {
+  const port = await freeBasePort(1);
+  const flags = [`--streams=127.0.0.1:${port}`, `--streams-threads=${severalThreads}`];
+  const child = await runExample(t, mainFile, { args: [...serveArguments, ...flags] });
+  await new Printed(child).match(/serves clients/);
+  t.equal(await statusOf(`http://127.0.0.1:${port}/v1/stream/a`), 404);
 });
 
 t.test('the node has the same metrics', async (t) => {

@@ -10,6 +10,8 @@ import t from 'tap';
 import { serveNode, severalThreads } from './served-node.js';
 
 const residentMibMax = 768;
+/** The manual asks for this much more. */
+const mibPerFurtherThread = 100;
 const streamCount = 24;
 
 const options = { skip: process.platform !== 'linux' };
@@ -51,5 +53,8 @@ async function checkPeak(t: Test, threads: number) {
 
   const status = await readFile(`/proc/${child.pid}/status`, 'utf8');
   const peakMib = Number(/VmHWM:\s+(\d+)/.exec(status)?.[1]) / 1024;
-  t.ok(peakMib < residentMibMax, `${Math.round(peakMib)} MiB at the peak`);
+  t.ok(
+    peakMib < residentMibMax + mibPerFurtherThread * (threads - 1),
+    `${Math.round(peakMib)} MiB at the peak`,
+  );
 }
