@@ -30,6 +30,7 @@ export async function measureMany(
   const [loadedMib, fillMs] = [residentMib(), Date.now() - startMs];
   await sleep(settleMs);
   const rows = [
+    ['new keys per second, at concurrency 256', rate((1000 * count) / fillMs)],
     [`added resident memory, right after writing them`, `${rate(loadedMib - emptyMib)} MiB`],
     [`after ${settleMs / 1000} s without calls`, `${rate(residentMib() - emptyMib)} MiB`],
   ];
@@ -47,10 +48,11 @@ export async function measureMany(
     rows.push([title, ratioText(pairedRatio(fewRates, manyRates))]);
   }
 
-  const endMs = Date.now() + 3 * fillMs;
-  await fill(many, count, () => endMs - Date.now());
+  const expiring = await openKeys(join(directory, 'expiring'), defer);
+  const endMs = Date.now() + 2 * fillMs;
+  await fill(expiring, count, () => endMs - Date.now());
   await sleep(endMs - Date.now());
-  rows.push(['longest call while all of them expire at once', await longestCall(many, count)]);
+  rows.push(['longest call while all of them expire at once', await longestCall(expiring, count)]);
   return table([[`${rate(count)} keys with an expiry`, 'measured'], ...rows]);
 }
 
