@@ -18,7 +18,12 @@ const run = promisify(execFile);
 
 t.test('the packed package installs, and the examples in the documents run with it', async (t) => {
   // The oldest release of BullMQ that the guide names.
-  const { directory, packed } = await installPacked(t, 'bullmq@6.2.0');
+  const { directory, packed } = await installPacked(
+    t,
+    'bullmq@6.2.0',
+    'graphql-subscriptions@3.1.0',
+    'graphql@16',
+  );
   const paths = packed.files.map(({ path }) => path);
   for (const needed of [
     'LICENSE',
