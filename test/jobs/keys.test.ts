@@ -1,6 +1,5 @@
 /** The API of keys. Failures and clocks are tested in the simulator. */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
@@ -10,7 +9,7 @@ import { jobsVersions } from '../../jobs/state/versions.js';
 import { peerVersions } from '../../server/raft/types.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
-import { firstSeed } from '../harness/seeds.js';
+import { fc, firstSeed } from '../harness/seeds.js';
 import { JobProcess } from './job-cluster.js';
 
 const { keys, client, close } = await open({ temporary: true });
@@ -49,7 +48,7 @@ t.test('any key and value is read back', async (t) => {
       assert.deepEqual((await listed(key))[0], entry);
       assert.equal(await keys.delete(key), true);
     }),
-    { seed: firstSeed, numRuns: 60 },
+    { numRuns: 60 },
   );
   t.pass();
 });
