@@ -10,6 +10,7 @@ export const entryFiles = [
   'streams/resumable.ts',
   'streams/socket-io/index.ts',
   'jobs/bullmq/index.ts',
+  'jobs/stores/index.ts',
   'cli/main.ts',
   'cli/start.ts',
   'cli/serve/http-thread-main.ts',

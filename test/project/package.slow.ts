@@ -119,6 +119,7 @@ t.test(
     import { Machine, Node, Streams } from '@loglog/loglog';
     import { simulate } from '@loglog/loglog/testing';
     import { createResumableStreamContext } from '@loglog/loglog/resumable';
+    export * as stores from '@loglog/loglog/stores';
     export const all = [connect, Machine, Node, Streams, simulate, createResumableStreamContext];
     export async function lengths(): Promise<number[]> {
       const client = await connect('localhost:7600');
