@@ -14,6 +14,7 @@ const frameworks = [...embedding, 'docs/guide/frameworks.md'];
 const packaging = ['package.json', 'scripts/build.mjs', 'scripts/setup.mjs'];
 const npm = [pinnedVersions, ...packaging, 'README.md', 'test/project/install-commands.ts'];
 const http = [pinnedVersions, 'test/interop/programs/', 'streams/http/'];
+const stores = ['jobs/stores/', 'jobs/key', 'jobs/state/stored-keys.ts'];
 
 /** For each test, the beginnings of the paths that select it. So does a change to the test itself. */
 export const hostTests = {
@@ -39,6 +40,13 @@ export const hostTests = {
     'streams/socket-io/',
     'docs/guide/replace-redis.md',
     'test/interop/bull-board.ts',
+  ],
+  'interop/stores': [
+    pinnedVersions,
+    hostProcess,
+    ...stores,
+    'test/interop/programs/stores-',
+    'docs/guide/stores.md',
   ],
   'project/newest-npm': npm,
   'project/oldest-npm': npm,

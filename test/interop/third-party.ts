@@ -30,6 +30,29 @@ export const testRunnerPackages = ['vitest@4.1.12', 'jsdom@26.1.0', 'jest@30.5.2
 /** The SDK requires Node.js 22. */
 export const aiPackages = ['ai@7.1.5', 'zod@4.6.7', 'node@22.23.3'];
 
+/** The libraries of `@loglog/loglog/stores` that an Express application uses. */
+export const expressStorePackages = [
+  'express@5.3.0',
+  'express-session@1.19.0',
+  'express-rate-limit@8.7.6',
+];
+
+/** cache-manager and the test suite require Keyv 5, so Keyv 6 has an alias. */
+export const storePackages = [
+  ...expressStorePackages,
+  ...nestPackages,
+  'express-rate-limit-7@npm:express-rate-limit@7.5.1',
+  '@nestjs/throttler@6.8.0',
+  'throttler-5@npm:@nestjs/throttler@5.2.0',
+  'keyv@5.6.0',
+  'keyv-6@npm:keyv@6.2.0',
+  'cache-manager@7.2.9',
+  '@keyv/test-suite@2.1.2',
+  'vitest@4.1.12',
+  '@types/express@5.0.4',
+  '@types/express-session@1.19.0',
+];
+
 export const pm2Package = 'pm2@7.0.4';
 
 /** The packages that have the binaries, so that no install script is needed. */
