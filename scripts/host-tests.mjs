@@ -23,6 +23,7 @@ export const hostTests = {
   'examples/other-languages': ['examples/clients/', 'proto/loglog/v1/'],
   'hosts/next': [...frameworks, 'examples/nextjs/'],
   'hosts/pm2': [...embedding, 'examples/nestjs/', 'docs/guide/processes.md'],
+  'hosts/pm2-stores': [...embedding, ...stores, 'test/interop/programs/stores-application.mjs'],
   'hosts/runtimes': [...embedding, takeoverProgram, 'server/disk/'],
   'hosts/servers': frameworks,
   'hosts/test-runners': frameworks,
