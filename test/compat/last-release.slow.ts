@@ -3,7 +3,7 @@ import t from 'tap';
 import { atQuickSize } from '../harness/sizes.js';
 import { opensWhole, rollsUnderLoad } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
-import { keepsMachines, rollsWithMachines } from './machines-upgrade.js';
+import { enablesKeys, keepsMachines, rollsWithMachines } from './machines-upgrade.js';
 import { waitsForPrevious } from './overlapping-deployment.js';
 import { runsGuides } from './public-surface.js';
 import { buildLastRelease } from './releases.js';
@@ -16,6 +16,10 @@ t.test('its data directory, stores, backup and archive open whole', async (t) =>
 });
 t.test('the stores of streams, jobs and a machine open in turns, without a rebuild', (t) =>
   keepsMachines(t, previous),
+);
+
+t.test('keys work in an old directory once its upgrade is finalized', (t) =>
+  enablesKeys(t, previous),
 );
 
 t.test('a rolling upgrade and rollback lose no job, command or append of either release', (t) =>

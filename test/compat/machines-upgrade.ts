@@ -73,6 +73,30 @@ export async function keepsMachines(t: Test, previous: Release): Promise<void> {
   }
 }
 
+/** The release must be older than 0.9.0. */
+export async function enablesKeys(t: Test, previous: Release): Promise<void> {
+  const root = await temporaryDirectory(t);
+  const reopen = (release: Release) =>
+    start(t, release, { directory: join(root, 'data') }, join(root, 'store'));
+  const old = await reopen(previous);
+  await addBacklog(old.queue());
+  const [backlog, fence] = [await backlogOf(old.queue()), await nextFence(old)];
+  await old.close();
+
+  const app = await reopen(current);
+  const refusal = { code: 'PROTOCOL_VERSION', message: /changeMembers\({ type: 'finalize' }\)/ };
+  await t.rejects(app.loglog.keys.set('a', 1), refusal);
+  await app.client.changeMembers({ type: 'finalize' });
+  const { version } = await app.loglog.keys.set('a', 1);
+  t.ok(version > fence);
+  await app.close();
+
+  const restarted = await reopen(current);
+  t.match(await restarted.loglog.keys.get('a'), { value: 1, version });
+  t.same(await backlogOf(restarted.queue()), backlog);
+  await restarted.close();
+}
+
 export async function rollsWithMachines(t: Test, previous: Release): Promise<void> {
   const cluster = await ProcessCluster.plan(t, 3, [
     '--streams',
