@@ -45,7 +45,11 @@ export async function disturb(
 }
 
 /** Resolves when they serve again. */
-async function kill(cluster: LocalCluster, ids: readonly string[], ms: number): Promise<void> {
+export async function kill(
+  cluster: LocalCluster,
+  ids: readonly string[],
+  ms: number,
+): Promise<void> {
   const processes = ids.flatMap((id) => cluster.processes.get(id) ?? []);
   for (const process of processes) process.signal('SIGKILL');
   await Promise.all(processes.map(({ ended }) => ended));

@@ -1,9 +1,11 @@
-/** Replicated state machines are linearizable under faults, and the checker would notice if they were not. */
+/** Replicated state machines and keys are linearizable under faults, and the checker would notice if they were not. */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { seeds } from '../harness/seeds.js';
 import { temporaryDirectory } from '../harness/temporary.js';
+import { runKeyHistory } from './key-history.js';
+import { keyStories } from './key-stories.js';
 import { buildChecker, checkHistory } from './porcupine.js';
 import { runHistory } from './run-history.js';
 
@@ -43,11 +45,11 @@ const stories = [
   },
 ];
 
-for (const { story, verdict, calls } of stories) {
+for (const { story, verdict, calls } of [...stories, ...keyStories]) {
   t.test(`${story}: ${verdict}`, { skip }, async (t) => {
     const lines = calls.map((call, client) => {
       const times = { callNs: client * 10, returnNs: client * 10 + 5 };
-      return `${JSON.stringify({ client, register: 'a', ...times, ...call })}\n`;
+      return `${JSON.stringify({ client, ...(!('key' in call) && { register: 'a' }), ...times, ...call })}\n`;
     });
     const file = join(directory, 'story.jsonl');
     await writeFile(file, lines.join(''));
@@ -64,5 +66,26 @@ for (const seed of seeds(1, 2)) {
     t.same(history.problems, []);
     t.ok(history.operations > 0);
     t.equal(await checkHistory(program, history.file), 'ok');
+  });
+}
+
+for (const seed of seeds(1, 2)) {
+  t.test(`keys are linearizable with seed ${seed}`, { skip }, async (t) => {
+    // Both mostly wait for elections and takeovers.
+    t.jobs = 2;
+    for (const deployment of ['cluster', 'directory'] as const) {
+      t.test(`processes that share a ${deployment}`, async (t) => {
+        const own = join(directory, `${deployment}-${seed}`);
+        await mkdir(own);
+        const { file, operations, open, faults, problems } = await runKeyHistory(
+          deployment,
+          own,
+          seed,
+        );
+        t.comment(`${operations} operations, ${open} of them open; ${faults.join(', ')}`);
+        t.same(problems, []);
+        t.equal(await checkHistory(program, file), 'ok');
+      });
+    }
   });
 }

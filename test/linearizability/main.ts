@@ -1,9 +1,12 @@
-/** `npm run linearizability -- --histories 100`: are replicated state machines linearizable? */
+/** `npm run linearizability -- --histories 100`: are replicated state machines and keys linearizable? */
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { countRange, number, secondsRange, seedRange } from '../harness/command-line.js';
+import { runKeyHistory } from './key-history.js';
+import type { Deployment } from './key-deployments.js';
+import { deployments } from './key-deployments.js';
 import { buildChecker, checkHistory } from './porcupine.js';
 import { runHistory } from './run-history.js';
 
@@ -12,6 +15,7 @@ interface Flags {
   readonly seconds: number;
   readonly seed: number;
   readonly staleReads?: boolean;
+  readonly keys?: Deployment;
 }
 
 const command = new Command('linearizability')
@@ -22,9 +26,14 @@ const command = new Command('linearizability')
   .addOption(number('--seconds <count>', 'how long each lasts', secondsRange, 8))
   .addOption(number('--seed <number>', 'of the first history', seedRange, Date.now() % 1_000_000))
   .option('--stale-reads', 'read without waiting for the barrier, which must be found')
+  .addOption(
+    new Option('--keys <deployment>', 'check the key-value store instead, with each fault once')
+      .choices(Object.keys(deployments))
+      .conflicts(['seconds', 'staleReads']),
+  )
   .action(run);
 
-async function run({ histories, seconds, seed, staleReads = false }: Flags): Promise<void> {
+async function run({ histories, seconds, seed, staleReads = false, keys }: Flags): Promise<void> {
   const root = await mkdtemp(join(tmpdir(), 'loglog-linearizability-'));
   const checker = buildChecker(root);
   if ('missing' in checker) throw new Error(checker.missing);
@@ -33,7 +42,9 @@ async function run({ histories, seconds, seed, staleReads = false }: Flags): Pro
   for (let index = 0; index < histories; index += 1) {
     const directory = join(root, String(seed + index));
     await mkdir(directory);
-    const history = await runHistory({ directory, seconds, seed: seed + index, staleReads });
+    const history = await (keys === undefined
+      ? runHistory({ directory, seconds, seed: seed + index, staleReads })
+      : runKeyHistory(keys, directory, seed + index));
     const verdict = await checkHistory(checker.program, history.file);
     verdicts[verdict] += 1;
     counts.operations += history.operations;

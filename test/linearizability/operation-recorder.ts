@@ -1,6 +1,7 @@
 /** Records what clients did and what they were told, for the checker (checker/main.go). */
 import { writeFile } from 'node:fs/promises';
 import { LogLogError } from '../../index.js';
+import type { KeyCall, KeyResult } from './key-calls.js';
 
 interface Call {
   readonly kind: 'read' | 'write' | 'cas';
@@ -11,12 +12,10 @@ interface Call {
   readonly expected?: number;
 }
 
-interface Operation extends Call {
+interface Operation {
   /** Does one operation at a time. */
   readonly client: number;
   readonly callNs: number;
-  /** What `read` returned, or what `cas` compared with. */
-  found?: number;
   /** Missing while the operation may still take effect. */
   returnNs?: number;
 }
@@ -47,19 +46,31 @@ export class OperationRecorder {
     return this.#values;
   }
 
-  /** `run` resolves with what the register had. Throws what it throws. */
+  /** `run` resolves with what `read` returned, or what `cas` compared with. Throws what it throws. */
   async record(client: number, call: Call, run: () => Promise<number>): Promise<number> {
+    const { found } = await this.#record(client, call, async () => ({ found: await run() }));
+    return found;
+  }
+
+  recordKey(client: number, call: KeyCall, run: () => Promise<KeyResult>): Promise<KeyResult> {
+    return this.#record(client, call, run);
+  }
+
+  async #record<Result extends object>(
+    client: number,
+    call: Call | KeyCall,
+    run: () => Promise<Result>,
+  ): Promise<Result> {
     const operation: Operation = { client, ...call, callNs: nowNs() };
     this.#operations.add(operation);
     try {
-      const found = await run();
-      operation.returnNs = nowNs();
-      if (call.kind !== 'write') operation.found = found;
-      return found;
+      const result = await run();
+      Object.assign(operation, result, { returnNs: nowNs() });
+      return result;
     } catch (error) {
       // A read has no effect, so one without a result says nothing.
-      const isOpen =
-        call.kind !== 'read' && !(error instanceof LogLogError && error.outcome === 'none');
+      const isRead = call.kind === 'read' || call.kind === 'get';
+      const isOpen = !isRead && !(error instanceof LogLogError && error.outcome === 'none');
       if (!isOpen) this.#operations.delete(operation);
       throw error;
     }

@@ -36,8 +36,8 @@ export interface History {
   readonly operations: number;
   /** Without a known outcome. */
   readonly open: number;
-  /** The log begins here at the end: it has been trimmed. */
-  readonly firstOffset: number;
+  /** The log begins here at the end: it has been trimmed. Only for registers. */
+  readonly firstOffset?: number;
   readonly faults: readonly string[];
   /** What should not have happened, whatever the checker says. */
   readonly problems: readonly string[];

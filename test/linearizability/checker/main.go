@@ -1,4 +1,4 @@
-// Checks with Porcupine whether a history of registers is linearizable.
+// Checks with Porcupine whether a history of registers or of keys is linearizable.
 //
 //	checker HISTORY
 //
@@ -26,6 +26,12 @@ type operation struct {
 	Expected int64
 	Found    int64
 	CallNs   int64
+	// Set instead of Register in a history of keys. In both versions, 0 stands for an absent key.
+	Key             string
+	Version         int64
+	ExpectedVersion *int64
+	Conflict        bool
+	Existed         bool
 	// Nil if the outcome is unknown: the operation may take effect at any time after the call, or never.
 	ReturnNs *int64
 }
@@ -39,9 +45,18 @@ func main() {
 	if err != nil {
 		fail(err)
 	}
-	result, info := porcupine.CheckOperationsVerbose(registers, history(operations), timeout)
+	model := registers
+	if len(operations) > 0 && operations[0].Key != "" {
+		model = keys
+	}
+	if err := checkVersions(operations); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		fmt.Println("illegal")
+		return
+	}
+	result, info := porcupine.CheckOperationsVerbose(model, history(operations), timeout)
 	if result == porcupine.Illegal {
-		if err := porcupine.VisualizePath(registers, info, path+".html"); err != nil {
+		if err := porcupine.VisualizePath(model, info, path+".html"); err != nil {
 			fail(err)
 		}
 	}
@@ -75,8 +90,24 @@ func read(path string) ([]operation, error) {
 	return operations, lines.Err()
 }
 
+// partition lets each register or key be checked alone.
+func partition(history []porcupine.Operation) [][]porcupine.Operation {
+	parts := map[string][]porcupine.Operation{}
+	for _, each := range history {
+		call := each.Input.(operation)
+		name := call.Register + call.Key
+		parts[name] = append(parts[name], each)
+	}
+	var result [][]porcupine.Operation
+	for _, part := range parts {
+		result = append(result, part)
+	}
+	return result
+}
+
 // history leaves open operations open until the end. It omits those that nobody has seen the value of: whoever can
-// order the others can put these last. Each of them would double the number of orders to try.
+// order the others can put these last. Each of them would double the number of orders to try. Open writes of keys all
+// stay, because an increment or a condition can reveal one without returning its value.
 func history(operations []operation) []porcupine.Operation {
 	seen := map[int64]bool{}
 	var end int64
@@ -85,7 +116,9 @@ func history(operations []operation) []porcupine.Operation {
 			seen[each.Expected] = true
 		}
 		if each.ReturnNs != nil {
-			seen[each.Found] = true
+			if each.Kind != "write" {
+				seen[each.Found] = true
+			}
 			end = max(end, *each.ReturnNs)
 		}
 		end = max(end, each.CallNs)
@@ -95,7 +128,7 @@ func history(operations []operation) []porcupine.Operation {
 		returnNs := end + 1
 		if each.ReturnNs != nil {
 			returnNs = *each.ReturnNs
-		} else if !seen[each.Value] {
+		} else if each.Key == "" && !seen[each.Value] {
 			continue
 		}
 		result = append(result, porcupine.Operation{

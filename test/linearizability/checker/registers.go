@@ -8,19 +8,8 @@ import (
 
 // registers says what registers do. Each is checked alone, so the state is the value of one.
 var registers = porcupine.Model{
-	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
-		parts := map[string][]porcupine.Operation{}
-		for _, each := range history {
-			register := each.Input.(operation).Register
-			parts[register] = append(parts[register], each)
-		}
-		var result [][]porcupine.Operation
-		for _, part := range parts {
-			result = append(result, part)
-		}
-		return result
-	},
-	Init: func() any { return int64(0) },
+	Partition: partition,
+	Init:      func() any { return int64(0) },
 	Step: func(state, input, _ any) (bool, any) {
 		value, call := state.(int64), input.(operation)
 		if call.Kind == "write" {
