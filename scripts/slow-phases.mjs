@@ -27,6 +27,7 @@ const simulations = [
   'space/',
   'archive/restore-points.',
   'jobs/simulation.',
+  'jobs/key-expiry.',
   'replica/',
   'sim/',
   'archive/stream-expiry.',

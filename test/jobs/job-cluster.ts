@@ -165,9 +165,13 @@ export class JobCluster {
     this.kill(this.on(id));
   }
 
-  async restart(id: string, { skewMs = 0, losesStore = false } = {}): Promise<void> {
+  /** `isAlone` starts a restored or recovered node, which is the only member. */
+  async restart(
+    id: string,
+    { skewMs = 0, losesStore = false, isAlone = false } = {},
+  ): Promise<void> {
     const node = this.cluster.node(id);
-    const started = node.start();
+    const started = node.start(isAlone ? { peers: { [id]: node.peerAddress } } : {});
     node.clock.jump(this.#jumpedMs + skewMs);
     await started;
     this.#host(id, losesStore ? undefined : this.#member(id).disk);
