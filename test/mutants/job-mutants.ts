@@ -48,9 +48,9 @@ export const jobMutations: readonly Mutation[] = [
     'heldJob',
   ]),
   breaks(oneHolder, 'lock-fence-repeated', 'gives the requests of one millisecond the same fence', [
-    'transaction.root.fence + 1',
+    'this.root.fence + 1',
     '0',
-    'requestLock',
+    'Transaction',
   ]),
   breaks(
     oneHolder,

@@ -31,7 +31,11 @@ export const memberMutations: readonly Mutation[] = [
     'voters change in two steps',
     'answered-half-way',
     'says that the voters have changed while the old ones still decide with them',
-    ["state.type === 'done'", "(state.type === 'done' || state.type === 'pending')"],
+    [
+      "state.type === 'done'",
+      "(state.type === 'done' || state.type === 'pending')",
+      'MemberRequests',
+    ],
   ),
   breaks(
     'questions go round',
