@@ -5,6 +5,7 @@ import { embeddingMutations } from './embedding-mutants.js';
 import { groupMutations } from './group-mutants.js';
 import { incarnationMutations } from './incarnations-mutants.js';
 import { jobMutations } from './job-mutants.js';
+import { keyMutations } from './key-mutants.js';
 import { linkMutations } from './links-mutants.js';
 import { logMutations } from './log-mutants.js';
 import { disasterMutations } from './disaster-mutants.js';
@@ -260,6 +261,12 @@ export const areas: readonly Area[] = [
       'jobs/versions.test.js',
       'jobs/short-space.test.js',
     ],
+  },
+  {
+    name: 'keys',
+    mutations: keyMutations,
+    isCore: false,
+    tests: ['jobs/key-restore.test.js', 'jobs/key-expiry.slow.js'],
   },
   {
     name: 'embedding',

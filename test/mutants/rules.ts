@@ -124,6 +124,8 @@ export const rules = {
   'applications own their memory': 'no buffer that they can reach is detached, reused or changed',
   'a job operation takes effect once': 'or not at all, and leaves no key without an owner',
   'a lock has one holder': 'whose fence is the highest, and no other completes its job',
+  'a key expires by the time of the log': 'neither early nor late, and for every replica at once',
+  'a version names one write': 'also after a restore, so that `expect` detects every change',
   'clients keep order': 'each entry once, under one sequence, to the current leader',
 } as const;
 
