@@ -9,6 +9,7 @@ import { isUnknown } from './service/endpoint.js';
 import type { JobClient } from './service/job-client.js';
 import { callOf, resultOf } from './service/job-client.js';
 import type { OperationName, RequestOf, ResultOf } from './state/operations.js';
+import { keyReads } from './state/operations.js';
 import type { Outcome } from './state/refusal.js';
 import type { FoundKey, Mismatch } from './state/stored-keys.js';
 
@@ -119,7 +120,7 @@ export class Keys {
       this.#isEnabled = true;
     }
     const call = callOf(name, request);
-    const isRead = name === 'getKey' || name === 'listKeys';
+    const isRead = keyReads.has(name);
     const outcome = await (isRead ? this.#client.read(call) : this.#client.keys.send(call));
     return resultOf<Name>(this.#known(outcome));
   }

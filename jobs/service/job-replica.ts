@@ -18,7 +18,7 @@ import type { Claim } from '../state/claiming.js';
 import { nextSweepMs } from '../state/expiry.js';
 import type { NotYet } from '../state/operation.js';
 import type { Call } from '../state/operations.js';
-import { largeReads } from '../state/operations.js';
+import { keyReads } from '../state/operations.js';
 import { Queues } from '../state/queue.js';
 import { withData } from '../state/reads.js';
 import type { Outcome } from '../state/refusal.js';
@@ -182,9 +182,10 @@ export class JobReplica {
     const outcomes = performAll(this.#reading(), calls);
     // An application may use a new operation right after it has finalized the upgrade.
     if (outcomes.some(isUnknown) && (await this.#tryUpgrade())) return this.read(calls);
-    // A key has expired, but the log does not say so yet; see stored-keys.ts.
+    // A key has expired, but the log does not say so yet (stored-keys.ts), or a slow clock may hide that it has.
     const needsTime = ({ refused }: Outcome, index: number): boolean =>
-      refused === 'needsWrite' && largeReads.has(calls[index]?.[0]);
+      (refused === undefined ? !this.#time.isSynchronized : refused === 'needsWrite') &&
+      keyReads.has(calls[index]?.[0]);
     if (!outcomes.some(needsTime)) return outcomes;
     await this.write(sweepCommand, undefined);
     return performAll(this.#reading(0), calls);

@@ -88,6 +88,7 @@ function applyOnce(
   const last = transaction.record<SessionRecord>(key);
   if (last !== undefined && sequence <= last.sequence)
     return sequence === last.sequence ? last.outcomes : [];
+  transaction.batch = `${session} ${sequence}`;
   const pending: PendingEvents = new Map();
   const outcomes = calls.map((call) => perform(transaction, call, pending));
   for (const [queueName, { number, events }] of pending) {

@@ -73,7 +73,12 @@ export function numberAt(key: string, at: number): { value: number; end: number 
 
 /** Orders the children of a parent, so that a number can be a cursor. It is never 0, which ends a scan. */
 export function childHash(jobKey: string): number {
-  return 1 + createHash('sha256').update(jobKey).digest().readUIntBE(0, 6);
+  return 1 + textHash(jobKey);
+}
+
+/** The first 48 bits of its SHA-256. */
+export function textHash(text: string): number {
+  return createHash('sha256').update(text).digest().readUIntBE(0, 6);
 }
 
 /** The least text after all keys with this prefix, whose last character must not be the largest. */

@@ -70,5 +70,8 @@ export const largeReads: ReadonlySet<unknown> = new Set<OperationName>([
   'scheduler',
 ]);
 
+/** Their results depend on the time of the log. */
+export const keyReads: ReadonlySet<unknown> = new Set<OperationName>(['getKey', 'listKeys']);
+
 /** An operation as it is sent: its name and its request. */
 export type Call = readonly [name: string, request: object];

@@ -5,9 +5,10 @@
 import type { CachedValue } from '../../machine/store/decoded-values.js';
 import { DecodedJson, encoded } from '../../machine/store/decoded-values.js';
 import type { RawKeyValues } from '../../machine/store/key-value-store.js';
-import { endOf, rootKey } from './keys.js';
+import { endOf, rootKey, textHash } from './keys.js';
 import { commandBytesMax, readBytesMax, readStepsMax, stepsMax } from './limits.js';
 import { Refusal } from './refusal.js';
+import { thirdVersion } from './versions.js';
 
 export interface Root {
   /** The term and time of the last command. */
@@ -19,12 +20,17 @@ export interface Root {
   readonly queue: number;
   readonly event: number;
   readonly fence: number;
+  /** The term in which `fence` was issued; from version 3 on. */
+  readonly fenceTerm?: number;
 }
 
 const emptyRoot: Root = { term: 0, lastMs: 0, outagesMs: 0, queue: 0, event: 0, fence: 0 };
 
 /** Fences follow the time in microseconds, so that they also increase across the restore of an older backup. */
 const fencesPerMs = 1000;
+
+/** Enough to make a repetition improbable. The time catches up with it in 17 s. */
+const skippedFencesMax = 2 ** 24;
 
 const needsWrite = new Refusal('needsWrite');
 
@@ -38,6 +44,8 @@ export class Transaction {
   /** The version of the machine; see versions.ts. */
   readonly version: number;
   root: Root;
+  /** The session and sequence number of the command. Sessions are random, so a lost history has other ones. */
+  batch = '';
   /** Queues and locks whose waiting readers must look again. */
   readonly topics = new Set<string>();
   readonly #store: RawKeyValues;
@@ -91,9 +99,15 @@ export class Transaction {
 
   /** A number that is greater than all earlier ones. */
   nextFence(): number {
-    const fence = Math.max(this.root.fence + 1, this.timeMs * fencesPerMs);
-    this.root = { ...this.root, fence };
-    return fence;
+    const { root } = this;
+    const timeFence = this.timeMs * fencesPerMs;
+    const fence = Math.max(this.root.fence + 1, timeFence);
+    if (this.version < thirdVersion) return (this.root = { ...root, fence }).fence;
+    // A new term may follow a restore, and the time has not moved past the numbers that the backup lacks.
+    const mayRepeat = root.fenceTerm !== root.term && fence > timeFence;
+    const skipped = mayRepeat ? textHash(this.batch) % skippedFencesMax : 0;
+    this.root = { ...root, fence: fence + skipped, fenceTerm: root.term };
+    return this.root.fence;
   }
 
   atomically<Result>(operation: () => Result): Result {

@@ -8,8 +8,9 @@
  * version stops with FORMAT_UNKNOWN where the log raises it, before any command that it would misunderstand.
  */
 
-/** docs/reference/format.md lists what it changes. */
+/** docs/reference/format.md lists what they change. */
 export const secondVersion = 2;
+export const thirdVersion = 3;
 
 export interface JobsVersion {
   /** The first release that supports it. A cluster that this release or a later one has bootstrapped starts with it. */
@@ -22,6 +23,5 @@ export interface JobsVersion {
 export const jobsVersions: readonly JobsVersion[] = [
   { release: '0.5.0', peerVersion: 10 },
   { release: '0.8.0', peerVersion: 11 },
-  // It only adds the operations of stored-keys.ts.
   { release: '0.9.0', peerVersion: 12 },
 ];

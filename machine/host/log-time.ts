@@ -6,7 +6,7 @@ export class LogTime {
   /** The time of the last command minus the monotonic time at which it was applied. */
   #offsetMs = -Infinity;
   /** How far the leader's clock was ahead of this one at the last own command. */
-  #skewMs = 0;
+  #skewMs: number | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -16,8 +16,13 @@ export class LogTime {
   get nowMs(): number {
     const clock = this.#clock;
     return Math.floor(
-      Math.max(clock.monotonicMs() + this.#offsetMs, clock.wallMs() + this.#skewMs),
+      Math.max(clock.monotonicMs() + this.#offsetMs, clock.wallMs() + (this.#skewMs ?? 0)),
     );
+  }
+
+  /** Until then, the estimate is as wrong as the wall clock. */
+  get isSynchronized(): boolean {
+    return this.#skewMs !== undefined;
   }
 
   applied(timeMs: number): void {

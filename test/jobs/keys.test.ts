@@ -32,7 +32,8 @@ t.test('writes take effect in the order of the calls, also the first ones', asyn
   const writes = [keys.set('order', 10), keys.increment('order'), keys.delete('order')];
   await Promise.resolve();
   const last = keys.increment('order', { by: -2 });
-  t.match(await Promise.all([...writes, last]), [{}, { value: 11 }, true, { value: -2 }]);
+  const [, ...results] = await Promise.all([...writes, last]);
+  t.match(results, [{ value: 11 }, true, { value: -2 }]);
 });
 
 t.test('any key and value is read back', async (t) => {

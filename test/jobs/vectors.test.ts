@@ -144,7 +144,7 @@ function stepsOfVersion2(): Pick<Step, 'timeMs' | 'term' | 'command'>[] {
   }));
 }
 
-/** Every operation on keys, with a record that is renewed, shortened, made permanent and expired. */
+/** Every operation on keys, with a record that is renewed, shortened, made permanent and expired. In the last term, the time stands still. */
 function stepsOfVersion3(): Pick<Step, 'timeMs' | 'term' | 'command'>[] {
   const callsByStep = [
     ['a', 'b', 'c', 'd'].map((key) => ['setKey', { key, json: '1', ttlMs: 1500, expect: null }]),
@@ -160,9 +160,10 @@ function stepsOfVersion3(): Pick<Step, 'timeMs' | 'term' | 'command'>[] {
     ['b', 'c'].map((key) => ['deleteKey', { key }]),
     [['deleteKey', { key: 'e', expect: null }]],
     [['requestLock', { name: 'a', leaseMs: 1000 }]],
+    [['incrementKey', { key: 'e', by: 1 }]],
   ];
   return callsByStep.map((calls, sequence) => ({
-    timeMs: 1_700_000_000_000 + 1000 * sequence,
+    timeMs: 1_700_000_000_000 + 1000 * Math.min(sequence, 4),
     term: sequence,
     command: JSON.stringify({ session: 's', sequence, calls }),
   }));
