@@ -46,7 +46,8 @@ export class HttpThreads {
     // The flag with which garbage.ts stops the growth of the node's young generation applies to all threads.
     setFlagsFromString(`--min-semi-space-size=${semiSpaceMib}`);
     this.#threads = createThreadLimits(count).map(
-      (limits) => new HttpThread({ ...data, limits }, logger, this.#failed.resolve),
+      (limits) =>
+        new HttpThread({ ...data, limits }, logger, (error) => this.#failed.resolve(error)),
     );
   }
 

@@ -171,8 +171,8 @@ export class HttpMemory {
   }
 
   #pollLater(): void {
-    if (!this.#isShared) return;
-    this.#poll ??= this.#clock.after(pollMs, () => {
+    if (!this.#isShared || this.#poll !== undefined) return;
+    this.#poll = this.#clock.after(pollMs, () => {
       this.#poll = undefined;
       this.#resumeUploads();
       const isQueued = (): boolean => this.#exempt === undefined && this.#exemption.hasTicket;

@@ -174,6 +174,7 @@ t.test('every logged warning and error is documented', async (t) => {
     forwarding.toSorted(),
     [
       'cli/serve/serve.ts', // configuration warnings
+      'cli/serve/http-threads.ts', // messages from the HTTP threads
       'embed/running-instance.ts', // configuration warnings
       'embed/directory/owner.ts', // logger wrapper: info
       'embed/directory/owner.ts', // logger wrapper: warn

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { rename, writeFile } from 'node:fs/promises';
-import type { IncomingMessage, RequestOptions } from 'node:http';
+import type { IncomingMessage, OutgoingHttpHeaders, RequestOptions } from 'node:http';
 import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -17,7 +17,11 @@ import { serveArguments, serveNode, severalThreads } from './served-node.js';
 /** Enough to reach every thread. No assertion depends on how the kernel distributes them. */
 const connections = 30;
 
-async function send(url: string, options: RequestOptions = {}, body?: string) {
+async function send(
+  url: string,
+  options: Omit<RequestOptions, 'headers'> & { headers?: OutgoingHttpHeaders } = {},
+  body?: string,
+) {
   const headers = { 'content-type': 'text/plain', ...options.headers };
   const sent = request(url, { agent: false, ...options, headers });
   return (await once(sent.end(body), 'response'))[0] as IncomingMessage;
