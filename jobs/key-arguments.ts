@@ -80,6 +80,7 @@ export function decodeValue({ json, base64 = '' }: EncodedValue): Value {
 /** `JSON.stringify` would turn these into `null` or `{}` without an error. */
 function hasNoJsonForm(value: unknown): boolean {
   if (typeof value === 'number') return !Number.isFinite(value);
+  if (types.isDate(value)) return Number.isNaN(value.getTime());
   if (typeof value !== 'object' || value === null || 'toJSON' in value) return false;
   return !Array.isArray(value) && kindOf(value) !== 'Object';
 }
@@ -104,6 +105,7 @@ function checkSize(bytes: number): void {
 function kindOf(value: unknown): string {
   if (typeof value === 'number' && !Number.isFinite(value)) return String(value);
   if (typeof value !== 'object') return typeof value;
+  if (types.isDate(value) && Number.isNaN(value.getTime())) return 'an invalid Date';
   return value === null
     ? 'null'
     : Object.prototype.toString.call(value).slice('[object '.length, -1);

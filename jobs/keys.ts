@@ -26,7 +26,7 @@ export interface KeyEntry<Kind = Value> {
 }
 
 const upgradeAdvice =
-  "keys require a finalized upgrade to LogLog 0.9.0; after upgrading every node, run 'loglog upgrade finalize' (with --data DIRECTORY for an embedded node) or call client.changeMembers({ type: 'finalize' })";
+  "keys require a finalized upgrade to LogLog 0.9.0; after upgrading every node, call client.changeMembers({ type: 'finalize' }) once, or run 'loglog upgrade finalize' (for an embedded node, with --data DIRECTORY while the application is running)";
 
 /**
  * Every write is synced on a quorum before it resolves, and takes effect once. The writes of one process take effect in

@@ -116,6 +116,7 @@ t.test('bad input is rejected, and no message shows a key or a value', async (t)
     [() => listed(7 as never), /a prefix must be a string/],
     [set(undefined), /got undefined/],
     [set(NaN), /got NaN/],
+    [set(new Date(NaN)), /got an invalid Date/],
     [set(new Map([['secret', 1]])), /got Map/],
     [set(Promise.resolve('secret')), /got Promise/],
     [set(new ArrayBuffer(1)), /got ArrayBuffer/],
