@@ -29,6 +29,7 @@ const examples: Readonly<Record<string, string>> = {
   '<size>': '100GB',
   '<bytes>': '48MiB',
   '<duration>': '7s',
+  '<count>': '2',
   '<level>': 'error',
   '<url>': 's3://bucket/prefix',
 };
