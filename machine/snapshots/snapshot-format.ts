@@ -3,6 +3,9 @@ import { snapshotPieces } from '../../proto/buffer-owners.js';
 
 export const pieceBytesMax: number = 2 ** 20;
 
+/** Each record may need a synchronous read, during which the replica answers no call. */
+export const pieceRecordsMax = 1024;
+
 /** The payload of `end`. */
 export interface Ending {
   readonly bytes: number;
@@ -29,7 +32,7 @@ export function endingIn(data: Buffer): Ending {
 }
 
 /**
- * Regroups records into pieces of about the same length. A record is copied before the next one is requested, so the
+ * Regroups records into pieces of a limited length and count. A record is copied before the next one is requested, so the
  * store may keep or reuse its memory. A piece is valid until the next one is requested.
  */
 export function* inPieces(
@@ -38,15 +41,17 @@ export function* inPieces(
 ): Generator<Buffer, void> {
   let memory: Buffer = Buffer.alloc(0);
   let length = 0;
+  let count = 0;
   for (const record of records) {
+    count += 1;
     for (let at = 0; at < record.length; at += pieceBytes) {
       const part = record.subarray(at, at + pieceBytes);
       memory = withCapacity(memory, length + part.length);
       memory.set(part, length);
       length += part.length;
-      if (length < pieceBytes) continue;
+      if (length < pieceBytes && count < pieceRecordsMax) continue;
       yield memory.subarray(0, length);
-      length = 0;
+      length = count = 0;
     }
   }
   if (length > 0) yield memory.subarray(0, length);

@@ -74,6 +74,9 @@ const cacheBytesMax = 32 * 2 ** 20;
  */
 const bulkBytesMin = 256 * 2 ** 10;
 
+/** A batch is prepared synchronously, and deletions are so small that its size alone would allow tens of thousands. */
+const batchDeletionsMax = 4096;
+
 /**
  * The largest binary value that is kept on the JavaScript heap. Without a disk, no cache bounds their total, so a value
  * may take no more of the heap than the objects of a buffer would.
@@ -108,6 +111,8 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   /** Dirty keys that the disk does not have. One that is deleted again needs no write. */
   readonly #added = new Set<string>();
   #dirtyBytes = 0;
+  /** Deletions from the disk since the last write began. */
+  #deletions = 0;
   /** So much is written at a time, and twice as much makes the machine wait for the disk. */
   readonly #dirtyBytesMax: number;
   /** How much the last transaction has enlarged the state. Extending many values a little is not bulk data. */
@@ -294,13 +299,14 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     this.metadata = metadata;
     const batchBytes =
       this.#growthBytes >= bulkBytesMin ? this.#dirtyBytesMax / 4 : this.#dirtyBytesMax;
-    if (this.#disk === null || this.#dirtyBytes < batchBytes) return undefined;
+    const batches = Math.max(this.#dirtyBytes / batchBytes, this.#deletions / batchDeletionsMax);
+    if (this.#disk === null || batches < 1) return undefined;
     // While the disk is full, only `flush` tries it.
     if (this.#shortage !== undefined && this.#writing === null) return undefined;
     const isLate = this.#writing !== null;
     const written = this.#write();
     written.catch(() => undefined); // the next call throws it
-    return isLate && this.#dirtyBytes >= 2 * batchBytes ? written : undefined;
+    return isLate && batches >= 2 ? written : undefined;
   }
 
   copy(): Generator<Buffer, void> {
@@ -397,7 +403,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   #forgetChanges(): void {
     this.#dirty.clear();
     this.#added.clear();
-    this.#dirtyBytes = 0;
+    this.#dirtyBytes = this.#deletions = 0;
     this.#shortage = undefined;
   }
 
@@ -452,8 +458,9 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     this.#growthBytes += costOf(value) - costOf(before);
     if (wasDirty) this.#dirtyBytes -= costOf(before);
     else if (this.#keys.size > size) this.#added.add(key);
-    if (value === undefined && this.#added.delete(key)) this.#dirty.delete(key);
-    else this.#dirtyBytes += costOf(value);
+    if (value === undefined && this.#added.delete(key)) return void this.#dirty.delete(key);
+    this.#dirtyBytes += costOf(value);
+    if (value === undefined) this.#deletions += 1;
   }
 
   #stored(key: string): CachedValue | undefined {
@@ -508,7 +515,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     this.#leaving = this.#dirty;
     this.#dirty = new Set();
     this.#added.clear();
-    this.#dirtyBytes = 0;
+    this.#dirtyBytes = this.#deletions = 0;
     try {
       await this.#disk?.write(changes, this.applied, this.metadata);
     } catch (cause) {
