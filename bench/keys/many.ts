@@ -13,8 +13,8 @@ const concurrency = 64;
 const turnMs = 400;
 const hourMs = 3_600_000;
 
-/** V8 returns the memory of a burst within this time. */
-const settleMs = 30_000;
+/** An idle V8 heap may wait 100 s before it collects the garbage of a burst. */
+const settleMs = 150_000;
 
 export async function measureMany(
   directory: string,
@@ -65,10 +65,10 @@ function fill(keys: Keys, count: number, ttlMs: () => number): Promise<void> {
   });
 }
 
-/** Each write removes about a thousand keys, so these calls outlast the removal. */
+/** Each write removes 250 keys, so these calls outlast the removal. */
 async function longestCall(keys: Keys, count: number): Promise<string> {
   let longestMs = 0;
-  for (let call = 0; call < count / 250; call += 1) {
+  for (let call = 0; call < count / 125; call += 1) {
     const calledMs = performance.now();
     await (call % 2 === 0 ? keys.increment('probe') : keys.get('probe'));
     longestMs = Math.max(longestMs, performance.now() - calledMs);

@@ -64,7 +64,7 @@ export function applyCommand(
   const { session, sequence = 0, calls = [], outageMsMax } = parsed(command, version);
   const transaction = new Transaction(store, timeMs, version, term, outageMsMax);
   const outcomes = session === undefined ? [] : applyOnce(transaction, session, sequence, calls);
-  sweep(transaction);
+  sweep(transaction, calls.length);
   transaction.putRecord(rootKey, transaction.root);
   return { outcomes, topics: transaction.topics };
 }

@@ -17,6 +17,9 @@ export interface Expiring {
 /** Keys of each kind that a command removes in addition to its own work, which may have used up its budget. */
 const sweptKeysMin = 32;
 
+/** The keys of applications that a small command visits. Each may need a read from the disk, for which other calls wait. */
+const sweptApplicationKeys = 250;
+
 function indexKey(key: string, timeMs: number): string {
   return prefixes.expiry + sortable(timeMs) + key;
 }
@@ -96,9 +99,13 @@ export function nextSweepMs(transaction: Transaction): number {
   return entry === undefined ? Infinity : numberAt(entry, prefixes.expiry.length).value;
 }
 
-export function sweep(transaction: Transaction): void {
+/** To keep up, a command visits as many keys of applications as its `calls` can have added. */
+export function sweep(transaction: Transaction, calls: number): void {
+  let applicationKeys = Math.max(sweptApplicationKeys, calls);
   for (let count = 0; count < sweptKeysMin || !transaction.isSpent; count += 1) {
-    if (!expireOne(transaction)) break;
+    const key = expireOne(transaction);
+    if (key?.startsWith(prefixes.key)) applicationKeys -= 1;
+    if (key === undefined || applicationKeys === 0) break;
   }
   for (let entry; (entry = transaction.nextKey(prefixes.garbage)) !== undefined;) {
     if (!discardSome(transaction, entry.slice(prefixes.garbage.length), sweptKeysMin)) return;
@@ -107,20 +114,20 @@ export function sweep(transaction: Transaction): void {
   }
 }
 
-/** Returns false if nothing is due. */
-function expireOne(transaction: Transaction): boolean {
+/** Returns the key that it has visited, or undefined if nothing is due. */
+function expireOne(transaction: Transaction): string | undefined {
   const entry = transaction.nextKey(prefixes.expiry);
-  if (entry === undefined) return false;
+  if (entry === undefined) return undefined;
   const { value: dueMs, end } = numberAt(entry, prefixes.expiry.length);
-  if (dueMs > transaction.timeMs) return false;
+  if (dueMs > transaction.timeMs) return undefined;
   transaction.discard(entry);
   const key = entry.slice(end);
   const record = transaction.record<Expiring>(key);
-  if (record === undefined) return true;
+  if (record === undefined) return key;
   const remainingMs = leftMs(transaction, key, record);
   if (remainingMs === 0) {
     transaction.discard(key);
-    return true;
+    return key;
   }
   const indexedMs = transaction.timeMs + remainingMs;
   transaction.putText(indexKey(key, indexedMs), '0');
@@ -128,5 +135,5 @@ function expireOne(transaction: Transaction): boolean {
   const bytes = key.startsWith(prefixes.key) ? JSON.stringify(record).length : undefined;
   if (bytes !== undefined) transaction.spend(bytes);
   transaction.putRecord(key, { ...record, indexedMs }, bytes);
-  return true;
+  return key;
 }

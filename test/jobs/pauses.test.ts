@@ -1,0 +1,59 @@
+/** Work on a large store proceeds in steps that are bounded by count, because each key may cost a synchronous read. */
+import t from 'tap';
+import { applyCommand } from '../../jobs/state/apply.js';
+import { endOf, prefixes } from '../../jobs/state/keys.js';
+import { inPieces } from '../../machine/snapshots/snapshot-format.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
+import type { StateDisk } from '../../machine/store/state-disk.js';
+
+t.test('a piece of a snapshot has a limited number of records', async (t) => {
+  const records = Array.from({ length: 2500 }, (_, index) => Buffer.from([index % 256, 0]));
+  const pieces = Array.from(inPieces(records), (piece) => Buffer.from(piece));
+  t.same(
+    pieces.map(({ length }) => length / 2),
+    [1024, 1024, 452],
+  );
+  t.same(Buffer.concat(pieces), Buffer.concat(records));
+});
+
+t.test('many deletions are written in several batches', async (t) => {
+  const keys = Array.from({ length: 20_000 }, (_, index) => `k${index}`);
+  const batches: number[] = [];
+  const disk: StateDisk = {
+    applied: 0,
+    metadata: { version: 1 },
+    keys: () => keys,
+    bytes: 0,
+    damage: undefined,
+    read: () => '0',
+    snapshot: () => ({ read: () => undefined, passed() {}, close() {} }),
+    write: async (changes) => void batches.push(changes.length),
+    async clear() {},
+    async close() {},
+  };
+  const store = await KeyValueStore.open(disk);
+  for (let at = 0; at < keys.length; at += 1000) {
+    store.transact(() => keys.slice(at, at + 1000).forEach((key) => store.delete(key)));
+    await store.advance(at + 1);
+    await new Promise(setImmediate);
+  }
+  t.same(batches, [5000, 5000, 5000, 5000]);
+});
+
+t.test('a command removes 250 expired keys, or as many as it has calls', async (t) => {
+  const store = await KeyValueStore.open(null);
+  let sequence = 0;
+  const keysAfter = (timeMs: number, count: number, ttlMs: number) => {
+    sequence += 1;
+    const calls = Array.from({ length: count }, (_, index) => [
+      'setKey',
+      { key: `${sequence}/${index}`, json: '1', ttlMs },
+    ]);
+    const command = Buffer.from(JSON.stringify({ session: 's', sequence, calls }));
+    store.transact(() => applyCommand(store, command, timeMs, 3, 1));
+    return store.index.count(prefixes.key, endOf(prefixes.key));
+  };
+  t.same([keysAfter(1000, 1000, 10), keysAfter(1000, 1000, 10)], [1000, 2000]);
+  t.equal(keysAfter(2000, 0, 10), 1750);
+  t.equal(keysAfter(2000, 1000, 10), 1750);
+});
