@@ -10,14 +10,15 @@ import type { StoreFailure } from '../failures.js';
 import { asStoreFailure, isTransientFailure, StoreDamaged, transientIfFull } from '../failures.js';
 import type { DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
 import type { KeyRange } from './sorted-keys.js';
-import { SortedKeys } from './sorted-keys.js';
-import { decodeRecords, encodeRecord } from './state-records.js';
+import { lesser, SortedKeys } from './sorted-keys.js';
+import { StateCopy } from './state-copy.js';
+import { decodeRecords } from './state-records.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
 import type { Value } from './store-values.js';
 import { canonicalKey, checkedKey, storedOf, valueOf } from './store-values.js';
 import { costOf, ValueCache } from './value-cache.js';
-import { fileValues, storeRecords } from '../../proto/buffer-owners.js';
+import { storeRecords } from '../../proto/buffer-owners.js';
 
 export type { Value };
 
@@ -83,21 +84,6 @@ const batchDeletionsMax = 4096;
  */
 const heapValueBytesMax = { cached: 4096, resident: 128 } as const;
 
-/** Stands for a value in the disk snapshot, so that deleting much data during a copy needs no memory. */
-const inSnapshot: unique symbol = Symbol('inSnapshot');
-
-/** A state that is being copied while it changes. */
-interface Copying {
-  /** Keys from here on are still to be copied. */
-  from: string;
-  /** What was there when the copy began, of keys that have changed since. Undefined: nothing. */
-  readonly before: Map<string, CachedValue | typeof inSnapshot | undefined>;
-  readonly changed: SortedKeys;
-  readonly snapshot: DiskSnapshot | undefined;
-  /** Keys whose values had not been written when the copy began. */
-  readonly unwritten: ReadonlySet<string>;
-}
-
 export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   readonly state: KeyValues = this;
   applied: number;
@@ -128,7 +114,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   #undo: Map<string, CachedValue | undefined> | null = null;
   #lastUndo: ReadonlyMap<string, unknown> = new Map();
   /** At most a snapshot and a digest. */
-  readonly #copies = new Set<Copying>();
+  readonly #copies = new Set<StateCopy>();
   #onDamage: (reason: LogLogError) => void = () => {};
   /** Set from the discovery of damage until the store is rebuilt. Reading it would miss keys meanwhile. */
   #damage: StoreDamaged | undefined;
@@ -311,15 +297,16 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
 
   copy(): Generator<Buffer, void> {
     this.#checkIntact();
-    const copying: Copying = {
-      from: '',
-      before: new Map(),
-      changed: new SortedKeys(),
+    const copy = new StateCopy({
+      keys: this.#keys,
       snapshot: this.#disk?.snapshot(),
       unwritten: new Set([...this.#dirty, ...this.#leaving]),
-    };
-    this.#copies.add(copying);
-    return this.#copyRest(copying);
+      current: (key) => this.#stored(key),
+      peek: (key) => this.#values.peek(key),
+      read: (key, snapshot) => this.#read(key, snapshot),
+    });
+    this.#copies.add(copy);
+    return this.#recordsOf(copy);
   }
 
   /** Like `copy`, but each record is freed when the next one is requested. */
@@ -339,30 +326,18 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     return hash.digest('hex');
   }
 
-  *#copyRest(copying: Copying): Generator<Buffer, void> {
+  *#recordsOf(copy: StateCopy): Generator<Buffer, void> {
     try {
       for (;;) {
         this.#checkIntact();
-        if (!this.#copies.has(copying))
+        if (!this.#copies.has(copy))
           throw new LogLogError('CANCELLED', 'the state was replaced while it was being copied');
-        const key = lesser(this.#keys.next(copying.from), copying.changed.next(copying.from));
-        if (key === undefined) return;
-        const { before } = copying;
-        // A scan does not fill the cache: it would evict the working set.
-        const kept = before.has(key) ? before.get(key) : this.#values.peek(key);
-        const isOnDisk = kept === inSnapshot || (kept === undefined && !before.has(key));
-        const snapshot = kept === inSnapshot ? copying.snapshot : undefined;
-        const value = isOnDisk ? this.#read(key, snapshot) : kept;
-        copying.from = `${key}\0`;
-        before.delete(key);
-        copying.snapshot?.passed(key);
-        if (value === undefined) continue;
-        const record = encodeRecord(key, encoded(value));
-        if (isOnDisk && value instanceof Uint8Array) fileValues.release(value);
+        const record = copy.nextRecord();
+        if (record === undefined) return;
         yield record;
       }
     } finally {
-      if (this.#copies.delete(copying)) copying.snapshot?.close();
+      if (this.#copies.delete(copy)) copy.close();
     }
   }
 
@@ -376,7 +351,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     this.#keys = new SortedKeys();
     this.#values.clear();
     this.#forgetChanges();
-    for (const { snapshot } of this.#copies) snapshot?.close();
+    for (const copy of this.#copies) copy.close();
     this.#copies.clear();
     await this.#writing?.catch(() => undefined);
     // A write that has failed meanwhile has made its keys dirty again.
@@ -440,13 +415,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   }
 
   #put(key: string, value: CachedValue | undefined): void {
-    for (const copying of this.#copies) {
-      if (key < copying.from || copying.before.has(key)) continue;
-      const isWritten =
-        copying.snapshot !== undefined && !copying.unwritten.has(key) && this.#keys.has(key);
-      copying.before.set(key, isWritten ? inSnapshot : this.#stored(key));
-      copying.changed.add(key);
-    }
+    for (const copy of this.#copies) copy.preserve(key);
     // First, so that the cache cannot evict the new value.
     const wasDirty = this.#dirty.has(key);
     if (!wasDirty && this.#disk !== null) this.#dirty.add(key);
@@ -537,11 +506,6 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     }
     this.#leaving = new Set();
   }
-}
-
-function lesser(one: string | undefined, other: string | undefined): string | undefined {
-  if (one === undefined || other === undefined) return one ?? other;
-  return one < other ? one : other;
 }
 
 /** The least string after all that begin with the prefix; undefined if there is none. */

@@ -160,3 +160,9 @@ function firstFrom(keys: readonly string[], key: string): number {
   }
   return low;
 }
+
+/** The lesser of two keys, or the one that is defined. */
+export function lesser(one: string | undefined, other: string | undefined): string | undefined {
+  if (one === undefined || other === undefined) return one ?? other;
+  return one < other ? one : other;
+}
