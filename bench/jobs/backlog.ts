@@ -3,9 +3,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { collectThoroughly } from '../../cli/shared/garbage.js';
+import { open } from '../../index.js';
+import { createBackend } from '../../jobs/bullmq/index.js';
 import { tell } from '../command.js';
 import { rate, table } from '../report.js';
-import type { Backend } from './backends.js';
+import type { Defer } from './backends.js';
 import { addUntil, complete, data, queueOn } from './turn.js';
 
 const bulkJobs = 1000;
@@ -27,9 +29,14 @@ function mebibytes(bytes: number): string {
 }
 
 export async function measureBacklogs(
-  backend: Backend,
+  directory: string,
+  defer: Defer,
   sizes: readonly number[],
 ): Promise<string[]> {
+  // The heap of a worker thread can be neither collected nor measured from here.
+  const loglog = await open({ directory, handleSignals: false, thread: false });
+  defer(loglog.close);
+  const backend = { connection: {}, factory: await createBackend(loglog) };
   const queue = queueOn(backend);
   const empty = await settledMemory();
   const bulk = Array.from({ length: bulkJobs }, () => ({ name: 'job', data }));

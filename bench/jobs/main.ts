@@ -125,14 +125,15 @@ async function run(
   signal: AbortSignal,
 ): Promise<string[][]> {
   const { backlog, systems: wanted = Object.keys(systems) as SystemName[] } = flags;
+  if (backlog !== undefined)
+    return [await measureBacklogs(directory, defer, [Math.round(backlog / 10), backlog])];
   const backends = new Map<SystemName, Backend>();
   await chmod(directory, 0o755);
-  for (const name of backlog === undefined ? wanted : (['embedded'] as const)) {
+  for (const name of wanted) {
     await mkdir(join(directory, name));
     const backend = await systems[name].start(join(directory, name), defer, flags.checkout);
     if (backend === undefined) tell(`skipping ${name}, which is not installed`);
-    else if (backlog === undefined) backends.set(name, backend);
-    else return [await measureBacklogs(backend, [Math.round(backlog / 10), backlog])];
+    else backends.set(name, backend);
   }
   if (flags.idle !== undefined) {
     const titled = [...backends].map(([name, backend]) => [systems[name].title, backend] as const);
