@@ -1,39 +1,10 @@
-/** Presents a standard `Request` to the Node.js handler, and turns what it writes into a `Response`. */
-import { IncomingMessage } from 'node:http';
-import { Socket } from 'node:net';
+/** Turns what the Node.js handler writes into a standard `Response`. */
+import type { IncomingMessage } from 'node:http';
 import { Writable } from 'node:stream';
-import { fetchRequest } from './fetch-request.js';
 import type { Headers, Responder } from './responses.js';
 
-export class FetchRequest extends IncomingMessage {
-  readonly [fetchRequest]: Request;
-  #reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
-
-  constructor(original: Request) {
-    const { protocol, host, pathname, search } = new URL(original.url);
-    super(Object.assign(new Socket(), protocol === 'https:' && { encrypted: true }));
-    this[fetchRequest] = original;
-    this.method = original.method;
-    this.url = pathname + search;
-    this.headers = { host, ...Object.fromEntries(original.headers) };
-  }
-
-  override _read(size: number): void {
-    // IncomingMessage suspends reading ahead until its own method has run.
-    super._read(size);
-    this.#readChunk().catch(() => this.destroy());
-  }
-
-  async #readChunk(): Promise<void> {
-    this.#reader ??= this[fetchRequest].body?.getReader();
-    const chunk = await this.#reader?.read();
-    this.complete = chunk?.done ?? true;
-    this.push(this.complete ? null : chunk?.value);
-  }
-}
-
 export class FetchResponder extends Writable implements Responder {
-  readonly req: FetchRequest;
+  readonly req: IncomingMessage;
   /** Resolves when the headers are written. Frameworks log rejections, so a client that has left gets 499. */
   readonly response: Promise<Response>;
   headersSent = false;
@@ -43,10 +14,9 @@ export class FetchResponder extends Writable implements Responder {
   /** Completes the last write, once the reader wants more. */
   #resume: (() => void) | undefined;
 
-  constructor(request: Request) {
+  constructor(request: IncomingMessage, signal: AbortSignal) {
     super();
-    this.req = new FetchRequest(request);
-    const { signal } = request;
+    this.req = request;
     const abort = (): void => void this.destroy();
     signal.addEventListener('abort', abort);
     this.response = new Promise((resolve, reject) => {

@@ -1,7 +1,44 @@
-/** Recognizes the requests of fetch-adapter.ts without loading it, because importing node:http takes long. */
+/** Presents a standard `Request` to the Node.js handler. */
 import type { IncomingMessage } from 'node:http';
+import { Socket } from 'node:net';
 
-export const fetchRequest: unique symbol = Symbol('fetchRequest');
+const fetchRequest: unique symbol = Symbol('fetchRequest');
+
+export type FetchRequestClass = new (original: Request) => IncomingMessage;
+
+/**
+ * Only node:http, which is slow to import, is loaded on demand. A module of this package could have been replaced by a
+ * deployment before the first request.
+ */
+export async function loadFetchRequest(): Promise<FetchRequestClass> {
+  const http = await import('node:http');
+  return class FetchRequest extends http.IncomingMessage {
+    readonly [fetchRequest]: Request;
+    #reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
+
+    constructor(original: Request) {
+      const { protocol, host, pathname, search } = new URL(original.url);
+      super(Object.assign(new Socket(), protocol === 'https:' && { encrypted: true }));
+      this[fetchRequest] = original;
+      this.method = original.method;
+      this.url = pathname + search;
+      this.headers = { host, ...Object.fromEntries(original.headers) };
+    }
+
+    override _read(size: number): void {
+      // IncomingMessage suspends reading ahead until its own method has run.
+      super._read(size);
+      this.#readChunk().catch(() => this.destroy());
+    }
+
+    async #readChunk(): Promise<void> {
+      this.#reader ??= this[fetchRequest].body?.getReader();
+      const chunk = await this.#reader?.read();
+      this.complete = chunk?.done ?? true;
+      this.push(this.complete ? null : chunk?.value);
+    }
+  };
+}
 
 /** The standard `Request` that this one presents, if any. */
 export function fetchRequestOf(request: IncomingMessage): Request | undefined {

@@ -8,7 +8,9 @@ import { shuttingDown } from '../service/watchers.js';
 import type { Reply, Written } from '../state/rejected.js';
 import { Rejected } from '../state/rejected.js';
 import { statusOf } from '../reply-status.js';
-import type * as FetchAdapter from './fetch-adapter.js';
+import { FetchResponder } from './fetch-adapter.js';
+import type { FetchRequestClass } from './fetch-request.js';
+import { loadFetchRequest } from './fetch-request.js';
 import type { HttpContext, StreamAccess } from './http-context.js';
 import { accessOf, demand } from './http-context.js';
 import type { AllowedOrigins } from './origins.js';
@@ -56,7 +58,7 @@ export function requestHandler(context: HttpContext, mount: Mount): RequestHandl
     handle(context, mount, request as IncomingMessage, response as ServerResponse);
 }
 
-let fetchAdapter: typeof FetchAdapter | undefined;
+let FetchRequest: FetchRequestClass | undefined;
 
 export async function handleFetch(
   context: HttpContext,
@@ -64,8 +66,8 @@ export async function handleFetch(
   request: Request,
 ): Promise<Response> {
   warnIfUnprotected(context);
-  fetchAdapter ??= await import('./fetch-adapter.js');
-  const responder = new fetchAdapter.FetchResponder(request);
+  FetchRequest ??= await loadFetchRequest();
+  const responder = new FetchResponder(new FetchRequest(request), request.signal);
   if (!responder.destroyed) handle(context, mount, responder.req, responder);
   return responder.response;
 }

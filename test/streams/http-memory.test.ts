@@ -4,7 +4,8 @@ import { connect, createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import t from 'tap';
-import { FetchRequest, FetchResponder } from '../../streams/http/fetch-adapter.js';
+import { FetchResponder } from '../../streams/http/fetch-adapter.js';
+import { loadFetchRequest } from '../../streams/http/fetch-request.js';
 import { createThreadLimits } from '../../streams/service/thread-limits.js';
 import { httpBytesMax, HttpMemory, stallMsMax } from '../../streams/http/http-memory.js';
 import { withBody } from '../../streams/http/request-bodies.js';
@@ -12,6 +13,8 @@ import { send } from '../../streams/http/responses.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
 import { allEvents, dataOf } from './sse-events.js';
 import { serveStreams } from './streams-server.js';
+
+const FetchRequest = await loadFetchRequest();
 
 const mib = 2 ** 20;
 const [streams] = (await serveStreams(t, 1)).streams;
@@ -112,7 +115,8 @@ t.test('concurrent uploads all complete, within the budget and one body', async 
 t.test('stalled clients delay no small upload, and give way to a large one', async (t) => {
   const clock = new VirtualClock();
   const memory = new HttpMemory(clock);
-  const reader = new FetchResponder(new Request('http://localhost/'));
+  const read = new Request('http://localhost/');
+  const reader = new FetchResponder(new FetchRequest(read), read.signal);
   await send(memory, reader, { status: 200, body: Buffer.alloc(httpBytesMax + 1) });
   await clock.pass(2 * stallMsMax);
   t.notOk(reader.destroyed, 'a stalled reader stays while no upload waits');
