@@ -30,6 +30,8 @@ export async function attach(settings: DirectorySettings, logger: Logger): Promi
   checkNotInNodeThread();
   // Invalid options fail in every process, not only in the one that happens to be the owner.
   resolveOptions(nodeOptionsOf(settings));
+  // By the time of a takeover, the files may belong to another release, which only a new thread could load.
+  if (!settings.hasThread) await loadNodeCode();
   const attachment = new Attachment({
     ...settings,
     clock: systemClock,
@@ -72,6 +74,11 @@ function inWorker(plan: Plan, logger: Logger): Contender {
     ended: thread.ended,
     stop: () => thread.stop(),
   };
+}
+
+async function loadNodeCode(): Promise<void> {
+  await import('./contender.js');
+  await (await import('./system-directory.js')).preloadOwner();
 }
 
 function inThisThread(plan: Plan, logger: Logger): Contender {

@@ -174,11 +174,8 @@ export class Attachment implements LocalRelay {
       }
       patienceMs = 0;
       const first = isExclusive ? 'exclusive' : 'first';
-      const contender = this.#contend(this.#owner === undefined ? first : 'takeover');
-      if (contender === undefined) continue;
-      const { hasServed } = await this.#use(contender.link, true);
-      const problem = await contender.ended;
-      this.#contender = undefined;
+      const kind = this.#owner === undefined ? first : 'takeover';
+      const { hasServed, problem } = await this.#runContender(kind);
       if (hasServed) {
         this.#fail(problem ?? new LogLogError('INTERNAL', "the node's worker thread has exited"));
         return problem;
@@ -195,6 +192,24 @@ export class Attachment implements LocalRelay {
       await this.#pause(takeoverRetryMs);
     }
     return undefined;
+  }
+
+  /** Resolves when the contender has lost, failed, or ceased to be the owner. */
+  async #runContender(
+    kind: Plan['kind'],
+  ): Promise<{ hasServed: boolean; problem?: LogLogError | undefined }> {
+    let contender: Contender | undefined;
+    try {
+      contender = this.#contend(kind);
+    } catch (error) {
+      // A thread cannot start while a deployment is reinstalling the package.
+      return { hasServed: false, problem: asLogLogError(error) };
+    }
+    if (contender === undefined) return { hasServed: false };
+    const { hasServed } = await this.#use(contender.link, true);
+    const problem = await contender.ended;
+    this.#contender = undefined;
+    return { hasServed, problem };
   }
 
   async #connect(patienceMs: number): Promise<LinkToOwner | undefined> {

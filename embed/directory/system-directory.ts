@@ -23,13 +23,15 @@ export function systemDirectory(plan: Plan): DirectorySystem {
     },
     probe: async () => void (await connectToOwner(directory)).destroy(),
     listen: (onLink) => listenInDirectory(directory, (socket) => onLink(socketLink(socket))),
-    async preload() {
-      await import('./owner.js');
-      // Opening a store reports a failure.
-      await import('classic-level').catch(() => undefined);
-    },
+    preload: preloadOwner,
     own: async (parts) => (await import('./owner.js')).own(plan, parts),
   };
+}
+
+export async function preloadOwner(): Promise<void> {
+  await import('./owner.js');
+  // Opening a store reports a failure.
+  await import('classic-level').catch(() => undefined);
 }
 
 /** A takeover would otherwise start an empty node in its place. */

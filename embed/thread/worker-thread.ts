@@ -30,7 +30,8 @@ function startWorker(options: WorkerOptions): Worker {
   const message =
     `the worker thread's entry point is missing: ${program}; ` +
     'bundle @loglog/loglog/thread-main into this file, or start the node with thread: false; ' +
-    "in Next.js, set serverExternalPackages: ['@loglog/loglog']";
+    "in Next.js, set serverExternalPackages: ['@loglog/loglog']; " +
+    'if a deployment has removed the package, reinstall it and restart';
   throw new LogLogError('CONFIG_INVALID', message, { cause });
 }
 

@@ -1,0 +1,101 @@
+/** A deployment changes the files of the package while its processes run. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { cp, mkdir, readdir, readFile, rename, symlink, writeFile } from 'node:fs/promises';
+import { join, relative } from 'node:path';
+import type { Test } from 'tap';
+import t from 'tap';
+import { owned } from '../harness/processes.js';
+import { temporaryDirectory } from '../harness/temporary.js';
+import { until } from '../hosts/host-process.js';
+import { repositoryRoot } from '../project/repository.js';
+
+/** On a message, it uses each feature for the first time. */
+const program = `
+  import { open } from '@loglog/loglog';
+  const { streams, keys, locks, client } = await open({ directory: 'data', ...JSON.parse(process.argv[2]) });
+  process.on('message', async () => {
+    const { status } = await streams.fetch(new Request('http://localhost/v1/stream/s', { method: 'PUT' }));
+    await keys.set('key', 1);
+    await client.logs.create('named');
+    await client.log('named').append('entry');
+    process.send(await locks.request('lock', () => status));
+  });
+  process.send('open');`;
+
+async function install(t: Test) {
+  const cwd = await temporaryDirectory(t);
+  const [built, dist] = [join(repositoryRoot, 'dist'), join(cwd, 'dist')];
+  const filter = (path: string) => !/^(test|bench)$|\.(map|ts|cache)$/.test(relative(built, path));
+  await cp(built, dist, { recursive: true, filter });
+  await cp(join(repositoryRoot, 'package.json'), join(cwd, 'package.json'));
+  await symlink(join(repositoryRoot, 'node_modules'), join(cwd, 'node_modules'), 'junction');
+  await writeFile(join(cwd, 'app.js'), program);
+  const start = async (options = {}) => {
+    const settings = { cwd, execArgv: [], env: {}, silent: true };
+    const child = owned(t, fork('app.js', [JSON.stringify(options)], settings));
+    let errors = '';
+    child.stderr?.on('data', (data) => (errors += data));
+    const closed = once(child, 'close').then(() => [errors]);
+    const answer = async () => (await Promise.race([once(child, 'message'), closed]))[0];
+    t.equal(await answer(), 'open');
+    return {
+      errors: () => errors,
+      use: () => (child.send('use'), answer()),
+      kill: () => (child.kill('SIGKILL'), closed),
+    };
+  };
+  return { dist, start };
+}
+
+/** The internal names of the bundles differ between releases. */
+async function imitateUpgrade(dist: string) {
+  const names = await readdir(dist, { recursive: true });
+  for (const file of names.filter((name) => name.endsWith('.js')).map((name) => join(dist, name))) {
+    const code = await readFile(file, 'utf8');
+    await writeFile(file, code.replaceAll(/\w\$\d+\b(?=,|\n| as )/g, '$&_next'));
+  }
+}
+
+for (const role of ['owner', 'attached'] as const) {
+  t.test(`an ${role} process needs no files of the package once it is open`, async (t) => {
+    const { dist, start } = await install(t);
+    const processes = { owner: await start(), attached: await start() };
+    await rename(dist, `${dist}.removed`);
+    t.equal(await processes[role].use(), 201);
+  });
+}
+
+t.test('a takeover is retried while the package is being reinstalled', async (t) => {
+  const { dist, start } = await install(t);
+  const [owner, attached] = [await start(), await start()];
+  await rename(dist, `${dist}.removed`);
+  await owner.kill();
+  await until('the warning', () => attached.errors().includes('cannot take over'));
+  await rename(`${dist}.removed`, dist);
+  t.equal(await attached.use(), 201);
+});
+
+for (const thread of [true, false]) {
+  t.test(`a process with thread: ${thread} takes over after an upgrade in place`, async (t) => {
+    const { dist, start } = await install(t);
+    const [owner, attached] = [await start(), await start({ thread })];
+    await imitateUpgrade(dist);
+    await owner.kill();
+    t.equal(await attached.use(), 201);
+  });
+}
+
+t.test('the compile cache is cleared once it has more than 2,000 files', async (t) => {
+  const { dist, start } = await install(t);
+  const stale = join(dist, 'bundle', 'thread-main.js.cache', 'stale');
+  await mkdir(stale, { recursive: true });
+  const survivesWith = async (files: number) => {
+    for (let file = 0; file < files; file += 1) await writeFile(join(stale, String(file)), '');
+    await (await start()).kill();
+    return existsSync(stale);
+  };
+  t.equal(await survivesWith(1900), true);
+  t.equal(await survivesWith(2001), false);
+});
