@@ -42,7 +42,10 @@ function answer(work: Promise<unknown>): void {
 
 async function start(): Promise<void> {
   const { address, origins, usageMemory, port, limits, longPollMs } = data;
-  const security = await openStreamsSecurity(address, data.security, logger, origins, usageMemory);
+  const security = await openStreamsSecurity(address, data.security, logger, origins, {
+    usageMemory,
+    onDenied: () => void Atomics.add(data.denials, 0, 1n),
+  });
   const opened = deferred<RequestHandler>();
   const server = security.createServer(deferredHandler(opened.promise));
   let streams: Streams | undefined;

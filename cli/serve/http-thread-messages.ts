@@ -18,6 +18,8 @@ export interface HttpThreadData extends HttpSettings {
   readonly port: MessagePort;
   readonly limits: ThreadLimits;
   readonly usageMemory: SharedArrayBuffer;
+  /** Its one element counts the requests that all threads have denied. */
+  readonly denials: BigUint64Array;
   /** Its one element counts the log records that the node's thread has yet to write. */
   readonly unwrittenRecords: Int32Array;
 }

@@ -37,12 +37,18 @@ export class HttpThreads {
   readonly #threads: readonly HttpThread[];
   readonly #logger: Logger;
   readonly #failed = deferred<LogLogError>();
+  readonly #denials = new BigUint64Array(new SharedArrayBuffer(BigUint64Array.BYTES_PER_ELEMENT));
   #unlinks: (() => void)[] = [];
 
   constructor(count: number, settings: HttpSettings, logger: Logger) {
     this.#logger = logger;
     const unwrittenRecords = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
-    const data = { ...settings, usageMemory: createUsageMemory(), unwrittenRecords };
+    const data = {
+      ...settings,
+      usageMemory: createUsageMemory(),
+      denials: this.#denials,
+      unwrittenRecords,
+    };
     // The flag with which garbage.ts stops the growth of the node's young generation applies to all threads.
     setFlagsFromString(`--min-semi-space-size=${semiSpaceMib}`);
     this.#threads = createThreadLimits(count).map(
@@ -54,6 +60,11 @@ export class HttpThreads {
   /** Resolves if a thread has crashed. */
   get failed(): Promise<LogLogError> {
     return this.#failed.promise;
+  }
+
+  /** The number of requests that the threads have denied. */
+  get denials(): number {
+    return Number(Atomics.load(this.#denials, 0));
   }
 
   /** Resolves with the bound address. Requests wait until `open`. */

@@ -1,5 +1,6 @@
 /** The streams and jobs of `loglog serve`, from the start of the node to its shutdown. */
 import { join } from 'node:path';
+import { consoleHost } from '../../client/internal.js';
 import type { Logger, Node, NodeOptions, Streams } from '../../index.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { asLogLogError } from '../../proto/errors.js';
@@ -50,6 +51,8 @@ export function startStreams(
   const store = { directory: join(data, 'streams'), hotBytes: flags.streamsHotBytes, logger };
   let served: ServedStreams | undefined;
   let closeJobs: (() => Promise<void>) | undefined;
+  let denials = 0;
+  node[consoleHost]?.access.includeStreamDenials(() => listening?.threads.denials ?? denials);
   const failed = new Promise<LogLogError>((resolve) => {
     const fail = async (error: unknown): Promise<void> => {
       await node.stop();
@@ -57,7 +60,9 @@ export function startStreams(
     };
     const open = async (address: string): Promise<ServedStreams> => {
       if (listening === undefined) {
-        const security = await openStreamsSecurity(address, options, logger, origins);
+        const security = await openStreamsSecurity(address, options, logger, origins, {
+          onDenied: () => (denials += 1),
+        });
         return serveStreams(node, address, security, { ...store, longPoll });
       }
       const streams = await openStreams(node, store);

@@ -29,6 +29,8 @@ export interface AccessOptions {
   readonly asksForCertificate: boolean;
   /** Set if other threads serve the same clients. */
   readonly sharedUsage?: SharedUsage | undefined;
+  /** Called for each denied call or connection. */
+  readonly onDenied?: (() => void) | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -53,6 +55,7 @@ export class Access {
   readonly #principals = new Set<Principal>();
   #timer: Timer | undefined;
   #denials = 0;
+  #streamDenials = (): number => 0;
 
   /** Throws CONFIG_INVALID if the file has a mistake. */
   static async open(options: AccessOptions): Promise<Access> {
@@ -81,7 +84,15 @@ export class Access {
   /** Calls and connections that were denied are one of the metrics of the node. */
   countIn(metrics: Metrics): void {
     const help = 'Client calls and connections rejected by authentication or access control.';
-    metrics.total({ name: 'server_denied_calls_total', help }, () => this.#denials);
+    metrics.total(
+      { name: 'server_denied_calls_total', help },
+      () => this.#denials + this.#streamDenials(),
+    );
+  }
+
+  /** Adds the denials of the streams' port, which has its own `Access` on each thread, to the metric. */
+  includeStreamDenials(count: () => number): void {
+    this.#streamDenials = count;
   }
 
   /** For metrics over HTTP. Throws UNAUTHENTICATED or PERMISSION_DENIED. */
@@ -121,7 +132,7 @@ export class Access {
         if (count > 0) this.#principals.add(principal);
         else this.#principals.delete(principal);
       },
-      onDenied: () => (this.#denials += 1),
+      onDenied: () => this.#countDenial(),
       clock,
       logger,
     });
@@ -135,9 +146,14 @@ export class Access {
     return new ClientUsage(clock, sharedUsage?.countersOf(`${this.#rules?.version} ${name}`));
   }
 
+  #countDenial(): void {
+    this.#denials += 1;
+    this.#options.onDenied?.();
+  }
+
   #deny({ socket }: Caller, error: unknown): never {
     const reason = error instanceof Error ? error.message : String(error);
-    this.#denials += 1;
+    this.#countDenial();
     this.#options.logger.warn({ address: socket.remoteAddress, reason }, 'denied');
     throw error;
   }

@@ -3,8 +3,8 @@ import { nodeUri } from '../../common/certificate-names.js';
 import type { Certificates } from '../../common/certificates.js';
 import type { LiveFiles } from '../../common/live-files.js';
 import { systemClock } from '../../common/system.js';
+import type { AccessOptions } from '../access/access.js';
 import { Access } from '../access/access.js';
-import type { SharedUsage } from '../access/shared-usage.js';
 import type { NodeCertificates } from '../identity/node-certificates.js';
 import type { NodeSettings } from '../settings/options.js';
 
@@ -19,7 +19,7 @@ export interface Security {
 /** Reads the files of the settings. Throws CONFIG_INVALID for what is wrong in them. */
 export async function openSecurity(
   settings: Pick<NodeSettings, 'tls' | 'access' | 'clusterName' | 'logger'>,
-  sharedUsage?: SharedUsage,
+  accounting: Pick<AccessOptions, 'sharedUsage' | 'onDenied'> = {},
 ): Promise<Security> {
   const { tls, access: file, clusterName, logger } = settings;
   const { certificates, nodeCertificates } = await openCertificates(settings);
@@ -27,7 +27,7 @@ export async function openSecurity(
     file,
     nodeUris: nodeUri(clusterName, ''),
     asksForCertificate: tls?.ca !== undefined,
-    sharedUsage,
+    ...accounting,
     clock: systemClock,
     logger,
   });

@@ -30,20 +30,26 @@ export interface StreamsSecurity {
   createServer(onRequest: RequestListener): Server;
 }
 
-/**
- * Throws CONFIG_INVALID if unauthenticated clients could reach `address`. Threads that serve the same address pass the
- * same `usageMemory`.
- */
+interface Accounting {
+  /** Threads that serve the same address pass the same memory. */
+  readonly usageMemory?: SharedArrayBuffer;
+  readonly onDenied?: () => void;
+}
+
+/** Throws CONFIG_INVALID if unauthenticated clients could reach `address`. */
 export async function openStreamsSecurity(
   address: string,
   options: SecurityOptions & { readonly clusterName: string },
   logger: Logger,
   origins: readonly string[] = ['*'],
-  usageMemory?: SharedArrayBuffer,
+  { usageMemory, onDenied }: Accounting = {},
 ): Promise<StreamsSecurity> {
   checkSecurity(options, [parseHostPort('--streams', address)], false);
   const sharedUsage = usageMemory && new SharedUsage(usageMemory, systemClock);
-  const { access, certificates } = await openSecurity({ ...options, logger }, sharedUsage);
+  const { access, certificates } = await openSecurity(
+    { ...options, logger },
+    { sharedUsage, onDenied },
+  );
   // A thread without new connections would miss a renewal, and fall back to older files than the others.
   if (sharedUsage !== undefined && certificates !== undefined)
     setInterval(() => certificates.refresh(), refreshMs).unref();
@@ -53,8 +59,11 @@ export async function openStreamsSecurity(
   const asksNobody = tls?.ca === undefined && file === undefined && !insecure;
   return {
     origins,
-    authorize: (asked) =>
-      asksNobody && !isLocal(asked.request, origins) ? false : authorize(asked),
+    authorize: (asked) => {
+      if (!asksNobody || isLocal(asked.request, origins)) return authorize(asked);
+      onDenied?.();
+      return false;
+    },
     createServer: (handle) => {
       const onRequest: RequestListener = (request, response) => {
         if (file !== undefined) quotas.watch(request, response);

@@ -155,3 +155,31 @@ t.test('the node has the same metrics', async (t) => {
   t.ok(one.length > 50);
   t.same(several, one);
 });
+
+for (const threads of [1, severalThreads]) {
+  t.test(`denied requests are counted once, with --streams-threads=${threads}`, async (t) => {
+    const directory = await temporaryDirectory(t);
+    const tokens = [`sha256:${createHash('sha256').update('observer').digest('hex')}`];
+    const clients = { observer: { rights: ['observe', 'read'], tokens } };
+    await writeFile(join(directory, 'access.json'), JSON.stringify({ clients }));
+    const headers = { authorization: 'Bearer observer' };
+    const countAfter = async (
+      requests: Parameters<typeof send>[1][],
+      flags: string[],
+      cwd?: string,
+    ) => {
+      const { url, printed } = await serveNode(t, threads, ['--http=127.0.0.1:0', ...flags], cwd);
+      const [, address] = await printed.match(/readyz on (\S+)/);
+      for (const options of requests) await times(connections, () => statusOf(`${url}a`, options));
+      const metrics = await text(await send(`http://${address}/metrics`, { headers }));
+      return Number(/^loglog_server_denied_calls_total\S* (\d+)/m.exec(metrics)?.[1]);
+    };
+    const [allowed, anonymous, forbidden] = [{ headers }, {}, { headers, method: 'PUT' }];
+    t.equal(
+      await countAfter([allowed, anonymous, forbidden], ['--access=access.json'], directory),
+      2 * connections,
+    );
+    const foreignPage = { headers: { origin: 'https://example.com' } };
+    t.equal(await countAfter([anonymous, foreignPage], []), connections);
+  });
+}
