@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { root } from './run-tap.mjs';
 
 /** Each host test, and `npm test` on Node.js 20, has passed with its paths as they are in this commit. */
-const verifiedCommit = '4200809c0f443ff78fe2c337c7c65f6f5affdc76';
+const verifiedCommit = '6f5432fd765ed354fcae1dab6e494ed1431ae6e7';
 
 const pinnedVersions = 'test/interop/third-party.ts';
 const hostProcess = 'test/hosts/host-process.ts';
