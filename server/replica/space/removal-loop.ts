@@ -54,7 +54,7 @@ export interface RemovalLoopParts {
   readonly store: Store;
   readonly orderer: Pick<Orderer, 'problem'>;
   readonly isLeading: () => boolean;
-  readonly trimmer: Pick<Trimmer, 'trim' | 'firstOffset'>;
+  readonly trimmer: Pick<Trimmer, 'trim' | 'firstOffset' | 'isBusy'>;
   readonly archiver: Pick<Archiver, 'isEnabled' | 'removableOffset' | 'evict'>;
   readonly logger: Logger;
   readonly onFailed: (error: unknown) => void;
@@ -86,10 +86,9 @@ export class RemovalLoop {
 
   /** Before the node stops, completes the removals that are due, until it is aborted. */
   async finish(signal: AbortSignal): Promise<void> {
-    const { clock, store, trimmer } = this.#parts;
+    const { clock, trimmer } = this.#parts;
     this.tick();
-    while (this.#state !== 'idle' || trimmer.firstOffset > store.log.firstOffset)
-      await sleep(clock, finishPollMs, signal);
+    while (this.#state !== 'idle' || trimmer.isBusy) await sleep(clock, finishPollMs, signal);
   }
 
   async #run(): Promise<void> {

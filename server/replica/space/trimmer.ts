@@ -123,6 +123,11 @@ export class Trimmer {
     return Math.max(log.firstOffset, tip.localTrim(this.#parts.lineage)?.offset ?? 0);
   }
 
+  /** Whether a trim is ordered and not yet complete. The log's first offset moves before its files are deleted. */
+  get isBusy(): boolean {
+    return this.#isRunning || this.firstOffset > this.#parts.store.log.firstOffset;
+  }
+
   /** More is committed or durable, and perhaps a `trim` batch. */
   advance(): void {
     const { store, onFailed } = this.#parts;
