@@ -11,6 +11,9 @@
  * Otherwise a snapshot only shortens a replay, and is due when the log has grown by four times the last one. In both
  * cases, one is due when the first change since the last is older than the retention age.
  *
+ * A machine that is closed cannot wait until the others have released the log. While reclaiming is on, it writes a
+ * snapshot ahead of its turn if garbage exceeds both the minimum and four times the state.
+ *
  * An idle log is never due twice: snapshots count neither as changes nor as each other's garbage.
  *
  * The log keeps the pieces of an interrupted snapshot until another is complete. Once they amount to two copies of the
@@ -181,6 +184,8 @@ export class SnapshotPolicy {
     if (!inputs.isHurried)
       this.#excessSinceMs = hasExcess ? (this.#excessSinceMs ?? monotonicMs) : undefined;
     const agedInMs = Math.max(0, this.#agedInMs(inputs, stateBytes));
+    const isCheap = garbage >= Math.max(bytesMin, growthMin * stateBytes);
+    if (inputs.isHurried && report?.reclaims === true && isCheap) return 0;
     if (report === undefined || !frees)
       return Math.min(agedInMs, hasExcess ? blockedPollMs : Infinity);
     if (garbage >= Math.max(bytesMin, worthBytes) || isPressed(garbage, stateBytes, report))
