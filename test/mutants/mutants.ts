@@ -216,7 +216,7 @@ export const areas: readonly Area[] = [
     name: 'progress',
     mutations: progressMutations,
     isCore: false,
-    tests: ['space/short-runs.slow.js'],
+    tests: ['space/short-runs.slow.js', 'space/hold-warnings.slow.js'],
   },
   {
     name: 'stores',

@@ -105,6 +105,7 @@ export const rules = {
   'space follows live data':
     'superseded entries go also from an idle log, which then writes nothing',
   'reclaiming outlasts the processes': 'in short runs and crash loops, or a warning says why not',
+  'a working machine causes no warning': 'so that operators are not advised to remove its cursor',
   'a full disk can be emptied': 'appends are refused while deletions and a snapshot still fit',
   'growth is admitted': 'for every machine of a log, unless the command is marked as freeing space',
   'a store returns what was written': 'or an error; damage never reaches a snapshot',

@@ -94,6 +94,7 @@ export const spaceMutations: readonly Mutation[] = [
 ];
 
 const progress = 'reclaiming outlasts the processes';
+const blamed = 'a working machine causes no warning';
 
 export const progressMutations: readonly Mutation[] = [
   breaks(progress, 'snapshot-abandoned-at-close', 'closes a machine in the middle of a snapshot', [
@@ -122,6 +123,31 @@ export const progressMutations: readonly Mutation[] = [
   breaks(progress, 'others-forgotten', 'takes snapshots from before a restart for garbage', [
     'this.#hasGap ? (report?.otherStateBytes ?? 0) : 0',
     '0',
+  ]),
+  breaks(progress, 'stop-between-trims', 'stops a node while it deletes segment files', [
+    'return this.#isRunning ||',
+    'return',
+    'Trimmer',
+  ]),
+  breaks(progress, 'closed-before-turn', 'closes a machine that is about to hold the log', [
+    'report?.reclaims === true && isCheap',
+    'false',
+    'dueInMs',
+  ]),
+  breaks(blamed, 'released-counts-as-held', 'blames a cursor for the garbage before it', [
+    'reclaimableBytes - this.#releasedBytes',
+    'reclaimableBytes',
+    '#excess',
+  ]),
+  breaks(blamed, 'turns-count-as-hold', 'blames machines that keep writing snapshots', [
+    'snapshotOffset !== this.#lastSnapshotOffset',
+    'false',
+    'tick',
+  ]),
+  breaks(blamed, 'blamed-before-turn', 'blames a machine that was closed before its turn', [
+    'this.#initialHoldOffset ?? Infinity',
+    'Infinity',
+    'warnIfHeld',
   ]),
 ];
 

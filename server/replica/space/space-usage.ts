@@ -51,11 +51,13 @@ export interface SpaceUsageParts {
 export class SpaceUsage {
   readonly #parts: SpaceUsageParts;
   #sample = { logBytes: 0, applicationShare: 0, dueMs: 0 };
-  /** Since when the garbage has exceeded its usual bound. */
+  /** Since when the held garbage has exceeded its usual bound without a snapshot of the machine that holds it. */
   #excessSinceMs: number | undefined;
+  /** `#snapshotOffset` at the last tick. */
+  #lastSnapshotOffset: number | undefined;
   #hasWarned = false;
-  /** Whether a replica has reported to this process. */
-  #hasReport = false;
+  /** The offset of the first hold when a replica first reported to this process; undefined before that. */
+  #initialHoldOffset: number | undefined;
   /** The states in other logs on the same disks, as last reported. */
   #neighbors = { bytes: 0, atMs: 0 };
   /** Whether spare space counts as low, and when a measurement last agreed. */
@@ -70,8 +72,8 @@ export class SpaceUsage {
     const { store, clock, sizes } = this.#parts;
     if (!store.tip.cursors.has(cursor)) return;
     sizes.note({ cursor, bytes });
-    if (!this.#hasReport) this.#warnIfLongHeld(cursor);
-    this.#hasReport = true;
+    if (this.#initialHoldOffset === undefined) this.#warnIfLongHeld(cursor);
+    this.#initialHoldOffset ??= this.#hold?.offset ?? 0;
     if (neighborBytes > 0) this.#neighbors = { bytes: neighborBytes, atMs: clock.monotonicMs() };
   }
 
@@ -88,7 +90,7 @@ export class SpaceUsage {
       policy.mode === 'undecided'
         ? stateBytes > 0 || this.#excessSinceMs !== undefined
         : clock.monotonicMs() - (this.#excessSinceMs ?? Infinity) >= heldMsMin;
-    const heldBy = isHeld ? this.#firstHold : undefined;
+    const heldBy = isHeld ? this.#holdReason : undefined;
     return {
       reclaims,
       ...bytes,
@@ -128,6 +130,10 @@ export class SpaceUsage {
     this.#warnIfSpareIsLow();
     if (!isLeading() || !reclaimer.hasMachines) return void (this.#excessSinceMs = undefined);
     void this.#sampleIfDue();
+    // Working machines take turns at holding a busy log, so its garbage may never fall below the bound.
+    const snapshotOffset = this.#snapshotOffset;
+    if (snapshotOffset !== this.#lastSnapshotOffset) this.#excessSinceMs = undefined;
+    this.#lastSnapshotOffset = snapshotOffset;
     if (this.#excess() <= 1) this.#excessSinceMs = undefined;
     else this.#excessSinceMs ??= clock.monotonicMs();
     this.#warn(this.unwantedHold);
@@ -137,17 +143,17 @@ export class SpaceUsage {
   async warnIfHeld(): Promise<void> {
     const { policy, reclaimer, isLeading } = this.#parts;
     if (!isLeading() || !reclaimer.hasMachines || policy.mode === 'keep') return;
+    // A machine that became the first hold during this run may have been closed before its turn.
+    if ((this.#snapshotOffset ?? 0) > (this.#initialHoldOffset ?? Infinity)) return;
     await this.#sampleIfDue();
-    if (this.#excess(recentGarbageBytes) > 1 && !reclaimer.isTrimming) this.#warn(this.#firstHold);
+    if (this.#excess(recentGarbageBytes) > 1 && !reclaimer.isTrimming) this.#warn(this.#holdReason);
   }
 
   /** A process may also exit without stopping its node. The other machine may still open, so this needs more garbage. */
   #warnIfLongHeld(reporter: string): void {
-    const { policy, reclaimer } = this.#parts;
-    const [hold] = reclaimer.holds;
+    const hold = this.#hold;
     const isOther = (hold?.type === 'machine' || hold?.type === 'cursor') && hold.name !== reporter;
-    if (isOther && policy.mode === 'reclaim' && this.#excess(recentGarbageBytes) > 2)
-      this.#warn(this.#firstHold);
+    if (isOther && this.#excess(recentGarbageBytes) > 2) this.#warn(this.#holdReason);
   }
 
   #warn(reason: string | undefined): void {
@@ -158,18 +164,37 @@ export class SpaceUsage {
     this.#hasWarned = reason !== undefined;
   }
 
-  /** The garbage, as a multiple of its usual bound, in which a segment counts as at least `segmentBytesMin`. */
+  /** The held garbage, as a multiple of its usual bound, in which a segment counts as at least `segmentBytesMin`. */
   #excess(segmentBytesMin = 0): number {
     const { reclaimableBytes, stateBytes } = this.#bytes;
     const { segmentBytesMax } = this.#parts.store.files.format;
-    return reclaimableBytes / (2 * (stateBytes + Math.max(segmentBytesMax, segmentBytesMin)));
+    const heldBytes = reclaimableBytes - this.#releasedBytes;
+    return heldBytes / (2 * (stateBytes + Math.max(segmentBytesMax, segmentBytesMin)));
   }
 
-  get #firstHold(): string | undefined {
-    const { policy, reclaimer, hasRetention } = this.#parts;
-    const [hold] = reclaimer.holds;
+  /** The size of the segments before the first hold, which only wait for the scan or a trim. */
+  get #releasedBytes(): number {
+    const { firstOffset, segments } = this.#parts.store.log;
+    const heldOffset = this.#hold?.offset ?? firstOffset;
+    return (segments.findLast((start) => start <= heldOffset) ?? firstOffset) - firstOffset;
+  }
+
+  /** The first hold; undefined while reclaiming is off. */
+  get #hold(): Hold | undefined {
+    const { policy, reclaimer } = this.#parts;
+    return policy.mode === 'reclaim' ? reclaimer.holds[0] : undefined;
+  }
+
+  /** The offset of the first hold, if that is the snapshot of a machine. */
+  get #snapshotOffset(): number | undefined {
+    const hold = this.#hold;
+    return hold?.type === 'machine' ? hold.offset : undefined;
+  }
+
+  get #holdReason(): string | undefined {
+    const hold = this.#hold;
     // Retention releases the application's entries at the time that the operator has chosen.
-    const isRetained = policy.mode === 'reclaim' && hold?.type === 'entry' && hasRetention();
+    const isRetained = hold?.type === 'entry' && this.#parts.hasRetention();
     return isRetained ? undefined : this.heldBy(hold);
   }
 
