@@ -28,6 +28,9 @@ export type Check = (
 /** A plain test that has nothing to say for so long hangs. */
 const testSilenceMsMax = 120_000;
 
+/** It compares the core's exact messages with the documentation, so it fails for harmless changes too. */
+const transcriptTest = 'raft/transcripts.test.js';
+
 /** What a file of tests has been good for, so far. */
 interface TestRecord {
   ranMs: number;
@@ -79,7 +82,8 @@ async function plainTests(mutation: Mutation, { tests }: Area): Promise<Caught |
   const own = `${basename(findPlace(product, mutation).module.file, '.js')}.test.js`;
   const isOwn = (file: string) => Number(basename(file) === own);
   const isSlow = (file: string) => Number(file.endsWith('.slow.js'));
-  const files = [...new Set(tests.flatMap(testFilesIn))].toSorted(
+  const candidates = tests.flatMap(testFilesIn).filter((file) => file !== transcriptTest);
+  const files = [...new Set(candidates)].toSorted(
     (a, b) => isOwn(b) - isOwn(a) || isSlow(a) - isSlow(b) || worthOf(b) - worthOf(a),
   );
   const beganMs = performance.now();
