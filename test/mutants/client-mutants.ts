@@ -95,8 +95,8 @@ export const clientMutations: readonly Mutation[] = [
     'readable',
   ]),
   breaks('waiters wake', 'early-caught-up', 'says after each page that the reader has all', [
-    'if (next === page.commitOffset && next <= wanted.to)',
-    'if (next <= wanted.to)',
+    'if (next < page.commitOffset || wanted.count === 0) continue;',
+    'if (wanted.count === 0) continue; if (next < page.commitOffset) options.onCaughtUp?.(next);',
   ]),
   breaks('clients keep order', 'moves-not-followed', 'never looks for the new nodes of a log', [
     'await this.#relocate();',

@@ -86,6 +86,7 @@ export const areas: readonly Area[] = [
       'identity',
       'replica',
       'repair/tampering.test.js',
+      'client/reader.test.js',
     ],
   },
   {
@@ -127,7 +128,7 @@ export const areas: readonly Area[] = [
     name: 'operator',
     mutations: operatorMutations,
     isCore: false,
-    tests: ['operator/careless.slow.js'],
+    tests: ['archive/histories.test.js', 'operator/careless.slow.js'],
   },
   {
     name: 'restore',

@@ -201,6 +201,8 @@ t.test('a snapshot that damage has interrupted is not continued after the rebuil
   await clock.pass(60_000);
   const other = await clock.run(Machine.open(cluster.client('other'), options));
   t.same([machine.store.size, other.store.size], [8, 8]);
+  const { end } = await clock.run(cluster.client('reader').end());
+  t.ok(end < (8 + 3) * MiB, `only the values before the damage were copied: ${end} bytes`);
 });
 
 t.test('a damaged store that the log cannot rebuild is left as it is', async (t) => {
