@@ -5,4 +5,4 @@ export const internal: unique symbol = Symbol.for('@loglog/loglog internal');
 export const streamsDirectory: unique symbol = Symbol.for('@loglog/loglog streams directory');
 
 /** The key under which a node offers its `Monitoring` to the command line, for the web console and the metrics. */
-export const consoleHost: unique symbol = Symbol('console host');
+export const consoleHost: unique symbol = Symbol.for('@loglog/loglog console host');

@@ -1,5 +1,6 @@
 /** Spans of OpenTelemetry around calls, in applications that use it. */
 import type * as OpenTelemetry from '@opentelemetry/api';
+import { sharedAcrossCopies } from '../proto/copies.js';
 
 /** Under this name every copy of @opentelemetry/api finds what the application has registered. */
 const registered = Symbol.for('opentelemetry.js.api.1');
@@ -53,11 +54,11 @@ export class Tracing {
   }
 }
 
-let loaded: Tracing | undefined;
+const state = sharedAcrossCopies<{ loaded?: Tracing }>('tracing', () => ({}));
 
 /** The tracing of this process, as every part of it has it; undefined without OpenTelemetry. */
 export function tracing(): Tracing | undefined {
-  return loaded;
+  return state.loaded;
 }
 
 /**
@@ -65,6 +66,6 @@ export function tracing(): Tracing | undefined {
  * third as long as gRPC.
  */
 export async function loadTracing(): Promise<void> {
-  if (loaded !== undefined || !(registered in globalThis)) return;
-  loaded = new Tracing(await import('@opentelemetry/api'));
+  if (state.loaded !== undefined || !(registered in globalThis)) return;
+  state.loaded = new Tracing(await import('@opentelemetry/api'));
 }

@@ -3,6 +3,7 @@ import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
 import type { Keys } from '../jobs/keys.js';
 import type { Locks } from '../jobs/locks.js';
+import { sharedAcrossCopies } from '../proto/copies.js';
 import type { Streams } from '../streams/streams.js';
 import { sameDirectoryIn } from './data-directory.js';
 import type { Node } from './embedded-node.js';
@@ -38,10 +39,11 @@ interface Registry {
   readonly signals: ShutdownSignals;
 }
 
-/** On the global object, because a hot reload may evaluate this module again. */
-const registry = ((globalThis as Record<symbol, Registry | undefined>)[
-  Symbol.for('@loglog/loglog instances')
-] ??= { instances: new Map(), signals: new ShutdownSignals() });
+/** A hot reload may evaluate this module again. */
+const registry = sharedAcrossCopies<Registry>('instances', () => ({
+  instances: new Map(),
+  signals: new ShutdownSignals(),
+}));
 
 /**
  * Opens a data directory, which any number of processes can share, or connects to a cluster. The LOGLOG_* variables

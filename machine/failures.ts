@@ -9,10 +9,15 @@ import {
   systemCodeOf,
 } from '../common/system-codes.js';
 import type { Entry } from '../proto/entries.js';
+import { identifyAcrossCopies } from '../proto/copies.js';
 import { LogLogError } from '../proto/errors.js';
 
 /** A deterministic failure: `apply` or `migrate` has thrown. */
 export class FailedCommand extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'FailedCommand');
+  }
+
   readonly entry: Entry;
 
   constructor(machine: string, entry: Entry, cause: unknown) {
@@ -26,10 +31,18 @@ export class FailedCommand extends LogLogError {
 }
 
 /** A deterministic failure that the store detects after `apply` has returned, such as a deferred constraint. */
-export class CommitRejected extends Error {}
+export class CommitRejected extends Error {
+  static {
+    identifyAcrossCopies(this, 'CommitRejected');
+  }
+}
 
 /** The error of a command or snapshot that was refused for disk space. It was not sent. */
 export class NoSpace extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'NoSpace');
+  }
+
   constructor(message: string) {
     super('RESOURCE_EXHAUSTED', message, { outcome: 'none', retry: 'safe' });
   }
@@ -37,6 +50,10 @@ export class NoSpace extends LogLogError {
 
 /** A local failure of the store. */
 export class StoreFailure extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'StoreFailure');
+  }
+
   /** The store has rolled the operation back, and a retry can succeed. */
   readonly isTransient: boolean;
 
@@ -53,6 +70,10 @@ export class StoreFailure extends LogLogError {
 
 /** The store does not hold what was written to it. It is rebuilt from the log. */
 export class StoreDamaged extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'StoreDamaged');
+  }
+
   constructor(cause: unknown) {
     const message = `the state store of this replica is damaged: ${String(cause)}; it is being rebuilt from the log`;
     super('DATA_CORRUPT', message, { cause });

@@ -29,7 +29,7 @@ export interface VersionedCommand<State = KeyValues> extends Command<State> {
 }
 
 /** The key under which the machines of this package find the Raft term of a command. */
-export const commandTerm: unique symbol = Symbol('commandTerm');
+export const commandTerm: unique symbol = Symbol.for('@loglog/loglog command term');
 
 export interface CommandTerm {
   readonly [commandTerm]?: number;
@@ -70,7 +70,7 @@ export interface MachineOptions<Result, State = KeyValues> {
 }
 
 /** The key of an option for machines of this package: the limits of catching up in `Machine.open`. */
-export const opening: unique symbol = Symbol('opening');
+export const opening: unique symbol = Symbol.for('@loglog/loglog opening');
 
 export interface OpeningLimits {
   readonly [opening]?: CallOptions;

@@ -3,6 +3,8 @@
  * of the error, so callers need not parse messages.
  */
 
+import { identifyAcrossCopies } from './copies.js';
+
 /** Standard gRPC status codes (grpc/grpc, doc/statuscodes.md). */
 export const grpcStatus = {
   CANCELLED: 1,
@@ -253,6 +255,10 @@ export interface ErrorExtras {
  * ```
  */
 export class LogLogError extends Error {
+  static {
+    identifyAcrossCopies(this, 'LogLogError', isErrorOfEarlierRelease);
+  }
+
   override readonly name = 'LogLogError';
   readonly code: ErrorCode;
   readonly retry: Retry;
@@ -277,6 +283,15 @@ export class LogLogError extends Error {
   get retryable(): boolean {
     return errorCodes[this.code].retryable;
   }
+}
+
+/** Releases before 0.10.0 do not mark their errors. A `PlainError` has the same fields, but is no error. */
+function isErrorOfEarlierRelease(value: object): boolean {
+  return (
+    (value as Partial<Error>).name === 'LogLogError' &&
+    'outcome' in value &&
+    Object.prototype.toString.call(value) === '[object Error]'
+  );
 }
 
 function retryOf(code: ErrorCode, outcome: Outcome): Retry {

@@ -123,7 +123,7 @@ function corrupt(offset: number, reason: string): LogLogError {
 const pageTimeoutMs = 10_000;
 
 /** The key of an option of `readPage` for this package; see `ReadRequest.isLookup`. */
-export const asLookup: unique symbol = Symbol('asLookup');
+export const asLookup: unique symbol = Symbol.for('@loglog/loglog as lookup');
 
 export interface LookupOption {
   readonly [asLookup]?: true;

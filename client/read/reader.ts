@@ -49,7 +49,7 @@ export interface ReadOptions {
 }
 
 /** The key of an option for the command line: called if reading ends at `end` because no leader confirms more. */
-export const onUnconfirmedEnd: unique symbol = Symbol('onUnconfirmedEnd');
+export const onUnconfirmedEnd: unique symbol = Symbol.for('@loglog/loglog on unconfirmed end');
 
 export interface UnconfirmedEndOption {
   readonly [onUnconfirmedEnd]?: (end: number) => void;

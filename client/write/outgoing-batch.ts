@@ -4,8 +4,8 @@
  * when somebody asks them.
  */
 import { bodyChecksum } from '../../proto/checksum.js';
-import type { Outcome } from '../../proto/errors.js';
-import { assert, LogLogError, withOutcome } from '../../proto/errors.js';
+import type { LogLogError, Outcome } from '../../proto/errors.js';
+import { assert, withOutcome } from '../../proto/errors.js';
 import { batchEntriesMax, entryLengthBytes, headerBytes } from '../../proto/limits.js';
 import type { Acknowledgement, WriteBatch } from '../../proto/service.js';
 import { checkEntries, isDetached } from '../arguments.js';
@@ -172,6 +172,10 @@ export class Submission {
   }
 }
 
+type BatchResult =
+  | { readonly type: 'acknowledged'; readonly acknowledgement: Acknowledgement }
+  | { readonly type: 'failed'; readonly failure: LogLogError };
+
 const bodyBytesFirst = 4096;
 const nothing: Buffer = Buffer.alloc(0);
 
@@ -191,7 +195,7 @@ export class OutgoingBatch {
   #bytes = 0;
   #entryCount = 0;
   #isSent = false;
-  #result: Acknowledgement | LogLogError | undefined;
+  #result: BatchResult | undefined;
   #ended: Deferred<void> | undefined;
 
   /** `bytesExpected`: allocated at once. `onFailed`: called if the batch is rejected. */
@@ -215,11 +219,11 @@ export class OutgoingBatch {
   }
 
   get acknowledgement(): Acknowledgement | undefined {
-    return this.#result instanceof LogLogError ? undefined : this.#result;
+    return this.#result?.type === 'acknowledged' ? this.#result.acknowledgement : undefined;
   }
 
   get failure(): LogLogError | undefined {
-    return this.#result instanceof LogLogError ? this.#result : undefined;
+    return this.#result?.type === 'failed' ? this.#result.failure : undefined;
   }
 
   /** Nothing more fits, or may join. */
@@ -294,13 +298,13 @@ export class OutgoingBatch {
   }
 
   resolve(acknowledgement: Acknowledgement): void {
-    this.#end(acknowledgement);
+    this.#end({ type: 'acknowledged', acknowledgement });
   }
 
   reject(error: LogLogError, outcome: Outcome): void {
     const failure = withOutcome(error, outcome);
     this.#onFailed(failure);
-    this.#end(failure);
+    this.#end({ type: 'failed', failure });
   }
 
   /** Resolves when every submission has been acknowledged, rejected or given up. */
@@ -314,7 +318,7 @@ export class OutgoingBatch {
     }
   }
 
-  #end(result: Acknowledgement | LogLogError): void {
+  #end(result: BatchResult): void {
     this.#result = result;
     // Tickets refer to the batch, and should not keep its body in memory.
     this.#body = nothing;

@@ -271,7 +271,7 @@ export interface AppendOptions extends CallOptions {
  * An internal option of `append`: the scope of an enclosing call, used instead of `timeoutMs` and `signal`. It spares
  * `Machine.submit` a second timer and an AbortSignal per command. The append sets `onAbort`; the caller ends the scope.
  */
-export const enclosingScope: unique symbol = Symbol('enclosingScope');
+export const enclosingScope: unique symbol = Symbol.for('@loglog/loglog enclosing scope');
 
 export interface ScopedAppendOptions extends AppendOptions {
   readonly [enclosingScope]?: Scope;

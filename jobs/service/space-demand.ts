@@ -2,6 +2,7 @@
  * What a command asks of the free disk space. The client derives it from the operations of the command
  * (operation-traits.ts), and the replica admits the command against it.
  */
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { SpaceUse } from '../state/operation-traits.js';
 import { operationTraits } from '../state/operation-traits.js';
@@ -19,6 +20,10 @@ export interface SpaceDemand {
 
 /** The error of an operation that was refused for disk space, and so has had no effect. */
 export class SpaceRefusal extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'SpaceRefusal');
+  }
+
   constructor(message: string) {
     super('RESOURCE_EXHAUSTED', message);
   }

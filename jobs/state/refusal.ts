@@ -1,3 +1,5 @@
+import { identifyAcrossCopies } from '../../proto/copies.js';
+
 /** Why an operation had no effect. */
 export type Reason =
   | 'invalid'
@@ -20,6 +22,10 @@ export type Reason =
 
 /** Ends an operation and undoes its changes. The other operations of the command are not affected. */
 export class Refusal extends Error {
+  static {
+    identifyAcrossCopies(this, 'Refusal');
+  }
+
   readonly reason: Reason;
 
   /** `detail` is the message of `invalid` and `limit`, and the parent's key for a refusal that concerns one. */

@@ -22,7 +22,7 @@ export interface CopySource {
 }
 
 /** Stands for a value in the disk snapshot, so that deleting much data during a copy needs no memory. */
-const inSnapshot: unique symbol = Symbol('inSnapshot');
+const inSnapshot: unique symbol = Symbol.for('@loglog/loglog in snapshot');
 
 export class StateCopy {
   readonly #source: CopySource;

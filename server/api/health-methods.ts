@@ -5,6 +5,7 @@
  */
 import { Metadata } from '@grpc/grpc-js';
 import { isPassed, readinessOf } from '../../common/node-checks.js';
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import { asLogLogError, grpcStatus, LogLogError } from '../../proto/errors.js';
 import { healthSchema } from '../../proto/generated.js';
 import { statusFromError } from '../../proto/grpc.js';
@@ -52,7 +53,11 @@ const serviceName = 'loglog.v1.LogLogService';
 /** Between two looks while somebody watches. */
 const watchIntervalMs = 200;
 
-class UnknownService extends Error {}
+class UnknownService extends Error {
+  static {
+    identifyAcrossCopies(this, 'UnknownService');
+  }
+}
 
 const statusOf: StatusOf = (error) =>
   error instanceof UnknownService

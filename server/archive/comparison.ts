@@ -1,6 +1,7 @@
 /** Compares an archived segment or tail with the log. */
 import type { BatchHeader } from '../../proto/batch.js';
 import { batchEnd, decodeHeader } from '../../proto/batch.js';
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import { LogLogError } from '../../proto/errors.js';
 import { headerBytes } from '../../proto/limits.js';
 import type { LogPage } from '../log/recent.js';
@@ -25,6 +26,10 @@ export type ReadLog = (offset: number, limit: number) => Promise<LogPage>;
 
 /** The archive holds intact batches that are not those of the log. They may be the only copy, so they are kept. */
 export class HistoryConflict extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'HistoryConflict');
+  }
+
   constructor({ store }: Bucket, name: string) {
     super(
       'DATA_CORRUPT',

@@ -1,4 +1,5 @@
 /** The interface to a bucket. S3, a directory and the simulator's store implement it. */
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import { LogLogError } from '../../proto/errors.js';
 
 export interface StoredObject {
@@ -61,7 +62,11 @@ export function storeRefusal(operation: StoreOperation, url: string, reason: str
   return new StoreRefusal('UNAVAILABLE', storeFailure(operation, url, reason).message);
 }
 
-class StoreRefusal extends LogLogError {}
+class StoreRefusal extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'StoreRefusal');
+  }
+}
 
 export function isOutage(error: unknown): boolean {
   return (

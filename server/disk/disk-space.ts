@@ -1,4 +1,5 @@
 /** Repeats operations that fail because the disk is full, and reports that it is. */
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import type { Clock } from '../../common/clock.js';
 import { DiskError } from './disk.js';
 
@@ -6,6 +7,10 @@ const retryMs = 1000;
 
 /** Thrown to callers of `retry` when nobody waits any longer. */
 export class WaitAborted extends Error {
+  static {
+    identifyAcrossCopies(this, 'WaitAborted');
+  }
+
   override readonly name = 'WaitAborted';
 }
 

@@ -3,10 +3,15 @@
  * which can fail, lose writes and be cut off at any operation.
  */
 import { isNoSpaceCode } from '../../common/system-codes.js';
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import { LogLogError } from '../../proto/errors.js';
 
 /** A failed operation on a file. A full disk passes by itself; every other failure stops the node. */
 export class DiskError extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'DiskError');
+  }
+
   /** EIO, ENOENT, … */
   readonly systemCode: string;
   readonly noSpace: boolean;

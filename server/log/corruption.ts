@@ -8,6 +8,7 @@
  *
  * In appending mode there is no pattern, and the saved durable end decides (docs/internals/large-writes.md).
  */
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import type { ErrorCode } from '../../proto/errors.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import { fileHeaderBytes, offsetAt, positionOf, sectorBytes, segmentName } from './segment.js';
@@ -38,6 +39,10 @@ export interface CorruptionPlace {
 }
 
 export class Corruption extends LogLogError implements CorruptionPlace {
+  static {
+    identifyAcrossCopies(this, 'Corruption');
+  }
+
   readonly kind: CorruptionKind;
   readonly baseOffset: number;
   readonly nextBase: number | undefined;

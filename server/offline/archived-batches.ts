@@ -1,6 +1,7 @@
 /** Downloads the batches of an archived log, and verifies their digests and the hash chain. */
 import type { Batch, BatchHeader } from '../../proto/batch.js';
 import { batchEnd, decodeBatch, decodeHeader, hasDigest } from '../../proto/batch.js';
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import { LogLogError } from '../../proto/errors.js';
 import { headerBytes } from '../../proto/limits.js';
 import type { Place } from '../log/scan.js';
@@ -24,6 +25,10 @@ export interface Download {
 }
 
 export class ArchiveGap extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'ArchiveGap');
+  }
+
   readonly range: OffsetRange;
 
   constructor({ url, names }: ArchivedLog, range: OffsetRange) {

@@ -1,5 +1,6 @@
 /** One lineage in an archive, as restore and verify see it. Its cluster may still be writing to it. */
 import { genesisChain } from '../../proto/batch.js';
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import { LogLogError } from '../../proto/errors.js';
 import { ObjectNames } from '../archive/object-names.js';
 import type { ByteRange, ObjectStore, StoredObject } from '../archive/object-store.js';
@@ -32,6 +33,10 @@ export interface ArchivedBase {
 
 /** An object that is missing or corrupt. */
 export class BadObject extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'BadObject');
+  }
+
   readonly object: string;
   readonly reason: string;
 

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
 
-const fetchRequest: unique symbol = Symbol('fetchRequest');
+const fetchRequest: unique symbol = Symbol.for('@loglog/loglog fetch request');
 
 export type FetchRequestClass = new (original: Request) => IncomingMessage;
 

@@ -2,6 +2,7 @@
 import { sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { LocalRelay } from '../../proto/local-relay.js';
 import type { RelayRight } from '../../proto/relay.js';
@@ -51,6 +52,10 @@ export interface RelayTarget {
 
 /** A write with an unknown outcome, which revoking its ticket determines. */
 export class Unanswered extends Error {
+  static {
+    identifyAcrossCopies(this, 'Unanswered');
+  }
+
   readonly failure: LogLogError;
   readonly ticket: Ticket;
   readonly slot: number;

@@ -11,6 +11,7 @@
  * | 4     | length of the encoded chunk                           |
  * | 4     | its CRC-32                                            |
  */
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import type { KeyValues } from '../../machine/store/key-value-store.js';
 import { rawOf } from '../../machine/store/key-value-store.js';
 import { padded } from './stream-record.js';
@@ -31,6 +32,10 @@ export interface Extent {
 
 /** Thrown by a read that needs an extent which is not in memory. A gateway loads it, and repeats the read. */
 export class ColdData extends Error {
+  static {
+    identifyAcrossCopies(this, 'ColdData');
+  }
+
   readonly key: string;
   readonly extent: Extent;
 

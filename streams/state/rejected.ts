@@ -6,6 +6,7 @@
  * A `LogLogError` is a failure of this replica or its log: the forwarder may try another, and HTTP answers 503. Both can
  * have the same code, such as RESOURCE_EXHAUSTED. `callError` converts a rejection for the callers of the public API.
  */
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import type { StreamRecord } from './stream-record.js';
 import { offsetToken } from './stream-record.js';
 
@@ -74,6 +75,10 @@ export function briefOf({ code, stream, forkOffset, producer }: Written): Writte
 }
 
 export class Rejected extends Error {
+  static {
+    identifyAcrossCopies(this, 'Rejected');
+  }
+
   readonly reply: Reply & { readonly code: Rejection };
 
   constructor(code: Rejection, message: string, more: Omit<Reply, 'code' | 'message'> = {}) {

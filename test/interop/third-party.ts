@@ -53,6 +53,8 @@ export const storePackages = [
   '@types/express-session@1.19.0',
 ];
 
+export const tsxPackage = 'tsx@4.23.18';
+
 export const pm2Package = 'pm2@7.0.4';
 
 /** The packages that have the binaries, so that no install script is needed. */

@@ -50,7 +50,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^streams\/entry-decoder\.ts$/, /^(proto|common|machine|streams\/state\/)/],
   [/^streams\/reply-status\.ts$/, /^(proto|streams\/state)\//],
   [/^streams\/state\//, /^(proto|common\/stream-names|machine|streams\/state\/)/],
-  [/^jobs\/state\//, /^(machine|jobs\/state)\//],
+  [/^jobs\/state\//, /^(proto\/copies\.ts$|(machine|jobs\/state)\/)/],
   [/^jobs\/service\//, /^(proto|common|client|machine|jobs\/(state|service))\//],
   [/^jobs\//, /^(proto|common|client|machine|jobs)\//],
   // Not server/index.ts: an HTTP thread runs no node, and must not load one.

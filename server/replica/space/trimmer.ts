@@ -4,6 +4,7 @@
  * deletes what is before it. Nodes execute an eviction (archiving/archive-removal.ts) in the same way.
  */
 import type { Clock, Timer } from '../../../common/clock.js';
+import { identifyAcrossCopies } from '../../../proto/copies.js';
 import { assert, LogLogError } from '../../../proto/errors.js';
 import type { TrimReply } from '../../../proto/service.js';
 import type { Logger } from '../../../common/logger.js';
@@ -251,6 +252,10 @@ export class Trimmer {
 
 /** Nodes that disagree about what the log said are a defect. Every byte that could show it stays. */
 class BaseMismatch extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'BaseMismatch');
+  }
+
   constructor(trim: Trim, base: EncodedBase) {
     super(
       'DATA_CORRUPT',

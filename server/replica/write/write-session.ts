@@ -39,7 +39,7 @@ type Welcome = Extract<WriteReply, { type: 'welcome' }>;
 
 interface Unanswered {
   readonly sequence: number;
-  answer: Acknowledgement | LogLogError | null;
+  answer: Exclude<AppendResult, { type: 'failed' }> | null;
 }
 
 export class WriteSession implements UploadStream<WriteBatch> {
@@ -161,11 +161,7 @@ export class WriteSession implements UploadStream<WriteBatch> {
     if (result.type === 'failed' || (result.type === 'rejected' && isOver(result.error))) {
       return this.end(result.error);
     }
-    const { sequence } = unanswered;
-    unanswered.answer =
-      result.type === 'rejected'
-        ? result.error
-        : { sequence, offset: result.offset, end: result.end };
+    unanswered.answer = result;
     // One commit answers many batches, and they share one reply.
     if (this.#flushIsDue) return;
     this.#flushIsDue = true;
@@ -188,11 +184,11 @@ export class WriteSession implements UploadStream<WriteBatch> {
       acknowledgements = [];
     };
     for (const { sequence, answer } of answered) {
-      if (answer instanceof LogLogError) {
+      if (answer?.type === 'committed') {
+        acknowledgements.push({ sequence, offset: answer.offset, end: answer.end });
+      } else if (answer?.type === 'rejected') {
         acknowledge();
-        this.#handlers.onReply({ type: 'rejected', sequence, error: answer });
-      } else if (answer !== null) {
-        acknowledgements.push(answer);
+        this.#handlers.onReply({ type: 'rejected', sequence, error: answer.error });
       }
     }
     acknowledge();
