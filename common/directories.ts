@@ -1,6 +1,7 @@
 /** Creates and resolves directories on a real file system. */
+import { realpathSync } from 'node:fs';
 import { mkdir, realpath } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { systemCodeOf } from './system-codes.js';
 
 /** Like a recursive `mkdir`, which would report ENOENT for EDQUOT. Returns the first directory that is new. */
@@ -18,4 +19,14 @@ export async function makeDirectories(path: string): Promise<string | undefined>
 /** The absolute path without symbolic links. If it cannot be resolved, its next use reports why. */
 export function canonicalPath(path: string): Promise<string> {
   return realpath(path).catch(() => path);
+}
+
+/** Like `canonicalPath`, for a path whose end need not exist yet. */
+export function realPathOf(path: string): string {
+  try {
+    return realpathSync.native(path);
+  } catch {
+    const parent = dirname(path);
+    return parent === path ? path : join(realPathOf(parent), basename(path));
+  }
 }

@@ -4,8 +4,10 @@ import { printable } from '../common/printable.js';
 import { systemClock, systemRandom } from '../common/system.js';
 import { snapshotOf } from '../machine/snapshots/detached-snapshot.js';
 import { KeyValueStore } from '../machine/store/key-value-store.js';
+import type { Database } from '../machine/level/level-database.js';
 import { openDatabase } from '../machine/level/level-database.js';
 import { LevelDisk } from '../machine/level/level-disk.js';
+import { StoreDirectory } from '../machine/level/store-directory.js';
 import type { Head } from '../machine/sqlite/sqlite-database.js';
 import { findLibrary, headQuery, openReadOnly } from '../machine/sqlite/sqlite-database.js';
 import { SqliteStore } from '../machine/sqlite/sqlite-store.js';
@@ -93,12 +95,15 @@ function check({ path, name, logId, store }: Source, others: readonly Source[]):
 async function levelOwner(directory: string): Promise<string | undefined> {
   // LevelDB would create a database in any other directory.
   if (!(await readdir(directory)).includes('CURRENT')) return undefined;
-  const database = await openDatabase(directory);
+  const held = await StoreDirectory.open(directory);
+  let database: Database | undefined;
   try {
+    database = await openDatabase(held);
     const head = await database.get('head');
     return head && (JSON.parse(head.toString()) as { readonly owner: string }).owner;
   } finally {
-    await database.close();
+    await database?.close();
+    await held.close();
   }
 }
 

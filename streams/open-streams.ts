@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { streamsDirectory } from '../client/internal.js';
 import type { Clock, Timer } from '../common/clock.js';
+import { guardedPath } from '../common/directory-guard.js';
 import type { Logger } from '../common/logger.js';
 import { checkOptions } from '../common/option-types.js';
 import { systemClock } from '../common/system.js';
@@ -130,6 +131,6 @@ function shardDisks(directory: string): ShardDisks {
   const pathOf = (id: string): string => join(directory, 'shards', id);
   return {
     open: (id, owner) => LevelDisk.open(pathOf(id), owner),
-    remove: (id) => rm(pathOf(id), { recursive: true, force: true }),
+    remove: async (id) => rm(guardedPath(pathOf(id)), { recursive: true, force: true }),
   };
 }

@@ -2,10 +2,11 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ClassicLevel } from 'classic-level';
-import { canonicalPath } from '../../common/directories.js';
 import { permissionAdvice } from '../../common/system-codes.js';
 import { LogLogError } from '../../proto/errors.js';
 import { isDenied, StoreDamaged } from '../failures.js';
+import type { StoreDirectory } from './store-directory.js';
+import { inUseRemedy } from './store-directory.js';
 
 export type Database = ClassicLevel<string, Buffer>;
 
@@ -13,10 +14,9 @@ export type Database = ClassicLevel<string, Buffer>;
 const tableLimits = { maxOpenFiles: 74, maxFileSize: 2 ** 20 };
 
 /** Throws StoreDamaged, DIRECTORY_IN_USE, DISK_FAILED and CONFIG_INVALID. */
-export async function openDatabase(directory: string): Promise<Database> {
+export async function openDatabase(directory: StoreDirectory): Promise<Database> {
+  const { name, location } = directory;
   const Level = await loadLevel();
-  // Within a process, LevelDB compares only the names of lock files.
-  const location = await canonicalPath(directory);
   await createLockFile(location);
   const database: Database = new Level(location, {
     keyEncoding: 'utf8',
@@ -27,9 +27,10 @@ export async function openDatabase(directory: string): Promise<Database> {
     await database.open();
   } catch (error) {
     const { cause } = error as Error;
+    directory.renameIn(cause);
     if (isDamage(cause)) throw new StoreDamaged(cause);
     const code = isLocked(cause) ? 'DIRECTORY_IN_USE' : 'DISK_FAILED';
-    const message = `state in ${directory} cannot be opened: ${String(cause)}; ${remedyFor(cause)}`;
+    const message = `state in ${name} cannot be opened: ${String(cause)}; ${remedyFor(cause)}`;
     throw new LogLogError(code, message, { cause });
   }
   return database;
@@ -60,8 +61,7 @@ function isDamage(error: unknown): boolean {
 }
 
 function remedyFor(cause: unknown): string {
-  if (isLocked(cause))
-    return 'close the replica that has it open, or give each replica its own directory';
+  if (isLocked(cause)) return inUseRemedy;
   if (isDenied(cause)) return permissionAdvice;
   return 'check its disk space and permissions, or move the directory to another volume to rebuild it from the log';
 }

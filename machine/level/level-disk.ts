@@ -8,6 +8,7 @@
  * LevelDB cannot be written after a failed write. If the disk was full, the next write therefore opens it again, and
  * first repeats the failed batch, which the index and the value files already reflect.
  */
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BatchOperation } from 'classic-level';
 import { assert } from '../../proto/errors.js';
@@ -25,7 +26,8 @@ import {
   encodeLocated,
   formats,
 } from './level-records.js';
-import { createDirectory, hasSpaceToOpen } from './level-space.js';
+import { hasSpaceToOpen } from './level-space.js';
+import { StoreDirectory } from './store-directory.js';
 import type { Change, DiskSnapshot, StateDisk, StoredValue } from '../store/state-disk.js';
 import type { StateMetadata } from '../store/state-store.js';
 import { initialMetadata } from '../store/state-store.js';
@@ -73,9 +75,9 @@ export class LevelDisk implements StateDisk {
   metadata: StateMetadata = initialMetadata;
   damage: StoreDamaged | undefined;
   outage: StoreFailure | undefined;
-  readonly #directory: string;
+  #directory: StoreDirectory;
   readonly #owner: string;
-  readonly #files: ValueFiles;
+  #files: ValueFiles;
   readonly #readers = new Set<Reader>();
   /** Undefined if it is too damaged to be opened. */
   #database: Database | undefined;
@@ -96,25 +98,23 @@ export class LevelDisk implements StateDisk {
    * with `damage` set, and keeps its files until `clear`.
    */
   static async open(directory: string, owner: string): Promise<LevelDisk> {
-    const disk = new LevelDisk(directory, owner);
+    const disk = new LevelDisk(await StoreDirectory.open(directory), owner);
     try {
       await disk.#load();
     } catch (error) {
-      const explained = explainedByDamage(error);
-      if (!(explained instanceof StoreDamaged)) {
+      if (!(disk.#noted(error) instanceof StoreDamaged)) {
         await disk.close();
         throw error;
       }
-      disk.damage = explained;
       disk.#index = new ChecksumIndex();
     }
     return disk;
   }
 
-  private constructor(directory: string, owner: string) {
+  private constructor(directory: StoreDirectory, owner: string) {
     this.#directory = directory;
     this.#owner = owner;
-    this.#files = new ValueFiles(join(directory, 'values'));
+    this.#files = new ValueFiles(join(directory.location, 'values'));
   }
 
   get bytes(): number {
@@ -186,8 +186,9 @@ export class LevelDisk implements StateDisk {
 
   async #replaceWithEmpty(): Promise<void> {
     await this.#closeDatabase();
-    await destroyDatabase(this.#directory);
+    await destroyDatabase(this.#directory.location);
     await this.#files.clear();
+    if (!this.#directory.isInPlace) await this.#recreateDirectory();
     this.#index = new ChecksumIndex();
     this.#allowsValueFiles ||= this.#hasValueFiles;
     this.#hasValueFiles = false;
@@ -197,11 +198,22 @@ export class LevelDisk implements StateDisk {
     await this.#load();
   }
 
+  /** A store whose directory was deleted is rebuilt at its path, unless that has other data by now. */
+  async #recreateDirectory(): Promise<void> {
+    const { name } = this.#directory;
+    if ((await readdir(name).catch(() => [])).length > 0) throw this.#directory.replaced();
+    const directory = await StoreDirectory.open(name);
+    await this.#directory.close();
+    this.#directory = directory;
+    this.#files = new ValueFiles(join(directory.location, 'values'));
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#last;
     await this.#files.close();
     await this.#closeDatabase();
+    await this.#directory.close();
   }
 
   get #open(): Database {
@@ -216,12 +228,12 @@ export class LevelDisk implements StateDisk {
 
   /** Reads the whole database, and verifies it against the sum in its head. */
   async #load(): Promise<void> {
-    await createDirectory(this.#directory);
-    await verifyTables(this.#directory);
+    const { name, location } = this.#directory;
+    await verifyTables(location);
     const database = await openDatabase(this.#directory);
     this.#database = database;
     const bytes = await database.get(headKey);
-    const head = bytes && decodeHead(bytes, this.#owner, this.#directory);
+    const head = bytes && decodeHead(bytes, this.#owner, name);
     this.#lastBatch = await checkedMarker(database);
     await this.#files.load();
     await this.#scan(database);
@@ -250,7 +262,7 @@ export class LevelDisk implements StateDisk {
   async #recover(error: unknown, batch: Batch | undefined): Promise<void> {
     if (!isDiskFull(error)) throw error;
     // Until it is closed, the database can still be read.
-    if (this.outage === undefined && !(await hasSpaceToOpen(this.#directory))) throw error;
+    if (this.outage === undefined && !(await hasSpaceToOpen(this.#directory.name))) throw error;
     this.outage ??= new StoreFailure(error, true);
     await this.#closeDatabase();
     this.#database = await openDatabase(this.#directory);
@@ -308,6 +320,7 @@ export class LevelDisk implements StateDisk {
   }
 
   #noted(error: unknown): unknown {
+    this.#directory.renameIn(error);
     const explained = explainedByDamage(error);
     if (explained instanceof StoreDamaged) this.damage ??= explained;
     return explained;
@@ -315,6 +328,7 @@ export class LevelDisk implements StateDisk {
 
   #exclusively(work: () => Promise<void>): Promise<void> {
     const done = this.#last
+      .then(() => this.#directory.checkLocation())
       .then(work)
       .catch((error: unknown) => Promise.reject(this.#noted(error)));
     this.#last = done.catch(() => undefined);

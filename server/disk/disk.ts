@@ -2,6 +2,7 @@
  * The interface to files. The real disk (system-disk.ts) implements it, and so does the disk of the tests,
  * which can fail, lose writes and be cut off at any operation.
  */
+import type { DirectoryGuard } from '../../common/directory-guard.js';
 import { isNoSpaceCode } from '../../common/system-codes.js';
 import { identifyAcrossCopies } from '../../proto/copies.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -54,6 +55,8 @@ export interface DiskFile {
 export interface DirectoryLock {
   /** Why the lock does not exclude processes in other containers; undefined if it does. */
   readonly limitation?: string;
+  /** Set by the real disk. It is closed with the lock. */
+  readonly guard?: DirectoryGuard;
   release(): Promise<void>;
 }
 

@@ -10,6 +10,7 @@ import { DirectFile } from './direct-file.js';
 import type { Disk, DiskFile, WriteUnit } from './disk.js';
 import { blockBytes } from './disk.js';
 import { makeDirectories } from '../../common/directories.js';
+import type { DirectoryGuard } from '../../common/directory-guard.js';
 import { spaceOf } from '../../common/file-system-space.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import type { Volume } from '../../common/volume.js';
@@ -35,6 +36,8 @@ const openFlags = {
 } as const;
 
 export interface SystemDiskOptions {
+  /** Confines the paths of a data directory to the directory that was locked. */
+  readonly guard?: DirectoryGuard | undefined;
   /** Measures free space in place of the file system. */
   readonly volume?: Volume;
   /** Called for a file whose file system has no O_DIRECT: its blocks go through the cache. */
@@ -53,47 +56,49 @@ const renameAttemptsMax = 100;
 
 const alignedMemory = new AlignedMemory();
 
-const names: Omit<Disk, 'open' | 'list' | 'syncDirectory' | 'removeTree' | 'freeBytes'> = {
-  async makeDirectory(directory) {
-    const path = resolve(directory);
-    const first = await attempt(`create directory ${path}`, makeDirectories(path));
-    if (first === undefined) return;
-    // On Windows, mkdir may return its path with a namespace prefix.
-    const { length } = toNamespacedPath(first);
-    for (let made = toNamespacedPath(path); made.length >= length; made = dirname(made)) {
-      await syncDirectory(dirname(made), {});
-    }
-  },
-
-  rename: (from, to) => attempt(`rename ${from} to ${to}`, renamePatiently(from, to)),
-  remove: (path) => attempt(`remove ${path}`, unlink(path)),
-
-  async lengthOf(path) {
-    return (await unlessMissing(`stat ${path}`, stat(path)))?.size;
-  },
-
-  lock: lockDirectory,
-};
-
 export function systemDiskWith(options: SystemDiskOptions): Disk {
+  const at = (path: string): string => located(path, options);
   return {
-    ...names,
     open: (path, mode, unit) => openFile(path, mode, unit ?? 'bytes', options),
+    makeDirectory: (directory) => makeDirectory(resolve(directory), options),
+    rename: async (from, to) =>
+      attempt(`rename ${from} to ${to}`, renamePatiently(at(from), at(to))),
+    remove: async (path) => attempt(`remove ${path}`, unlink(at(path))),
     syncDirectory: (directory) => syncDirectory(directory, options),
-    removeTree: (directory) =>
-      attempt(
-        `remove ${directory}`,
-        withDescriptor(options, () => rm(directory, { recursive: true, force: true })),
-      ),
+    async removeTree(directory) {
+      const location = at(directory);
+      const removal = withDescriptor(options, () => rm(location, { recursive: true, force: true }));
+      await attempt(`remove ${directory}`, removal);
+    },
+    lengthOf: async (path) => (await unlessMissing(`stat ${path}`, stat(at(path))))?.size,
     async freeBytes(directory) {
+      options.guard?.check();
       const space = options.volume?.space(directory) ?? spaceOf(directory);
       return (await attempt(`stat the file system of ${directory}`, space)).freeBytes;
     },
     async list(directory) {
-      const listing = withDescriptor(options, () => readdir(directory));
+      const location = at(directory);
+      const listing = withDescriptor(options, () => readdir(location));
       return ((await unlessMissing(`list ${directory}`, listing)) ?? []).toSorted();
     },
+    lock: lockDirectory,
   };
+}
+
+/** Messages keep the given path. Throws DISK_FAILED if the data directory is lost. */
+function located(path: string, { guard }: SystemDiskOptions): string {
+  return guard?.locate(path) ?? path;
+}
+
+async function makeDirectory(path: string, options: SystemDiskOptions): Promise<void> {
+  const location = located(path, options);
+  const first = await attempt(`create directory ${path}`, makeDirectories(location));
+  if (first === undefined) return;
+  // On Windows, mkdir may return its path with a namespace prefix.
+  const { length } = toNamespacedPath(first);
+  for (let made = toNamespacedPath(location); made.length >= length; made = dirname(made)) {
+    await syncDirectory(dirname(made), {});
+  }
 }
 
 /** Retries only the allocation of a descriptor, never a write or a sync. */
@@ -121,22 +126,24 @@ async function openFile(
   unit: WriteUnit,
   options: SystemDiskOptions,
 ): Promise<DiskFile> {
+  const { guard } = options;
+  const location = located(path, options);
   const handle = await attempt(
     `open ${path}`,
-    withDescriptor(options, () => open(path, openFlags[mode])),
+    withDescriptor(options, () => open(location, openFlags[mode])),
   );
-  if (unit === 'bytes') return new SystemFile(path, handle);
+  if (unit === 'bytes') return new SystemFile(path, handle, guard);
   try {
     const direct = await attempt(
       `open ${path}`,
-      withDescriptor(options, () => openDirect(path)),
+      withDescriptor(options, () => openDirect(location)),
     );
     if (direct === undefined) {
       options.onCached?.(path);
-      return new SystemFile(path, handle, alignedMemory);
+      return new SystemFile(path, handle, guard, alignedMemory);
     }
     await handle.close();
-    return new DirectFile(new SystemFile(path, direct, alignedMemory));
+    return new DirectFile(new SystemFile(path, direct, guard, alignedMemory));
   } catch (error) {
     await handle.close();
     throw error;
@@ -163,12 +170,14 @@ async function openDirect(path: string): Promise<FileHandle | undefined> {
 class SystemFile implements UnsyncedFile {
   readonly #path: string;
   readonly #handle: FileHandle;
+  readonly #guard: DirectoryGuard | undefined;
   /** For O_DIRECT. */
   readonly #memory: AlignedMemory | undefined;
 
-  constructor(path: string, handle: FileHandle, memory?: AlignedMemory) {
+  constructor(path: string, handle: FileHandle, guard?: DirectoryGuard, memory?: AlignedMemory) {
     this.#path = path;
     this.#handle = handle;
+    this.#guard = guard;
     this.#memory = memory;
   }
 
@@ -202,6 +211,8 @@ class SystemFile implements UnsyncedFile {
       rest = withoutFirst(rest, bytesWritten);
     }
     if (durableWrites === 0) await this.sync();
+    // A write to a file that is no longer in the data directory must not be acknowledged.
+    this.#guard?.check();
   }
 
   sync(): Promise<void> {
@@ -236,7 +247,8 @@ function withoutFirst(parts: readonly Buffer[], count: number): readonly Buffer[
 async function syncDirectory(directory: string, options: SystemDiskOptions): Promise<void> {
   // Windows flushes only handles that are open for writing.
   const flags = onWindows ? constants.O_RDWR : constants.O_RDONLY;
-  const opening = withDescriptor(options, () => open(directory, flags));
+  const location = located(directory, options);
+  const opening = withDescriptor(options, () => open(location, flags));
   const handle = await attempt(`open ${directory}`, opening.catch(unlessUnsupported));
   if (handle === undefined) return;
   try {

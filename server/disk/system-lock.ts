@@ -19,6 +19,7 @@ import type { Server } from 'node:net';
 import { connect, createServer } from 'node:net';
 import { arch, platform } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { DirectoryGuard } from '../../common/directory-guard.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { DirectoryLock } from './disk.js';
 import { createSocketFile, hasOtherSocket } from './socket-file-lock.js';
@@ -49,12 +50,15 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
     for (const lock of held.splice(0).reverse()) await lock.release();
   };
   try {
+    const guard = new DirectoryGuard(directory);
+    held.push({ release: async () => guard.close() });
     if (process.platform === 'linux') held.push(await lockBySocket(directory));
     const volume = await lockVolume(directory);
     held.push(volume);
     if (process.platform !== 'linux')
       held.push(await lockByFile(directory, volume.limitation === undefined));
-    return { ...volume, release };
+    guard.check();
+    return { ...volume, guard, release };
   } catch (error) {
     await release();
     throw error instanceof LogLogError ? error : toDiskError(`lock ${directory}`, error);

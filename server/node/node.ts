@@ -5,16 +5,18 @@ import type { LogLogError } from '../../proto/errors.js';
 import { asLogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import { checksumLibrary } from '../../proto/checksum.js';
+import type { DirectoryGuard } from '../../common/directory-guard.js';
 import { systemClock, systemRandom } from '../../common/system.js';
 import { Volume } from '../../common/volume.js';
 import { splitAddress } from '../../common/parse/address.js';
 import { checkAccess } from '../archive/check-access.js';
 import { checkDistinctPorts } from '../settings/distinct-ports.js';
 import { openStore, withStore } from '../archive/stores/open-store.js';
-import { guard } from '../access/guarded-service.js';
+import { guard as guardService } from '../access/guarded-service.js';
 import { isolated, isolatedLogger } from './application-callbacks.js';
 import { checkUnclaimed } from '../identity/claim.js';
 import { ClaimWatch } from './claim-watch.js';
+import { whileInDirectory } from './directory-watch.js';
 import { checkDirectory, openDirectory } from '../identity/directory.js';
 import { recoverReplicas } from '../identity/replica-label.js';
 import type { LogRouter } from './log-router.js';
@@ -88,11 +90,11 @@ export class ServerNode {
     const open: Closable[] = [];
     try {
       await checkArchiveSupport(settings);
-      const { limitation } = lock ?? (await lockData(settings, open));
+      const { limitation, guard } = lock ?? (await lockData(settings, open));
       if (limitation !== undefined) logger.warn({ reason: limitation }, noFileLock);
       const node = await startNode(
         settings,
-        open,
+        { open, guard },
         onEvent && isolated('an event listener', onEvent),
       );
       logServing(settings, node);
@@ -170,7 +172,7 @@ function existingPart(path: string): string {
 
 async function startNode(
   settings: NodeSettings,
-  open: Closable[],
+  { open, guard }: { readonly open: Closable[]; readonly guard: DirectoryGuard | undefined },
   onEvent: OnNodeEvent = () => undefined,
 ): Promise<ServerNode> {
   await checkUnclaimed(systemDisk, settings);
@@ -191,7 +193,7 @@ async function startNode(
     metrics: observer.metrics,
   });
   open.push(peers ?? noPeers);
-  const disk = fencedDisk(nodeDisk(settings));
+  const disk = fencedDisk(nodeDisk(settings, guard));
   open.push({ close: () => disk.fence() });
   const directory = await openDirectory(disk, settings, {
     random: systemRandom,
@@ -202,6 +204,7 @@ async function startNode(
     },
   });
   open.push(directory.hardState);
+  guard?.watchContents();
   const replicas = await recoverReplicas(disk, settings.directory);
   const host = await LogHost.open(settings, directory, {
     disk,
@@ -214,7 +217,7 @@ async function startNode(
     processStatus: () => monitoring.processStatus(peers?.bytesSent),
     resourcesFor: (link) => logResources(link, peers, monitoring),
   });
-  open.push({ close: () => host.stop() });
+  open.push(whileInDirectory(host, guard));
   claims.start(host.defaultLog, disk);
   const service = createRouter(host);
   const server = await serveClients(settings, security, service);
@@ -279,7 +282,7 @@ async function serveClients(
   service: LogRouter,
 ): Promise<GrpcServer | undefined> {
   if (listen === undefined) return undefined;
-  const admit = guard(service, access);
+  const admit = guardService(service, access);
   const mustCertify = file === undefined;
   const grpc = await import('../api/grpc-server.js');
   return grpc.GrpcServer.start(service, { ...listen, admit, certificates, mustCertify, logger });
@@ -290,9 +293,13 @@ function advertised({ advertise }: NodeSettings, bound: string): string {
   return advertise?.replace(/:0$/, port) ?? bound;
 }
 
-function nodeDisk({ logger, directory, volumeBytes }: NodeSettings): Disk {
+function nodeDisk(
+  { logger, directory, volumeBytes }: NodeSettings,
+  guard: DirectoryGuard | undefined,
+): Disk {
   let isTold = false;
   return systemDiskWith({
+    guard,
     volume: new Volume(directory, volumeBytes, systemClock),
     onNoDescriptors: (code) =>
       logger.warn(
