@@ -85,7 +85,7 @@ export class Node extends EventEmitter<NodeEvents> {
   /** Internal. The node of `open`, which is the same in every process of its data directory. */
   static async [internal](attachment: Attachment, logger: Logger): Promise<Node> {
     const { node: facts, options } = attachment.owner;
-    // An owner stays one, and reaches the other nodes also after its own has failed.
+    // An owner reaches the other nodes also after its own has failed.
     const others =
       attachment.isOwner && facts.peerAddress !== undefined
         ? await transportAs(options.tls)

@@ -16,6 +16,7 @@ import type { StreamsOptions } from '../streams/streams-options.js';
 import { streamsOptionTypes } from '../streams/streams-options.js';
 import type { DirectorySettings } from './directory/attach.js';
 import type { SharedOptions } from './directory/plan.js';
+import { finite } from './directory/shared-options.js';
 
 export interface OpenOptions<States = Record<string, unknown>>
   extends
@@ -168,7 +169,9 @@ function sharedOptions(options: OpenOptions, workingDirectory: string): SharedOp
     tls: tls.length === 0 ? undefined : (Object.fromEntries(tls) as unknown),
     access: absolute(options.access),
   };
-  return Object.fromEntries(Object.entries(shared).filter(([, value]) => value !== undefined));
+  return finite(
+    Object.fromEntries(Object.entries(shared).filter(([, value]) => value !== undefined)),
+  );
 }
 
 function withVariable(

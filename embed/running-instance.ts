@@ -3,17 +3,20 @@ import type { Client } from '../client/client.js';
 import type { ConnectOptions } from '../client/connect.js';
 import { connect } from '../client/connect.js';
 import { internal } from '../client/internal.js';
+import { realPathOf } from '../common/directories.js';
 import type { Logger } from '../common/logger.js';
 import { systemClock } from '../common/system.js';
 import { loadTracing } from '../common/tracing.js';
 import type { Jobs } from '../jobs/open-jobs.js';
 import { openJobs } from '../jobs/open-jobs.js';
-import { asLogLogError, LogLogError } from '../proto/errors.js';
+import type { LogLogError } from '../proto/errors.js';
+import { asLogLogError } from '../proto/errors.js';
 import { isolatedLogger } from '../server/node/application-callbacks.js';
 import { Streams } from '../streams/streams.js';
 import { Cleanup } from './cleanup.js';
-import { createTemporary, onceDeleted, realPathOf } from './data-directory.js';
+import { createTemporary } from './data-directory.js';
 import { attach } from './directory/attach.js';
+import type { Attachment } from './directory/attachment.js';
 import { Node } from './embedded-node.js';
 import type { OpenSettings } from './open-settings.js';
 import { processWarnings } from './process-warnings.js';
@@ -45,15 +48,16 @@ export class RunningInstance {
     const cleanup = new Cleanup();
     try {
       let node: Node | undefined;
-      let directory: string | undefined;
+      let attached: { directory: string; attachment: Attachment } | undefined;
       if ('directory' in backend) {
         const temporary = isTemporary ? await createTemporary() : undefined;
         cleanup.add(() => temporary?.remove());
         // A deployment may remove or redirect a symbolic link while the process runs.
-        directory = realPathOf(temporary?.directory ?? backend.directory);
+        const directory = realPathOf(temporary?.directory ?? backend.directory);
         await loadTracing();
         const attachment = await attach({ ...backend, directory }, logger);
         cleanup.add(() => node?.stop() ?? attachment.close());
+        attached = { directory, attachment };
         node = await Node[internal](attachment, logger);
       }
       const client =
@@ -68,7 +72,8 @@ export class RunningInstance {
       const jobs = openJobs(client, logger);
       cleanup.add(() => jobs.close());
       const instance = new RunningInstance({ node, client, streams, jobs, logger }, cleanup);
-      if (directory !== undefined) instance.#closeIfDeleted(directory);
+      if (attached !== undefined)
+        void instance.#closeIfLost(attached.directory, attached.attachment);
       return instance;
     } catch (error) {
       fallback.started();
@@ -95,17 +100,13 @@ export class RunningInstance {
     return this.failure === undefined ? closing : closing.catch(() => undefined);
   }
 
-  /** The node would keep acknowledging appends to its open files. */
-  #closeIfDeleted(directory: string): void {
-    const stopWatching = onceDeleted(directory, () => {
-      const problem = `data directory ${directory} was deleted or moved while in use; put it back if its data is needed, and restart`;
-      this.failure = new LogLogError('DISK_FAILED', problem);
-      this.logger.error({ directory }, 'the data directory was deleted or moved; closing');
-      // First, because closing accepts appends while it waits for writes and workers.
-      this.node?.stop().catch(() => undefined);
-      void this.close();
-    });
-    this.#cleanup.add(stopWatching);
+  /** After any other failure of the node, the client still reaches the rest of its cluster. */
+  async #closeIfLost(directory: string, attachment: Attachment): Promise<void> {
+    const failure = await attachment.failed;
+    if (!attachment.isLost) return;
+    this.failure = failure;
+    this.logger.error({ directory }, 'the data directory was deleted or moved; closing');
+    await this.close();
   }
 }
 

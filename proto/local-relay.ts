@@ -10,7 +10,7 @@ export interface LocalRelay {
   readonly id: string;
   /** False once the node has stopped permanently. Other nodes of its cluster may still serve. */
   readonly isUsable: boolean;
-  /** Whether the node runs in this process, so that no call outlives it. */
+  /** Whether the node runs in this process, so that no reply can be lost. */
   readonly isOwner: boolean;
   /**
    * Waits while the directory has no owner. Rejects with SHUTTING_DOWN if the owner leaves, and can then be repeated. The

@@ -17,6 +17,7 @@ interface Call {
   received(message: FromNode): void;
   /** The outcome of a request that was sent and gets no reply. */
   readonly outcome: Outcome;
+  readonly isRelayed?: true;
   end(error: LogLogError): void;
 }
 
@@ -41,6 +42,13 @@ export class PortChannel implements Channel {
       call.end(withOutcome(reason, wereSent ? call.outcome : 'none'));
   }
 
+  /** The other side has not executed the relayed calls in flight, and will not execute later ones. */
+  withdrawRelays(reason: LogLogError): void {
+    this.#gone = reason;
+    for (const call of this.#calls.values())
+      if (call.isRelayed === true) call.end(withOutcome(reason, 'none'));
+  }
+
   /** See `LocalRelay.call`. */
   relay({ service, log, right, payload }: LocalCall, signal?: AbortSignal): Promise<Buffer> {
     if (this.#gone !== null) return Promise.reject(this.#gone);
@@ -61,7 +69,7 @@ export class PortChannel implements Channel {
         forget();
         if (reply.type === 'message') resolve(asBuffer(reply.message));
       };
-      this.#calls.set(call, { outcome, end, received });
+      this.#calls.set(call, { outcome, isRelayed: true, end, received });
       const canCancel = signal !== undefined;
       this.#port.postMessage({
         call,

@@ -5,18 +5,17 @@ import { deferred, Scope } from '../../common/call-scope.js';
 import type { Logger } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { packageVersion } from '../../proto/generated.js';
 import { resolveOptions } from '../../server/settings/options.js';
 import { checkNotInNodeThread, WorkerThread } from '../thread/worker-thread.js';
-import type { Contender } from './attachment.js';
+import type { Contender } from './attachment-parts.js';
 import { Attachment } from './attachment.js';
 import { linkTo } from './connect.js';
+import { SystemHold } from './directory-hold.js';
 import type { FromOwner, ToOwner } from './link.js';
 import type { Plan, SharedOptions } from './plan.js';
 import { nodeOptionsOf } from './plan.js';
 import { linkPair, portLink } from './port-link.js';
-
-const nameAdvice =
-  'with open, the names come from the options id and clusterName, or LOGLOG_ID and LOGLOG_CLUSTER_NAME';
 
 export interface DirectorySettings {
   readonly directory: string;
@@ -36,16 +35,23 @@ export async function attach(settings: DirectorySettings, logger: Logger): Promi
     ...settings,
     clock: systemClock,
     logger,
+    release: packageVersion,
+    hold: new SystemHold(settings.directory),
     connect: () => linkTo(settings.directory),
     contend: (plan) =>
       (settings.hasThread && canStartWorker(logger) ? inWorker : inThisThread)(plan, logger),
+    async checkCluster({ node: { id, clusterId }, options: { clusterName } }) {
+      const { checkNamedCluster } = await import('../../server/node/named-cluster.js');
+      const options = {
+        ...settings.options,
+        id,
+        ...(clusterName !== undefined && { clusterName }),
+      };
+      const named = resolveOptions({ ...nodeOptionsOf({ ...settings, options }), logger });
+      await checkNamedCluster(named, clusterId);
+    },
   });
-  await attachment.opened.catch((error: unknown) => {
-    const { code, message } = asLogLogError(error);
-    // The messages of a node name the flags of `serve`.
-    if (code !== 'WRONG_CLUSTER' && code !== 'WRONG_NODE') throw error;
-    throw new LogLogError(code, `${message}; ${nameAdvice}`, asLogLogError(error));
-  });
+  await attachment.opened;
   return attachment;
 }
 

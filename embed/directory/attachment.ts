@@ -3,30 +3,28 @@
  *
  * The process that holds the directory's lock is its owner: a worker thread of it runs the node, the streams and the
  * jobs. Every process, the owner included, calls them over a link. When the link closes, the attachment connects to the
- * next owner, or starts a contender that competes for the lock. Only that lock decides, never a timeout.
+ * next owner, or starts a contender that competes for the lock. Only that lock decides, never a timeout. An owner
+ * that has yielded to another process (owner-review.ts) attaches to it in the same way.
  *
  * Calls are held while there is no owner. Those in flight when an owner dies fail here with an unknown outcome, and the
  * layer above repeats them exactly once: the log client by its producer, jobs and streams by their sessions.
  */
 import { deferred, Scope, sleep } from '../../common/call-scope.js';
 import type { Channel } from '../../client/transport/remote-service.js';
-import type { Clock } from '../../common/clock.js';
-import type { Logger } from '../../common/logger.js';
 import { isTerminating } from '../../common/termination.js';
-import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { asLogLogError, assert, LogLogError } from '../../proto/errors.js';
 import type { LocalCall, LocalRelay } from '../../proto/local-relay.js';
 import type { NodeEvent } from '../../server/index.js';
-import type { FromOwner, LinkToOwner, NodeFacts } from './link.js';
+import type { AttachmentParts, Contender } from './attachment-parts.js';
+import type { Greeting, LinkToOwner, NodeFacts, Ready } from './link.js';
 import { beatMs, errorIn, linkVersion } from './link.js';
+import type { OwnerNews } from './owner-link.js';
+import { OwnerLink } from './owner-link.js';
+import { OwnerReview } from './owner-review.js';
+import { OwnerWatch } from './owner-watch.js';
 import type { Plan, SharedOptions } from './plan.js';
 import { Route } from './route.js';
-import { checkSameNode, conflicts, inherited } from './shared-options.js';
-
-/** Beats without a sign of the owner, after which that is reported. Counting them ignores pauses of this process. */
-const warnAfterBeats = 5;
-
-/** Beats for which calls wait for an owner. */
-const holdBeats = 30;
+import { namesCluster } from './shared-options.js';
 
 /** How long takeovers may fail before the process gives up, as if its own node had failed. */
 const takeoverMsMax = 30_000;
@@ -36,27 +34,8 @@ const takeoverRetryMs = 1000;
 const successorMs = 500;
 const connectPollMs = 20;
 
-export interface Contender {
-  /** It closes at once if another process wins. */
-  readonly link: LinkToOwner;
-  /** Resolves when a successor has loaded its code. */
-  readonly prepared: Promise<void>;
-  /** Resolves when it holds nothing any more, with the reason if it could not start or not close everything. */
-  readonly ended: Promise<LogLogError | undefined>;
-  stop(): void;
-}
-
-export interface AttachmentParts {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly directory: string;
-  readonly options: SharedOptions;
-  readonly isExclusive: boolean;
-  /** Undefined if no owner listens. */
-  connect(): Promise<LinkToOwner | undefined>;
-  /** Absent in a process that never takes over, such as a command. It waits for another to do so. */
-  readonly contend?: (plan: Plan) => Contender;
-}
+/** How long a successor that could not start waits for the previous owner to return. */
+const returnMs = 3000;
 
 export class Attachment implements LocalRelay {
   /** Resolves with the reason if the node of this process fails, or no process can take over. */
@@ -68,29 +47,32 @@ export class Attachment implements LocalRelay {
   readonly #failed = deferred<LogLogError>();
   readonly #opened = deferred<void>();
   readonly #running: Promise<LogLogError | undefined>;
+  readonly #review: OwnerReview;
   readonly #takeoverListeners: (() => void)[] = [];
   readonly #eventListeners = new Set<(event: NodeEvent) => void>();
+  /** Undefined until `opened` has resolved. */
   #owner: { readonly node: NodeFacts; readonly options: SharedOptions } | undefined;
+  /** Takes the calls of this process. It is replaced when its owner leaves. */
   #route = new Route();
-  #contender: Contender | undefined;
+  #contender: (Contender & Pick<Plan, 'kind'>) | undefined;
   /** Set while a link is open. */
-  #current: { readonly link: LinkToOwner; readonly isOwn: boolean; pid?: number } | undefined;
-  #silentBeats = 0;
-  #heldBeats = 0;
-  #reportedConflicts = '';
+  #current: OwnerLink | undefined;
+  #isWatching = false;
+  #isLost = false;
   /** The link of the owner that has reported a full disk. */
   #degradedBy: LinkToOwner | undefined;
 
   constructor(parts: AttachmentParts) {
     this.#parts = parts;
     this.#scope = new Scope(parts.clock, 'the data directory', {});
+    this.#review = new OwnerReview(parts);
     this.failed = this.#failed.promise;
     this.opened = this.#opened.promise;
     this.#running = this.#run();
     void this.#watch();
   }
 
-  /** The current or last owner's. Throws before `opened` has resolved. */
+  /** Node and options of the current owner, or of the last one during a takeover. Throws before `opened` has resolved. */
   get owner(): { readonly node: NodeFacts; readonly options: SharedOptions } {
     if (this.#owner !== undefined) return this.#owner;
     throw new LogLogError('UNAVAILABLE', 'the data directory is not open yet');
@@ -105,7 +87,12 @@ export class Attachment implements LocalRelay {
   }
 
   get isOwner(): boolean {
-    return this.#current?.isOwn === true && this.#route.isBound;
+    return this.#current?.isOwn === true && this.#current.state === 'serving';
+  }
+
+  /** Whether the attachment has failed because the directory was deleted, moved or replaced. */
+  get isLost(): boolean {
+    return this.#isLost;
   }
 
   call(call: LocalCall, signal?: AbortSignal): Promise<Buffer> {
@@ -137,14 +124,19 @@ export class Attachment implements LocalRelay {
 
   #end(reason: LogLogError): void {
     this.#scope.abort(reason);
+    // The successor may be of an earlier release.
+    void this.#parts.hold.cancelReservation();
     this.#contender?.stop();
     if (this.#current?.isOwn === false) this.#current.link.close();
   }
 
-  #fail(reason: LogLogError): void {
+  #fail(cause: LogLogError): void {
     if (!this.isUsable) return;
-    this.#end(reason);
-    if (this.#owner !== undefined) this.#failed.resolve(reason);
+    // The loss of the directory can surface as any failure of its node.
+    const loss = this.#parts.hold.loss();
+    this.#isLost = loss !== undefined;
+    this.#end(loss ?? cause);
+    if (this.#owner !== undefined) this.#failed.resolve(loss ?? cause);
   }
 
   /** Resolves when this process holds nothing any more. */
@@ -156,6 +148,7 @@ export class Attachment implements LocalRelay {
       this.#fail(asLogLogError(error));
     }
     await this.#contender?.ended;
+    await this.#parts.hold.close();
     this.#route.abandon(new LogLogError('SHUTTING_DOWN', 'the node has stopped'));
     if (this.#scope.reason !== undefined) this.#opened.reject(this.#scope.reason);
     return problem;
@@ -163,58 +156,72 @@ export class Attachment implements LocalRelay {
 
   /** Uses one owner after another. Resolves with what the node of this process could not close. */
   async #follow(): Promise<LogLogError | undefined> {
-    const { clock, logger, isExclusive } = this.#parts;
+    const { isExclusive } = this.#parts;
     let failingSinceMs: number | undefined;
-    for (let patienceMs = 0; this.isUsable;) {
-      const link = this.#contender || isExclusive ? undefined : await this.#connect(patienceMs);
+    for (let waitMs = 0; this.isUsable;) {
+      const link = this.#contender || isExclusive ? undefined : await this.#connect(waitMs);
       if (link !== undefined) {
-        patienceMs = (await this.#use(link, false)).hasSuccessor ? successorMs : 0;
-        failingSinceMs = undefined;
+        const { departure, route } = await this.#use(link, false);
+        waitMs = departure?.hasSuccessor === true ? successorMs : 0;
+        if (route !== undefined) failingSinceMs = undefined;
         continue;
       }
-      patienceMs = 0;
-      const first = isExclusive ? 'exclusive' : 'first';
-      const kind = this.#owner === undefined ? first : 'takeover';
-      const { hasServed, problem } = await this.#runContender(kind);
-      if (hasServed) {
+      const isSuccessor = this.#contender?.kind === 'successor';
+      const { owner, problem } = await this.#runContender();
+      waitMs = owner?.departure?.hasSuccessor === true ? successorMs : 0;
+      if (owner?.route !== undefined) {
+        failingSinceMs = undefined;
+        if (owner.departure !== undefined && this.isUsable) continue;
         this.#fail(problem ?? new LogLogError('INTERNAL', "the node's worker thread has exited"));
         return problem;
       }
       if (problem === undefined || !this.isUsable) continue;
-      if (this.#owner === undefined) throw problem;
-      if (failingSinceMs === undefined)
-        logger.warn(
-          { code: problem.code, reason: problem.message },
-          'cannot take over the data directory; retrying',
-        );
-      failingSinceMs ??= clock.monotonicMs();
-      if (clock.monotonicMs() - failingSinceMs >= takeoverMsMax) throw problem;
-      await this.#pause(takeoverRetryMs);
+      this.#review.noteFailedStart();
+      if (this.#owner !== undefined)
+        failingSinceMs = await this.#pauseAfter(problem, failingSinceMs);
+      // The previous owner serves this process too, without the options that have failed.
+      else if (isSuccessor && !namesCluster(this.#parts.options)) waitMs = returnMs;
+      else throw problem;
     }
     return undefined;
   }
 
-  /** Resolves when the contender has lost, failed, or ceased to be the owner. */
-  async #runContender(
-    kind: Plan['kind'],
-  ): Promise<{ hasServed: boolean; problem?: LogLogError | undefined }> {
-    let contender: Contender | undefined;
-    try {
-      contender = this.#contend(kind);
-    } catch (error) {
-      // A thread cannot start while a deployment is reinstalling the package.
-      return { hasServed: false, problem: asLogLogError(error) };
-    }
-    if (contender === undefined) return { hasServed: false };
-    const { hasServed } = await this.#use(contender.link, true);
-    const problem = await contender.ended;
-    this.#contender = undefined;
-    return { hasServed, problem };
+  /** Follows a failed takeover. Returns since when takeovers have failed, or throws the problem if that is too long. */
+  async #pauseAfter(problem: LogLogError, sinceMs: number | undefined): Promise<number> {
+    const { clock, logger, hold } = this.#parts;
+    if (hold.loss() !== undefined) throw problem;
+    await hold.cancelReservation();
+    if (sinceMs === undefined)
+      logger.warn(
+        { code: problem.code, reason: problem.message },
+        'cannot take over the data directory; retrying',
+      );
+    const nowMs = clock.monotonicMs();
+    if (nowMs - (sinceMs ?? nowMs) >= takeoverMsMax) throw problem;
+    await this.#pause(takeoverRetryMs);
+    return sinceMs ?? nowMs;
   }
 
-  async #connect(patienceMs: number): Promise<LinkToOwner | undefined> {
+  /** Resolves when the contender has lost, failed, or ceased to be the owner. */
+  async #runContender(): Promise<{ owner?: OwnerLink; problem?: LogLogError | undefined }> {
+    const first = this.#parts.isExclusive ? 'exclusive' : 'first';
+    let contender: Contender | undefined;
+    try {
+      contender = this.#contend(this.#owner === undefined ? first : 'takeover');
+    } catch (error) {
+      // A thread cannot start while a deployment is reinstalling the package.
+      return { problem: asLogLogError(error) };
+    }
+    if (contender === undefined) return {};
+    const owner = await this.#use(contender.link, true);
+    const problem = await contender.ended;
+    this.#contender = undefined;
+    return { owner, problem };
+  }
+
+  async #connect(waitMs: number): Promise<LinkToOwner | undefined> {
     const { clock, contend } = this.#parts;
-    const endMs = contend === undefined ? Infinity : clock.monotonicMs() + patienceMs;
+    const endMs = contend === undefined ? Infinity : clock.monotonicMs() + waitMs;
     while (this.isUsable) {
       const link = await this.#parts.connect();
       if (link !== undefined || clock.monotonicMs() >= endMs) return link;
@@ -223,56 +230,68 @@ export class Attachment implements LocalRelay {
     return undefined;
   }
 
+  /** Throws if the directory is lost, because a takeover would start the node of its replacement. */
   #contend(kind: Plan['kind']): Contender | undefined {
-    const { directory, options: own, contend } = this.#parts;
-    const options = this.#owner === undefined ? own : inherited(this.#owner.options, own);
-    if (this.isUsable) this.#contender ??= contend?.({ directory, options, kind });
+    const { directory, hold, contend } = this.#parts;
+    if (this.#contender !== undefined || !this.isUsable || contend === undefined)
+      return this.#contender;
+    const loss = hold.loss();
+    if (loss !== undefined) throw loss;
+    const options = this.#review.options.forTakeover;
+    this.#contender = { ...contend({ directory, options, kind }), kind };
     return this.#contender;
   }
 
   /** Resolves when the link has closed. */
-  #use(link: LinkToOwner, isOwn: boolean): Promise<{ hasServed: boolean; hasSuccessor: boolean }> {
-    const current: { link: LinkToOwner; isOwn: boolean; pid?: number } = { link, isOwn };
-    let route: Route | undefined;
-    let hasSuccessor = false;
-    const detach = (): void => {
-      if (this.#route === route && !isOwn) this.#route = new Route();
-    };
-    const onMessage = (message: FromOwner): void => {
-      this.#silentBeats = 0;
-      switch (message.type) {
-        case 'greeting':
-          current.pid = message.pid;
-          return this.#greet(link, message);
-        case 'ready':
-          route = this.#bind(link, message);
-          return;
-        case 'event':
-          return this.#tell(link, message.event);
-        case 'prepare':
-          return void this.#prepare(link);
-        case 'leaving':
-          ({ hasSuccessor } = message);
-          return detach();
-        case 'failed':
-          return this.#fail(errorIn(message.error));
-        case 'beat':
-          return;
-        default:
-          route?.deliver(message);
-      }
-    };
-    this.#current = current;
+  #use(link: LinkToOwner, isOwn: boolean): Promise<OwnerLink> {
+    assert(this.#current === undefined, 'a process has one owner at a time');
+    const owner = (this.#current = new OwnerLink(link, isOwn));
     if (!this.isUsable && !isOwn) link.close();
     return new Promise((resolve) =>
-      link.listen(onMessage, () => {
-        this.#current = undefined;
-        detach();
-        const reason = isOwn ? 'the node has stopped' : 'the owner of the data directory has left';
-        route?.abandon(new LogLogError('SHUTTING_DOWN', reason));
-        resolve({ hasServed: isOwn && route !== undefined, hasSuccessor });
-      }),
+      owner.listen(
+        (news) => this.#received(owner, news),
+        () => {
+          this.#current = undefined;
+          this.#parts.hold.sharers = undefined;
+          // Calls to a node that has stopped fail, instead of being held.
+          if (!isOwn) this.#detach(owner);
+          resolve(owner);
+        },
+      ),
     );
+  }
+
+  #received(owner: OwnerLink, news: OwnerNews): void {
+    switch (news.type) {
+      case 'greeting':
+        return this.#greet(owner, news);
+      case 'ready':
+        return void this.#admit(owner, news).catch((error: unknown) =>
+          this.#fail(asLogLogError(error)),
+        );
+      case 'event':
+        return this.#tell(owner.link, news.event);
+      case 'attached':
+        if (owner.isOwn) this.#parts.hold.sharers = news.count;
+        if (news.hasEarlier) this.#reserve();
+        return;
+      case 'prepare':
+        return void this.#prepare(owner.link);
+      case 'leaving':
+        this.#detach(owner);
+        return void this.#watch();
+      case 'failed':
+        return this.#fail(errorIn(news.error));
+    }
+  }
+
+  /** Holds further calls for the next owner. */
+  #detach({ route }: OwnerLink): void {
+    if (this.#route === route) this.#route = new Route();
+  }
+
+  #reserve(): void {
+    if (this.isUsable && this.#parts.contend !== undefined) this.#parts.hold.reserve();
   }
 
   #tell(link: LinkToOwner, event: NodeEvent): void {
@@ -281,39 +300,27 @@ export class Attachment implements LocalRelay {
     for (const listener of this.#eventListeners) listener(event);
   }
 
-  #greet(link: LinkToOwner, { versions, release, pid }: FromOwner & { type: 'greeting' }): void {
-    if (versions.includes(linkVersion))
-      return link.send([{ call: 0, type: 'hello', version: linkVersion }]);
-    const message = `data directory ${this.#parts.directory} is open in process ${pid} with LogLog ${release}, which cannot serve this release; upgrade this process, or stop that one`;
-    this.#fail(new LogLogError('PROTOCOL_VERSION', message));
+  #greet({ link, isOwn }: OwnerLink, { versions, release, pid, yields }: Greeting): void {
+    const { directory, hold, isExclusive } = this.#parts;
+    if (!versions.includes(linkVersion)) {
+      const message = `data directory ${directory} is open in process ${pid} with LogLog ${release}, which cannot serve this release; upgrade this process, or stop that one`;
+      return this.#fail(new LogLogError('PROTOCOL_VERSION', message));
+    }
+    hold.watch('directory');
+    if (isOwn && !isExclusive) hold.sharers = 0;
+    if (yields !== true) this.#reserve();
+    link.send([{ call: 0, type: 'hello', version: linkVersion, release: this.#parts.release }]);
   }
 
-  #bind(link: LinkToOwner, { node, options }: FromOwner & { type: 'ready' }): Route | undefined {
-    const { directory, logger, options: own } = this.#parts;
-    try {
-      checkSameNode(directory, options, own);
-      if (node.clusterId !== (this.#owner?.node ?? node).clusterId)
-        throw new LogLogError(
-          'WRONG_CLUSTER',
-          `data directory ${directory} was replaced while in use; restart`,
-        );
-    } catch (error) {
-      this.#fail(asLogLogError(error));
-      return undefined;
-    }
-    const changed = conflicts(options, own);
-    if (changed.length > 0 && changed.join() !== this.#reportedConflicts)
-      logger.warn(
-        { directory, changed },
-        'the data directory was opened with other options first; to apply these, stop all of its processes',
-      );
-    this.#reportedConflicts = changed.join();
-    this.#owner = { node, options };
-    this.#route.bind(link);
+  async #admit(owner: OwnerLink, ready: Ready): Promise<void> {
+    const decision = await this.#review.decide(owner, ready, this.#owner?.node);
+    if (owner.state !== 'greeted' || !this.isUsable) return;
+    if (decision === 'replace') return owner.link.send([{ call: 0, type: 'yield' }]);
+    this.#owner = { node: ready.node, options: ready.options };
+    owner.serve(this.#route);
     this.#opened.resolve();
-    if (this.#degradedBy !== link) this.#tell(link, { type: 'recovered' });
+    if (this.#degradedBy !== owner.link) this.#tell(owner.link, { type: 'recovered' });
     for (const listener of this.#takeoverListeners) listener();
-    return this.#route;
   }
 
   /** A process that is about to exit would only pass the directory on again. */
@@ -334,26 +341,24 @@ export class Attachment implements LocalRelay {
     link.send([{ call: 0, type: isPrepared ? 'prepared' : 'declined' }]);
   }
 
-  /** Reports an owner that is stopped, and bounds the wait of calls. A process that owns the directory does so until it closes. */
+  /** Runs while this process is not the owner, whose node watches the directory itself. */
   async #watch(): Promise<void> {
-    const { directory, logger } = this.#parts;
+    if (this.#isWatching) return;
+    this.#isWatching = true;
+    const watch = new OwnerWatch(this.#parts);
     for (await this.#pause(beatMs); this.isUsable && !this.isOwner; await this.#pause(beatMs)) {
-      const current = this.#current;
-      this.#silentBeats = current?.isOwn === false ? this.#silentBeats + 1 : 0;
-      this.#heldBeats = this.#route.isBound ? 0 : this.#heldBeats + 1;
-      if (this.#silentBeats === warnAfterBeats)
-        logger.warn(
-          { directory, owner: current?.pid },
-          'the owner of the data directory does not respond; resume or kill that process',
-        );
-      const isSilent = this.#silentBeats >= holdBeats && this.#route.isBound;
-      if (!isSilent && this.#heldBeats < holdBeats) continue;
+      const owner = this.#current;
+      const isOpen = this.#owner !== undefined;
+      const fatal = this.#parts.hold.loss() ?? (isOpen ? undefined : watch.whileOpening(owner));
+      if (fatal !== undefined) this.#fail(fatal);
+      const reason = isOpen ? watch.whileOpen(owner) : undefined;
+      if (reason === undefined) continue;
       const route = this.#route;
-      [this.#route, this.#heldBeats] = [new Route(), 0];
-      const message = `no process has served data directory ${directory} for ${holdBeats} s; its owner may be waiting for disk space or a quorum, or be suspended; check the warnings of its processes`;
-      route.abandon(new LogLogError('UNAVAILABLE', message));
-      if (isSilent) current?.link.close();
+      this.#route = new Route();
+      route.abandon(reason);
+      if (owner?.state === 'serving') owner.link.close();
     }
+    this.#isWatching = false;
   }
 
   #pause(delayMs: number): Promise<void> {

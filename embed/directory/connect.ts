@@ -10,12 +10,15 @@ import { createTracedClient } from '../../client/traced-client.js';
 import { remoteService } from '../../client/transport/remote-service.js';
 import type { Transport } from '../../client/transport/transport.js';
 import { withLocalNode } from '../../client/transport/transport.js';
+import { realPathOf } from '../../common/directories.js';
 import { quiet } from '../../common/logger.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import { systemClock, systemRandom } from '../../common/system.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { packageVersion } from '../../proto/generated.js';
 import type { LocalRelay } from '../../proto/local-relay.js';
 import { Attachment } from './attachment.js';
+import { SystemHold } from './directory-hold.js';
 import { connectToOwner, socketName } from './directory-socket.js';
 import type { LinkToOwner, NodeFacts } from './link.js';
 import type { SharedOptions } from './plan.js';
@@ -108,7 +111,9 @@ export async function connectToDirectory(
     logger: quiet,
     directory,
     options: {},
+    release: packageVersion,
     isExclusive: false,
+    hold: new SystemHold(realPathOf(directory)),
     connect: () => linkTo(directory),
   });
   const scope = new Scope(systemClock, 'attaching', { timeoutMs });

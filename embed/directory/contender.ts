@@ -34,7 +34,7 @@ export interface OwnerParts extends Pick<
 /** What the simulator replaces. */
 export interface DirectorySystem extends Pick<ElectionParts, 'clock' | 'lock' | 'probe'> {
   readonly identity: ConstructorParameters<typeof LinkServer>[1];
-  listen(onLink: (link: LinkToProcess) => void): Promise<DirectoryListener>;
+  listen(lock: DirectoryLock, onLink: (link: LinkToProcess) => void): DirectoryListener;
   preload(): Promise<void>;
   /** Runs the node. Resolves when everything is closed, except the lock and the links. */
   own(parts: OwnerParts): Promise<void>;
@@ -55,7 +55,11 @@ export async function contend(
     let listener: DirectoryListener | undefined;
     try {
       links.accept(link, true);
-      if (plan.kind !== 'exclusive') listener = await listen(plan, system, links, logger);
+      if (plan.kind !== 'exclusive') {
+        listener = system.listen(lock, (other) => links.accept(other));
+        await startListening(plan, listener, logger);
+        void keepListening(system.clock, listener, links.closed);
+      }
       await system.own({ ...parts, lock, links, stopListening: async () => listener?.close() });
     } finally {
       await listener?.close();
@@ -69,33 +73,30 @@ export async function contend(
 }
 
 /** One process can do without the socket, for example on a file system that cannot hold one. */
-async function listen(
+async function startListening(
   { directory }: Plan,
-  system: DirectorySystem,
-  links: LinkServer,
+  listener: DirectoryListener,
   logger: Logger,
-): Promise<DirectoryListener | undefined> {
-  try {
-    const listener = await system.listen((link) => links.accept(link));
-    void keepListening(system.clock, listener, links.closed);
-    return listener;
-  } catch (error) {
-    const fields = { directory, reason: String(error) };
-    logger.warn(
-      fields,
-      'cannot create the socket of the data directory; other processes cannot attach',
+): Promise<void> {
+  await listener
+    .ensure()
+    .catch((error: unknown) =>
+      logger.warn(
+        { directory, reason: String(error) },
+        'cannot create the socket of the data directory; other processes cannot attach',
+      ),
     );
-    return undefined;
-  }
 }
 
+/** The disk may have been full, or a cleanup job may delete the socket. */
 async function keepListening(
   clock: Clock,
   listener: DirectoryListener,
   signal: AbortSignal,
 ): Promise<void> {
   while (!signal.aborted) {
-    await listener.repair();
-    await sleep(clock, beatMs, signal).catch(() => undefined);
+    await sleep(clock, beatMs, signal)
+      .then(() => listener.ensure())
+      .catch(() => undefined);
   }
 }

@@ -17,8 +17,8 @@ export const socketName = 'socket';
 const unfinishedName = 'socket.unfinished';
 
 export interface DirectoryListener {
-  /** Listens again if a cleanup job has deleted the socket. Never rejects. */
-  repair(): Promise<void>;
+  /** Creates the socket, unless it exists or the listener is closed. */
+  ensure(): Promise<void>;
   /** Accepted connections stay open. The file stays too, and tells commands that a takeover may be under way. */
   close(): Promise<void>;
   /** Follows `close`. */
@@ -35,35 +35,35 @@ export function connectToOwner(directory: string): Promise<Socket> {
   });
 }
 
-export async function listenInDirectory(
-  directory: string,
+/** `locate` returns the path of the directory, and throws once that is lost. */
+export function listenInDirectory(
+  locate: () => string,
   onSocket: (socket: Socket) => void,
-): Promise<DirectoryListener> {
-  const path = join(directory, socketName);
-  const listen = (): Promise<Server> =>
-    process.platform === 'win32' ? listenOnPipe(path, onSocket) : listenOnFile(directory, onSocket);
-  let server = await listen();
+): DirectoryListener {
+  let server: Server | undefined;
   let isClosed = false;
-  let repairing: Promise<void> | undefined;
-  const repair = async (): Promise<void> => {
-    if (isClosed || (await lstat(path).catch(() => undefined)) !== undefined) return;
-    // After a deletion of the whole directory, the path may belong to another one.
-    await stat(join(directory, 'identity'));
-    server.close();
-    server = await listen();
+  let ensuring: Promise<void> | undefined;
+  const pathNow = (): string => join(locate(), socketName);
+  const ensure = async (): Promise<void> => {
+    if (isClosed || (server !== undefined && (await lstat(pathNow()).catch(() => false)))) return;
+    server?.close();
+    server = undefined;
+    server = await (process.platform === 'win32'
+      ? listenOnPipe(pathNow(), onSocket)
+      : listenOnFile(locate(), onSocket));
   };
   return {
-    repair: () =>
-      (repairing ??= repair()
-        .catch(() => undefined)
-        .finally(() => (repairing = undefined))),
+    ensure: () => (ensuring ??= ensure().finally(() => (ensuring = undefined))),
     async close() {
       if (isClosed) return;
       isClosed = true;
-      await repairing;
-      server.close();
+      await ensuring?.catch(() => undefined);
+      server?.close();
     },
-    remove: () => rm(path).catch(() => undefined),
+    remove: () =>
+      Promise.resolve()
+        .then(() => rm(pathNow()))
+        .catch(() => undefined),
   };
 }
 
@@ -78,10 +78,17 @@ async function listenOnFile(
     throw new Error(`${path} is not a socket; move it`);
   const server = createServer(onSocket);
   await rm(unfinished, { force: true });
-  await withShortPath(directory, (short) =>
-    // Workers of node:cluster would otherwise listen through their primary.
-    once(server.listen({ path: join(short, unfinishedName), exclusive: true }), 'listening'),
-  );
+  const listen = (): Promise<unknown> =>
+    withShortPath(directory, (short) =>
+      // Workers of node:cluster would otherwise listen through their primary.
+      once(server.listen({ path: join(short, unfinishedName), exclusive: true }), 'listening'),
+    );
+  await listen().catch(async (error: unknown) => {
+    if (existing === undefined) throw error;
+    // The socket of a killed owner holds an inode, and would make other processes suspect another host.
+    await rm(path);
+    await listen();
+  });
   // A failed accept, for example with EMFILE, affects only that connection.
   server.on('error', () => undefined);
   try {

@@ -69,7 +69,7 @@ function explanationOf(error: unknown): string {
     case 'EPERM':
       return 'this user may not use its socket; run all processes as one user, or as one group that can write the directory';
     case 'ENOENT':
-      return "it has no socket, so it is held by 'loglog serve', Node.start, an offline command, open with exclusive, or a release before 0.7.0; stop that, or connect to its port with the option cluster";
+      return "it has no socket, so it is held by 'loglog serve', Node.start, an offline command, open with exclusive, or a release before 0.7.0, or its disk is full; stop that process, connect to its port with the option cluster, or free disk space";
     case 'ECONNREFUSED':
       return 'its socket does not answer here, so it is held on another host or virtual machine, or by a program that does not share it; stop that, or connect to its port with the option cluster';
     default:

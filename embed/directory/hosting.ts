@@ -1,31 +1,22 @@
 /** The streams and jobs of a running node, served to the processes of its data directory until it stops. */
 import { join } from 'node:path';
-import { deferred, Scope, sleep, timeoutMsMax, untilAborted } from '../../common/call-scope.js';
+import { Scope, untilAborted } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
-import type { Clock } from '../../common/clock.js';
-import type { Logger } from '../../common/logger.js';
 import { jobsService } from '../../jobs/service/endpoint.js';
 import { JobHost } from '../../jobs/service/job-host.js';
 import { relayHandler } from '../../jobs/service/relay.js';
-import { isDiskFull } from '../../machine/failures.js';
-import { opening } from '../../machine/machine-options.js';
 import type { LogLogError } from '../../proto/errors.js';
-import { asLogLogError } from '../../proto/errors.js';
 import type { RelayHost } from '../../proto/relay.js';
-import { warnIfSlow } from '../../streams/open-streams.js';
-import { canRetryOpening } from '../../streams/service/root-gateway.js';
 import { streamsService } from '../../streams/shards/relay-frames.js';
-import { Streams } from '../../streams/streams.js';
 import { Cleanup } from '../cleanup.js';
 import type { LinkServer } from './link-server.js';
 import type { ServedNode } from './local-services.js';
 import { LocalServices } from './local-services.js';
-import type { SharedOptions } from './plan.js';
+import type { RootStreamsParts } from './root-streams.js';
+import { openRootStreams } from './root-streams.js';
 
-const retryMs = 1000;
-
-/** How long an owner that closes waits for the writes of other processes, and then for its own appends. */
+/** How long an owner that closes waits for the writes in progress, and then for its own appends. */
 const drainMs = 1000;
 
 export interface HostedNode extends ServedNode {
@@ -34,23 +25,20 @@ export interface HostedNode extends ServedNode {
   client(): Client;
 }
 
-export interface HostingParts {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface HostingParts extends RootStreamsParts {
   readonly links: LinkServer;
-  /** Undefined keeps the stores in memory. */
-  readonly directory: string | undefined;
-  readonly options: SharedOptions;
   /** See `ReplicaOptions`. */
   readonly privateSinceMs?: number | undefined;
   /** The signal of a scope. */
   readonly stopping: AbortSignal;
+  /** Whether the directory was deleted or replaced, so that no process may take over. */
+  readonly isLost: () => boolean;
   readonly onReady: () => void;
   readonly onHandover: () => void;
   readonly stopListening: () => Promise<void>;
 }
 
-/** Resolves when the stores are closed, after `stopping` was aborted or the node has failed. */
+/** Resolves when the stores are closed, after `stopping` was aborted, the node has failed, or the owner has yielded. */
 export async function host(node: HostedNode, parts: HostingParts): Promise<void> {
   const { clock, logger, links, directory, options, privateSinceMs, stopping } = parts;
   const running = new Scope(clock, 'the node', {}, stopping);
@@ -58,7 +46,7 @@ export async function host(node: HostedNode, parts: HostingParts): Promise<void>
   const cleanup = new Cleanup();
   try {
     const log = { id: node.facts.id, logger, client: () => node.client(), [internal]: node.relays };
-    const streams = await openStreams(log, parts, running.signal);
+    const streams = await openRootStreams(log, parts, running.signal);
     cleanup.add(() => streams.close());
     const client = node.client();
     cleanup.add(() => client.close({ timeoutMs: drainMs }));
@@ -80,10 +68,11 @@ export async function host(node: HostedNode, parts: HostingParts): Promise<void>
     });
     links.serve(services);
     parts.onReady();
-    await untilAborted(deferred().promise, running.signal).catch(() => undefined);
-    if (!stopping.aborted && running.reason !== undefined) links.tellFailure(running.reason);
+    await untilAborted(links.yieldRequested, running.signal).catch(() => undefined);
+    if (!stopping.aborted && running.reason !== undefined)
+      links.tellFailure(running.reason, parts.isLost() ? 'all' : 'own');
     await parts.stopListening();
-    await links.leave();
+    await links.leave(running.signal.aborted ? 'closing' : 'yielding');
     if (links.hasSuccessor) parts.onHandover();
     await services.drain(clock, drainMs);
   } catch (error) {
@@ -92,39 +81,4 @@ export async function host(node: HostedNode, parts: HostingParts): Promise<void>
     throw running.reason ?? error;
   }
   await cleanup.run();
-}
-
-/** Waits for a quorum, for disk space, and for a new node to receive its streams, as `serve` does. */
-async function openStreams(
-  log: Parameters<typeof Streams.open>[0],
-  { clock, logger, directory, options: { hotBytes, acceptLineage } }: HostingParts,
-  signal: AbortSignal,
-): Promise<Streams> {
-  const options = {
-    logger,
-    directory: directory === undefined ? null : join(directory, 'streams'),
-    ...(hotBytes !== undefined && { hotBytes }),
-    ...(acceptLineage !== undefined && { acceptLineage }),
-    [opening]: { signal, timeoutMs: timeoutMsMax },
-  };
-  const slow = warnIfSlow(clock, logger);
-  for (let hasWarned = false; ;) {
-    try {
-      const streams = await Streams.open(log, options);
-      slow.cancel();
-      return streams;
-    } catch (error) {
-      if (signal.aborted || !canRetryOpening(error)) {
-        slow.cancel();
-        throw error;
-      }
-      if (isDiskFull(error) && !hasWarned) {
-        slow.cancel();
-        const { message: reason } = asLogLogError(error);
-        logger.warn({ reason }, 'the stream store needs disk space; waiting');
-        hasWarned = true;
-      }
-      await sleep(clock, retryMs, signal).catch(() => undefined);
-    }
-  }
 }

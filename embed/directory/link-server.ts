@@ -2,11 +2,11 @@
 import type { Deferred } from '../../common/call-scope.js';
 import { deferred, Scope, sleep, untilAborted } from '../../common/call-scope.js';
 import type { Clock } from '../../common/clock.js';
-import { LogLogError } from '../../proto/errors.js';
+import { assert, LogLogError } from '../../proto/errors.js';
 import type { FromNode, Port, ToNode } from '../../proto/port.js';
 import type { NodeEvent } from '../../server/index.js';
 import type { LinkToProcess, NodeFacts, OwnerControl, ToOwner } from './link.js';
-import { beatMs, linkVersion, plainError } from './link.js';
+import { beatMs, compareReleases, linkVersion, plainError } from './link.js';
 import type { SharedOptions } from './plan.js';
 
 /** How long an owner that closes keeps serving while a successor loads its code. */
@@ -18,20 +18,30 @@ const nextCandidateMs = 500;
 export interface Service {
   readonly node: NodeFacts;
   readonly options: SharedOptions;
+  readonly hasWrites: boolean;
   /** Serves the calls of one process. Returns a function that cancels them. */
-  serve(port: Port<readonly FromNode[], ToNode>, isOwn: boolean): () => void;
+  serve(port: Port<readonly FromNode[], ToNode>): () => void;
 }
 
 interface Attached {
   readonly link: LinkToProcess;
   readonly isOwn: boolean;
   hasSaidHello: boolean;
+  release?: string | undefined;
+  /** Whether it has asked the owner to yield. */
+  isClaiming?: true;
   isPreparing?: true;
   /** Set once it is served. */
   calls?: { readonly deliver: (message: ToNode) => void; readonly cancel: () => void };
   /** Resolves when it has declined to take over, or has left. */
   readonly declined: Deferred<void>;
 }
+
+/** starting → serving → leaving → closed. A node that fails to start goes from `starting` to `closed`. */
+type State =
+  | { readonly name: 'starting' }
+  | { readonly name: 'serving' | 'leaving'; readonly service: Service }
+  | { readonly name: 'closed' };
 
 export class LinkServer {
   /** Set by `leave`. */
@@ -44,17 +54,23 @@ export class LinkServer {
   readonly #prepared = deferred<true>();
   /** The last event about the leader, and the last about the disk. After a takeover, processes connect too late for them. */
   readonly #events = new Map<boolean, OwnerControl>();
-  #service: Service | undefined;
+  readonly #yieldRequested = deferred<void>();
+  #state: State = { name: 'starting' };
   #isBeating = false;
 
   constructor(clock: Clock, owner: { readonly pid: number; readonly release: string }) {
     this.#clock = clock;
-    this.#greeting = { call: 0, type: 'greeting', versions: [linkVersion], ...owner };
+    this.#greeting = { call: 0, type: 'greeting', versions: [linkVersion], yields: true, ...owner };
     this.#scope = new Scope(clock, 'the links', {});
   }
 
   get closed(): AbortSignal {
     return this.#scope.signal;
+  }
+
+  /** Resolves when another process has asked for the directory. */
+  get yieldRequested(): Promise<void> {
+    return this.#yieldRequested.promise;
   }
 
   accept(link: LinkToProcess, isOwn = false): void {
@@ -71,13 +87,15 @@ export class LinkServer {
         this.#attached.delete(attached);
         attached.calls?.cancel();
         attached.declined.resolve();
+        if (attached.hasSaidHello) this.#tellAttached();
       },
     );
   }
 
   /** Tells the processes that the node is ready, and serves their calls from now on. */
   serve(service: Service): void {
-    this.#service = service;
+    assert(this.#state.name === 'starting', 'an owner starts to serve once');
+    this.#state = { name: 'serving', service };
     for (const attached of this.#attached) this.#admit(attached);
   }
 
@@ -87,53 +105,81 @@ export class LinkServer {
     for (const { link } of this.#attached) link.send([message]);
   }
 
-  /** The other processes take over instead. */
-  tellFailure(error: LogLogError): void {
+  /** The processes that are not told take over instead. */
+  tellFailure(error: LogLogError, whom: 'own' | 'all'): void {
     for (const { link, isOwn } of this.#attached)
-      if (isOwn) link.send([{ call: 0, type: 'failed', error: plainError(error) }]);
+      if (isOwn || whom === 'all')
+        link.send([{ call: 0, type: 'failed', error: plainError(error) }]);
   }
 
-  /** Lets another process get ready, and tells all to hold their further calls. */
-  async leave(): Promise<void> {
+  /** Lets another process get ready, and tells all to hold their further calls. After a yield, the own process attaches. */
+  async leave(reason: 'closing' | 'yielding'): Promise<void> {
     this.hasSuccessor = await this.#findSuccessor();
-    this.#service = undefined;
-    this.#toOthers({ call: 0, type: 'leaving', hasSuccessor: this.hasSuccessor });
+    assert(this.#state.name === 'serving', 'only an owner that serves hands over');
+    this.#state = { ...this.#state, name: 'leaving' };
+    const leaving = { call: 0, type: 'leaving', hasSuccessor: this.hasSuccessor } as const;
+    for (const { link, isOwn } of this.#attached)
+      if (!isOwn || reason === 'yielding') link.send([leaving]);
   }
 
   async close(): Promise<void> {
+    const isAnswered = this.#state.name === 'leaving' && !this.#state.service.hasWrites;
+    this.#state = { name: 'closed' };
     this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the owner has closed the data directory'));
     // The last replies are sent at the end of this turn.
     await new Promise<void>((resolve) => this.#clock.soon(resolve));
-    for (const { link } of this.#attached) link.close();
+    for (const { link, isOwn } of this.#attached) {
+      if (isOwn && isAnswered) link.send([{ call: 0, type: 'answered' }]);
+      link.close();
+    }
   }
 
   #received(attached: Attached, message: ToOwner): void {
     if (message.type === 'prepared') this.#prepared.resolve(true);
     else if (message.type === 'preparing') attached.isPreparing = true;
     else if (message.type === 'declined') attached.declined.resolve();
-    else if (message.type === 'hello') {
+    else if (message.type === 'yield') {
+      attached.isClaiming = true;
+      this.#yieldRequested.resolve();
+    } else if (message.type === 'hello') {
       attached.hasSaidHello = true;
+      attached.release = typeof message.release === 'string' ? message.release : undefined;
+      this.#tellAttached();
       this.#admit(attached);
     } else attached.calls?.deliver(message);
   }
 
+  #tellAttached(): void {
+    const others = [...this.#attached].filter(({ isOwn, hasSaidHello }) => !isOwn && hasSaidHello);
+    const hasEarlier = others.some(({ release }) => release === undefined);
+    const message = { call: 0, type: 'attached', count: others.length, hasEarlier } as const;
+    for (const { link, isOwn } of this.#attached) if (isOwn || hasEarlier) link.send([message]);
+  }
+
   #admit(attached: Attached): void {
-    const service = this.#service;
-    if (service === undefined || !attached.hasSaidHello || attached.calls !== undefined) return;
-    const { link, isOwn } = attached;
+    const state = this.#state;
+    if (state.name !== 'serving' || !attached.hasSaidHello || attached.calls !== undefined) return;
+    const [{ service }, { link }] = [state, attached];
     let deliver: (message: ToNode) => void = () => undefined;
     const port: Port<readonly FromNode[], ToNode> = {
       postMessage: (messages, transferred) => link.send(messages, transferred),
       on: (_event, listener) => (deliver = listener),
     };
-    const cancel = service.serve(port, isOwn);
+    const cancel = service.serve(port);
     attached.calls = { deliver, cancel };
     link.send([{ call: 0, type: 'ready', node: service.node, options: service.options }]);
   }
 
-  /** Begins with the newest process, which a rolling deployment replaces last. */
+  /** Prefers a process that has asked, then the latest release, then the newest process, which a deployment replaces last. */
   async #findSuccessor(): Promise<boolean> {
-    const candidates = [...this.#attached].filter(({ isOwn, calls }) => !isOwn && calls).reverse();
+    const candidates = [...this.#attached]
+      .filter(({ isOwn, calls }) => !isOwn && calls)
+      .reverse()
+      .sort(
+        (a, b) =>
+          Number(b.isClaiming ?? 0) - Number(a.isClaiming ?? 0) ||
+          compareReleases(b.release, a.release),
+      );
     const scope = new Scope(this.#clock, 'the handover', { timeoutMs: prepareMsMax });
     const askAll = async (): Promise<false> => {
       for (const candidate of candidates) {
@@ -155,16 +201,13 @@ export class LinkServer {
     }
   }
 
-  #toOthers(message: OwnerControl): void {
-    for (const { link, isOwn } of this.#attached) if (!isOwn) link.send([message]);
-  }
-
   /** Runs while other processes are attached. */
   async #beat(): Promise<void> {
     this.#isBeating = true;
     while (!this.closed.aborted && [...this.#attached].some(({ isOwn }) => !isOwn)) {
       await sleep(this.#clock, beatMs, this.closed).catch(() => undefined);
-      this.#toOthers({ call: 0, type: 'beat' });
+      for (const { link, isOwn } of this.#attached)
+        if (!isOwn) link.send([{ call: 0, type: 'beat' }]);
     }
     this.#isBeating = false;
   }

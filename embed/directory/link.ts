@@ -4,7 +4,7 @@
  *
  * The owner sends `greeting` at once, the process answers `hello`, and calls begin after `ready`. An owner that closes
  * sends `prepare` to one process after another until one has `prepared`, then `leaving` to all, and closes the links once
- * it has released the lock.
+ * it has released the lock. A process that answers `ready` with `yield` starts the same handover, and is asked first.
  */
 import { LogLogError } from '../../proto/errors.js';
 import type { FromNode, ToNode } from '../../proto/port.js';
@@ -36,23 +36,35 @@ export type OwnerControl = { readonly call: 0 } & (
       readonly versions: readonly number[];
       readonly release: string;
       readonly pid: number;
+      /** Whether it obeys `yield`. Releases before 0.10.0 do not. */
+      readonly yields?: boolean;
     }
   | { readonly type: 'ready'; readonly node: NodeFacts; readonly options: SharedOptions }
   | { readonly type: 'beat' }
   | { readonly type: 'event'; readonly event: NodeEvent }
   | { readonly type: 'prepare' }
-  /** The calls in flight are still answered. Later ones belong to the next owner. */
+  /** The calls in flight are still answered. Later ones belong to the next owner. The own process gets it only in a yield. */
   | { readonly type: 'leaving'; readonly hasSuccessor: boolean }
-  /** Sent only to the owner's own process. */
+  /** The last message. A relayed call that has no reply by now was not executed. */
+  | { readonly type: 'answered' }
+  /** The set of attached processes has changed. `hasEarlier` is true if one is of a release that cannot yield. */
+  | { readonly type: 'attached'; readonly count: number; readonly hasEarlier: boolean }
+  /** Sent to the owner's own process, and to all others if the directory is lost. */
   | { readonly type: 'failed'; readonly error: PlainError }
 );
 
-export type ProcessControl = { readonly call: 0 } & (
-  | { readonly type: 'hello'; readonly version: number }
-  | { readonly type: 'preparing' }
-  | { readonly type: 'prepared' }
-  | { readonly type: 'declined' }
-);
+export type ProcessControl = { readonly call: 0 } &
+  /** Releases before 0.10.0 do not send `release`. */
+  (
+    | { readonly type: 'hello'; readonly version: number; readonly release?: string }
+    | { readonly type: 'yield' }
+    | { readonly type: 'preparing' }
+    | { readonly type: 'prepared' }
+    | { readonly type: 'declined' }
+  );
+
+export type Greeting = Extract<OwnerControl, { type: 'greeting' }>;
+export type Ready = Extract<OwnerControl, { type: 'ready' }>;
 
 export type FromOwner = FromNode | OwnerControl;
 export type ToOwner = ToNode | ProcessControl;
@@ -67,6 +79,13 @@ export interface Link<Sent, Received> {
 
 export type LinkToOwner = Link<ToOwner, FromOwner>;
 export type LinkToProcess = Link<FromOwner, ToOwner>;
+
+/** Positive if `one` is the later release. An unknown release precedes all others. */
+export function compareReleases(one = '', other = ''): number {
+  const partOf = (release: string, index: number): number =>
+    Number.parseInt(release.split('.')[index] ?? '', 10) || 0;
+  return [0, 1, 2].map((index) => partOf(one, index) - partOf(other, index)).find(Boolean) ?? 0;
+}
 
 /** An error as data, because a structured clone of an Error loses its code. */
 export type PlainError = Omit<LogLogError, 'name' | 'stack' | 'cause' | 'retryable'>;

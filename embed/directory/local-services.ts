@@ -25,7 +25,7 @@ export class LocalServices implements Service {
   readonly #hosted: ServedNode;
   readonly #logger: Logger;
   readonly #handlers: ReadonlyMap<string, RelayHandler>;
-  /** Of other processes. The own one has waited for its writes before it stopped the node. */
+  /** Relayed writes in progress. */
   #writes = 0;
   #drained: (() => void) | undefined;
 
@@ -42,11 +42,15 @@ export class LocalServices implements Service {
     this.#handlers = new Map(Object.entries(handlers));
   }
 
-  serve(port: Parameters<Service['serve']>[0], isOwn: boolean): () => void {
+  get hasWrites(): boolean {
+    return this.#writes > 0;
+  }
+
+  serve(port: Parameters<Service['serve']>[0]): () => void {
     const { service, others } = this.#hosted;
     const connections = new Map<string, Connection>();
     const cancel = servePort(port, service, this.#logger, {
-      relay: (call, signal) => this.#relay(call, signal, isOwn),
+      relay: (call, signal) => this.#relay(call, signal),
       serviceAt: (address) => {
         if (address === this.node.address) return service;
         const connection = connections.get(address) ?? others.open(address);
@@ -69,7 +73,7 @@ export class LocalServices implements Service {
     timer.cancel();
   }
 
-  #relay(call: LocalCall, signal: AbortSignal, isOwn: boolean): Promise<Buffer> {
+  #relay(call: LocalCall, signal: AbortSignal): Promise<Buffer> {
     if (this.#drained !== undefined)
       throw new LogLogError('SHUTTING_DOWN', 'the owner of the data directory is closing');
     const handler = this.#handlers.get(call.service);
@@ -78,7 +82,7 @@ export class LocalServices implements Service {
         'PROTOCOL_VERSION',
         'the owner of the data directory lacks this feature; upgrade it',
       );
-    if (isOwn || call.right === 'read') return handler(call, signal);
+    if (call.right === 'read') return handler(call, signal);
     this.#writes += 1;
     return handler(call, signal).finally(() => {
       if ((this.#writes -= 1) === 0) this.#drained?.();

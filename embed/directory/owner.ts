@@ -10,15 +10,18 @@ import type { Logger } from '../../common/logger.js';
 import { systemClock, systemRandom } from '../../common/system.js';
 import { Volume } from '../../common/volume.js';
 import { LogLogError } from '../../proto/errors.js';
+import { systemDisk } from '../../server/disk/system-disk.js';
+import type { NodeEvent } from '../../server/index.js';
 import { ServerNode } from '../../server/node/node.js';
 import { applicationEntryMessage } from '../../server/replica/space/space-usage.js';
 import type { NodeOptions } from '../../server/settings/options.js';
-import { nodeOptionTypes, resolveOptions } from '../../server/settings/options.js';
+import { resolveOptions } from '../../server/settings/options.js';
 import { DiskWait } from '../disk-wait.js';
 import { growFromOne } from '../grow.js';
 import type { OwnerParts } from './contender.js';
 import type { HostedNode } from './hosting.js';
 import { host } from './hosting.js';
+import { checkAlone, withStoredNames } from './node-names.js';
 import type { Plan } from './plan.js';
 import { nodeOptionsOf } from './plan.js';
 
@@ -27,21 +30,22 @@ const entryRemedy =
   'to release the space behind this entry, set retainBytes, which deletes your oldest entries but no stream or job';
 
 /** Resolves when everything is closed, except the lock and the links. */
-export async function own(plan: Plan, parts: OwnerParts): Promise<void> {
+export async function own(given: Plan, parts: OwnerParts): Promise<void> {
   const { links, lock, stopping } = parts;
   if (stopping.aborted) return;
   const startedMs = systemClock.monotonicMs();
-  const options = knownOptions(nodeOptionsOf(plan));
+  const plan = await withStoredNames(given, systemDisk);
+  const options = nodeOptionsOf(plan);
   const { directory, id, clusterName, peers = {}, volumeBytes = Infinity } = options;
   const diskWait = new DiskWait(new Volume(directory, volumeBytes, systemClock), parts.logger);
-  const logger = adapted(parts.logger, diskWait);
+  const logger = adapted(parts.logger);
   try {
     const others = await transportToOthers(options);
-    const server = await ServerNode.start(
-      { ...options, logger },
-      (event) => links.tell(event),
-      lock,
-    );
+    const onEvent = (event: NodeEvent): void => {
+      if (event.type === 'degraded') diskWait.noteFullDisk();
+      links.tell(event);
+    };
+    const server = await ServerNode.start({ ...options, logger }, onEvent, lock);
     const node = hostedNode(server, others, logger);
     const scope = new Scope(systemClock, 'growing the cluster', {});
     const status = () => server.service.status({}, scope.signal);
@@ -52,6 +56,7 @@ export async function own(plan: Plan, parts: OwnerParts): Promise<void> {
       scope.signal,
     );
     try {
+      if (server.peerAddress === undefined) checkAlone(directory, id, await status());
       await host(node, {
         ...parts,
         clock: systemClock,
@@ -59,6 +64,8 @@ export async function own(plan: Plan, parts: OwnerParts): Promise<void> {
         directory,
         options: { ...plan.options, id, clusterName },
         privateSinceMs: isPrivate(node.facts) && !isTakeover(plan) ? startedMs : undefined,
+        isLost: () => lock.guard?.loss !== undefined,
+        onFullDisk: () => diskWait.noteFullDisk(),
         onReady: () => diskWait.end(),
       });
     } finally {
@@ -77,12 +84,6 @@ function isPrivate({ address, peerAddress }: HostedNode['facts']): boolean {
 
 function isTakeover({ kind }: Plan): boolean {
   return kind !== 'first' && kind !== 'exclusive';
-}
-
-/** The previous owner may have been a later release. Its other options are still passed on to the next owner. */
-function knownOptions(options: NodeOptions): NodeOptions {
-  const known = Object.entries(options).filter(([name]) => name in nodeOptionTypes);
-  return Object.fromEntries(known) as unknown as NodeOptions;
 }
 
 /** gRPC takes long to load, and a cluster of one has no other nodes. */
@@ -113,7 +114,7 @@ function hostedNode(server: ServerNode, others: Transport, logger: Logger): Host
 }
 
 /** Adapts the messages of a node to an application. */
-function adapted(logger: Logger, diskWait: DiskWait): Logger {
+function adapted(logger: Logger): Logger {
   // `open` follows that advice itself if the cluster has one member.
   const isAdviceToGrow = (fields: object): boolean =>
     'strangers' in fields && 'members' in fields && Object(fields.members).length === 1;
@@ -124,8 +125,6 @@ function adapted(logger: Logger, diskWait: DiskWait): Logger {
       else logger.warn({ ...fields, remedy: entryRemedy }, message);
     },
     warn(fields, message) {
-      if (/^(disk is full;|the stream store needs disk space)/.test(message))
-        diskWait.noteFullDisk();
       if (!isAdviceToGrow(fields)) logger.warn(fields, message);
     },
   };

@@ -1,5 +1,6 @@
 /** What a process starts if it gets the lock of a data directory. */
 import type { NodeOptions } from '../../server/index.js';
+import { nodeOptionTypes } from '../../server/settings/options.js';
 import type { StreamsOptions } from '../../streams/streams-options.js';
 
 /** The options that apply to the directory, whichever process has passed them. It has no defaults, and paths are absolute. */
@@ -13,7 +14,7 @@ export interface Plan {
    * - `exclusive`: fails if the lock is held, and lets no other process attach.
    * - `first`: the call of `open`. It may create the directory.
    * - `takeover`: the owner has left.
-   * - `successor`: the owner is about to leave. The code is loaded before the lock is free.
+   * - `successor`: the owner is about to leave, or to yield. The code is loaded before the lock is free.
    */
   readonly kind: 'exclusive' | 'first' | 'takeover' | 'successor';
 }
@@ -21,13 +22,14 @@ export interface Plan {
 /** A quarter of the default of `serve`: the memory is the application's, and the stream store has its own cache. */
 const recentBytesDefault = 8 * 2 ** 20;
 
+/** The previous owner may have been a later release. Its unknown options are only passed on to the next owner. */
 export function nodeOptionsOf({ directory, options }: Omit<Plan, 'kind'>): NodeOptions {
-  const { hotBytes: _hotBytes, acceptLineage: _acceptLineage, ...node } = options;
+  const known = Object.entries(options).filter(([name]) => name in nodeOptionTypes);
   return {
     id: 'n1',
     clusterName: 'loglog',
     recentBytesMax: recentBytesDefault,
-    ...node,
+    ...Object.fromEntries(known),
     directory,
   };
 }

@@ -1,9 +1,9 @@
 /** The real lock and socket of a data directory. The code of an owner is loaded on demand, because most contenders lose. */
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
+import { directoryLoss } from '../../common/directory-guard.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import { systemClock } from '../../common/system.js';
-import { LogLogError } from '../../proto/errors.js';
 import { packageVersion } from '../../proto/generated.js';
 import { systemDisk } from '../../server/disk/system-disk.js';
 import type { DirectorySystem } from './contender.js';
@@ -22,7 +22,11 @@ export function systemDirectory(plan: Plan): DirectorySystem {
       return systemDisk.lock(directory);
     },
     probe: async () => void (await connectToOwner(directory)).destroy(),
-    listen: (onLink) => listenInDirectory(directory, (socket) => onLink(socketLink(socket))),
+    listen: ({ guard }, onLink) =>
+      listenInDirectory(
+        () => guard?.locate(directory) ?? directory,
+        (socket) => onLink(socketLink(socket)),
+      ),
     preload: preloadOwner,
     own: async (parts) => (await import('./owner.js')).own(plan, parts),
   };
@@ -37,8 +41,6 @@ export async function preloadOwner(): Promise<void> {
 /** A takeover would otherwise start an empty node in its place. */
 async function checkNotDeleted(directory: string): Promise<void> {
   await access(join(directory, 'identity')).catch((error: unknown) => {
-    if (systemCodeOf(error) !== 'ENOENT') return;
-    const message = `data directory ${directory} was deleted or moved while in use; put it back if its data is needed, and restart`;
-    throw new LogLogError('DISK_FAILED', message);
+    if (systemCodeOf(error) === 'ENOENT') throw directoryLoss(directory);
   });
 }

@@ -33,13 +33,10 @@ export function serveGateway(
   const { transport } = client.environment;
   const node = { facts, service: transport.open(facts.address).service, others: transport };
   const link = portLink<FromNode, ToNode>(port);
-  const cancel = new LocalServices(node, {}, logger, { [streamsService]: localHandler }).serve(
-    {
-      postMessage: (messages, transferred) => link.send(messages, transferred),
-      on: (_event, listener) => link.listen(listener, () => undefined),
-    },
-    true,
-  );
+  const cancel = new LocalServices(node, {}, logger, { [streamsService]: localHandler }).serve({
+    postMessage: (messages, transferred) => link.send(messages, transferred),
+    on: (_event, listener) => link.listen(listener, () => undefined),
+  });
   return () => {
     cancel();
     link.close();

@@ -21,11 +21,16 @@ export interface Claim {
   readonly clusterId: string;
 }
 
+export type ClaimedIdentity = Pick<Identity, 'nodeId' | 'clusterName' | 'clusterId'>;
+
 interface Claimed {
   readonly id: NodeId;
   readonly clusterName: string;
   readonly directory: string;
+  /** Empty if the node has no port for peers. */
   readonly peerAddress: string;
+  /** The ID of this node alone if its options name no other. */
+  readonly members: readonly NodeId[];
 }
 
 /**
@@ -40,7 +45,7 @@ export function isClaimable({ nodeId, founders }: Identity, members: readonly No
  * Whether the answer comes from another cluster of this name that has this node as a member. A cluster that only tries
  * to add the node has no claim. Release 0.2.0 lists only its founding members.
  */
-export function isClaim(own: Identity, answer: ClusterAnswer): boolean {
+export function isClaim(own: ClaimedIdentity, answer: ClusterAnswer): boolean {
   return (
     answer.phase === 'member' &&
     answer.clusterName === own.clusterName &&
@@ -67,13 +72,18 @@ export async function checkUnclaimed(disk: Disk, node: Claimed): Promise<void> {
 }
 
 export function claimError(node: Claimed, claim: Claim): LogLogError {
-  const { id, clusterName, directory, peerAddress } = node;
+  const { id, clusterName, directory } = node;
   return new LogLogError(
     'WRONG_CLUSTER',
     `${id} has bootstrapped a second cluster named ${clusterName}, but ${claim.nodeId} reports that it is a member of ` +
-      `cluster ${claim.clusterId}; move the contents of ${directory} to another directory, and start ${id} with ` +
-      `'--peer-listen ${peerAddress} --join ${claim.peerAddress}' in place of --peers; to read the entries that the ` +
-      `second cluster acknowledged, delete the file '${format.fileName}' in that other directory and serve it ` +
-      'without --peers, on another port',
+      `cluster ${claim.clusterId}; stop the processes that use ${directory}, move its contents to another directory, ` +
+      `and start ${id} ${rejoiningOptions(node, claim)}; to read the entries that the second cluster acknowledged, ` +
+      `delete the file '${format.fileName}' in that other directory and serve it without --peers, on another port`,
   );
+}
+
+function rejoiningOptions({ members, peerAddress }: Claimed, claim: Claim): string {
+  if (members.length !== 1) return 'again with the same options';
+  if (peerAddress === '') return 'with the peers of that cluster';
+  return `with '--peer-listen ${peerAddress} --join ${claim.peerAddress}' in place of --peers`;
 }

@@ -31,6 +31,8 @@ export interface DirectoryEnvironment {
   readonly random: RandomSource;
   readonly clock: Clock;
   readonly neighbours: Neighbours;
+  /** Called with the reason when the disk is full, and with null when it has space again, until the replica takes over. */
+  readonly onStalled?: (reason: string | null) => void;
 }
 
 interface Opened {
@@ -143,7 +145,7 @@ export async function openDirectory(
   environment: DirectoryEnvironment,
 ): Promise<Directory> {
   const { directory } = settings;
-  const space = spaceForStart(given, settings, environment.clock);
+  const space = spaceForStart(given, settings, environment);
   const disk = waitingDisk(given, space);
   const found = await valueOrCorruption(loadIdentity(disk, directory));
   const opened =
@@ -159,9 +161,10 @@ export async function openDirectory(
 function spaceForStart(
   disk: Disk,
   { name, directory, logger }: LogSettings,
-  clock: Clock,
+  { clock, onStalled }: DirectoryEnvironment,
 ): DiskSpace {
   const space = new DiskSpace(clock, (reason) => {
+    onStalled?.(reason);
     if (reason === null) return;
     logger.warn({ reason }, 'disk is full; waiting for space to start');
     // If this fails too, only the operator can free space.

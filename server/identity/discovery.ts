@@ -3,6 +3,7 @@
  * answers before a node has an identity, and also when it serves.
  */
 import type { Clock } from '../../common/clock.js';
+import { systemCodeOf } from '../../common/system-codes.js';
 import { LogLogError } from '../../proto/errors.js';
 import { nodesMax } from '../../proto/limits.js';
 import type { NodeId } from '../raft/types.js';
@@ -16,6 +17,8 @@ export const discoveryPath = '/cluster';
 const replyBytesMax = 4096;
 /** Until the whole reply has arrived, unless the caller allows more. */
 export const replyMsDefault = 1_000;
+
+const noClusterCode = 'NO_CLUSTER';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -109,6 +112,32 @@ export async function askAddresses(
   );
 }
 
+/** `absent` proves that no member of any cluster runs at the address. `unknown` proves nothing. */
+export type Probe =
+  | { readonly type: 'answered'; readonly answer: ClusterAnswer }
+  | { readonly type: 'absent' }
+  | { readonly type: 'unknown'; readonly reason: string };
+
+/** Nothing listens, the name has no address, or a node listens that has no cluster yet. */
+const absenceCodes: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ENOTFOUND', noClusterCode]);
+
+export async function probeAddress(
+  address: string,
+  clock: Clock,
+  certificates: NodeCertificates | undefined,
+  timeoutMs: number,
+): Promise<Probe> {
+  try {
+    const answer = decodeAnswer(await request(address, clock, timeoutMs, certificates));
+    return { type: 'answered', answer };
+  } catch (error) {
+    // A name with several addresses fails with one error for each.
+    const { errors = [error] } = error as Partial<AggregateError>;
+    if (errors.some((each) => absenceCodes.has(systemCodeOf(each)))) return { type: 'absent' };
+    return { type: 'unknown', reason: String(errors[0]) };
+  }
+}
+
 /** Rejects without a connection, on a timeout, for another status, and for too long a reply. */
 async function request(
   address: string,
@@ -135,8 +164,11 @@ async function request(
     sent.once('response', (response) => {
       const { statusCode } = response;
       if (statusCode !== 200) {
-        const known = statusCode === 503 ? 'it does not know its cluster yet' : undefined;
-        sent.destroy(new Error(known ?? `it replied with HTTP status ${statusCode}`));
+        sent.destroy(
+          statusCode === 503
+            ? Object.assign(new Error('it does not know its cluster yet'), { code: noClusterCode })
+            : new Error(`it replied with HTTP status ${statusCode}`),
+        );
         return;
       }
       const chunks: Buffer[] = [];

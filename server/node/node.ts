@@ -198,6 +198,8 @@ async function startNode(
   const directory = await openDirectory(disk, settings, {
     random: systemRandom,
     clock: systemClock,
+    onStalled: (reason) =>
+      onEvent(reason === null ? { type: 'recovered' } : { type: 'degraded', reason }),
     neighbours: {
       announce: (answer) => claims.announce(answer),
       ask: clusterDiscovery(settings, peers, nodeCertificates),
@@ -218,7 +220,7 @@ async function startNode(
     resourcesFor: (link) => logResources(link, peers, monitoring),
   });
   open.push(whileInDirectory(host, guard));
-  claims.start(host.defaultLog, disk);
+  await claims.start(host.defaultLog, disk, nodeCertificates);
   const service = createRouter(host);
   const server = await serveClients(settings, security, service);
   if (server !== undefined) {

@@ -108,7 +108,7 @@ export class Forwarder {
     name: Operation,
     node: RelayTarget['node'],
   ): boolean | Promise<boolean> {
-    // The owner of a directory cannot lose a reply.
+    // The owner of a directory cannot lose a reply. If it yields, it learns which calls were not executed.
     if (!isWrite(name) || (typeof node !== 'string' && node.isOwner)) return false;
     if (name !== 'upgrade') return this.#versions.hasSessions(log);
     this.#versions.forget(log);

@@ -4,7 +4,7 @@ import type { Client } from '../../client/client.js';
 import { deferred, Scope } from '../../common/call-scope.js';
 import type { Logger } from '../../common/logger.js';
 import { quiet } from '../../common/logger.js';
-import type { Contender } from '../../embed/directory/attachment.js';
+import type { Contender, DirectoryHold } from '../../embed/directory/attachment-parts.js';
 import { Attachment } from '../../embed/directory/attachment.js';
 import { clientOf } from '../../embed/directory/connect.js';
 import type { DirectorySystem, OwnerParts } from '../../embed/directory/contender.js';
@@ -42,6 +42,12 @@ export class SimulatedDirectory {
   };
   /** If set, no node starts. */
   startFailure: LogLogError | undefined;
+  /** If set, only a node with this option fails to start. */
+  failingOption: keyof SharedOptions | undefined;
+  /** As without a quorum. */
+  neverStarts = false;
+  /** If set, no owner can create its socket. */
+  socketFailure: Error | undefined;
   #count = 0;
 
   static async start(seed: number, size: number): Promise<SimulatedDirectory> {
@@ -58,12 +64,12 @@ export class SimulatedDirectory {
     return this.cluster.clock.monotonicMs();
   }
 
-  spawn(options: SharedOptions = {}, isExclusive = false): SharingProcess {
-    return new SharingProcess(this, (this.#count += 1), options, isExclusive);
+  spawn(options: SharedOptions = {}, isExclusive = false, release = '1.0.0'): SharingProcess {
+    return new SharingProcess(this, (this.#count += 1), options, isExclusive, release);
   }
 
-  open(options: SharedOptions = {}): Promise<Application> {
-    return this.spawn(options).open();
+  open(options: SharedOptions = {}, release?: string): Promise<Application> {
+    return this.spawn(options, false, release).open();
   }
 }
 
@@ -80,6 +86,8 @@ export class SharingProcess {
   /** Of the application's thread. */
   readonly clock: ProcessClock;
   readonly attachment: Attachment;
+  /** The release that its next contender loads. */
+  installedRelease: string;
   readonly #world: SimulatedDirectory;
   readonly #workerClock: ProcessClock;
   readonly #links = new Set<{ close(): void }>();
@@ -89,9 +97,11 @@ export class SharingProcess {
     pid: number,
     options: SharedOptions,
     isExclusive: boolean,
+    release: string,
   ) {
     this.#world = world;
     this.pid = pid;
+    this.installedRelease = release;
     this.clock = new ProcessClock(world.cluster.clock, 0);
     this.#workerClock = new ProcessClock(world.cluster.clock, 0);
     this.attachment = new Attachment({
@@ -99,7 +109,9 @@ export class SharingProcess {
       logger: world.logger,
       directory: '/data',
       options,
+      release,
       isExclusive,
+      hold: this.#hold(),
       connect: async () => {
         await pause(this.clock, 1);
         const { listener } = world;
@@ -154,6 +166,20 @@ export class SharingProcess {
     for (const link of this.#links) link.close();
   }
 
+  /** The directory is never replaced here; `directory/replaced` does that to real ones. */
+  #hold(): DirectoryHold {
+    const done = async (): Promise<void> => undefined;
+    const loss = (): undefined => undefined;
+    return {
+      sharers: undefined,
+      watch() {},
+      loss,
+      reserve() {},
+      cancelReservation: done,
+      close: done,
+    };
+  }
+
   /** From the application of this process to the worker thread of another, or its own. */
   #linkTo(owner: SharingProcess): [LinkToOwner, LinkToProcess] {
     const [near, far] = linkPair<never, never>((run) => this.#world.cluster.clock.after(0, run));
@@ -201,7 +227,7 @@ export class SharingProcess {
     };
     return {
       clock,
-      identity: { pid: this.pid, release: 'test' },
+      identity: { pid: this.pid, release: this.installedRelease },
       preload,
       lock: async () => {
         if (world.holder !== undefined) throw new LogLogError('DIRECTORY_IN_USE', 'it is in use');
@@ -212,9 +238,16 @@ export class SharingProcess {
         if (world.listener === undefined)
           throw Object.assign(new Error('no socket'), { code: 'ENOENT' });
       },
-      listen: async (accept) => {
-        world.listener = { process: this, accept };
-        return { close, remove: close, async repair() {} };
+      listen: (_lock, accept) => {
+        let isClosed = false;
+        return {
+          ensure: async () => {
+            if (world.socketFailure !== undefined) throw world.socketFailure;
+            if (!isClosed) world.listener = { process: this, accept };
+          },
+          close: () => ((isClosed = true), close()),
+          remove: close,
+        };
       },
       own: (parts) => preload().then(() => this.#own(plan, parts)),
     };
@@ -224,7 +257,9 @@ export class SharingProcess {
     const [world, clock] = [this.#world, this.#workerClock];
     const { clients, random } = world.cluster;
     const node = world.cluster.node('n1');
-    if (world.startFailure !== undefined) throw world.startFailure;
+    const isAffected = world.failingOption === undefined || world.failingOption in options;
+    if (world.startFailure !== undefined && isAffected) throw world.startFailure;
+    if (world.neverStarts) await deferred().promise;
     if (!this.isOwner || node.isRunning) world.errors.push('the directory has two writers');
     world.owners.push(options);
     await node.start();
@@ -246,6 +281,8 @@ export class SharingProcess {
         clock,
         directory: undefined,
         options: { id, ...options },
+        isLost: () => false,
+        onFullDisk() {},
         onReady() {},
       });
     } finally {

@@ -1,4 +1,4 @@
-/** Processes of one data directory start, exit, block, stop and are killed at random, under load. */
+/** Processes of one data directory start, exit, block, stop, yield and are killed at random, under load. */
 import t from 'tap';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { seeds } from '../harness/seeds.js';
@@ -19,6 +19,8 @@ class Run {
   readonly loads = new Map<Application, Promise<unknown>>();
   isLoaded = true;
   lastFence = 0;
+  /** The minor release of new processes. */
+  release = 0;
   #count = 0;
 
   constructor(world: SimulatedDirectory) {
@@ -26,7 +28,7 @@ class Run {
   }
 
   async start(): Promise<void> {
-    const app = await this.world.open();
+    const app = await this.world.open({}, `1.${this.release}.0`);
     const { streams, client, jobs } = app;
     if (this.seen.size === 0) await streams.create('s', json);
     this.running.add(app);
@@ -99,8 +101,13 @@ async function simulate(seed: number, size: number) {
       });
       for (const each of burst) each.catch((error: unknown) => run.failures.push(String(error)));
       await cluster.sleep(below(60) / 10);
-      const kind = below(8);
-      if (kind === 0) app.process.clock.pause(below(4000));
+      const kind = below(11);
+      if (kind >= 8) {
+        // The owner yields to the new release, also while its application is blocked.
+        if (kind === 8) app.process.clock.pause(below(4000));
+        run.release += 1;
+        await run.start();
+      } else if (kind === 0) app.process.clock.pause(below(4000));
       else if (kind === 1) app.process.stop(below(4000));
       else {
         run.running.delete(app);

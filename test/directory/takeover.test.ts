@@ -120,3 +120,94 @@ test('a takeover that fails is repeated, and then reported as a failure of the n
   killed.process.kill();
   t.equal(await last.process.attachment.failed, world.startFailure);
 });
+
+test('an owner yields to a process with options that the node lacks', async (t, world) => {
+  const script = await world.open();
+  await script.streams.create('s', text);
+  const app = await world.open({ http: '127.0.0.1:9000', hotBytes: 5, segmentBytesMax: 2 ** 20 });
+  t.ok(app.process.isOwner, 'before open resolves');
+  await script.streams.append('s', 'a');
+  await world.open({ electionTimeoutMs: 500, retainBytes: 2 ** 30 });
+  await world.open({ peerListen: 'no address' });
+  t.strictSame(world.owners, [{}, { id: 'n1', http: '127.0.0.1:9000', hotBytes: 5 }]);
+  app.process.kill();
+  t.equal(await textOf(script.streams.read('s')), 'a');
+  t.has(world.owners[2], { http: '127.0.0.1:9000', hotBytes: 5 });
+});
+
+test('a script that wins the lock after a crash does not remove the options', async (t, world) => {
+  const options = { id: 'n1', retainBytes: 2 ** 30, hotBytes: 5 };
+  const [owner, worker] = [await world.open(options), await world.open()];
+  worker.process.stop(5000);
+  owner.process.kill();
+  await world.open();
+  await world.cluster.sleep(10_000);
+  t.strictSame(world.owners, [options, {}, options]);
+});
+
+test('a process that cannot start the node with its options interrupts the owner once', async (t, world) => {
+  const owner = await world.open();
+  world.startFailure = new LogLogError('ADDRESS_IN_USE', 'the port is taken');
+  world.failingOption = 'http';
+  const other = await world.open({ http: '127.0.0.1:9000' });
+  await Promise.all([owner, other].map(({ streams }) => streams.create('s')));
+  await world.cluster.sleep(20_000);
+  t.ok(owner.process.isOwner);
+  t.equal(world.owners.length, 2);
+  t.match(world.warnings, [/opened with other options/]);
+});
+
+test('the latest release owns the directory', async (t, world) => {
+  const [old, latest] = [await world.open({}, '1.9.0'), await world.open({}, '1.10.0')];
+  t.ok(latest.process.isOwner);
+  const [second, newest] = [await world.open({}, '1.10.0'), await world.open({}, '1.9.1')];
+  await latest.close();
+  await Promise.all([old, newest].map(({ streams }) => streams.create('s')));
+  t.ok(second.process.isOwner, 'it is preferred as the successor');
+  t.equal(world.owners.length, 3);
+});
+
+test('processes whose package was downgraded do not pass the directory back and forth', async (t, world) => {
+  const apps = [await world.open(), await world.open(), await world.open()];
+  for (const { process } of apps) process.installedRelease = '0.9.0';
+  apps[0]?.process.kill();
+  await world.cluster.sleep(60_000);
+  t.equal(world.owners.length, 3);
+});
+
+test('a write of a blocked owner that has yielded takes effect once', async (t, world) => {
+  const owner = await world.open();
+  await owner.streams.create('s', text);
+  const appending = new Promise((resolve) =>
+    owner.process.clock.after(1, () => resolve(owner.streams.append('s', 'a'))),
+  );
+  owner.process.clock.pause(10_000);
+  const latest = await world.open({}, '2.0.0');
+  await appending;
+  t.equal(await textOf(latest.streams.read('s')), 'a');
+});
+
+test('the socket is created as soon as that is possible', async (t, world) => {
+  const [owner, ...others] = [await world.open(), await world.open(), await world.open()];
+  world.socketFailure = new Error('ENOSPC');
+  owner.process.kill();
+  await world.cluster.sleep(10_000);
+  world.socketFailure = undefined;
+  const calls = Promise.all([world.open(), ...others.map(({ streams }) => streams.create('s'))]);
+  t.ok((await timed(world, calls)) < 2000);
+});
+
+test('open gives up on an owner that is suspended, or never serves', async (t, world) => {
+  const owner = await world.open();
+  owner.process.stop(40_000);
+  const suspended = t.rejects(world.open(), { code: 'UNAVAILABLE', message: /be suspended/ });
+  t.ok((await timed(world, suspended)) < 32_000);
+  await world.cluster.sleep(10_000);
+  await owner.close();
+  world.neverStarts = true;
+  const { pid } = world.spawn();
+  await world.cluster.sleep(1000);
+  const refused = t.rejects(world.open(), { message: `process ${pid} holds data directory /data` });
+  t.ok((await timed(world, refused)) < 302_000);
+  t.match(world.warnings, [/does not respond/, /does not serve yet/]);
+});

@@ -36,7 +36,13 @@ t.test('only a cluster of the same name that has the node as a member claims it'
 
 t.test('a claim survives a crash', async (t) => {
   const disk = new MemoryDisk();
-  const node = { id: 'a', clusterName: 'orders', directory: '/data', peerAddress: 'a:1' };
+  const node = {
+    id: 'a',
+    clusterName: 'orders',
+    directory: '/data',
+    peerAddress: 'a:1',
+    members: ['a'],
+  };
   await disk.makeDirectory('/data');
   await checkUnclaimed(disk, node);
   await saveClaim(disk, '/data', { nodeId: 'b', peerAddress: 'b:1', clusterId: 'c2' });

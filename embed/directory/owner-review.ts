@@ -1,0 +1,87 @@
+/**
+ * Decides whether a process may use an owner that is ready. It refuses another node or cluster, and replaces an owner
+ * that lacks options of the node or is of an earlier release. Neither outcome depends on which process started first.
+ */
+import { isTerminating } from '../../common/termination.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { AttachmentParts } from './attachment-parts.js';
+import type { Greeting, NodeFacts, Ready } from './link.js';
+import { compareReleases } from './link.js';
+import type { OwnerLink } from './owner-link.js';
+import { checkSameNode, finite, KnownOptions } from './shared-options.js';
+
+/** Another process can win the lock after a yield. */
+const yieldRequestsMax = 3;
+
+export class OwnerReview {
+  readonly options: KnownOptions;
+  readonly #parts: AttachmentParts;
+  /** The release of the node that this process starts, which is the installed one. */
+  #release: string;
+  /** Requests since this process last found an owner that it had no reason to replace. */
+  #yieldRequests = 0;
+  #reportedConflicts = '';
+
+  constructor(parts: AttachmentParts) {
+    this.#parts = parts;
+    this.#release = parts.release;
+    this.options = new KnownOptions(parts.options);
+  }
+
+  /** `known` is the node that has served this process so far. Rejects if the process must not use the directory. */
+  async decide(
+    owner: OwnerLink,
+    ready: Ready,
+    known: NodeFacts | undefined,
+  ): Promise<'use' | 'replace'> {
+    const { directory, hold, checkCluster } = this.#parts;
+    const { node, options } = ready;
+    hold.watch('contents');
+    const loss = hold.loss();
+    if (loss !== undefined) throw loss;
+    checkSameNode(directory, options, this.options.own);
+    if (node.clusterId !== (known ?? node).clusterId)
+      throw new LogLogError(
+        'WRONG_CLUSTER',
+        `data directory ${directory} was replaced while in use; restart`,
+      );
+    this.options.noteOwner(finite(options));
+    if (owner.isOwn)
+      [this.#release, this.#yieldRequests] = [owner.greeting?.release ?? this.#release, 0];
+    const replaces = !owner.isOwn && this.#shouldReplace(owner.greeting);
+    const isNaming = (name: string): boolean => name === 'peers' || name === 'join';
+    // A node that starts with those options asks the cluster itself.
+    const isAskedAtStart = replaces && this.options.missing.some(isNaming);
+    if (known === undefined && !isAskedAtStart && this.options.conflicts.some(isNaming))
+      await checkCluster?.(ready);
+    if (!replaces) this.#reportConflicts();
+    return replaces ? 'replace' : 'use';
+  }
+
+  /** This process cannot start the node, so further requests would only interrupt the others. */
+  noteFailedStart(): void {
+    this.#yieldRequests = yieldRequestsMax;
+  }
+
+  #shouldReplace(greeting: Greeting | undefined): boolean {
+    const isEarlier = compareReleases(greeting?.release, this.#release) < 0;
+    if (!isEarlier && this.options.missing.length === 0) {
+      this.#yieldRequests = 0;
+      return false;
+    }
+    const canReplace =
+      greeting?.yields === true && this.#parts.contend !== undefined && !isTerminating();
+    return canReplace && (this.#yieldRequests += 1) <= yieldRequestsMax;
+  }
+
+  #reportConflicts(): void {
+    const { directory, logger } = this.#parts;
+    const changed = this.options.conflicts;
+    if (changed.length > 0 && changed.join() !== this.#reportedConflicts)
+      logger.warn(
+        { directory, changed },
+        'the data directory was opened with other options first; to apply these, stop all of its processes',
+      );
+    this.#reportedConflicts = changed.join();
+  }
+}
