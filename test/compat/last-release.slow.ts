@@ -1,10 +1,12 @@
-/** The upgrade from the last release, built from git history. stored-releases.slow.ts checks its public names. */
+/**
+ * The upgrade from the last release, built from git history. stored-releases.slow.ts checks its public names, and
+ * two-releases.slow.ts a data directory that both releases have open.
+ */
 import t from 'tap';
 import { atQuickSize } from '../harness/sizes.js';
 import { opensWhole, rollsUnderLoad } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
-import { enablesKeys, keepsMachines, rollsWithMachines } from './machines-upgrade.js';
-import { waitsForPrevious } from './overlapping-deployment.js';
+import { keepsMachines, rollsWithMachines } from './machines-upgrade.js';
 import { runsGuides } from './public-surface.js';
 import { buildLastRelease } from './releases.js';
 
@@ -18,17 +20,11 @@ t.test('the stores of streams, jobs and a machine open in turns, without a rebui
   keepsMachines(t, previous),
 );
 
-t.test('keys work in an old directory once its upgrade is finalized', (t) =>
-  enablesKeys(t, previous),
+t.test(
+  'a rolling upgrade and rollback lose no job, key, command or append of either release',
+  (t) => rollsWithMachines(t, previous),
 );
 
-t.test('a rolling upgrade and rollback lose no job, command or append of either release', (t) =>
-  rollsWithMachines(t, previous),
-);
-
-t.test('a new process waits for the directory of an old one, which can return', (t) =>
-  waitsForPrevious(t, previous),
-);
 t.test('its groups and schedules continue', (t) => keepsBackgroundWork(t, previous));
 t.test(
   'a rolling upgrade and rollback lose nothing of an archive with tiering and shards',

@@ -1,7 +1,6 @@
-/** Streams, jobs, locks and an application's machine, which the last release and the current code both write to. */
+/** Streams, jobs, locks, keys and an application's machine, which an earlier release and the current code both write to. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import { checkJobs } from '../../cli/commands/status/status-jobs.js';
 import { quiet } from '../../common/logger.js';
@@ -14,26 +13,25 @@ import { addBacklog, backlogOf, churnUntilReclaimed, nextFence } from '../jobs/b
 import { add } from '../machine/machine-fixture.js';
 import { all } from '../streams/simulated-streams.js';
 import { underLoad } from './jobs-upgrade.js';
-import type { Release } from './releases.js';
-import { current } from './releases.js';
+import type { Release, Version } from './releases.js';
+import { current, isAtLeast, withBullmq } from './releases.js';
 import { switchNode } from './rolling-restart.js';
 import { patient } from './shop.js';
 
 const json = { contentType: 'application/json' };
 
-async function start(t: Test, { library, root }: Release, options: OpenOptions, store: string) {
+const hasKeys = ({ name }: Release): boolean => isAtLeast(name as Version, '0.9.1');
+
+async function start(t: Test, release: Release, options: OpenOptions, store: string) {
   const warnings: string[] = [];
   const log = (fields: object, message: string) =>
     void warnings.push(`${message} ${JSON.stringify(fields)}`);
   const logger = { ...quiet, warn: log, error: log };
-  const { createBackend } = await import(
-    pathToFileURL(join(root, 'dist/jobs/bullmq/index.js')).href
-  );
-  const app = await application(t, { ...options, logger }, { open: library.open, createBackend });
+  const app = await application(t, { ...options, logger }, await withBullmq(release));
   const { client, streams } = app.loglog;
   const counted = { applied: 0 };
   const apply = (command: Command) => ((counted.applied += 1), add(command));
-  const machine = await library.Machine.open(client, {
+  const machine = await release.library.Machine.open(client, {
     name: 'counter',
     directory: store,
     apply,
@@ -65,6 +63,7 @@ export async function keepsMachines(t: Test, previous: Release): Promise<void> {
     await app.streams.append('turns', [turn]);
     t.same(await app.messagesIn('turns'), [0, 1, 2, 3].slice(0, turn + 1));
     t.equal(await app.machine.submit('1'), turn + 1);
+    if (hasKeys(previous)) t.equal((await app.loglog.keys.increment('turns')).value, turn + 1);
     const next = await nextFence(app);
     t.ok(next > fence);
     fence = next;
@@ -113,7 +112,7 @@ export async function rollsWithMachines(t: Test, previous: Release): Promise<voi
   await older.streams.create('orders', json);
   const queues = apps.map((app) => app.queue());
   const workers = apps.map((app) => app.worker(async () => {}));
-  const fences: number[] = [];
+  const [fences, counts]: [number[], number[]] = [[], []];
   const write = async (sequence: number) => {
     const app = sequence % 2 === 0 ? older : newer;
     await queues[sequence % 2]?.add('job', sequence);
@@ -121,6 +120,7 @@ export async function rollsWithMachines(t: Test, previous: Release): Promise<voi
       producer: { id: 'shop', epoch: 0, sequence },
     });
     await app.machine.submit('1', patient);
+    if (hasKeys(previous)) counts.push((await app.loglog.keys.increment('writes')).value - 1);
     fences.push(await nextFence(app));
   };
   const jobsInStatus = async () => checkJobs(newer.client, await newer.client.status(), 30_000);
@@ -147,6 +147,7 @@ export async function rollsWithMachines(t: Test, previous: Release): Promise<voi
     completed.toSorted((a, b) => a - b),
     written,
   );
+  if (hasKeys(previous)) t.same(counts, written);
   t.ok(fences.every((fence, i) => fence > (fences[i - 1] ?? 0)));
   for (const app of apps) {
     await app.machine.barrier(patient);

@@ -1,13 +1,16 @@
 /** Programs that were written for an earlier release, run on the current code. */
+import { EventEmitter } from 'node:events';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import type { Test } from 'tap';
+import { quiet } from '../../common/logger.js';
+import type * as stores from '../../jobs/stores/index.js';
 import type { Snippet } from '../project/snippets.js';
 import { runSnippet, snippetsIn } from '../project/snippets.js';
 import type { Release } from './releases.js';
-import { current, loglog } from './releases.js';
+import { current, loglog, moduleUrl } from './releases.js';
 
 /** The exports of every entry point, with their static and instance members. */
 async function exportsOf({ root }: Release): Promise<string[]> {
@@ -26,6 +29,43 @@ async function exportsOf({ root }: Release): Promise<string[]> {
   return names;
 }
 
+/** The properties and methods of an object, with the inherited ones. */
+function membersOf(object: object | null): string[] {
+  if (object === null || object === Object.prototype || object === EventEmitter.prototype)
+    return [];
+  const own = Object.getOwnPropertyNames(object).filter((name) => !/^(_|constructor$)/.test(name));
+  return [...own, ...membersOf(Object.getPrototypeOf(object))];
+}
+
+/** The members of what `open` and the stores return, whose classes need not be exported. */
+async function instanceNamesOf(release: Release): Promise<string[]> {
+  const options = { temporary: true, handleSignals: false, logger: quiet };
+  await using loglog = await release.library.open(options);
+  const { streams, locks, keys, client, node = null } = loglog;
+  const objects: Record<string, object | null> = {
+    'open()': loglog,
+    'open().streams': streams,
+    'open().streams.groups': streams.groups,
+    'open().locks': locks,
+    'open().keys': keys ?? null,
+    'open().client': client,
+    'open().client.logs': client.logs,
+    'open().node': node,
+  };
+  if (keys !== undefined) {
+    const made = (await import(moduleUrl(release, 'jobs/stores/index.js'))) as typeof stores;
+    for (const name of [
+      'createKeyvStore',
+      'createRateLimitStore',
+      'createThrottlerStorage',
+    ] as const)
+      objects[`${name}()`] = await made[name](loglog);
+  }
+  return Object.entries(objects).flatMap(([path, object]) =>
+    membersOf(object).map((member) => `${path}.${member}`),
+  );
+}
+
 /** Every command with each of its flags, from the completion script. */
 async function flagsOf(release: Release): Promise<string[]> {
   const script = await loglog(release, 'completion', 'bash');
@@ -36,7 +76,8 @@ async function flagsOf(release: Release): Promise<string[]> {
 
 /** Every entry point, export, member, command and flag. */
 export async function publicNamesOf(release: Release): Promise<string[]> {
-  return [...new Set([...(await exportsOf(release)), ...(await flagsOf(release))])].toSorted();
+  const lists = [await exportsOf(release), await instanceNamesOf(release), await flagsOf(release)];
+  return [...new Set(lists.flat())].toSorted();
 }
 
 async function programsIn(root: string): Promise<Snippet[]> {

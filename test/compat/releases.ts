@@ -5,6 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import * as library from '../../index.js';
+import type * as bullmq from '../../jobs/bullmq/index.js';
 import { sharedFixture } from '../harness/fixtures.js';
 import { loglogProgram } from '../harness/program.js';
 import { repositoryRoot } from '../project/repository.js';
@@ -56,6 +57,8 @@ const commits = {
   '0.3.0': 'b4aebd042c3af83bc45d89097f42d87d7555c31e',
   '0.4.0': '2fe909b0b1b527aefb056419241eb0c15a9dbb78',
   '0.5.0': '2b1f7018da0034273552cf5b1f36e8d1c5c4a22d',
+  '0.8.0': '186bf65a8aad8a29f158468da58a1547de8e633d',
+  '0.9.1': '9d27a8c110aa24445a3e9fc4bf7c5e57650c6b9b',
 };
 
 export type Version = keyof typeof commits;
@@ -66,16 +69,27 @@ export function isAtLeast(version: Version, oldest: Version): boolean {
   return versions.indexOf(version) >= versions.indexOf(oldest);
 }
 
-/** Test files share the result, so they must not write below its `root`. */
+/** The URL of a compiled module, such as `index.js`, for `import()` in this process or in a child. */
+export function moduleUrl({ root }: Pick<Release, 'root'>, path: string): string {
+  return pathToFileURL(join(root, 'dist', path)).href;
+}
+
+/** The last argument of `application` in test/jobs. The release must be 0.5.0 or later. */
+export async function withBullmq(release: Release) {
+  const url = moduleUrl(release, 'jobs/bullmq/index.js');
+  const { createBackend } = (await import(url)) as typeof bullmq;
+  return { open: release.library.open, createBackend };
+}
+
+/** Builds a release once per run. Test files share the result, so they must not write below its `root`. */
 export async function buildRelease(t: Pick<Test, 'teardown'>, name: Version): Promise<Release> {
   const omitted = isAtLeast(name, '0.4.0') ? ['test', 'bench', 'examples'] : [];
   const directory = await sharedFixture(t, `release-${name}`, (into) =>
     buildCommit(commits[name], into, omitted),
   );
-  const entry = pathToFileURL(join(directory, 'dist/index.js')).href;
   return {
     name,
-    library: (await import(entry)) as typeof library,
+    library: (await import(moduleUrl({ root: directory }, 'index.js'))) as typeof library,
     program: join(directory, 'dist/cli/main.js'),
     root: directory,
   };
@@ -83,7 +97,7 @@ export async function buildRelease(t: Pick<Test, 'teardown'>, name: Version): Pr
 
 /** The release from which users upgrade to the current code. */
 export function buildLastRelease(t: Pick<Test, 'teardown'>): Promise<Release> {
-  return buildRelease(t, '0.5.0');
+  return buildRelease(t, '0.9.1');
 }
 
 /** Returns standard output. Rejects if the command fails. */

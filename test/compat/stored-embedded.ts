@@ -1,6 +1,4 @@
 /** The directory of `open()` in stored-release.ts: background work from 0.3.0, reclaiming from 0.4.0, jobs from 0.5.0. */
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import { quiet } from '../../common/logger.js';
 import type { LogLog } from '../../index.js';
@@ -10,7 +8,7 @@ import { application } from '../jobs/application.js';
 import { addBacklog, backlogOf, nextFence } from '../jobs/backlog.js';
 import { all, text } from '../streams/simulated-streams.js';
 import type { Release, Version } from './releases.js';
-import { isAtLeast } from './releases.js';
+import { isAtLeast, withBullmq } from './releases.js';
 
 const options = { segmentBytesMax: 256 * 1024, handleSignals: false, logger: quiet };
 const billing = { prefix: 'orders/', attempts: 1, onError() {} };
@@ -55,23 +53,17 @@ async function reclaim(loglog: LogLog): Promise<void> {
 
 export async function storeEmbedded(
   t: Test,
-  { name, library, root }: Release,
+  release: Release,
   directory: string,
 ): Promise<Jobs | null> {
+  const { name, library } = release;
   {
     await using loglog = await library.open({ ...options, directory });
     await storeBackgroundWork(loglog);
     if (isAtLeast(name as Version, '0.4.0')) await reclaim(loglog);
   }
   if (!isAtLeast(name as Version, '0.5.0')) return null;
-  const { createBackend } = await import(
-    pathToFileURL(join(root, 'dist/jobs/bullmq/index.js')).href
-  );
-  const app = await application(
-    t,
-    { ...options, directory },
-    { open: library.open, createBackend },
-  );
+  const app = await application(t, { ...options, directory }, await withBullmq(release));
   await addBacklog(app.queue());
   const jobs = {
     backlog: JSON.stringify(await backlogOf(app.queue())),

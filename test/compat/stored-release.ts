@@ -21,6 +21,7 @@ import { current, isAtLeast, loglog } from './releases.js';
 import type { Contents } from './shop.js';
 import { emptyContents, patient, Shop } from './shop.js';
 import { checkEmbedded, storeEmbedded } from './stored-embedded.js';
+import { checkKeys, storeKeys } from './stored-keys.js';
 
 export const vectorsDirectory = join(repositoryRoot, 'test', 'vectors', 'releases');
 
@@ -47,6 +48,12 @@ const parts: readonly Part[] = [
     isIn: (version) => isAtLeast(version, '0.3.0'),
     store: storeEmbedded,
     check: checkEmbedded,
+  },
+  {
+    name: 'keys',
+    isIn: (version) => isAtLeast(version, '0.9.1'),
+    store: storeKeys,
+    check: checkKeys,
   },
 ];
 

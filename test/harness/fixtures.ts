@@ -1,6 +1,7 @@
 /**
  * Directories that are expensive to fill, and that several test files read. `npm run test:slow` names an empty directory in
- * SHARED_FIXTURES, and removes it afterward. Without it, each caller builds its own.
+ * SHARED_FIXTURES, and removes it afterward. Without it, each caller builds its own. A directory that you name yourself
+ * keeps the built releases between runs of one file, but also a packed package that is outdated.
  */
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
