@@ -36,11 +36,20 @@ export class DirectoryGuard {
     return this.#loss;
   }
 
-  /** Call it once the node's files exist. Until then, only the directory itself is watched. */
-  watchContents(): void {
-    this.#anchor ??= new HeldPath(join(this.#directory.path, anchorName));
+  /** Identifies the contents for another guard, for as long as this one is open. */
+  get contentsId(): string | undefined {
+    return this.#anchor?.id;
+  }
+
+  /**
+   * Call it once the node's files exist. Until then, only the directory itself is watched. Contents with another ID than
+   * `expectedId` count as a loss.
+   */
+  watchContents(expectedId?: string): void {
+    const { id } = (this.#anchor ??= new HeldPath(join(this.#directory.path, anchorName)));
     // The anchor of a replacement would hide the loss.
-    if (!this.#directory.isAtPath()) this.#loss ??= directoryLoss(this.#directory.path);
+    if (!this.#directory.isAtPath() || id !== (expectedId ?? id))
+      this.#loss ??= directoryLoss(this.#directory.path);
   }
 
   /** Throws DISK_FAILED. It costs one `stat`. */

@@ -18,6 +18,7 @@ export interface Contender {
 export interface DirectoryHold {
   /** The number of attached processes while this one listens on the socket; otherwise undefined. */
   sharers: number | undefined;
+  readonly contentsId: string | undefined;
   /** Remembers which directory is at the path, or also which files it has. Only the first call of each kind counts. */
   watch(what: 'directory' | 'contents'): void;
   /** Why the path no longer leads to what is watched, if so. */

@@ -20,7 +20,7 @@ import type { Greeting, LinkToOwner, NodeFacts, Ready } from './link.js';
 import { beatMs, errorIn, linkVersion } from './link.js';
 import type { OwnerNews } from './owner-link.js';
 import { OwnerLink } from './owner-link.js';
-import { OwnerReview } from './owner-review.js';
+import { blamingOwner, OwnerReview } from './owner-review.js';
 import { OwnerWatch } from './owner-watch.js';
 import type { Plan, SharedOptions } from './plan.js';
 import { Route } from './route.js';
@@ -96,7 +96,10 @@ export class Attachment implements LocalRelay {
   }
 
   call(call: LocalCall, signal?: AbortSignal): Promise<Buffer> {
-    return this.#route.channel.relay(call, signal);
+    const reply = this.#route.channel.relay(call, signal);
+    const greeting = this.#current?.greeting;
+    if (greeting === undefined || greeting.yields === true) return reply;
+    return reply.catch((error: unknown) => Promise.reject(blamingOwner(error, greeting)));
   }
 
   /** To the node, or through it to the member of its cluster at `address`. */
@@ -132,7 +135,7 @@ export class Attachment implements LocalRelay {
 
   #fail(cause: LogLogError): void {
     if (!this.isUsable) return;
-    // The loss of the directory can surface as any failure of its node.
+    // A node that has lost its directory may report another failure first.
     const loss = this.#parts.hold.loss();
     this.#isLost = loss !== undefined;
     this.#end(loss ?? cause);
@@ -237,8 +240,8 @@ export class Attachment implements LocalRelay {
       return this.#contender;
     const loss = hold.loss();
     if (loss !== undefined) throw loss;
-    const options = this.#review.options.forTakeover;
-    this.#contender = { ...contend({ directory, options, kind }), kind };
+    const [options, { contentsId }] = [this.#review.options.forTakeover, hold];
+    this.#contender = { ...contend({ directory, options, contentsId, kind }), kind };
     return this.#contender;
   }
 

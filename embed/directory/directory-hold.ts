@@ -27,6 +27,10 @@ export class SystemHold implements DirectoryHold {
     this.#directory = directory;
   }
 
+  get contentsId(): string | undefined {
+    return this.#guard?.contentsId;
+  }
+
   watch(what: 'directory' | 'contents'): void {
     try {
       this.#guard ??= new DirectoryGuard(this.#directory);

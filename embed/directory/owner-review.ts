@@ -3,7 +3,7 @@
  * that lacks options of the node or is of an earlier release. Neither outcome depends on which process started first.
  */
 import { isTerminating } from '../../common/termination.js';
-import { LogLogError } from '../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { AttachmentParts } from './attachment-parts.js';
 import type { Greeting, NodeFacts, Ready } from './link.js';
 import { compareReleases } from './link.js';
@@ -84,4 +84,12 @@ export class OwnerReview {
       );
     this.#reportedConflicts = changed.join();
   }
+}
+
+/** An owner of a release before 0.10.0 does not yield, so the operator has to stop it if it cannot read the data. */
+export function blamingOwner(cause: unknown, { pid, release }: Greeting): LogLogError {
+  const error = asLogLogError(cause);
+  if (error.code !== 'FORMAT_UNKNOWN') return error;
+  const message = `${error.message}; the owner of the data directory, process ${pid}, runs LogLog ${release}; stop that process`;
+  return new LogLogError(error.code, message, error);
 }

@@ -10,6 +10,8 @@ export type SharedOptions = Partial<Omit<NodeOptions, 'directory' | 'logger' | '
 export interface Plan {
   readonly directory: string;
   readonly options: SharedOptions;
+  /** The files that a takeover must find; see `DirectoryGuard`. */
+  readonly contentsId?: string | undefined;
   /**
    * - `exclusive`: fails if the lock is held, and lets no other process attach.
    * - `first`: the call of `open`. It may create the directory.

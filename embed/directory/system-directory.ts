@@ -12,14 +12,20 @@ import type { Plan } from './plan.js';
 import { socketLink } from './socket-link.js';
 
 export function systemDirectory(plan: Plan): DirectorySystem {
-  const { directory, kind } = plan;
+  const { directory, contentsId, kind } = plan;
   return {
     clock: systemClock,
     identity: { pid: process.pid, release: packageVersion },
     async lock() {
       if (kind === 'first' || kind === 'exclusive') await systemDisk.makeDirectory(directory);
       else await checkNotDeleted(directory);
-      return systemDisk.lock(directory);
+      const lock = await systemDisk.lock(directory);
+      // The files may have been replaced since this process last saw them, or be in the middle of that.
+      if (contentsId !== undefined) lock.guard?.watchContents(contentsId);
+      const loss = lock.guard?.loss;
+      if (loss === undefined) return lock;
+      await lock.release();
+      throw loss;
     },
     probe: async () => void (await connectToOwner(directory)).destroy(),
     listen: ({ guard }, onLink) =>

@@ -172,6 +172,7 @@ export class SharingProcess {
     const loss = (): undefined => undefined;
     return {
       sharers: undefined,
+      contentsId: undefined,
       watch() {},
       loss,
       reserve() {},

@@ -11,7 +11,11 @@ let release = (): void => undefined;
 
 export const calls = {
   async open(options: OpenOptions) {
-    loglog = await open({ ...options, logger });
+    loglog = await open({
+      ...options,
+      logger,
+      ...('LOGLOG_MUTANT' in process.env && { thread: false }),
+    });
     void loglog.node?.failed.then(({ code, message }) => tell({ failure: { code, message } }));
     return { clusterId: loglog.node?.clusterId, httpAddress: loglog.node?.httpAddress };
   },
@@ -42,6 +46,7 @@ export const calls = {
       });
       held.catch(reject);
     }),
+  shard: (prefix: string) => loglog.streams.shard(prefix, { logs: 2 }),
   unlock: async () => release(),
   owner: async () => (await loglog.node?.status())?.processId,
   close: () => loglog.close(),

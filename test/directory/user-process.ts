@@ -1,16 +1,18 @@
 /** An application or script in a process of its own, which calls `open` of this or an earlier release. */
 import type { ChildProcess } from 'node:child_process';
-import { fork } from 'node:child_process';
+import { execFile, fork } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import type { Deferred } from '../../common/call-scope.js';
 import { deferred } from '../../common/call-scope.js';
 import type { OpenOptions } from '../../index.js';
 import { owned } from '../harness/processes.js';
+import { loglogProgram } from '../harness/program.js';
 import type { calls } from './user-main.js';
 
 type Calls = typeof calls;
@@ -33,6 +35,17 @@ interface Message {
 const main = fileURLToPath(new URL('user-main.js', import.meta.url));
 const thisRelease = fileURLToPath(new URL('../../..', import.meta.url));
 
+/** A mutant is put into the modules of the main thread, where user-main.ts then runs the node. */
+const hasMutant = 'LOGLOG_MUTANT' in process.env;
+const execArgv = hasMutant
+  ? ['--import', new URL('../mutants/hooks.js', import.meta.url).href]
+  : [];
+
+/** Resolves with the output of the command line, and rejects if it fails. */
+export function loglogCommand(...args: string[]): Promise<{ stdout: string; stderr: string }> {
+  return promisify(execFile)(process.execPath, [...execArgv, loglogProgram, ...args]);
+}
+
 export class UserProcess {
   readonly child: ChildProcess;
   /** Warnings and errors, with their fields. */
@@ -54,7 +67,7 @@ export class UserProcess {
   /** `release` is the directory of a built checkout. */
   constructor(t: Pick<Test, 'teardown'>, release = thisRelease) {
     const entry = pathToFileURL(join(release, 'dist', 'index.js')).href;
-    this.child = owned(t, fork(main, [entry], { serialization: 'advanced', execArgv: [] }));
+    this.child = owned(t, fork(main, [entry], { serialization: 'advanced', execArgv }));
     this.child.on('message', (message: Message) => this.#received(message));
     this.exited = once(this.child, 'close').then(() => {
       const error = Object.assign(new Error('the process has ended'), { code: 'EXITED' });
