@@ -7,7 +7,7 @@ const late = 'slow links only delay';
 
 export const linkMutations: readonly Mutation[] = [
   breaks(one, 'claim-ignored', 'keeps serving a second cluster', [
-    'defaultLog.fail(claimError(this.#settings, claim));',
+    'defaultLog.fail(await this.#accept({ nodeId, peerAddress, clusterId }, disk));',
     '',
     'ClaimWatch',
   ]),

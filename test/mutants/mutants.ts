@@ -20,6 +20,7 @@ import { scheduleMutations } from './schedule-mutants.js';
 import { serverMutations } from './server-mutants.js';
 import { streamMutations } from './stream-mutants.js';
 import { streamSpaceMutations } from './stream-space-mutants.js';
+import { carelessMutations, copyMutations, directoryMutations } from './careless-mutants.js';
 import { takeoverMutations } from './takeover-mutants.js';
 import { tieringMutations } from './tiering-mutants.js';
 import { archiveMutations } from './archive-mutants.js';
@@ -194,6 +195,19 @@ export const areas: readonly Area[] = [
       'directory/takeover.test.js',
       'directory/simulation.test.js',
     ],
+  },
+  { name: 'copies', mutations: copyMutations, isCore: false, tests: ['proto/copies.test.js'] },
+  {
+    name: 'careless',
+    mutations: carelessMutations,
+    isCore: false,
+    tests: ['careless/careless-host.slow.js'],
+  },
+  {
+    name: 'directory',
+    mutations: directoryMutations,
+    isCore: false,
+    tests: ['directory/replaced.slow.js', 'directory/omitted-options.slow.js'],
   },
   {
     name: 'stream-space',

@@ -122,6 +122,10 @@ export const rules = {
   'a call takes effect once across a takeover': 'of a directory, or a failure of its gateway',
   'processes carry on without their owner': 'whether it exits or is killed',
   'a takeover keeps the options': 'and introduces none that deletes data',
+  'success is never the default': 'also between two copies of the package in one process',
+  'a node belongs to its directory':
+    'and neither acknowledges nor writes once that has left its path',
+  'omitted options change nothing': 'a script neither defines the node, nor keeps it from running',
   'applications own their memory': 'no buffer that they can reach is detached, reused or changed',
   'a job operation takes effect once': 'or not at all, and leaves no key without an owner',
   'a lock has one holder': 'whose fence is the highest, and no other completes its job',

@@ -53,13 +53,30 @@ export const takeoverMutations: readonly Mutation[] = [
     'LinkServer',
   ]),
   breaks(options, 'takeover-starts-retention', "applies a successor's retention limit", [
-    '!(name in owner) && !deletes',
-    '!(name in owner)',
-    'inherited',
+    "!deletes && name !== 'segmentBytesMax'",
+    "name !== 'segmentBytesMax'",
+    'mayAdd',
   ]),
   breaks(options, 'takeover-forgets-options', "starts with the successor's options only", [
-    'inherited(this.#owner.options, own)',
-    'own',
+    '[this.#review.options.forTakeover, hold]',
+    '[this.#review.options.own, hold]',
     'Attachment',
   ]),
+  breaks(options, 'earlier-options-forgotten', 'remembers only the options of the latest owner', [
+    'this.#seen = { ...this.#seen, ...options };',
+    'this.#seen = options;',
+    'KnownOptions',
+  ]),
+  breaks(
+    carriesOn,
+    'earlier-release-stays',
+    'leaves the directory to an owner of an earlier release',
+    ['compareReleases(greeting?.release, this.#release) < 0', 'false', 'OwnerReview'],
+  ),
+  breaks(
+    once,
+    'yield-loses-outcome',
+    'does not tell its application which calls were not executed',
+    ["this.#state.name === 'leaving' && !this.#state.service.hasWrites", 'false', 'LinkServer'],
+  ),
 ];

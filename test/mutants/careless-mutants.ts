@@ -1,0 +1,68 @@
+/** Faults that only a real loader, path or forgotten process reveals. */
+import type { Mutation } from './mutation.js';
+import { breaks } from './mutation.js';
+
+const success = 'success is never the default';
+const belongs = 'a node belongs to its directory';
+const defines = 'omitted options change nothing';
+
+export const copyMutations: readonly Mutation[] = [
+  breaks(
+    success,
+    'failure-has-acknowledgement',
+    'takes the failure of a batch for its acknowledgement',
+    [
+      "this.#result?.type === 'acknowledged' ? this.#result.acknowledgement : undefined",
+      'this.#result',
+      'OutgoingBatch',
+    ],
+  ),
+  breaks(
+    success,
+    'second-copy-unknown',
+    'recognizes only the errors of its own copy of the package',
+    ['this !== type', 'true', 'identifyAcrossCopies'],
+  ),
+];
+
+/** Each reverts the fix of one fault, which the careless host has to find. */
+export const carelessMutations: readonly Mutation[] = [
+  breaks(belongs, 'replacement-unnoticed', 'continues while some directory is at its path', [
+    'held === undefined || isSame(named, held.stats)',
+    'true',
+    'HeldPath',
+  ]),
+  breaks(defines, 'owner-unreviewed', 'uses any owner that has the right names', [
+    'this.options.noteOwner(finite(options));',
+    "this.options.noteOwner(finite(options)); return 'use';",
+    'OwnerReview',
+  ]),
+  breaks(defines, 'script-runs-member', 'runs a member of a cluster without a port for its peers', [
+    'others.length === 0',
+    'true',
+    'checkAlone',
+  ]),
+];
+
+export const directoryMutations: readonly Mutation[] = [
+  breaks(belongs, 'write-unchecked', 'acknowledges writes until the next periodic check', [
+    'this.#guard?.check();',
+    '',
+    'SystemFile',
+  ]),
+  breaks(belongs, 'store-follows-path', 'uses the path of a store, not its directory', [
+    'hasLink ? link : path',
+    'path',
+    'HeldPath',
+  ]),
+  breaks(defines, 'named-cluster-not-asked', 'serves a cluster of one until a member dials it', [
+    'await findClaim(this.#settings, identity, certificates)',
+    'undefined',
+    'ClaimWatch',
+  ]),
+  breaks(defines, 'lock-not-reserved', 'lets a release that cannot yield win the lock', [
+    'this.isUsable && this.#parts.contend !== undefined',
+    'false',
+    'Attachment',
+  ]),
+];
