@@ -241,7 +241,10 @@ export class Attachment implements LocalRelay {
     const loss = hold.loss();
     if (loss !== undefined) throw loss;
     const [options, { contentsId }] = [this.#review.options.forTakeover, hold];
-    this.#contender = { ...contend({ directory, options, contentsId, kind }), kind };
+    this.#contender = {
+      ...contend({ directory, options, contentsId, canYield: true, kind }),
+      kind,
+    };
     return this.#contender;
   }
 
@@ -311,7 +314,7 @@ export class Attachment implements LocalRelay {
     }
     hold.watch('directory');
     if (isOwn && !isExclusive) hold.sharers = 0;
-    if (yields !== true) this.#reserve();
+    if (yields !== true && !isOwn) this.#reserve();
     link.send([{ call: 0, type: 'hello', version: linkVersion, release: this.#parts.release }]);
   }
 
@@ -354,6 +357,7 @@ export class Attachment implements LocalRelay {
       const isOpen = this.#owner !== undefined;
       const fatal = this.#parts.hold.loss() ?? (isOpen ? undefined : watch.whileOpening(owner));
       if (fatal !== undefined) this.#fail(fatal);
+      if (watch.isVacant(owner)) void this.#parts.hold.cancelReservation();
       const reason = isOpen ? watch.whileOpen(owner) : undefined;
       if (reason === undefined) continue;
       const route = this.#route;

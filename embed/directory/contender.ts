@@ -8,7 +8,7 @@ import type { ElectionParts } from './election.js';
 import { runElection } from './election.js';
 import type { HostingParts } from './hosting.js';
 import { LinkServer } from './link-server.js';
-import type { LinkToProcess } from './link.js';
+import type { Greeting, LinkToProcess } from './link.js';
 import { beatMs } from './link.js';
 import type { Plan } from './plan.js';
 
@@ -33,7 +33,7 @@ export interface OwnerParts extends Pick<
 
 /** What the simulator replaces. */
 export interface DirectorySystem extends Pick<ElectionParts, 'clock' | 'lock' | 'probe'> {
-  readonly identity: ConstructorParameters<typeof LinkServer>[1];
+  readonly identity: Pick<Greeting, 'pid' | 'release'>;
   listen(lock: DirectoryLock, onLink: (link: LinkToProcess) => void): DirectoryListener;
   preload(): Promise<void>;
   /** Runs the node. Resolves when everything is closed, except the lock and the links. */
@@ -47,7 +47,10 @@ export async function contend(
   parts: ContenderParts,
 ): Promise<void> {
   const { logger, link, stopping, onPrepared } = parts;
-  const links = new LinkServer(system.clock, system.identity);
+  const links = new LinkServer(system.clock, {
+    ...system.identity,
+    yields: plan.canYield === true,
+  });
   try {
     if (plan.kind === 'successor') await system.preload().then(onPrepared);
     const lock = await runElection(plan, { ...system, logger, stopping });

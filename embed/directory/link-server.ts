@@ -5,7 +5,7 @@ import type { Clock } from '../../common/clock.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { FromNode, Port, ToNode } from '../../proto/port.js';
 import type { NodeEvent } from '../../server/index.js';
-import type { LinkToProcess, NodeFacts, OwnerControl, ToOwner } from './link.js';
+import type { Greeting, LinkToProcess, NodeFacts, OwnerControl, ToOwner } from './link.js';
 import { beatMs, compareReleases, linkVersion, plainError } from './link.js';
 import type { SharedOptions } from './plan.js';
 
@@ -58,9 +58,9 @@ export class LinkServer {
   #state: State = { name: 'starting' };
   #isBeating = false;
 
-  constructor(clock: Clock, owner: { readonly pid: number; readonly release: string }) {
+  constructor(clock: Clock, owner: Pick<Greeting, 'pid' | 'release' | 'yields'>) {
     this.#clock = clock;
-    this.#greeting = { call: 0, type: 'greeting', versions: [linkVersion], yields: true, ...owner };
+    this.#greeting = { call: 0, type: 'greeting', versions: [linkVersion], ...owner };
     this.#scope = new Scope(clock, 'the links', {});
   }
 

@@ -12,6 +12,9 @@ const holdBeats = 30;
 /** Beats after which `open` reports an owner that responds but does not serve, and after which it gives up. */
 const startBeats = { usual: 10, max: 300 };
 
+/** Beats without an owner, after which a reservation ends. After a downgrade of the package, it blocks every contender. */
+const vacancyBeats = 2;
+
 const causes =
   'its owner may be waiting for disk space or a quorum, or be suspended; check the warnings of its processes';
 
@@ -19,6 +22,7 @@ export class OwnerWatch {
   readonly #parts: Pick<AttachmentParts, 'directory' | 'logger'>;
   #heldBeats = 0;
   #openingBeats = 0;
+  #vacantBeats = 0;
 
   constructor(parts: Pick<AttachmentParts, 'directory' | 'logger'>) {
     this.#parts = parts;
@@ -50,6 +54,12 @@ export class OwnerWatch {
     this.#heldBeats = 0;
     const message = `no process has served data directory ${this.#parts.directory} for ${holdBeats} s; ${causes}`;
     return new LogLogError('UNAVAILABLE', message);
+  }
+
+  /** One beat. Whether no process has become the owner for too long. */
+  isVacant(owner: OwnerLink | undefined): boolean {
+    this.#vacantBeats = owner?.greeting === undefined ? this.#vacantBeats + 1 : 0;
+    return this.#vacantBeats > vacancyBeats;
   }
 
   #isSilent(owner: OwnerLink): boolean {

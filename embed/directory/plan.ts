@@ -12,6 +12,8 @@ export interface Plan {
   readonly options: SharedOptions;
   /** The files that a takeover must find; see `DirectoryGuard`. */
   readonly contentsId?: string | undefined;
+  /** Unset if the application's thread has a release before 0.10.0, and has loaded this one after a reinstallation. */
+  readonly canYield?: boolean;
   /**
    * - `exclusive`: fails if the lock is held, and lets no other process attach.
    * - `first`: the call of `open`. It may create the directory.

@@ -1,6 +1,6 @@
 /** Scripts with only the path, and processes of other releases, beside the application that defines the node. */
 import { once } from 'node:events';
-import { rename, rm } from 'node:fs/promises';
+import { cp, rename, rm, symlink } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,6 +12,7 @@ import { buildLastRelease, buildRelease } from '../compat/releases.js';
 import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { freePorts, until } from '../hosts/host-process.js';
+import { repositoryRoot } from '../project/repository.js';
 import { UserProcess } from './user-process.js';
 
 let building: ReturnType<typeof buildLastRelease> | undefined;
@@ -63,18 +64,21 @@ t.test(
 );
 
 t.test('a cluster of one waits for silent nodes, and grows if they are not running', async (t) => {
-  const { ports, pathOf, start } = await threeNodes(t);
+  const { ports, pathOf, optionsOf, start } = await threeNodes(t);
   const script = await UserProcess.open(t, pathOf('n1'));
   await script.call('set', 'first');
   const silent = ports
     .slice(1)
     .map((port) => createServer((socket) => socket.destroy()).listen(port, '127.0.0.1'));
   await Promise.all(silent.map((server) => once(server, 'listening')));
-  const starting = start('n1');
-  t.equal(await Promise.race([starting, sleep(4000, 'waiting')]), 'waiting');
+  const n1 = new UserProcess(t);
+  const starting = n1.call('open', optionsOf('n1'));
+  await until('the warning', () =>
+    n1.log.some((line) => line.startsWith('cannot ask the other nodes')),
+  );
+  t.equal(await Promise.race([starting, sleep(2000, 'waiting')]), 'waiting');
   await Promise.all(silent.map((server) => once(server.close(), 'close')));
-  const n1 = await starting;
-  t.match(n1.log, [/^cannot ask the other nodes whether this one is their member/]);
+  await starting;
   await script.call('set', 'second');
   const [n2] = await Promise.all([start('n2'), start('n3')]);
   t.strictSame(await n2.call('keys'), ['first', 'second']);
@@ -163,4 +167,36 @@ t.test('an owner of 0.8.0 that cannot read the keys is named', { skip: atQuickSi
   });
   await old.end('SIGTERM');
   t.strictSame(await current.call('keys'), ['a']);
+});
+
+/** A package directory whose build a deployment can replace. */
+async function installation(t: Test) {
+  const root = await temporaryDirectory(t);
+  await cp(join(repositoryRoot, 'package.json'), join(root, 'package.json'));
+  await symlink(join(repositoryRoot, 'node_modules'), join(root, 'node_modules'));
+  const install = async (checkout: string): Promise<void> => {
+    await rm(join(root, 'dist'), { recursive: true, force: true });
+    const filter = (path: string) => !/dist.(test|bench)$|\.(map|ts|cache)$/.test(path);
+    await cp(join(checkout, 'dist'), join(root, 'dist'), { recursive: true, filter });
+  };
+  return { root, install };
+}
+
+t.test('a takeover may load another release than its process has', async (t) => {
+  const { root, install } = await installation(t);
+  const directory = await temporaryDirectory(t);
+  const start = (options = {}) => UserProcess.open(t, { directory, ...options }, root);
+  await install((await lastRelease()).root);
+  const [first, old] = [await start(), await start()];
+  await install(repositoryRoot);
+  await first.end('SIGKILL');
+  await old.call('set', 'a');
+  const [second, third] = [await start({ http: '127.0.0.1:0' }), await start()];
+  await old.call('set', 'b');
+  t.equal(old.failure, undefined, 'an application that cannot yield stays the owner');
+
+  await install((await lastRelease()).root);
+  await old.end('SIGKILL');
+  for (const user of [second, third])
+    t.strictSame(await user.call('keys'), ['a', 'b'], 'reservations do not outlast a downgrade');
 });
