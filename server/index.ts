@@ -9,7 +9,7 @@ export { updateBackup } from './offline/backup-update.js';
 export type { Coverage } from './log/machine-coverage.js';
 export { describeMissing } from './log/machine-coverage.js';
 export type { Disk } from './disk/disk.js';
-export type { Recovered } from './offline/lineage.js';
+export type { Recovered, StorePosition } from './offline/lineage.js';
 export { recoverNode } from './offline/lineage.js';
 export type { VerifyReport } from './offline/verify-directory.js';
 export { verifyDirectory } from './offline/verify-directory.js';

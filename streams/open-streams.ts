@@ -23,6 +23,7 @@ import { StreamService } from './service/stream-service.js';
 import type { ThreadLimits } from './service/thread-limits.js';
 import { threadLimits } from './service/thread-limits.js';
 import type { ShardDisks } from './shards/hosted-shards.js';
+import { shardStoresIn } from './shards/shard-stores.js';
 import type { StreamsOptions } from './streams-options.js';
 import { streamsOptionTypes } from './streams-options.js';
 import type { Neighbors } from '../machine/space/admission.js';
@@ -128,7 +129,7 @@ async function openWith(
 }
 
 function shardDisks(directory: string): ShardDisks {
-  const pathOf = (id: string): string => join(directory, 'shards', id);
+  const pathOf = (id: string): string => join(shardStoresIn(directory), id);
   return {
     open: (id, owner) => LevelDisk.open(pathOf(id), owner),
     remove: async (id) => rm(guardedPath(pathOf(id)), { recursive: true, force: true }),

@@ -2,8 +2,9 @@
 import { Command } from 'commander';
 import { access } from 'node:fs/promises';
 import { systemClock, systemRandom } from '../../common/system.js';
+import { findShardStore } from '../../embed/stored-state.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { Recovered } from '../../server/index.js';
+import type { Recovered, StorePosition } from '../../server/index.js';
 import {
   archiveEndIfAhead,
   describeMissing,
@@ -50,7 +51,7 @@ export function recoverCommand(): Command {
     .requiredOption('--accept-loss-of <cluster>', 'cluster name, to confirm that data may be lost')
     .option(
       '--accept-partial',
-      'recover a node that lacks state machines because it was still copying the log',
+      'recover a log that lacks state machines because it is empty or was still being copied',
     )
     .addOption(logOption())
     .addOption(allOption('the default log and every named log that this node has'))
@@ -82,20 +83,23 @@ async function recover(options: RecoverCommandOptions): Promise<void> {
   if (log === undefined && !all) return;
   await whileLocked(systemDisk, data, async () => {
     const replicas = await storedReplicas(systemDisk, data);
-    const recoverOne = async (wanted: string): Promise<string> => {
+    const findStore = (logId: string): Promise<StorePosition | undefined> =>
+      findShardStore(data, logId);
+    const given = { id, clusterName, acceptPartial, findStore };
+    const recovered: string[] = [];
+    const recoverOne = async (wanted: string): Promise<void> => {
       const replica = selectLog(replicas, wanted, data);
       await report(
-        await recoverReplica(environment, data, replica, { id, clusterName, acceptPartial }).catch(
-          advise,
-        ),
+        await recoverReplica(environment, data, replica, given).catch(advise),
         replica.name,
       );
-      return replica.name;
+      recovered.push(replica.name);
     };
     const failures = new LogFailures();
-    if (all) for (const { name } of replicas) await failures.attempt(name, () => recoverOne(name));
-    const selection = log === undefined ? '--all' : await recoverOne(log);
-    if (!json && replicas.length > 0) await printLines(adoptionAdvice(selection));
+    if (log !== undefined) await recoverOne(log);
+    else for (const { name } of replicas) await failures.attempt(name, () => recoverOne(name));
+    const [first] = recovered;
+    if (!json && first !== undefined) await printLines(adoptionAdvice(all ? '--all' : first));
     failures.check('recover');
   });
 }

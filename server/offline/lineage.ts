@@ -13,6 +13,7 @@ import { printable } from '../../common/printable.js';
 import type { Batch } from '../../proto/batch.js';
 import { buildBatch } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
+import { lineagesDiffer } from '../../proto/service.js';
 import type { Disk } from '../disk/disk.js';
 import { drawIncarnation, drawNumber } from '../identity/directory.js';
 import { HardState } from '../identity/hard-state.js';
@@ -57,9 +58,28 @@ export interface Recovered extends Coverage {
 }
 
 export interface RecoverOptions {
-  /** Recovers a node that has copied only a part of the log, without the state machines that it lacks. */
+  /** Recovers a node that has copied a part of the log, or none, without the state machines that it lacks. */
   readonly acceptPartial?: boolean | undefined;
+  /** A store that follows this log on the same node. The new lineage would rewind it. */
+  readonly store?: StorePosition | undefined;
 }
+
+/** How far the store of a state machine has followed its log. */
+export interface StorePosition {
+  readonly path: string;
+  readonly applied: number;
+  readonly lineage: number | undefined;
+  /** Whether its machine has found that the log lacks some of its commands. */
+  readonly wasAhead: boolean;
+}
+
+interface Inspected extends Coverage {
+  readonly endOffset: number;
+  readonly isCatchingUp: boolean;
+}
+
+const alternatives =
+  "recover another node, restore a backup, or save the stores with 'loglog salvage'";
 
 type FoundingKind = 'membership' | 'archive';
 
@@ -93,15 +113,19 @@ export async function logToRecover(
   environment: OfflineEnvironment,
   directory: string,
   identity: Identity,
-  { acceptPartial = false }: RecoverOptions,
+  { acceptPartial = false, store }: RecoverOptions,
 ): Promise<'current' | 'previous'> {
   const { disk } = environment;
-  const inspect = async (path: string): Promise<Coverage & { readonly isCatchingUp: boolean }> => {
-    const offline = await OfflineLog.open(environment, path, identity);
+  const inspect = async (path: string): Promise<Inspected> => {
+    const offline = await OfflineLog.open(environment, path, identity).catch((error: unknown) => {
+      if (!(error instanceof LogLogError) || error.code !== 'DATA_CORRUPT') throw error;
+      throw new LogLogError(error.code, `${error.message}; ${alternatives}`, { cause: error });
+    });
     const { tip, log } = offline.store;
     await offline.close();
     return {
       ...nodeCoverageOf(tip, log.firstOffset),
+      endOffset: tip.endOffset,
       isCatchingUp: isCatchingUp(tip, log.firstOffset),
     };
   };
@@ -109,15 +133,34 @@ export async function logToRecover(
   const usesPrevious =
     (await hasSegments(disk, previousIn(directory))) &&
     (!(await hasSegments(disk, directory)) || (await inspect(directory)).isCatchingUp);
-  const { isPartial, missingMachines } = await inspect(
-    usesPrevious ? previousIn(directory) : directory,
-  );
-  if (!isPartial || acceptPartial) return usesPrevious ? 'previous' : 'current';
+  const log = await inspect(usesPrevious ? previousIn(directory) : directory);
+  if (store !== undefined && isAheadOf(store, log.endOffset, identity.lineage))
+    throw lastCopyError(store, log.endOffset);
+  if (!acceptPartial) checkComplete(identity.nodeId, log);
+  return usesPrevious ? 'previous' : 'current';
+}
+
+/** Whether the store has commands that this copy of its log lacks. Those of another lineage were given up before. */
+export function isAheadOf(store: StorePosition, endOffset: number, lineage: number): boolean {
+  return store.wasAhead || (store.applied > endOffset && !lineagesDiffer(store.lineage, lineage));
+}
+
+function lastCopyError({ path, applied }: StorePosition, endOffset: number): LogLogError {
+  const message =
+    `the log ends at offset ${endOffset}, but the store in ${path} has commands up to offset ${applied}, and may be ` +
+    `their last copy; ${alternatives}; to give this store up, move it aside`;
+  return new LogLogError('DATA_CORRUPT', message);
+}
+
+/** Every store of the log is rebuilt from the recovered copy, also those on other hosts. */
+function checkComplete(id: NodeId, { endOffset, isPartial, missingMachines }: Inspected): void {
+  if (endOffset > 0 && !isPartial) return;
+  const problem = isPartial
+    ? `has copied only a part of the log, and cannot rebuild these state machines: ${printable(missingMachines.join(', '))}`
+    : 'has an empty copy of the log, which would erase the stores of its state machines';
   throw new LogLogError(
     'OFFSET_TRIMMED',
-    `node ${identity.nodeId} has copied only a part of the log, and cannot rebuild these state machines: ` +
-      `${printable(missingMachines.join(', '))}; recover another node, restore a backup, or save its stores with ` +
-      "'loglog salvage'; to recover the log without those machines, add --accept-partial",
+    `node ${id} ${problem}; ${alternatives}; to recover the log without those machines, add --accept-partial`,
   );
 }
 

@@ -16,7 +16,7 @@ import type { Catalogue, LogRecord } from '../log/catalogue.js';
 import { isLive } from '../log/catalogue.js';
 import type { ArchiveSource } from './archive-source.js';
 import { listObjects } from './archive-source.js';
-import type { LineageEnvironment, Recovered, RecoverOptions } from './lineage.js';
+import type { LineageEnvironment, Recovered, RecoverOptions, StorePosition } from './lineage.js';
 import { checkOwner, logToRecover, ownIdentity, recoverNode } from './lineage.js';
 
 /** Neither a key nor a log name, so nodes and listings ignore it. */
@@ -35,6 +35,11 @@ export interface StoredLog {
 export interface NodeNames {
   readonly id: string;
   readonly clusterName: string;
+}
+
+export interface ReplicaRecoverOptions extends NodeNames, Pick<RecoverOptions, 'acceptPartial'> {
+  /** Finds the node's own store of the log with this id. */
+  readonly findStore?: (logId: string) => Promise<StorePosition | undefined>;
 }
 
 /** The logs that can have entries, sorted by name. */
@@ -162,11 +167,12 @@ export async function recoverReplica(
   environment: LineageEnvironment,
   data: string,
   replica: StoredLog,
-  { id, clusterName, ...options }: NodeNames & RecoverOptions,
+  { id, clusterName, findStore, ...options }: ReplicaRecoverOptions,
 ): Promise<Recovered & { readonly key: string }> {
   // A replica that cannot be recovered must keep its key, so that its peers can still repair it.
   const identity = await ownIdentity(environment.disk, replica.location, id, clusterName);
-  await logToRecover(environment, replica.location, identity, options);
+  const store = await findStore?.(identity.clusterId);
+  await logToRecover(environment, replica.location, identity, { ...options, store });
   const { key, directory } = await unregister(environment, data, replica);
   return { ...(await recoverNode(environment, directory, id, clusterName, options)), key };
 }

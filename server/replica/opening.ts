@@ -57,7 +57,7 @@ export async function openStore(parts: OpeningParts): Promise<OpenedStore> {
     const remedy =
       name === undefined
         ? `restore a backup or an archive with 'loglog restore'; without one, ${salvageAdvice}`
-        : `restore a backup or an archive with 'loglog restore --log ${name}'`;
+        : `restore a backup or an archive with 'loglog restore --log ${name}'; without one, save the stores of its state machines with 'loglog salvage'`;
     const message = `the log in ${directory} is damaged: ${error.message}; if no other node has it, ${remedy}`;
     throw new LogLogError('DATA_CORRUPT', message, { cause: error });
   }

@@ -86,7 +86,9 @@ export class HostedShards {
     }
     for (const { name, id } of local)
       if (id !== undefined && !this.#running.has(id)) this.#start(name, id);
-    for (const { id } of logs) {
+    for (const { id, state, leader } of logs) {
+      // Unless other nodes serve the shard, this store may be its last copy: a restored catalogue can predate a move.
+      if (state !== 'ready' || leader === undefined) continue;
       if (
         id === undefined ||
         this.#running.has(id) ||

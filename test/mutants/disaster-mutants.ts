@@ -22,6 +22,20 @@ export const disasterMutations: readonly Mutation[] = [
     'return lacksSnapshot && !hasOwnTrim(state, localOffset);',
     'return false;',
   ]),
+  breaks(kept, 'empty-replica-recovered', 'replaces a lost log with an empty replica', [
+    'endOffset > 0 && !isPartial',
+    '!isPartial',
+    'checkComplete',
+  ]),
+  breaks(kept, 'shard-store-rewound', 'recovers a replica that has less than its store', [
+    'store.applied > endOffset && !lineagesDiffer(store.lineage, lineage)',
+    'false',
+  ]),
+  breaks(kept, 'unserved-shard-removed', 'deletes the store of a shard that no node serves', [
+    "state !== 'ready' || leader === undefined",
+    'false',
+    'HostedShards',
+  ]),
   breaks(kept, 'lost-segment-unnoticed', 'starts without its newest segment', [
     'record.lastSegment !== segment.baseOffset',
     'false',

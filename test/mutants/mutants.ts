@@ -170,6 +170,7 @@ export const areas: readonly Area[] = [
     isCore: false,
     tests: [
       'machine/provenance.test.js',
+      'logs/lost-replicas.test.js',
       'replica/previous-log.slow.js',
       'disasters/disasters.slow.js',
     ],

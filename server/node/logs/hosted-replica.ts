@@ -18,7 +18,8 @@ export const deletionDelayMs = 3_600_000;
 const fullDiskRetryMs = 4000;
 
 const lostState =
-  'replica has lost its state; unless the log has a quorum without it, recover or restore the log and adopt that copy';
+  'replica has lost its state; unless the log has a quorum without it, recover an intact replica, restore the log ' +
+  'or salvage its stores, and adopt that copy';
 
 export interface HostContext extends ReplicaContext {
   /** The cluster's time. */
