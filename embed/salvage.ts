@@ -1,61 +1,74 @@
-/** Creates a single-node cluster from the stores of state machines whose log is lost. */
-import { printable } from '../common/printable.js';
-import { systemClock, systemRandom } from '../common/system.js';
-import { snapshotOf } from '../machine/snapshots/detached-snapshot.js';
-import { KeyValueStore } from '../machine/store/key-value-store.js';
+/**
+ * Rebuilds lost logs from the stores of their state machines: the default log as a new cluster, and a named log as an
+ * unregistered replica. Each gets a new id, so a store that was not salvaged is never rebuilt from one that was.
+ */
 import { LogLogError } from '../proto/errors.js';
 import type { SeededCluster } from '../server/index.js';
-import { createSeededLog, systemDisk } from '../server/index.js';
-import { isTiered } from '../streams/state/packing.js';
+import { createSeededLog, defaultLogIdIn, whileLocked } from '../server/index.js';
 import { machineName as streamsMachine } from '../streams/state/stream-command.js';
-import type { StoredState } from './stored-state.js';
-import { openStoredState } from './stored-state.js';
+import { salvageNamedLogs } from './salvage/named-logs.js';
+import type { Salvaged } from './salvage/seeds.js';
+import { checkStores, environment, salvagedFrom, seedOf } from './salvage/seeds.js';
+import { isShardStore, salvageShards } from './salvage/shards.js';
+import type { StoredState } from './salvage/stored-state.js';
+import { withStoredStates } from './salvage/stored-state.js';
 
-export interface Salvaged {
-  readonly machine: string;
-  /** The offset of the lost log that its state had reached. */
-  readonly applied: number;
+export type { Salvaged };
+
+export interface SalvageOptions {
+  /** The named log of the stores, for a node that does not know their log. */
+  readonly log?: string | undefined;
+  /** Called for each log that is left out. */
+  readonly onWarning?: (message: string) => void;
 }
 
-/** Each path is a LevelDB directory or a SQLite database. Their content is not changed. */
+/**
+ * Each path is a LevelDB directory or a SQLite database. Their content is not changed. If the directory is that of a
+ * node, the stores must belong to named logs.
+ */
 export async function salvage(
   paths: readonly string[],
   directory: string,
   cluster: SeededCluster,
+  { log, onWarning = () => {} }: SalvageOptions = {},
 ): Promise<Salvaged[]> {
-  const sources: StoredState[] = [];
-  try {
-    for (const path of paths) sources.push(await openStoredState(path));
-    sources.forEach((source, i) => check(source, sources.slice(0, i)));
-    const seeds = sources.map(({ name, store }) => ({
-      name,
-      applied: store.applied,
-      snapshotAt: (offset: number) => snapshotOf(name, store, offset),
-    }));
-    const environment = { disk: systemDisk, clock: systemClock, random: systemRandom };
-    await createSeededLog(environment, directory, cluster, seeds);
-    return seeds.map(({ name, applied }) => ({ machine: name, applied }));
-  } finally {
-    for (const { store } of sources) await store.close();
+  const defaultLogId = await defaultLogIdIn(environment.disk, directory);
+  if (defaultLogId !== undefined) {
+    const request = { ...cluster, data: directory, defaultLogId, log, onWarning };
+    return whileLocked(environment.disk, directory, () =>
+      withStoredStates(paths, (stores) => salvageNamedLogs(stores, request)),
+    );
   }
+  if (log !== undefined) throw needsNode(`log ${log}`, directory);
+  return withStoredStates(paths, (stores) => salvageCluster(stores, directory, cluster, onWarning));
 }
 
-function check({ path, name, logId, store }: StoredState, others: readonly StoredState[]): void {
-  const invalid = (reason: string): LogLogError =>
-    new LogLogError('CONFIG_INVALID', `${path} ${reason}`);
-  // An interrupted rebuild leaves a store at offset 0, and so does damage.
-  if (store.applied === 0)
-    throw new LogLogError(
-      'DATA_CORRUPT',
-      `${path} is damaged or incomplete; use that of another node, or leave it out`,
-    );
-  if (others.some((other) => other.logId !== logId))
-    throw invalid(
-      'belongs to another log than the stores before it; pass only stores of the default log, ' +
-        'because the machines of a named log are rebuilt from its replica in logs/',
-    );
-  if (others.some((other) => other.name === name))
-    throw invalid(`is a second store of machine ${printable(name)}; pass only the most recent one`);
-  if (name === streamsMachine && store instanceof KeyValueStore && isTiered(store))
-    throw invalid('has tiered streams, whose data is in the archive; restore the archive instead');
+async function salvageCluster(
+  stores: readonly StoredState[],
+  data: string,
+  cluster: SeededCluster,
+  onWarning: (message: string) => void,
+): Promise<Salvaged[]> {
+  const shardStores = stores.filter(isShardStore);
+  const own = stores.filter((store) => !isShardStore(store));
+  const root = own.find(({ name }) => name === streamsMachine);
+  if (root === undefined && shardStores.length > 0) throw needsNode('a shard', data);
+  checkStores(
+    own,
+    "pass only stores of the default log, and afterwards run 'loglog salvage' for those of each named log",
+  );
+  const salvaged = own.map((store) => salvagedFrom(store));
+  await createSeededLog(environment, data, cluster, own.map(seedOf), async (format) => {
+    const target = { ...format, data, catalogue: [] };
+    if (root !== undefined)
+      salvaged.push(...(await salvageShards(root, shardStores, target, onWarning)));
+  });
+  return salvaged;
+}
+
+function needsNode(subject: string, directory: string): LogLogError {
+  const message =
+    `${subject} can be salvaged only into the data directory of a node, and ${directory} is none; ` +
+    'check --data, or first restore or salvage the default log';
+  return new LogLogError('CONFIG_INVALID', message);
 }

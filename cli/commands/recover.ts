@@ -2,7 +2,7 @@
 import { Command } from 'commander';
 import { access } from 'node:fs/promises';
 import { systemClock, systemRandom } from '../../common/system.js';
-import { findShardStore } from '../../embed/stored-state.js';
+import { findShardStore } from '../../embed/salvage/stored-state.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Recovered, StorePosition } from '../../server/index.js';
 import {

@@ -1,50 +1,84 @@
-/** `loglog salvage`: bootstraps a new cluster from the stores of state machines whose log is lost. */
+/** `loglog salvage`: builds a new cluster, or new named logs, from the stores of state machines whose log is lost. */
 import { Command } from 'commander';
 import { parsePath } from '../../common/paths.js';
 import { printable } from '../../common/printable.js';
+import type { Salvaged } from '../../embed/salvage.js';
 import { salvage } from '../../embed/salvage.js';
 import type { JsonOption } from '../shared/command-options.js';
-import { examples, jsonOption, parseBytes } from '../shared/command-options.js';
-import { printLines } from '../shared/output.js';
+import { examples, jsonOption, parseBytes, parseLogName } from '../shared/command-options.js';
+import { adoptionAdvice } from '../shared/log-selection.js';
+import { printLines, warn } from '../shared/output.js';
 
 interface SalvageOptions extends JsonOption {
   readonly data: string;
   readonly id: string;
   readonly clusterName: string;
   readonly segmentBytes?: number;
+  readonly log?: string;
 }
 
 export function salvageCommand(): Command {
   return new Command('salvage')
-    .summary('create a new cluster from state stores whose log is lost')
+    .summary('rebuild a cluster or a log from the stores of its state machines')
     .description(
       'Create a single-node cluster with the content of the given stores: streams and jobs in the data ' +
         'directory of a stopped node, and the directories or SQLite databases of your own state machines. ' +
-        'Other entries, cursors and named logs are not included. The content of the stores is not changed. ' +
-        'After an interruption, run the command again.',
+        'The shards in streams/shards are included. If --data is the directory of a stopped node, rebuild ' +
+        'the shards or named logs of the given stores there instead. Other entries and cursors are not ' +
+        'included. The content of the stores is not changed. After an interruption, run the command again.',
     )
     .argument('<stores...>', 'one store of each state machine')
-    .requiredOption('--data <directory>', 'new data directory; must be empty', parsePath)
+    .requiredOption(
+      '--data <directory>',
+      'new data directory, or that of a stopped node',
+      parsePath,
+    )
     .requiredOption('--id <id>', 'node id')
-    .requiredOption('--cluster-name <name>', 'name of the new cluster')
-    .option('--segment-bytes <bytes>', 'segment file size, if the nodes set one', parseBytes)
+    .requiredOption('--cluster-name <name>', 'name of the cluster')
+    .option(
+      '--log <name>',
+      'name of the log of these stores, if the node does not know it',
+      parseLogName,
+    )
+    .option(
+      '--segment-bytes <bytes>',
+      'segment file size of a new cluster, if the nodes set one',
+      parseBytes,
+    )
     .addOption(jsonOption())
     .addHelpText(
       'after',
       examples(
         'loglog salvage damaged/streams damaged/jobs --data loglog-data --id n1 --cluster-name loglog',
+        'loglog salvage loglog-data/streams/shards/* --data loglog-data --id n1 --cluster-name loglog',
       ),
     )
     .action(async (paths: readonly string[], options: SalvageOptions) => {
-      const { data, id, clusterName, segmentBytes: segmentBytesMax, json } = options;
-      const salvaged = await salvage(paths, data, { id, clusterName, segmentBytesMax });
+      const { data, id, clusterName, segmentBytes: segmentBytesMax, log, json } = options;
+      const cluster = { id, clusterName, segmentBytesMax };
+      const salvaged = await salvage(paths, data, cluster, { log, onWarning: warn });
       if (json) return printLines(...salvaged.map((each) => JSON.stringify(each)));
-      await printLines(
-        ...salvaged.map(
-          ({ machine, applied }) =>
-            `salvaged machine ${printable(machine)} as of offset ${applied}`,
-        ),
-        `start the node with --id ${id} --cluster-name ${clusterName} --data ${data}, and your own machines with empty stores`,
-      );
+      await printLines(...salvaged.map(salvagedLine), ...nextSteps(salvaged, options));
     });
+}
+
+function salvagedLine({ machine, log, applied, store }: Salvaged): string {
+  const subject = `machine ${printable(machine)}${log === undefined ? '' : ` of log ${log}`}`;
+  if (store === undefined) return `created ${subject}, which had no streams`;
+  const source = log === undefined ? '' : ` from ${printable(store)}`;
+  return `salvaged ${subject} as of offset ${applied}${source}`;
+}
+
+function nextSteps(
+  salvaged: readonly Salvaged[],
+  { id, clusterName, data }: SalvageOptions,
+): string[] {
+  const named = salvaged.filter(({ log }) => log !== undefined);
+  const lost = 'entries that are not commands of these machines, and cursors, were not salvaged';
+  if (named.length === salvaged.length) return [lost, adoptionAdvice('--all')];
+  return [
+    `${lost}; neither were named logs other than shards`,
+    `start the node with --id ${id} --cluster-name ${clusterName} --data ${data}, and your own machines with empty stores`,
+    ...(named.length > 0 ? ["then run 'loglog logs adopt --all --replace'"] : []),
+  ];
 }

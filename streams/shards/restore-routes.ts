@@ -42,7 +42,7 @@ export async function restoreRoutes(client: Client, perform: Perform): Promise<R
 }
 
 /** The route that puts streams like `path` on `log`. */
-function routeOf(log: string, path: string): Route | undefined {
+export function routeOf(log: string, path: string): Route | undefined {
   const name = canonicalName(path);
   const ends = [0, ...[...name.matchAll(/\//g)].map(({ index }) => index + 1)];
   for (const end of ends) {

@@ -78,23 +78,26 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
 
   const salvage = new Procedure(t, site, 'backup-and-recovery.md: Salvage the stores');
   await salvage.run(1);
-  const mistake = await site.attempt(salvage.commands(2).replace('/jobs', '/log'));
+  await salvage.run(2);
+  const mistake = await site.attempt(salvage.commands(3).replace('/jobs', '/log'));
   t.match(mistake, { status: 2, stderr: 'is not the store of a state machine' });
-  const named = await site.attempt(salvage.commands(2).replace(' --data', ' stock --data'));
+  const named = await site.attempt(salvage.commands(3).replace(' --data', ' stock --data'));
   t.match(named, { status: 2, stderr: 'pass only stores of the default log' });
   const stores = hasSqlite ? 'counter people.db' : 'counter';
   salvage.values.set(' --data', ` ${stores} --segment-bytes 64KiB --data`);
-  t.match(await salvage.run(2), /machine streams .*\n.*machine loglog\/jobs .*\n.*machine counter/);
+  const output = await salvage.run(3);
+  t.notMatch(output, 'of log streams-', 'the intact replica of the shard is preferred');
+  t.match(output, /machine streams .*\n.*machine loglog\/jobs .*\n.*machine counter/);
   salvage.values.clear();
-  await salvage.run(3);
+  await salvage.run(4);
   t.match(await site.run('loglog verify n1/data --all'), 'no problems found');
   flags['peers'] = undefined;
   await site.start('n1');
   const after = await connect();
   await t.rejects(machines(after.loglog.client), { code: 'WRONG_CLUSTER' }, 'old stores are kept');
   await site.run('rm -rf counter people.db*');
-  await salvage.retry(5);
-  t.match(await salvage.retry(6, /chats\/1\/a/), 'plain/0');
+  await salvage.retry(6);
+  t.match(await salvage.retry(7, /chats\/1\/a/), 'plain/0');
 
   const { streams, client } = after.loglog;
   await streams.create('new');

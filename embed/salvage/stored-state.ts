@@ -2,18 +2,18 @@
 import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isDiskFull, StoreDamaged } from '../machine/failures.js';
-import { explainedByDamage, openDatabase } from '../machine/level/level-database.js';
-import { LevelDisk } from '../machine/level/level-disk.js';
-import type { Head as LevelHead } from '../machine/level/level-records.js';
-import type { Head as SqliteHead } from '../machine/sqlite/sqlite-database.js';
-import { findLibrary, headQuery, openReadOnly } from '../machine/sqlite/sqlite-database.js';
-import { SqliteStore } from '../machine/sqlite/sqlite-store.js';
-import { KeyValueStore } from '../machine/store/key-value-store.js';
-import type { StateStore } from '../machine/store/state-store.js';
-import { LogLogError } from '../proto/errors.js';
-import type { StorePosition } from '../server/index.js';
-import { shardStoresIn } from '../streams/shards/shard-stores.js';
+import { isDiskFull, StoreDamaged } from '../../machine/failures.js';
+import { explainedByDamage, openDatabase } from '../../machine/level/level-database.js';
+import { LevelDisk } from '../../machine/level/level-disk.js';
+import type { Head as LevelHead } from '../../machine/level/level-records.js';
+import type { Head as SqliteHead } from '../../machine/sqlite/sqlite-database.js';
+import { findLibrary, headQuery, openReadOnly } from '../../machine/sqlite/sqlite-database.js';
+import { SqliteStore } from '../../machine/sqlite/sqlite-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
+import type { StateStore } from '../../machine/store/state-store.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { StorePosition } from '../../server/index.js';
+import { shardStoresIn } from '../../streams/shards/shard-stores.js';
 
 const ownerPattern = /^(?<name>.+) of cluster (?<logId>[0-9a-f]{64})$/s;
 
@@ -28,7 +28,13 @@ export interface StoredState {
 /** `path` is a LevelDB directory or a SQLite database. The caller closes the store. */
 export async function openStoredState(path: string): Promise<StoredState> {
   const isDirectory = (await stat(path)).isDirectory();
-  const owner = (isDirectory ? await levelHead(path) : await sqliteHead(path))?.owner ?? '';
+  const unusable = (error: unknown): never => {
+    if (!(error instanceof StoreDamaged)) throw error;
+    const message = `${path} is damaged: ${String(error.cause)}; use that of another node, or leave it out`;
+    throw new LogLogError('DATA_CORRUPT', message, { cause: error });
+  };
+  const owner =
+    (isDirectory ? await levelHead(path).catch(unusable) : await sqliteHead(path))?.owner ?? '';
   const { name, logId } = ownerPattern.exec(owner)?.groups ?? {};
   if (name === undefined || logId === undefined) {
     const message =
@@ -42,6 +48,19 @@ export async function openStoredState(path: string): Promise<StoredState> {
   return { path, name, logId, store };
 }
 
+export async function withStoredStates<Result>(
+  paths: readonly string[],
+  work: (stores: readonly StoredState[]) => Promise<Result>,
+): Promise<Result> {
+  const stores: StoredState[] = [];
+  try {
+    for (const path of paths) stores.push(await openStoredState(path));
+    return await work(stores);
+  } finally {
+    for (const { store } of stores) await store.close();
+  }
+}
+
 /** Undefined if the data directory has no readable store of this log. */
 export async function findShardStore(
   data: string,
@@ -50,7 +69,7 @@ export async function findShardStore(
   const path = join(shardStoresIn(join(data, 'streams')), logId);
   try {
     const head = await levelHead(path);
-    return head && positionOf(path, head);
+    return head && positionAt(path, head);
   } catch (error) {
     if (error instanceof StoreDamaged) return undefined;
     if (!isDiskFull(error)) throw error;
@@ -58,7 +77,15 @@ export async function findShardStore(
   }
 }
 
-export function positionOf(
+export function positionOf({
+  path,
+  logId,
+  store,
+}: StoredState): StorePosition & { readonly logId: string } {
+  return { ...positionAt(path, store), logId };
+}
+
+function positionAt(
   path: string,
   { applied, metadata }: Pick<StateStore<unknown>, 'applied' | 'metadata'>,
 ): StorePosition {

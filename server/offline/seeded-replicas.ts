@@ -1,0 +1,127 @@
+/** Gives a named log that has lost its replicas a new one, seeded from the stores of its state machines. */
+import { LogLogError } from '../../proto/errors.js';
+import type { Disk } from '../disk/disk.js';
+import { loadIdentity } from '../identity/identity.js';
+import { replicasIn, saveLabel } from '../identity/replica-label.js';
+import type { Catalogue } from '../log/catalogue.js';
+import { findRecord, isLive } from '../log/catalogue.js';
+import { peerVersions } from '../raft/types.js';
+import type { LineageEnvironment, StorePosition } from './lineage.js';
+import { isAheadOf, ownIdentity } from './lineage.js';
+import type { NodeNames, StoredLog } from './named-logs.js';
+import { restoreReplica, storedReplicas } from './named-logs.js';
+import { OfflineLog } from './offline-log.js';
+import type { Seed, SeededFormat } from './seeded-log.js';
+import { writeSeededLog } from './seeded-log.js';
+import { verifyDirectory } from './verify-directory.js';
+
+/** The data directory that receives the replicas. The caller holds its lock. */
+export interface SeedTarget extends SeededFormat {
+  readonly data: string;
+  readonly catalogue: Catalogue;
+}
+
+export interface UsableReplica extends StoredLog {
+  readonly logId: string | null;
+}
+
+/** The id of the default log; undefined unless the directory is that of a node. An unfinished restore is not. */
+export async function defaultLogIdIn(disk: Disk, data: string): Promise<string | undefined> {
+  try {
+    return (await loadIdentity(disk, data))?.clusterId;
+  } catch (error) {
+    if (error instanceof LogLogError && ['DATA_CORRUPT', 'FORMAT_UNKNOWN'].includes(error.code))
+      return undefined;
+    throw error;
+  }
+}
+
+/** Throws as `ownIdentity`, and DATA_CORRUPT if the default log is damaged. */
+export async function readSeedTarget(
+  environment: LineageEnvironment,
+  data: string,
+  { id, clusterName }: NodeNames,
+): Promise<SeedTarget> {
+  const identity = await ownIdentity(environment.disk, data, id, clusterName);
+  const log = await OfflineLog.open(environment, data, identity).catch((error: unknown) => {
+    if (!(error instanceof LogLogError) || error.code !== 'DATA_CORRUPT') throw error;
+    const message = `the default log in ${data} is damaged too: ${error.message}; restore or salvage it first`;
+    throw new LogLogError(error.code, message, { cause: error });
+  });
+  const { catalogue, memberships } = log.store.tip;
+  await log.close();
+  const version = memberships.at(-1)?.version ?? peerVersions.min;
+  return { data, id, clusterName, segmentBytesMax: identity.segmentBytesMax, version, catalogue };
+}
+
+/** The names of the logs in the catalogue and in the labels of a data directory, by log id. */
+export async function logNamesIn(
+  disk: Disk,
+  data: string,
+  catalogue: Catalogue = [],
+): Promise<Map<string, string>> {
+  const labelled = (await replicasIn(disk, data)).flatMap(({ label }) => label?.record ?? []);
+  const records = [...labelled, ...catalogue].filter(isLive);
+  return new Map(
+    records.flatMap(({ identity, name }) => (identity ? [[identity.clusterId, name]] : [])),
+  );
+}
+
+/**
+ * A replica that makes the stores unnecessary: it is intact, and has all of their commands. An unregistered one is the
+ * result of a restore, recovery or salvage, and so the operator's choice whatever it has. Writes nothing.
+ */
+export async function findUsableReplica(
+  disk: Disk,
+  data: string,
+  name: string,
+  stores: readonly (StorePosition & { readonly logId: string })[],
+): Promise<UsableReplica | undefined> {
+  const replicas = (await storedReplicas(disk, data)).filter((each) => each.name === name);
+  const waiting = replicas.find(({ isRegistered }) => !isRegistered);
+  if (waiting !== undefined) return { ...waiting, logId: null };
+  for (const replica of replicas) {
+    const {
+      ok,
+      clusterId: logId,
+      lineage,
+      endOffset,
+    } = await verifyDirectory(disk, replica.location);
+    if (!ok || lineage === null || endOffset === 0) continue;
+    if (!stores.some((store) => store.logId === logId && isAheadOf(store, endOffset, lineage)))
+      return { ...replica, logId };
+  }
+  return undefined;
+}
+
+/** Adds an unregistered replica, atomically. */
+export async function addSeededReplica(
+  environment: LineageEnvironment,
+  target: SeedTarget,
+  name: string,
+  seeds: readonly Seed[],
+): Promise<void> {
+  await restoreReplica(environment, target.data, name, async (directory) => {
+    await environment.disk.makeDirectory(directory);
+    await writeSeededLog(environment, directory, target, seeds);
+    return {};
+  });
+  await retireForeignReplicas(environment.disk, target, name);
+}
+
+/**
+ * Adoption retires the replicas that the catalogue lists. One that was copied from the lost cluster would instead
+ * compete with the seeded replica for the name. Its files are kept.
+ */
+export async function retireForeignReplicas(
+  disk: Disk,
+  { data, catalogue }: SeedTarget,
+  name: string,
+): Promise<void> {
+  for (const { key, directory, label } of await replicasIn(disk, data)) {
+    const record = label?.record;
+    if (record?.name !== name || !isLive(record) || findRecord(catalogue, key) !== undefined)
+      continue;
+    await saveLabel(disk, directory, { name, record: { ...record, state: 'replaced' } });
+  }
+}
