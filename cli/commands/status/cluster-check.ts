@@ -22,6 +22,11 @@ export interface CheckedLog extends LeaderCheck {
   readonly log: LogInfo;
 }
 
+export interface ShardsCheck {
+  readonly problems: readonly string[];
+  readonly notices: readonly string[];
+}
+
 export interface LogsCheck {
   readonly logs: readonly CheckedLog[];
   readonly unregistered: ListLogsReply['unregistered'];
@@ -33,6 +38,7 @@ export interface LogsCheck {
   readonly zoneRisks: readonly ZoneRisk[];
   readonly groups?: GroupsCheck;
   readonly jobs?: JobsCheck;
+  readonly shards?: ShardsCheck;
 }
 
 export const noLogs: LogsCheck = { logs: [], unregistered: [], hiddenCount: 0, zoneRisks: [] };

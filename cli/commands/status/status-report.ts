@@ -15,6 +15,7 @@ import {
 } from './cluster-check.js';
 import { colour, formatTable } from '../../shared/output.js';
 import { jobLines, jobNotices, jobProblems } from './status-jobs.js';
+import { salvageAdvice } from './status-shards.js';
 import {
   spaceCells,
   spaceColumns,
@@ -135,6 +136,8 @@ export function statusLines(status: ClusterStatus, logs: LogsCheck): string[] {
     ),
     ...[
       ...spaceNotices(status, logs),
+      ...(logs.shards?.notices ?? []),
+      ...salvageAdvice(logs),
       ...(logs.groups?.notices ?? []),
       ...jobNotices(logs.jobs),
     ].map((notice) => colour(process.stdout, 'yellow', printable(notice))),
@@ -145,6 +148,7 @@ function problemsOf(status: ClusterStatus, logs: LogsCheck): string[] {
   const problems = [
     ...status.nodes.flatMap(problemOf),
     ...availabilityProblems(logs),
+    ...(logs.shards?.problems ?? []),
     ...dataProblems(status, logs),
     ...zoneProblems(status, logs),
     ...spaceProblems(status, logs),

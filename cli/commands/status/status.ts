@@ -2,8 +2,9 @@
 import { Command } from 'commander';
 import { printable } from '../../../common/printable.js';
 import { formatSize } from '../../../common/wording.js';
-import type { Client } from '../../../index.js';
+import type { Client, ClusterStatus } from '../../../index.js';
 import type { LogLogError } from '../../../proto/errors.js';
+import type { LogsCheck } from './cluster-check.js';
 import { checkLogs, checkSelectedLog } from './cluster-check.js';
 import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
 import {
@@ -20,6 +21,7 @@ import { formatTable, printLines } from '../../shared/output.js';
 import { checkGroups } from './status-groups.js';
 import { checkJobs } from './status-jobs.js';
 import { clusterVersionIn, problemIn, statusJson, statusLines } from './status-report.js';
+import { checkShards } from './status-shards.js';
 
 /** A node that takes longer to answer counts as unreachable. */
 const answerTimeoutMs = 3000;
@@ -36,7 +38,7 @@ export function statusCommand(): Command {
   return logClientCommand('status', 'show the leader and the state of every node')
     .description(
       'Show the leader and the state of every node, and check the replicas, zones, archive and space of every ' +
-        'log, and whether consumer groups have missed data. Also shows job queues and held locks. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
+        'log, whether every shard serves its streams, and whether consumer groups have missed data. Also shows job queues and held locks. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
     )
     .addOption(timeoutOption('each node', '3s'))
     .addHelpText('after', examples('loglog status', 'loglog status --json | jq .leader'))
@@ -47,17 +49,27 @@ export function statusCommand(): Command {
         const status = await client.status({ timeoutMs });
         const logs =
           options.log === undefined
-            ? {
-                ...(await checkLogs(client, status, timeoutMs)),
-                groups: await checkGroups(client, status, timeoutMs),
-                jobs: await checkJobs(client, status, timeoutMs),
-              }
+            ? await checkCluster(client, status, timeoutMs)
             : checkSelectedLog(options.log, status);
         problem = problemIn(status, logs);
         return { json: statusJson(status, logs), lines: statusLines(status, logs) };
       });
       if (problem !== undefined) throw problem;
     });
+}
+
+async function checkCluster(
+  client: Client,
+  status: ClusterStatus,
+  timeoutMs: number,
+): Promise<LogsCheck> {
+  const logs = await checkLogs(client, status, timeoutMs);
+  return {
+    ...logs,
+    shards: await checkShards(client, status, logs, timeoutMs),
+    groups: await checkGroups(client, status, timeoutMs),
+    jobs: await checkJobs(client, status, timeoutMs),
+  };
 }
 
 export function endCommand(): Command {
