@@ -3,9 +3,11 @@ import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDiskFull, StoreDamaged } from '../../machine/failures.js';
+import type { Database } from '../../machine/level/level-database.js';
 import { explainedByDamage, openDatabase } from '../../machine/level/level-database.js';
 import { LevelDisk } from '../../machine/level/level-disk.js';
 import type { Head as LevelHead } from '../../machine/level/level-records.js';
+import { StoreDirectory } from '../../machine/level/store-directory.js';
 import type { Head as SqliteHead } from '../../machine/sqlite/sqlite-database.js';
 import { findLibrary, headQuery, openReadOnly } from '../../machine/sqlite/sqlite-database.js';
 import { SqliteStore } from '../../machine/sqlite/sqlite-store.js';
@@ -96,14 +98,17 @@ function positionAt(
 async function levelHead(directory: string): Promise<LevelHead | undefined> {
   // LevelDB would create a database in any other directory.
   if (!existsSync(join(directory, 'CURRENT'))) return undefined;
-  const database = await openDatabase(directory);
+  const held = await StoreDirectory.open(directory);
+  let database: Database | undefined;
   try {
+    database = await openDatabase(held);
     const head = await database.get('head');
     return head && (JSON.parse(head.toString()) as LevelHead);
   } catch (error) {
     throw error instanceof SyntaxError ? new StoreDamaged(error) : explainedByDamage(error);
   } finally {
-    await database.close();
+    await database?.close();
+    await held.close();
   }
 }
 
