@@ -1,6 +1,6 @@
 /** The careless host empties, swaps and restores data directories, and forgets to stop some of their processes. */
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual, promisify } from 'node:util';
@@ -121,12 +121,45 @@ export async function restoreBackup(site: Site): Promise<void> {
   await rm(backup, { recursive: true });
 }
 
-export async function adoptLogs(directory: string): Promise<void> {
+async function adoptLogs(directory: string): Promise<void> {
   await until(
     'the adoption',
     () => loglogCommand('logs', 'adopt', '--all', '--replace', '--data', directory),
     openMsMax,
   );
+}
+
+/** A single node loses the logs of its shards. The operator tries `recover`, and salvages the stores if that refuses. */
+export async function loseShardLogs(site: Site): Promise<void> {
+  const directory = site.parts.volumes.dataOf('n1');
+  await site.checkAll();
+  // Salvaged stores lack the last second before a crash.
+  const kept = site.ledger.required;
+  await sleep(2500);
+  await site.ledger.discard(kept, async () => {
+    await site.stopAll();
+    await shell('rm -r "$1/logs"', directory);
+    await site.heal();
+    await until('empty replicas', () =>
+      promisify(execFile)('sh', ['-c', 'test $(ls logs/*/identity | wc -l) = 2'], {
+        cwd: directory,
+      }),
+    );
+    await site.stopAll();
+    const node = ['--data', directory, '--id', 'n1'];
+    await loglogCommand('recover', '--all', ...node, '--accept-loss-of', 'loglog').catch(
+      async (error: unknown) => {
+        if (!String(error).includes("'loglog salvage'")) throw error;
+        const shards = join(directory, 'streams', 'shards');
+        const stores = (await readdir(shards)).map((id) => join(shards, id));
+        await loglogCommand('salvage', ...stores, ...node, '--cluster-name', 'loglog');
+        await Promise.all(stores.map((store) => rm(store, { recursive: true })));
+      },
+    );
+  });
+  await site.heal();
+  await adoptLogs(directory);
+  await site.checkAll();
 }
 
 /** A single node begins again with nothing. */

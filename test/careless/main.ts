@@ -8,7 +8,13 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { Volumes } from '../nemesis/volumes.js';
-import { emptyMember, emptyOnlyNode, restoreBackup, revertToCopies } from './directory-steps.js';
+import {
+  emptyMember,
+  emptyOnlyNode,
+  loseShardLogs,
+  restoreBackup,
+  revertToCopies,
+} from './directory-steps.js';
 import type { Step } from './process-steps.js';
 import * as processes from './process-steps.js';
 import { Site } from './site.js';
@@ -41,7 +47,7 @@ const disruptive: readonly Step[] =
     ? [emptyMember, startScriptFirst, revertToCopies, restartOnFullDisk, emptyMember, emptyMember]
     : [
         revertToCopies,
-        emptyOnlyNode,
+        hasShards ? loseShardLogs : emptyOnlyNode,
         restoreBackup,
         restartOnFullDisk,
         emptyOnlyNode,

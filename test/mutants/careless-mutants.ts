@@ -42,6 +42,16 @@ export const carelessMutations: readonly Mutation[] = [
     'true',
     'checkAlone',
   ]),
+  breaks(
+    'the last copy is kept',
+    'any-replica-recovered',
+    'recovers an empty replica beside intact stores',
+    [
+      'const log = await inspect(usesPrevious ? previousIn(directory) : directory);',
+      "const log = await inspect(usesPrevious ? previousIn(directory) : directory); return 'current';",
+      'logToRecover',
+    ],
+  ),
 ];
 
 export const directoryMutations: readonly Mutation[] = [
