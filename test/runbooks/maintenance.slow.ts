@@ -11,7 +11,7 @@ import { Procedure } from './procedure.js';
 
 const nextRelease = new URL('../harness/next-release.js', import.meta.url).href;
 
-t.test('restart and upgrade one node at a time', { skip: atQuickSize }, async (t) => {
+t.test('restart and upgrade one node at a time', async (t) => {
   const site = await Deployment.start(t, 3);
   await site.retry('loglog upgrade finalize');
   const { clusterVersion } = await site.healthy();

@@ -63,7 +63,7 @@ t.test('named logs', async (t) => {
     t.notMatch(await scaling.retry(3), /^orders .*n4/m);
   });
 
-  await t.test('restore the whole cluster', { skip: atQuickSize }, async (t) => {
+  await t.test('restore the whole cluster', async (t) => {
     const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore the cluster');
     await site.run('rm -r backup; loglog backup backup --all');
     await restore.run(1);
