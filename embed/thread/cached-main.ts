@@ -2,11 +2,13 @@
  * The entry point of the bundle for the node's worker thread (scripts/bundle.mjs). It turns on the compile cache of
  * Node.js, for this thread only.
  *
- * The cache is code, so it is kept beside the bundle, where only those can write who can also change the package. A user
- * other than the package's owner leaves it alone: the owner could not delete its files.
+ * The cache is code, so it is kept beside the bundle, in a directory that only the package's owner can enter. That
+ * protects whatever Node.js creates inside, under any umask. Any other user leaves the cache alone: the owner could not
+ * delete its files.
  */
-import { readdirSync, rmSync, statSync } from 'node:fs';
+import { chmodSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import module from 'node:module';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /** Node.js 22.10 and later have these. */
@@ -24,20 +26,43 @@ const saveAfterMs = 5000;
  */
 const cacheFilesMax = 2000;
 
-function clearIfOverfull(directory: string): void {
-  try {
-    if (readdirSync(directory, { recursive: true }).length > cacheFilesMax)
-      rmSync(directory, { recursive: true, force: true });
-  } catch {
-    // The cache is absent or read-only, or another process is changing it.
-  }
-}
+const ownerOnly = 0o700;
 
 const cache = module as CompileCache;
+const userId = process.getuid?.();
+
+/** Windows has no modes, and the directory inherits the permissions of the package. */
+function isPrivate(directory: string): boolean {
+  const { mode, uid } = lstatSync(directory);
+  return userId === undefined || (uid === userId && (mode & 0o077) === 0);
+}
+
+/** Earlier releases created the cache with the umask, so another user may have changed its files. */
+function clearIfUnfit(directory: string): void {
+  if (lstatSync(directory, { throwIfNoEntry: false }) === undefined) return;
+  if (!isPrivate(directory) || readdirSync(directory, { recursive: true }).length > cacheFilesMax)
+    rmSync(directory, { recursive: true, force: true });
+}
+
+function enableCacheIn(directory: string): void {
+  clearIfUnfit(directory);
+  const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE } = process.env;
+  const isOverridden = Boolean(NODE_COMPILE_CACHE) || NODE_DISABLE_COMPILE_CACHE !== undefined;
+  if (cache.enableCompileCache === undefined || isOverridden) return;
+  mkdirSync(directory, { recursive: true, mode: ownerOnly });
+  if (!isPrivate(directory)) return;
+  cache.enableCompileCache(directory);
+  // Node.js has added a subdirectory, and also the directory itself if another process has just cleared it.
+  for (const name of ['.', ...readdirSync(directory)]) chmodSync(join(directory, name), ownerOnly);
+}
+
 const here = fileURLToPath(import.meta.url);
-if (process.getuid === undefined || process.getuid() === statSync(here).uid) {
-  clearIfOverfull(`${here}.cache`);
-  cache.enableCompileCache?.(`${here}.cache`);
+if (userId === undefined || userId === statSync(here).uid) {
+  try {
+    enableCacheIn(`${here}.cache`);
+  } catch {
+    // The package is read-only, or another process is changing the cache. The thread only starts more slowly.
+  }
   setTimeout(() => cache.flushCompileCache?.(), saveAfterMs).unref();
 }
 

@@ -1,8 +1,9 @@
 /** A deployment changes the files of the package while its processes run. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
-import { cp, mkdir, readdir, readFile, rename, symlink, writeFile } from 'node:fs/promises';
+import { existsSync, statSync } from 'node:fs';
+import { chmod, cp, mkdir, readdir, readFile, rename, symlink, writeFile } from 'node:fs/promises';
+import module from 'node:module';
 import { join, relative } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
@@ -90,7 +91,7 @@ for (const thread of [true, false]) {
 t.test('the compile cache is cleared once it has more than 2,000 files', async (t) => {
   const { dist, start } = await install(t);
   const stale = join(dist, 'bundle', 'thread-main.js.cache', 'stale');
-  await mkdir(stale, { recursive: true });
+  await mkdir(stale, { recursive: true, mode: 0o700 });
   const survivesWith = async (files: number) => {
     for (let file = 0; file < files; file += 1) await writeFile(join(stale, String(file)), '');
     await (await start()).kill();
@@ -98,4 +99,35 @@ t.test('the compile cache is cleared once it has more than 2,000 files', async (
   };
   t.equal(await survivesWith(1900), true);
   t.equal(await survivesWith(2001), false);
+});
+
+const withoutCache =
+  (!('enableCompileCache' in module) && 'needs Node.js 22.10') ||
+  (process.platform === 'win32' && 'needs POSIX permissions');
+
+t.test('no other user can write the compile cache', { skip: withoutCache }, async (t) => {
+  const { dist, start } = await install(t);
+  const umask = process.umask(0o002);
+  t.teardown(() => void process.umask(umask));
+  const cache = join(dist, 'bundle', 'thread-main.js.cache');
+  const entries = async () => ['.', ...(await readdir(cache, { recursive: true }))];
+  const writableAfterRun = async () => {
+    const running = await start();
+    await until('the cache files', async () => (await entries()).length > 5);
+    await running.kill();
+    return (await entries()).filter((name) => statSync(join(cache, name)).mode & 0o022);
+  };
+  t.same(await writableAfterRun(), [], 'a new cache');
+  t.equal(statSync(cache).mode & 0o777, 0o700, 'what Node.js creates later is out of reach');
+
+  const kept = join(cache, 'kept');
+  await writeFile(kept, '', { mode: 0o600 });
+  await (await start()).kill();
+  t.ok(existsSync(kept), 'a private cache is reused');
+
+  // As 0.9.1 leaves it.
+  for (const name of await entries())
+    if (statSync(join(cache, name)).isDirectory()) await chmod(join(cache, name), 0o775);
+  t.same(await writableAfterRun(), [], 'a cache that the group could write');
+  t.notOk(existsSync(kept), 'its content is not trusted');
 });
