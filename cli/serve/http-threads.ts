@@ -11,10 +11,12 @@ import type { MessagePort } from 'node:worker_threads';
 import { MessageChannel, Worker } from 'node:worker_threads';
 import type { Deferred } from '../../common/call-scope.js';
 import { deferred } from '../../common/call-scope.js';
+import { shareTlsSessions } from '../../common/http-server.js';
 import type { ListenAddress } from '../../common/listen.js';
 import { listen } from '../../common/listen.js';
 import type { Logger } from '../../common/logger.js';
 import { splitAddress } from '../../common/parse/address.js';
+import { systemRandom } from '../../common/system.js';
 import type { NodeFacts } from '../../embed/thread/gateway-link.js';
 import { createThreadLimits, serveGateway } from '../../embed/thread/gateway-link.js';
 import type { Streams } from '../../index.js';
@@ -25,6 +27,8 @@ import type { HttpThreadCommand, HttpThreadData } from './http-thread-messages.j
 
 /** The young generation of a thread, which is three semi-spaces, has a fixed size. */
 const semiSpaceMib = 8;
+
+const ticketSecretBytes = 32;
 
 /** Several threads accept connections on one port with SO_REUSEPORT, which only Linux uses to distribute them. */
 export function canShareAPort(platform: string, nodeVersion: string): boolean {
@@ -49,6 +53,7 @@ export class HttpThreads {
       denials: this.#denials,
       unwrittenRecords,
     };
+    shareTlsSessions(systemRandom.bytes(ticketSecretBytes));
     // The flag with which garbage.ts stops the growth of the node's young generation applies to all threads.
     setFlagsFromString(`--min-semi-space-size=${semiSpaceMib}`);
     this.#threads = createThreadLimits(count).map(

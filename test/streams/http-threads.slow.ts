@@ -1,15 +1,19 @@
 /** `serve --streams-threads`: what the threads of a node must share. Every request has a new connection, so all threads get some. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import type { IncomingMessage, OutgoingHttpHeaders, RequestOptions } from 'node:http';
 import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { connect } from 'node:tls';
 import t from 'tap';
 import { freeBasePort, mainFile } from '../../cli/serve/local-cluster.js';
 import { Printed } from '../cli/shell.js';
 import { runExample } from '../examples/run-example.js';
+import type { CertificateFiles } from '../harness/certificates.js';
+import { TestAuthority } from '../harness/certificates.js';
 import { until } from '../harness/embedded-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { serveArguments, serveNode, severalThreads } from './served-node.js';
@@ -183,3 +187,34 @@ for (const threads of [1, severalThreads]) {
     t.equal(await countAfter([anonymous, foreignPage], []), connections);
   });
 }
+
+/** Sends one request over a new connection. With TLS 1.3, the ticket arrives after the handshake. */
+async function handshake(url: string, client: CertificateFiles, session?: Buffer) {
+  const { hostname: host, port } = new URL(url);
+  const [cert, key, ca] = [client.cert, client.key, client.ca].map((path) => readFileSync(path));
+  const socket = connect({ host, port: Number(port), cert, key, ca, session });
+  let ticket: Buffer | undefined;
+  socket.on('session', (issued) => (ticket = issued));
+  await once(socket, 'secureConnect');
+  const isResumed = socket.isSessionReused();
+  socket.write('GET /v1/stream/a HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n');
+  return { isResumed, status: (await text(socket)).split(' ')[1], ticket };
+}
+
+t.test('every thread resumes a TLS session, until the certificates change', async (t) => {
+  const authority = await TestAuthority.create(t);
+  const [{ cert, key, ca }, client] = [await authority.nodes('n1'), await authority.client('app')];
+  const flags = [`--tls-cert=${cert}`, `--tls-key=${key}`, `--tls-ca=${ca}`];
+  const { url } = await serveNode(t, severalThreads, flags);
+  const resumedWith = async (ticket: Buffer | undefined): Promise<number> => {
+    const results = await times(connections, () => handshake(url, client, ticket));
+    t.same(new Set(results.map(({ status }) => status)), new Set(['404']));
+    return results.filter(({ isResumed }) => isResumed).length;
+  };
+  const before = await handshake(url, client);
+  t.equal(await resumedWith(before.ticket), connections);
+  await authority.nodes('n1');
+  t.equal(await resumedWith((await handshake(url, client)).ticket), connections, 'after a reload');
+  // A resumed session skips the check of the client's certificate, whose CA may have been removed.
+  t.equal(await resumedWith(before.ticket), 0, 'a session from before the reload');
+});
