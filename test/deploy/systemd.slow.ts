@@ -10,6 +10,7 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { freeBasePort, localHost, mainFile } from '../../cli/serve/local-cluster.js';
 import { resultOf, Shell } from '../cli/shell.js';
+import { untilCommand } from '../harness/embedded-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { readText, repositoryRoot } from '../project/repository.js';
 
@@ -53,8 +54,10 @@ function boot(t: Test, directory: string) {
 }
 
 t.test('systemd runs a node', { skip }, async (t) => {
-  const address = `${localHost}:${await freeBasePort(1)}`;
-  const settings = `{ id: n1, cluster-name: one, data: /var/lib/loglog, listen: '${address}' }`;
+  const port = await freeBasePort(1);
+  const [address, http] = [`${localHost}:${port}`, `${localHost}:${port + 2}`];
+  const settings = `{ id: n1, cluster-name: one, data: /var/lib/loglog/data, listen: '${address}', http: '${http}',
+    console: true, archive: 'file:///var/lib/loglog/archive', archive-interval: 1s }`;
   const directory = await temporaryDirectory(t);
   await writeFile(join(directory, 'loglog.yaml'), settings);
   const { inside, until } = boot(t, directory);
@@ -62,10 +65,22 @@ t.test('systemd runs a node', { skip }, async (t) => {
   await until({ ActiveState: 'active' });
   await shell.append([], 'hello\n');
   t.same(await shell.lines('tail'), ['hello'], 'it is active once it serves');
+  t.match(
+    await (await fetch(`http://${http}/console/`)).text(),
+    '<script',
+    'it serves the console',
+  );
 
   await inside('systemctl', 'kill', '--signal', 'KILL', 'loglog');
   await until({ ActiveState: 'active', NRestarts: '1' });
   t.same(await shell.lines('tail'), ['hello'], 'it is back after a crash');
+
+  const restore = 'loglog restore file:///var/lib/loglog/archive --id n1 --cluster-name one';
+  const isArchived = async () =>
+    (await inside('loglog', 'status', '--cluster', address)).includes('lag 0 bytes');
+  await untilCommand('the archive', isArchived);
+  const found = await inside('sh', '-c', `${restore} --data /tmp/copy && grep -rl hello /tmp/copy`);
+  t.match(found, '.segment', 'its archive can be restored');
 
   await inside('sh', '-c', 'echo "{ id: n1, nodes: 3 }" > /etc/loglog.yaml');
   await inside('systemctl', 'restart', 'loglog');

@@ -28,6 +28,13 @@ const body = (runner: string): string => `
     await machine.close();
     await expect(streams.append('missing', 'a')).rejects.toMatchObject({ code: 'STREAM_NOT_FOUND' });
     await close();
+  });
+  test('a simulation', async () => {
+    ${runner}.useRealTimers();
+    const { simulate } = await import('@loglog/loglog/testing');
+    const machine = () => ({ name: 'm', apply: ({ command, store }) => store.set('k', String(command)) });
+    const { commands } = await simulate({ runs: 1, seed: 1, machine, command: ({ below }) => String(below(7)) });
+    expect(commands).toBeGreaterThan(0);
   });`;
 
 async function run(t: Test, passed: RegExp, ...args: string[]): Promise<void> {
@@ -47,7 +54,7 @@ t.test('Vitest', { skip }, async (t) => {
   for (const environment of ['node', 'jsdom'])
     await run(
       t,
-      /Tests +2 passed/,
+      /Tests +3 passed/,
       'node_modules/vitest/vitest.mjs',
       'run',
       '.mjs',
@@ -60,7 +67,7 @@ t.test('Jest', async (t) => {
   await writeFile(join(directory, 'globals.test.js'), body('jest'));
   await run(
     t,
-    /Tests: +2 passed/,
+    /Tests: +3 passed/,
     '--experimental-vm-modules',
     'node_modules/jest/bin/jest.js',
     '--no-watchman',
