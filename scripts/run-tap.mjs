@@ -29,6 +29,7 @@ const listedMsMin = 10_000;
  * @property {string[]} args For tap.
  * @property {NodeJS.ProcessEnv} env
  * @property {(file: string, testProcess: TestProcess) => void} onFailure Prints how to repeat a file.
+ * @property {(record: FileRecord) => void} [onPass] Called for each file of a process that has passed.
  * @property {(name: string) => string} repeatProcess The command that repeats a process.
  */
 
@@ -120,8 +121,12 @@ export async function runProcesses(processes, options) {
     const failed = linesOf(failures);
     const journals = entries.map(readJournal);
     printTimes(journals.flat());
-    for (const [index, each] of processes.entries())
+    // If tap has failed without naming a process, none is known to have passed.
+    const isExplained = passed || failed.length > 0;
+    for (const [index, each] of processes.entries()) {
       if (failed.includes(entries[index])) printFailures(each, journals[index], options);
+      else if (isExplained) for (const record of journals[index]) options.onPass?.(record);
+    }
     return passed;
   } finally {
     rmSync(join(root, directory), { recursive: true, force: true });

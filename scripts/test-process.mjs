@@ -13,6 +13,7 @@ import { setFlagsFromString } from 'node:v8';
  * @property {string} file
  * @property {number} [elapsedMs]
  * @property {boolean} [passed]
+ * @property {string[]} [skips] Why tests were skipped. Only a file with its own process has it.
  */
 
 /** @typedef {Omit<import('./run-tap.mjs').TestProcess, 'name'> & { journal?: string }} Plan */
@@ -40,7 +41,7 @@ function collectRarely() {
 /**
  * Returns the function that records the end of the file.
  *
- * @type {(file: string, journal: string | undefined) => (passed?: boolean) => void}
+ * @type {(file: string, journal: string | undefined) => (result: Pick<FileRecord, 'passed' | 'skips'>) => void}
  */
 function recordStart(file, journal) {
   const startMs = performance.now();
@@ -49,7 +50,8 @@ function recordStart(file, journal) {
     if (journal !== undefined) appendFileSync(journal, `${JSON.stringify(record)}\n`);
   };
   append({ file });
-  return (passed) => append({ file, passed, elapsedMs: Math.round(performance.now() - startMs) });
+  return (result) =>
+    append({ file, ...result, elapsedMs: Math.round(performance.now() - startMs) });
 }
 
 /** Two runs may share a checkout. */
@@ -73,12 +75,15 @@ async function runAsMain(file, journal) {
   process.argv[1] = resolve(file);
   const root = await startTap();
   root.testdirName = testdirOf(file);
+  /** @type {string[]} */
+  const skips = [];
+  root.parser.on('line', (line) => skips.push(...(line.match(/(?<=^ *ok .* # SKIP\b).*/) ?? [])));
   let isLoaded = false;
-  process.once('exit', () => {
-    recordEnd();
+  process.once('exit', (status) => {
     // Tap would report both as a success. A file that skips itself gives a reason.
     const { planEnd, planComment } = root.parser;
     const isSkipped = planEnd === 0 && !['', 'no tests found'].includes(planComment);
+    recordEnd({ passed: status === 0, skips: isSkipped ? [planComment] : skips });
     if (isSkipped || (isLoaded && root.count > 0)) return;
     console.error(`${file} ${isLoaded ? 'has no tests' : 'ended while it was loading'}`);
     process.exitCode ||= 1;
@@ -109,7 +114,7 @@ async function runAsSubtests({ files, shared, journal, startBeforeMs = Infinity 
         await drain();
         root.setTimeout(0);
         restoreEnv(env);
-        recordEnd(t.passing() && uncaughtErrors === errorsBefore);
+        recordEnd({ passed: t.passing() && uncaughtErrors === errorsBefore });
       });
       const subtest = t.test.bind(t);
       const teardown = t.teardown.bind(t);

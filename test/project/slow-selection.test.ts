@@ -8,27 +8,47 @@ import t from 'tap';
 import { filesBelow, readText, repositoryRoot } from './repository.js';
 
 const script = (name: string) => import(pathToFileURL(join(repositoryRoot, 'scripts', name)).href);
-const { hostTests, selectByPaths, nodeVersionsFor } = await script('host-tests.mjs');
+const { hostTests, hostOf, selects, testsOfLastCommit } = await script('host-tests.mjs');
 const { readFailedSeeds, recordFailedSeed } = await script('failed-seeds.mjs');
 const { phasesOf } = await script('slow-phases.mjs');
 
 const slow = filesBelow('test', '.slow.ts').map((file) => `dist/${file.replace(/ts$/, 'js')}`);
 const hosts = Object.keys(hostTests).map((name) => `dist/test/${name}.slow.js`);
 
-function omittedAfter(changed: string[] | 'unknown'): string[] {
-  const selected = selectByPaths(slow, changed);
-  return slow.filter((file) => !selected.includes(file)).toSorted();
+function selectedBy(path: string): string[] {
+  return Object.keys(hostTests).filter((name) => selects(path, name));
 }
 
-t.test('only the tests of third-party hosts depend on the changed paths', async (t) => {
-  t.same(omittedAfter([]), hosts.toSorted());
-  t.same(omittedAfter(['server/raft/raft.ts']), hosts.toSorted());
-  t.same(omittedAfter('unknown'), []);
-  const selectedBy = (path: string) => hosts.filter((file) => !omittedAfter([path]).includes(file));
-  t.same(selectedBy('machine/sqlite/sqlite-wal.ts'), ['dist/test/interop/better-sqlite3.slow.js']);
-  t.same(selectedBy('test/hosts/next.slow.ts'), ['dist/test/hosts/next.slow.js']);
-  t.same(nodeVersionsFor(['docs/guide/streams.md']), []);
-  t.match(nodeVersionsFor(['scripts/run-tap.mjs']), [/^20\./]);
+t.test('every host test exists, and its own file selects it', async (t) => {
+  t.same(slow.filter(hostOf), hosts.toSorted());
+  for (const name of Object.keys(hostTests)) t.same(selectedBy(`test/${name}.slow.ts`), [name]);
+  t.ok(testsOfLastCommit.every((name: string) => name in hostTests));
+});
+
+t.test('every product file selects a host test, and most select only one', async (t) => {
+  const { files } = JSON.parse(readText('package.json')) as { files: string[] };
+  const shipped = files.flatMap((path) => /^dist\/(\w+)(\/|$)/.exec(path)?.[1] ?? []);
+  const sources = shipped
+    .filter((directory) => directory !== 'bundle')
+    .flatMap((directory) => filesBelow(directory, ''))
+    .filter((path) => /\.\w+$/.test(path));
+  const product = ['index.ts', 'scripts/bundle.mjs', 'package-lock.json', ...sources];
+  const selecting = (test: (count: number) => boolean): string[] =>
+    product.filter((path) => test(selectedBy(path).length));
+  t.ok(product.length > 700);
+  t.same(
+    selecting((count) => count === 0),
+    [],
+    'add these to scripts/host-tests.mjs',
+  );
+  t.same(
+    selecting((count) => count > 3),
+    [],
+  );
+  t.ok(selecting((count) => count > 1).length < product.length / 20);
+  t.same(selectedBy('jobs/bullmq/index.ts'), ['interop/nestjs']);
+  t.same(selectedBy('scripts/run-tap.mjs'), ['hosts/oldest-node']);
+  t.same(selectedBy('docs/guide/streams.md'), []);
 });
 
 t.test('every guarantee has a check that every run includes', async (t) => {
@@ -73,7 +93,7 @@ t.test('a module that only host tests import selects each of them', async (t) =>
   const missed = hosts.flatMap((host) =>
     importsOf(sourceOf(host))
       .filter((path) => path.startsWith('test/') && !checkedAnyway.has(path))
-      .filter((path) => omittedAfter([path]).includes(host))
+      .filter((path) => !selects(path, hostOf(host)))
       .map((path) => `${path} for ${host}`),
   );
   t.same(missed, []);
@@ -113,4 +133,14 @@ t.test('the exploration needs a number of seconds', async (t) => {
   const args = ['scripts/test-slow.mjs', '--explore', '60'];
   const result = spawnSync(process.execPath, args, { cwd: repositoryRoot, encoding: 'utf8' });
   t.match(result, { status: 2, stderr: /needs a positive whole number/ });
+});
+
+t.test('the short group on the oldest Node.js names existing tests', async (t) => {
+  const [, list = ''] = /^oldest_node_files=\(([^)]+)\)/m.exec(readText('.ci/run')) ?? [];
+  const files = list.trim().split(/\s+/);
+  t.ok(files.length > 5);
+  t.same(
+    files.filter((file) => !existsSync(join(repositoryRoot, file))),
+    [],
+  );
 });
