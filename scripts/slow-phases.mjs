@@ -43,6 +43,7 @@ const longInRealTime = [
   'project/oldest-npm.',
   'project/newest-npm.',
   'compat/',
+  'careless/',
   'streams/conformance.',
   'streams/deployments.',
   'hosts/',
