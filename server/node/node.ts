@@ -17,6 +17,8 @@ import { isolated, isolatedLogger } from './application-callbacks.js';
 import { checkUnclaimed } from '../identity/claim.js';
 import { ClaimWatch } from './claim-watch.js';
 import { whileInDirectory } from './directory-watch.js';
+import type { Neighbours } from '../identity/bootstrap.js';
+import type { Directory } from '../identity/directory.js';
 import { checkDirectory, openDirectory } from '../identity/directory.js';
 import { recoverReplicas } from '../identity/replica-label.js';
 import type { LogRouter } from './log-router.js';
@@ -177,8 +179,8 @@ async function startNode(
 ): Promise<ServerNode> {
   await checkUnclaimed(systemDisk, settings);
   const security = await openSecurity(settings);
-  const { access, nodeCertificates } = security;
-  open.push({ close: async () => access.close() });
+  const { nodeCertificates } = security;
+  open.push({ close: async () => security.access.close() });
   const monitoring = await startMonitoring(settings, security);
   const { observer } = monitoring;
   open.push(monitoring);
@@ -195,15 +197,9 @@ async function startNode(
   open.push(peers ?? noPeers);
   const disk = fencedDisk(nodeDisk(settings, guard));
   open.push({ close: () => disk.fence() });
-  const directory = await openDirectory(disk, settings, {
-    random: systemRandom,
-    clock: systemClock,
-    onStalled: (reason) =>
-      onEvent(reason === null ? { type: 'recovered' } : { type: 'degraded', reason }),
-    neighbours: {
-      announce: (answer) => claims.announce(answer),
-      ask: clusterDiscovery(settings, peers, nodeCertificates),
-    },
+  const directory = await openOwnDirectory(disk, settings, onEvent, {
+    announce: (answer) => claims.announce(answer),
+    ask: clusterDiscovery(settings, peers, nodeCertificates),
   });
   open.push(directory.hardState);
   guard?.watchContents();
@@ -239,6 +235,21 @@ async function startNode(
     address: clientAddress,
     peerAddress: peers?.address,
     monitoring,
+  });
+}
+
+function openOwnDirectory(
+  disk: Disk,
+  settings: NodeSettings,
+  onEvent: OnNodeEvent,
+  neighbours: Neighbours,
+): Promise<Directory> {
+  return openDirectory(disk, settings, {
+    random: systemRandom,
+    clock: systemClock,
+    neighbours,
+    onStalled: (reason) =>
+      onEvent(reason === null ? { type: 'recovered' } : { type: 'degraded', reason }),
   });
 }
 

@@ -200,7 +200,7 @@ export async function emptyMember(site: Site): Promise<void> {
     const { code, message } = application.refusal;
     if (
       strays.length === 0 ||
-      !/^WRONG_/.test(code) ||
+      !code.startsWith('WRONG_') ||
       !/stop the .* move (its contents|the directory)/.test(message)
     )
       throw new Error(`open has failed in ${application.role.name}: ${message}`);

@@ -44,7 +44,7 @@ export async function startScript(site: Site): Promise<void> {
     dice.below(2) === 0,
     dice.below(2000),
   ];
-  if (isForgotten) return void (await Promise.race([actor.opened, sleep(runMs)]));
+  if (isForgotten) return Promise.race([actor.opened, sleep(runMs)]);
   void actor.opened
     .then(() => sleep(runMs))
     .then(() => (actor.state === 'open' ? actor.end('close') : undefined));

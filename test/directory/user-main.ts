@@ -1,7 +1,8 @@
 /** A program that uses `open` as its parent asks; see user-process.ts. Argument: the URL of the package's entry point. */
+import type * as library from '../../index.js';
 import type { LogLog, OpenOptions } from '../../index.js';
 
-const { open } = (await import(process.argv[2] ?? '')) as typeof import('../../index.js');
+const { open } = (await import(process.argv[2] ?? '')) as typeof library;
 const tell = (message: object): void => void (process.connected && process.send?.(message));
 const log = (fields: object, message: string): void =>
   tell({ log: `${message} ${JSON.stringify(fields)}` });
@@ -53,13 +54,15 @@ export const calls = {
   exit: async () => process.exit(0),
 };
 
-process.on('message', async ({ id, name, args }: { id: number; name: string; args: unknown[] }) => {
+async function answer({ id, name, args }: { id: number; name: string; args: unknown[] }) {
   try {
     tell({ id, value: await Reflect.get(calls, name)(...args) });
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     tell({ id, error: { code, message } });
   }
-});
+}
+
+process.on('message', (call: Parameters<typeof answer>[0]) => void answer(call));
 process.on('disconnect', () => process.exit(1));
 tell({ isLoaded: true });
