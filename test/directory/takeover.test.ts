@@ -181,8 +181,20 @@ test('a write of a blocked owner that has yielded takes effect once', async (t, 
   const appending = new Promise((resolve) =>
     owner.process.clock.after(1, () => resolve(owner.streams.append('s', 'a'))),
   );
+  // This call leaves before the application learns that its node has gone.
+  const call = {
+    service: 'streams',
+    log: undefined,
+    right: 'append',
+    payload: Buffer.alloc(0),
+  } as const;
+  const late = new Promise((resolve) =>
+    owner.process.clock.after(1, () => resolve(owner.process.attachment.call(call))),
+  );
+  const withdrawn = t.rejects(late, { code: 'SHUTTING_DOWN', outcome: 'none' });
   owner.process.clock.pause(10_000);
   const latest = await world.open({}, '2.0.0');
+  await withdrawn;
   await appending;
   t.equal(await textOf(latest.streams.read('s')), 'a');
 });
