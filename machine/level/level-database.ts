@@ -5,6 +5,7 @@ import type { ClassicLevel } from 'classic-level';
 import { permissionAdvice } from '../../common/system-codes.js';
 import { LogLogError } from '../../proto/errors.js';
 import { isDenied, StoreDamaged } from '../failures.js';
+import { loadLevel } from './level-addon.js';
 import type { StoreDirectory } from './store-directory.js';
 import { inUseRemedy } from './store-directory.js';
 
@@ -68,15 +69,4 @@ function remedyFor(cause: unknown): string {
 
 function isLocked(cause: unknown): boolean {
   return cause instanceof Error && 'code' in cause && cause.code === 'LEVEL_LOCKED';
-}
-
-/** An optional dependency: state in memory does not need it. */
-async function loadLevel(): Promise<typeof ClassicLevel> {
-  const { ClassicLevel: Level } = await import('classic-level').catch((cause: unknown) => {
-    const message =
-      'a store on disk requires the package classic-level; install it, and exclude it from bundling ' +
-      "(in Next.js, set serverExternalPackages: ['@loglog/loglog'])";
-    throw new LogLogError('CONFIG_INVALID', message, { cause });
-  });
-  return Level;
 }
