@@ -6,7 +6,8 @@
  * of an earlier release too, each batch adds a numbered marker and deletes the previous one: a lost batch leaves two.
  *
  * LevelDB cannot be written after a failed write. If the disk was full, the next write therefore opens it again, and
- * first repeats the failed batch, which the index and the value files already reflect.
+ * first repeats the failed batch, which the index and the value files already reflect. While LevelDB lacks the space to
+ * open, level-reader.ts reads its files, and writes fail.
  */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,8 +16,10 @@ import { assert } from '../../proto/errors.js';
 import { ChecksumIndex } from './checksum-index.js';
 import { isDiskFull, StoreDamaged, StoreFailure } from '../failures.js';
 import { LevelCompaction } from './level-compaction.js';
+import type { LevelSnapshot, Source } from './level-source.js';
+import { markerPrefix, openSource } from './level-source.js';
 import type { Database } from './level-database.js';
-import { destroyDatabase, explainedByDamage, openDatabase } from './level-database.js';
+import { destroyDatabase, explainedByDamage } from './level-database.js';
 import {
   checksumOf,
   decodeHead,
@@ -38,8 +41,6 @@ import { verifyTables } from './level-tables.js';
 /** Whose state it is, and how far it goes: a key that is before those of the state. */
 const headKey = 'head';
 const keyPrefix = 'k:';
-const markerPrefix = 'batch:';
-const markerRange = { gte: markerPrefix, lt: 'batch;' };
 
 /** Smaller values stay in LevelDB, which compresses them together. */
 const fileValueBytesMin = 8 * 2 ** 10;
@@ -57,7 +58,6 @@ const batchOptions = {
 const reopenedDuringCopy = 'a full disk interrupted the snapshot';
 
 type Operation = BatchOperation<Database, string, Buffer>;
-type LevelSnapshot = ReturnType<Database['snapshot']>;
 
 interface Reader extends Pin {
   /** The checksums that keys had when the snapshot was taken, if they have changed since. */
@@ -80,7 +80,7 @@ export class LevelDisk implements StateDisk {
   #files: ValueFiles;
   readonly #readers = new Set<Reader>();
   /** Undefined if it is too damaged to be opened. */
-  #database: Database | undefined;
+  #source: Source | undefined;
   #compaction: LevelCompaction | undefined;
   #index = new ChecksumIndex();
   #lastBatch = 0;
@@ -135,14 +135,14 @@ export class LevelDisk implements StateDisk {
 
   snapshot(): DiskSnapshot {
     if (this.outage !== undefined) throw this.outage;
-    const database = this.#open;
-    const snapshot = database.snapshot();
+    const source = this.#open;
+    const snapshot = source.database?.snapshot();
     const reader: Reader = { lastFile: this.#files.lastFile, from: '', before: new Map() };
     this.#readers.add(reader);
     this.#files.pins.add(reader);
     return {
       read: (key) => {
-        if (database !== this.#database) throw new StoreFailure(reopenedDuringCopy, true);
+        if (source !== this.#source) throw new StoreFailure(reopenedDuringCopy, true);
         return this.#read(key, reader.before.get(key) ?? this.#index.checksumOf(key), snapshot);
       },
       passed(key) {
@@ -152,7 +152,7 @@ export class LevelDisk implements StateDisk {
       close: () => {
         this.#readers.delete(reader);
         this.#files.pins.delete(reader);
-        void snapshot.close();
+        void snapshot?.close();
         this.#tidySoon();
       },
     };
@@ -190,6 +190,7 @@ export class LevelDisk implements StateDisk {
     await this.#files.clear();
     if (!this.#directory.isInPlace) await this.#recreateDirectory();
     this.#index = new ChecksumIndex();
+    this.#lastBatch = 0;
     this.#allowsValueFiles ||= this.#hasValueFiles;
     this.#hasValueFiles = false;
     this.applied = 0;
@@ -216,27 +217,38 @@ export class LevelDisk implements StateDisk {
     await this.#directory.close();
   }
 
-  get #open(): Database {
-    assert(this.#database !== undefined, 'a damaged store is cleared before it is used');
-    return this.#database;
+  get #open(): Source {
+    assert(this.#source !== undefined, 'a damaged store is cleared before it is used');
+    return this.#source;
   }
 
   async #closeDatabase(): Promise<void> {
     await this.#compaction?.close();
-    await this.#database?.close();
+    await this.#source?.database?.close();
+  }
+
+  async #load(): Promise<void> {
+    await verifyTables(this.#directory.location);
+    const source = await openSource(this.#directory);
+    this.#source = source;
+    try {
+      await this.#readAll(source);
+    } catch (error) {
+      // Damage leads to a rebuild, which deletes the files. That verdict waits until LevelDB has read them.
+      throw error instanceof StoreDamaged ? (source.shortage ?? error) : error;
+    }
+    this.#lastBatch = source.lastBatch;
+    if (source.shortage !== undefined) this.#failure = { error: source.shortage };
+    this.#compaction = source.database && this.#compactionOf(source.database);
+    this.#tidySoon();
   }
 
   /** Reads the whole database, and verifies it against the sum in its head. */
-  async #load(): Promise<void> {
-    const { name, location } = this.#directory;
-    await verifyTables(location);
-    const database = await openDatabase(this.#directory);
-    this.#database = database;
-    const bytes = await database.get(headKey);
-    const head = bytes && decodeHead(bytes, this.#owner, name);
-    this.#lastBatch = await checkedMarker(database);
+  async #readAll(source: Source): Promise<void> {
+    const bytes = source.get(headKey);
+    const head = bytes && decodeHead(bytes, this.#owner, this.#directory.name);
     await this.#files.load();
-    await this.#scan(database);
+    await this.#scan(source);
     if (this.#index.sum !== (head?.sum ?? this.#index.sum))
       throw new StoreDamaged('its content does not match its checksum');
     if (head === undefined && this.#index.keys.size > 0)
@@ -244,8 +256,6 @@ export class LevelDisk implements StateDisk {
     this.applied = head?.applied ?? 0;
     this.metadata = head?.metadata ?? initialMetadata;
     this.#hasValueFiles = head?.format === formats.valueFiles;
-    this.#compaction = this.#compactionOf(database);
-    this.#tidySoon();
   }
 
   #compactionOf(database: Database): LevelCompaction {
@@ -261,36 +271,34 @@ export class LevelDisk implements StateDisk {
   /** Makes the database writable after a full disk. Throws any other failure again. */
   async #recover(error: unknown, batch: Batch | undefined): Promise<void> {
     if (!isDiskFull(error)) throw error;
-    // Until it is closed, the database can still be read.
+    // Reads pause during an attempt.
     if (this.outage === undefined && !(await hasSpaceToOpen(this.#directory.name))) throw error;
     this.outage ??= new StoreFailure(error, true);
     await this.#closeDatabase();
-    this.#database = await openDatabase(this.#directory);
-    this.#lastBatch = await checkedMarker(this.#database);
-    this.#compaction = this.#compactionOf(this.#database);
-    this.outage = this.#failure = undefined;
+    const source = await openSource(this.#directory);
+    this.#source = source;
+    this.#compaction = source.database && this.#compactionOf(source.database);
+    // LevelDB has not locked the files meanwhile.
+    const hasFailedBatch = batch !== undefined && source.lastBatch === this.#lastBatch + 1;
+    if (source.lastBatch !== this.#lastBatch && !hasFailedBatch)
+      throw new StoreDamaged('its files have changed while the disk was full');
+    this.outage = undefined;
+    if (source.shortage !== undefined) throw source.shortage;
+    this.#lastBatch = source.lastBatch;
+    this.#failure = undefined;
     if (batch !== undefined) await this.#commit(batch);
   }
 
-  async #scan(database: Database): Promise<void> {
-    const entries = database.iterator({ gte: keyPrefix, highWaterMarkBytes: 2 ** 20 });
-    try {
-      for (let some = await entries.nextv(10_000); some.length > 0;) {
-        // LevelDB reads the next entries while these are verified.
-        const next = entries.nextv(10_000);
-        next.catch(() => undefined);
-        for (const [stored, bytes] of some) {
-          const key = stored.slice(keyPrefix.length);
-          const record = decodeRecord(key, bytes);
-          const { length } = 'bytes' in record ? record.bytes : record.location;
-          this.#index.set(key, record.checksum, length);
-          if ('location' in record && !this.#files.assign(key, record.location))
-            throw new StoreDamaged('a file of values is missing or incomplete');
-        }
-        some = await next;
+  async #scan(source: Source): Promise<void> {
+    for await (const entries of source.entries(keyPrefix)) {
+      for (const [stored, bytes] of entries) {
+        const key = stored.slice(keyPrefix.length);
+        const record = decodeRecord(key, bytes);
+        const { length } = 'bytes' in record ? record.bytes : record.location;
+        this.#index.set(key, record.checksum, length);
+        if ('location' in record && !this.#files.assign(key, record.location))
+          throw new StoreDamaged('a file of values is missing or incomplete');
       }
-    } finally {
-      await entries.close();
     }
   }
 
@@ -302,11 +310,7 @@ export class LevelDisk implements StateDisk {
     if (checksum === undefined) return undefined;
     if (this.outage !== undefined) throw this.outage;
     try {
-      // classic-level 3.0.0 truncates a string key if a multi-byte character crosses the end of its reused buffer.
-      const stored = this.#open.getSync<Buffer, Buffer>(Buffer.from(keyPrefix + key), {
-        keyEncoding: 'buffer',
-        snapshot,
-      });
+      const stored = this.#open.get(keyPrefix + key, snapshot);
       const record = stored && decodeRecord(key, stored);
       const bytes =
         record && ('bytes' in record ? record.bytes : this.#files.read(record.location));
@@ -381,14 +385,16 @@ export class LevelDisk implements StateDisk {
       operation(markerPrefix + this.#lastBatch, undefined),
       operation(markerPrefix + (this.#lastBatch + 1), Buffer.alloc(0)),
     );
-    this.#lastBatch += 1;
+    const { database } = this.#open;
+    assert(database !== undefined, 'a store has recovered before it is written');
     try {
-      await this.#open.batch(operations, batchOptions);
+      await database.batch(operations, batchOptions);
     } catch (error) {
       // The index is ahead of the database now, so no file may be deleted, and no head written.
       this.#failure = { error, batch };
       throw error;
     }
+    this.#lastBatch += 1;
     this.applied = applied;
     this.metadata = metadata;
   }
@@ -418,17 +424,6 @@ export class LevelDisk implements StateDisk {
     await this.#write(changes, this.applied, this.metadata);
     this.#tidySoon();
   }
-}
-
-/** The number of the last batch. */
-async function checkedMarker(database: Database): Promise<number> {
-  const [marker, another] = await database.keys({ ...markerRange, limit: 2 }).all();
-  if (another !== undefined) throw new StoreDamaged('LevelDB has lost a write');
-  if (marker !== undefined) return Number(marker.slice(markerPrefix.length));
-  await database.put(`${markerPrefix}0`, Buffer.alloc(0));
-  // Moves writes that no marker protects into a table file. Any compaction begins with that.
-  await database.compactRange(markerRange.gte, markerRange.lt);
-  return 0;
 }
 
 function operation(key: string, value: Buffer | undefined): Operation {

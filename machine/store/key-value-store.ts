@@ -75,6 +75,12 @@ const cacheBytesMax = 32 * 2 ** 20;
  */
 const bulkBytesMin = 256 * 2 ** 10;
 
+/**
+ * On a full disk, changes wait in memory: two batches of up to twice their size, and this much more. It covers what the
+ * log can still accept in its preallocated space, so that a restart can apply every command.
+ */
+const shortageBytesMax = 16 * 2 ** 20;
+
 /** A batch is prepared synchronously, and deletions are so small that its size alone would allow tens of thousands. */
 const batchDeletionsMax = 4096;
 
@@ -149,7 +155,8 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   get blockedBy(): StoreFailure | undefined {
     if (this.#shortage === undefined) return undefined;
     const isBlocked =
-      this.#disk?.outage !== undefined || this.#dirtyBytes >= 2 * this.#dirtyBytesMax;
+      this.#disk?.outage !== undefined ||
+      this.#dirtyBytes >= 4 * this.#dirtyBytesMax + shortageBytesMax;
     return isBlocked ? this.#shortage : undefined;
   }
 

@@ -3,7 +3,7 @@
  * start. The logs are elsewhere, so that they keep supplying writes. Fails by throwing.
  */
 import assert from 'node:assert/strict';
-import { appendFileSync, rmSync, symlinkSync } from 'node:fs';
+import { appendFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { quiet } from '../../common/logger.js';
 import type { Streams } from '../../index.js';
@@ -80,10 +80,18 @@ await readers;
 await first.close();
 
 fill();
-messages.length = 0;
-const starting = open(options);
-await until('the warning', () => count('the stream store needs disk space') > 0, 45_000);
-rmSync(filler);
-const second = await starting;
+const second = await open(options);
 for (const path of paths) await follow(second.streams, path);
 await second.close();
+
+// A store that must be rebuilt has nothing to read.
+rmSync(filler);
+for (const name of readdirSync(volume)) rmSync(join(volume, name), { recursive: true });
+fill();
+messages.length = 0;
+const starting = open(options);
+await until('the warning', () => count('state machine warning') > 0, 45_000);
+rmSync(filler);
+const third = await starting;
+for (const path of paths) await follow(third.streams, path);
+await third.close();

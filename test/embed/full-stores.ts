@@ -1,6 +1,6 @@
 /**
  * full-stores.js VOLUME DIRECTORY: keeps the stores of own machines on a small volume, and fills it while they apply
- * commands and while they are rebuilt. The log is elsewhere. Fails by throwing.
+ * commands, are reopened and are rebuilt. The log is elsewhere. Fails by throwing.
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -11,6 +11,7 @@ import { quiet } from '../../common/logger.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import type { Command, KeyValues, SqliteDatabase } from '../../index.js';
 import { Machine, Node, sqliteStore } from '../../index.js';
+import { LevelDisk } from '../../machine/level/level-disk.js';
 import { findLibrary } from '../../machine/sqlite/sqlite-database.js';
 
 const [volume = '', directory = ''] = process.argv.slice(2);
@@ -39,8 +40,8 @@ interface Subject<State> {
   readonly bytes: number;
 }
 
-function keyValues(bytes: number): Subject<KeyValues> {
-  const name = `values-${bytes}`;
+function keyValues(bytes: number, prefix = 'values'): Subject<KeyValues> {
+  const name = `${prefix}-${bytes}`;
   const apply = ({ command, store }: Command): void =>
     store.set(String(store.size).padStart(4, '0'), valueOf(String(command), bytes));
   return {
@@ -110,6 +111,44 @@ async function run<State>(subject: Subject<State>): Promise<void> {
   for (const each of [path, `${path}-new`]) rmSync(each, { recursive: true });
 }
 
+/** LevelDB cannot open, so its files are read directly, and three batches of changes wait in memory. */
+async function reopenWhileFull(bytes: number): Promise<void> {
+  const subject = keyValues(bytes, 'reopened');
+  const path = join(volume, subject.name);
+  const expected: Buffer[] = [];
+  const reopen = async (): Promise<Machine<void>> => {
+    const machine = await subject.open(path, () => {});
+    assert.ok(Buffer.concat(subject.valuesOf(machine)).equals(Buffer.concat(expected)));
+    return machine;
+  };
+  const grow = async (machine: Machine<void>, addedBytes: number): Promise<void> => {
+    const keys = Array.from({ length: addedBytes / bytes }, (_, i) => `${expected.length + i}`);
+    expected.push(...keys.map((key) => valueOf(key, bytes)));
+    await Promise.all(keys.map((key) => machine.submit(key)));
+  };
+  // The first becomes a table, and the second stays in the write-ahead log.
+  for (let round = 0; round < 2; round += 1) {
+    const machine = await reopen();
+    await grow(machine, 2 ** 19);
+    await machine.close();
+  }
+  fill();
+  const first = await reopen();
+  await grow(first, 12 * 2 ** 20);
+  await first.close();
+  const second = await reopen();
+  rmSync(filler);
+  await grow(second, bytes);
+  await second.close();
+  const disk = await LevelDisk.open(path, `${subject.name} of cluster ${node.clusterId}`);
+  assert.equal([...disk.keys()].length, expected.length, 'the store has been written');
+  await disk.close();
+  await (await reopen()).close();
+  rmSync(path, { recursive: true });
+}
+
+await reopenWhileFull(4096);
+await reopenWhileFull(32_768);
 await run(keyValues(4096));
 await run(keyValues(32_768));
 if (await findLibrary().then(Boolean, () => false)) await run(sqlite);

@@ -1,0 +1,113 @@
+/** The content of a store: through LevelDB or, if that lacks the disk space to open, directly from its files. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { isDiskFull, StoreDamaged, StoreFailure } from '../failures.js';
+import type { Database } from './level-database.js';
+import { openDatabase } from './level-database.js';
+import { LevelReader } from './level-reader.js';
+import type { StoreDirectory } from './store-directory.js';
+
+export const markerPrefix = 'batch:';
+const markerRange = { gte: markerPrefix, lt: 'batch;' };
+
+/** A scan proceeds in slices, between which the process does other work. */
+const sliceEntriesMax = 10_000;
+const sliceBytesMax = 2 ** 20;
+
+export type LevelSnapshot = ReturnType<Database['snapshot']>;
+
+type Slice = readonly (readonly [key: string, value: Buffer])[];
+
+export interface Source {
+  /** Undefined if the files are read directly. They do not change then, so reads need no snapshot. */
+  readonly database: Database | undefined;
+  /** Why LevelDB has failed to open. */
+  readonly shortage?: StoreFailure;
+  /** The number of the last batch when the source was opened. */
+  readonly lastBatch: number;
+  get(key: string, snapshot?: LevelSnapshot): Buffer | undefined;
+  entries(from: string): AsyncIterable<Slice>;
+}
+
+/** Throws as `openDatabase` does. */
+export async function openSource(directory: StoreDirectory): Promise<Source> {
+  try {
+    return await databaseSource(await openDatabase(directory));
+  } catch (error) {
+    if (!isDiskFull(error)) throw error;
+    const shortage = new StoreFailure((error as Error).cause ?? error, true);
+    // Only LevelDB decides that its files are damaged, because the store is then rebuilt.
+    return fileSource(directory, shortage).catch(() => Promise.reject(error));
+  }
+}
+
+async function databaseSource(database: Database): Promise<Source> {
+  try {
+    return {
+      database,
+      lastBatch: await markedBatch(database),
+      // classic-level 3.0.0 truncates a string key if a multi-byte character crosses the end of its reused buffer.
+      get: (key, snapshot) =>
+        database.getSync<Buffer, Buffer>(Buffer.from(key), { keyEncoding: 'buffer', snapshot }),
+      entries: (from) => databaseSlices(database, from),
+    };
+  } catch (error) {
+    await database.close();
+    throw error;
+  }
+}
+
+async function fileSource({ location }: StoreDirectory, shortage: StoreFailure): Promise<Source> {
+  const reader = await LevelReader.open(location);
+  const [first, second] = reader.entries(markerPrefix);
+  const keys = [first, second].flatMap((entry) => entry?.[0] ?? []);
+  return {
+    database: undefined,
+    shortage,
+    lastBatch: checkedMarker(keys.filter((key) => key.startsWith(markerPrefix))) ?? 0,
+    get: (key) => reader.get(key),
+    entries: (from) => fileSlices(reader, from),
+  };
+}
+
+/** The number of the last batch. A database without a marker gets one. */
+async function markedBatch(database: Database): Promise<number> {
+  const number = checkedMarker(await database.keys({ ...markerRange, limit: 2 }).all());
+  if (number !== undefined) return number;
+  await database.put(`${markerPrefix}0`, Buffer.alloc(0));
+  // Moves writes that no marker protects into a table file. Any compaction begins with that.
+  await database.compactRange(markerRange.gte, markerRange.lt);
+  return 0;
+}
+
+function checkedMarker([marker, another]: readonly string[]): number | undefined {
+  if (another !== undefined) throw new StoreDamaged('LevelDB has lost a write');
+  return marker === undefined ? undefined : Number(marker.slice(markerPrefix.length));
+}
+
+async function* databaseSlices(database: Database, from: string): AsyncGenerator<Slice, void> {
+  const entries = database.iterator({ gte: from, highWaterMarkBytes: sliceBytesMax });
+  try {
+    for (let slice = await entries.nextv(sliceEntriesMax); slice.length > 0;) {
+      // LevelDB reads the next entries while these are verified.
+      const next = entries.nextv(sliceEntriesMax);
+      next.catch(() => undefined);
+      yield slice;
+      slice = await next;
+    }
+  } finally {
+    await entries.close();
+  }
+}
+
+async function* fileSlices(reader: LevelReader, from: string): AsyncGenerator<Slice, void> {
+  let slice: [string, Buffer][] = [];
+  let bytes = 0;
+  for (const entry of reader.entries(from)) {
+    bytes += entry[1].length;
+    if (slice.push(entry) < sliceEntriesMax && bytes < sliceBytesMax) continue;
+    yield slice;
+    [slice, bytes] = [[], 0];
+    await nextTurn();
+  }
+  yield slice;
+}
