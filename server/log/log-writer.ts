@@ -76,6 +76,10 @@ export class Writer {
     return this.#durableOffset;
   }
 
+  get isDiskFull(): boolean {
+    return this.#options.space.isFull;
+  }
+
   /** Opens the last segment, if there is one. Nothing may be appended before. */
   async start(): Promise<void> {
     const index = this.#recovered;

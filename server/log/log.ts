@@ -205,6 +205,11 @@ export class Log {
     return this.#writer.durableOffset;
   }
 
+  /** Whether a write is waiting for disk space. */
+  get isDiskFull(): boolean {
+    return this.#writer.isDiskFull;
+  }
+
   /** The generation of the last truncation; 0 before the first. */
   get generation(): number {
     return this.#generation;

@@ -86,6 +86,8 @@ export interface Leader {
   readonly type: 'leader';
   /** Where its term begins: the offset of its no-op. */
   readonly startOffset: number;
+  /** Set if it has committed the earlier terms without its no-op; see full-disk.ts. */
+  isCommitKnown?: true;
   /** Every other member. */
   peers: Progress[];
   readonly reads: Reads;

@@ -40,6 +40,7 @@ import {
   advance,
   tickLeader,
 } from './leader.js';
+import { continueAlone } from './full-disk.js';
 import { expireTransfer, onTransfer } from './leader-transfer.js';
 import { onChangeMembers } from './member-change.js';
 import { findProgress, restartProbe } from './peer-progress.js';
@@ -112,7 +113,7 @@ function checkOptions(options: RaftOptions): void {
 function dispatch(core: Core, event: Event): void {
   switch (event.type) {
     case 'tick':
-      return onTick(core);
+      return onTick(core, event.isDiskFull === true);
     case 'message':
       return onMessage(core, event);
     case 'propose':
@@ -144,9 +145,10 @@ function dispatch(core: Core, event: Event): void {
   }
 }
 
-function onTick(core: Core): void {
+function onTick(core: Core, isDiskFull: boolean): void {
   const { state } = core;
   state.tick += 1;
+  if (isDiskFull) continueAlone(core);
   expireTransfer(core);
   if (state.role.type === 'leader') tickLeader(core, state.role);
   else {

@@ -51,7 +51,7 @@ export function serveReads(core: Core, leader: Leader): void {
   const { reads } = leader;
   // A new leader has everything that is committed, but does not know how far that goes: the old leader may
   // have acknowledged batches and not announced the commit. The commit of its own no-op settles it.
-  if (core.state.log.commitOffset <= leader.startOffset) return;
+  if (core.state.log.commitOffset <= leader.startOffset && !leader.isCommitKnown) return;
   if (reads.running.length > 0 && isConfirmed(core, leader)) answerRound(core, leader);
   if (reads.running.length > 0 || reads.waiting.length === 0) return;
   reads.round += 1;

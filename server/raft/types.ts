@@ -273,7 +273,8 @@ export interface Rejection {
 }
 
 export type Event =
-  | { readonly type: 'tick' }
+  /** `isDiskFull` is set while the log waits for disk space, which tells a full disk from a hanging one. */
+  | { readonly type: 'tick'; readonly isDiskFull?: boolean }
   | {
       readonly type: 'message';
       readonly from: NodeId;

@@ -148,7 +148,8 @@ export class RaftDriver {
   #resumeTicks(): void {
     this.#ticker ??=
       this.#ticks?.subscribe(() => {
-        if (!this.#isAloneAndIdle) return this.step({ type: 'tick' });
+        const { isDiskFull } = this.#store.log;
+        if (!this.#isAloneAndIdle) return this.step({ type: 'tick', isDiskFull });
         this.#ticker?.cancel();
         this.#ticker = null;
       }) ?? null;

@@ -70,7 +70,9 @@ export class SpaceRequests {
     if (![stateBytes, snapshotOffset, neighborBytes].every(Number.isSafeInteger))
       throw new LogLogError('INVALID_ARGUMENT', 'sizes and offsets must be less than 2^53');
     await Promise.all([capacity.measure(), sizes.load()]);
-    if (orderer.problem !== undefined) throw orderer.problem;
+    const { problem } = orderer;
+    // A leader that waits for disk space still answers, so that machines open, and refuse commands with the reason.
+    if (problem !== undefined && problem.code !== 'RESOURCE_EXHAUSTED') throw problem;
     const cursor = `machine/${machine}`;
     usage.noteState(cursor, stateBytes, neighborBytes);
     // The writer of a snapshot may have crashed before it saved the cursor.
@@ -82,7 +84,9 @@ export class SpaceRequests {
     const hold = reclaimer.holds.find(
       (each) => each.offset < position || (each.offset === position && each.type !== 'machine'),
     );
-    const snapshotFrees = (reclaims && hold === undefined) || this.#holdsRetention(position);
+    const isWritable = problem === undefined;
+    const snapshotFrees =
+      isWritable && ((reclaims && hold === undefined) || this.#holdsRetention(position));
     const { quorumFreeBytes: freeBytes, reserveBytes } = capacity.quota;
     const retainAgeMs = this.#retainAgeMs;
     const heldBy = usage.heldBy(hold);
@@ -93,7 +97,7 @@ export class SpaceRequests {
       segmentBytes: store.files.format.segmentBytesMax,
       reclaims,
       snapshotFrees,
-      isTrimming: this.#isTrimming || this.#awaitsSnapshot(cursor, hold),
+      isTrimming: isWritable && (this.#isTrimming || this.#awaitsSnapshot(cursor, hold)),
       isTrimLate: this.#lag.check(),
       allowsValueFiles: policy.allowsBatches,
       ...(Number.isSafeInteger(freeBytes) && { freeBytes }),
