@@ -27,6 +27,7 @@ import type { JobsVersion } from '../state/versions.js';
 import { jobsVersions } from '../state/versions.js';
 import type { Wait, WriteReply } from './endpoint.js';
 import { isPending, isUnknown, waitMsMax } from './endpoint.js';
+import { FullLog } from '../../machine/host/full-log.js';
 import { LogTime } from '../../machine/host/log-time.js';
 import type { SpaceDemand } from './space-demand.js';
 import { Topics } from '../../machine/host/topics.js';
@@ -84,6 +85,7 @@ export class JobReplica {
   readonly #topics: Topics;
   readonly #time: LogTime;
   readonly #leases: RunningLeases;
+  readonly #fullLog: FullLog;
   readonly #scope: Scope;
 
   static async open(
@@ -136,7 +138,8 @@ export class JobReplica {
     if (privateSinceMs !== undefined)
       await replica.#limitOutage(privateSinceMs).catch(() => undefined);
     void replica.#keepUp(random);
-    await replica.#upgrade();
+    const upgraded = replica.#upgrade();
+    await replica.#fullLog.unlessFull(() => upgraded);
     return replica;
   }
 
@@ -156,6 +159,7 @@ export class JobReplica {
     this.#topics = topics;
     this.#time = time;
     this.#leases = leases;
+    this.#fullLog = new FullLog(client);
     this.watches = new Watches({
       clock,
       topics,
@@ -187,8 +191,12 @@ export class JobReplica {
       (refused === undefined ? !this.#time.isSynchronized : refused === 'needsWrite') &&
       keyReads.has(calls[index]?.[0]);
     if (!outcomes.some(needsTime)) return outcomes;
-    await this.write(sweepCommand, undefined);
-    return performAll(this.#reading(0), calls);
+    const written = await this.#fullLog.unlessFull(() => this.write(sweepCommand, undefined));
+    if (written !== undefined) return performAll(this.#reading(0), calls);
+    // Nothing can be written, so the estimate decides.
+    const estimated = this.#reading();
+    estimated.trustsEstimate = true;
+    return performAll(estimated, calls);
   }
 
   /** Looks at this replica only. After a wait in vain, a barrier confirms that it still follows the log. */
@@ -274,7 +282,8 @@ export class JobReplica {
   async #limitOutage(sinceMs: number): Promise<void> {
     if (!this.#leases.existIn(this.#reading(0))) return;
     const outageMsMax = Math.ceil(this.#clock.monotonicMs() - sinceMs);
-    await this.write(Buffer.from(JSON.stringify({ outageMsMax })), undefined);
+    const command = Buffer.from(JSON.stringify({ outageMsMax }));
+    await this.#fullLog.unlessFull(() => this.write(command, undefined));
   }
 
   /** A sweep is due, a lease is running, or a new term has begun: leases stand still until its first command. */

@@ -2,7 +2,8 @@
  * The keys of applications. Each has one record, which may expire (expiry.ts).
  *
  * A key has expired once the time of the log has reached its end. A read only estimates that time, and a replica with a
- * slower clock would still return the key. So a read that finds a key expired by its estimate alone needs a command first.
+ * slower clock would still return the key. So a read that finds a key expired by its estimate alone needs a command first,
+ * unless the disk is too full for one.
  */
 import type { Check } from './checks.js';
 import { integer, name, optional, text, wellFormed } from './checks.js';
@@ -124,7 +125,8 @@ export const deleteKey = operation(
 function liveKey(transaction: Transaction, stored: string): KeyRecord | undefined {
   const record = transaction.record<KeyRecord>(stored);
   if (record?.untilMs === undefined || record.untilMs > transaction.timeMs) return record;
-  if (record.untilMs > transaction.root.lastMs) transaction.checkWritable();
+  if (record.untilMs > transaction.root.lastMs && !transaction.trustsEstimate)
+    transaction.checkWritable();
   return undefined;
 }
 

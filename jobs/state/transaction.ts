@@ -46,6 +46,8 @@ export class Transaction {
   root: Root;
   /** The session and sequence number of the command. Sessions are random, so a lost history has other ones. */
   batch = '';
+  /** Set for a read while the log cannot be written: keys then expire by its estimate of the time. */
+  trustsEstimate = false;
   /** Queues and locks whose waiting readers must look again. */
   readonly topics = new Set<string>();
   readonly #store: RawKeyValues;

@@ -39,6 +39,7 @@ import { AppendBatcher } from './append-batcher.js';
 import type { Sweeper } from './sweeper.js';
 import type { Watchers } from './watchers.js';
 import type { WorkTurns } from './work-turns.js';
+import { FullLog } from '../../machine/host/full-log.js';
 import { NoSpace } from '../../machine/failures.js';
 import { internal } from '../../client/internal.js';
 import { freesSpace } from './command-space.js';
@@ -79,11 +80,13 @@ export class Gateway {
   /** Paths with a background `touch` command in flight. */
   readonly #touching = new Set<string>();
   readonly #batcher: AppendBatcher;
+  readonly #fullLog: FullLog;
   #lastBarrierMs = -Infinity;
 
   constructor(parts: GatewayParts) {
     this.parts = parts;
     this.#batcher = new AppendBatcher(parts.machine, parts.clock, holdMs);
+    this.#fullLog = new FullLog(parts.client);
   }
 
   get store(): KeyValues {
@@ -240,12 +243,24 @@ export class Gateway {
   async current(path: string, isRead: boolean): Promise<StreamRecord> {
     await this.barrier();
     const stream = existingStream(this.store, path);
+    const { sweeper } = this.parts;
     if (!this.needsTouch(stream, isRead)) {
       // A read-only gateway serves aged appends until another drops them.
-      if (this.parts.sweeper.nowMs >= ageDeadlineMs(stream)) await this.parts.sweeper.touch(path);
+      if (sweeper.nowMs >= ageDeadlineMs(stream))
+        await this.#fullLog.unlessFull(() => sweeper.touch(path));
       return stream;
     }
-    return (await this.submit({ op: 'touch', path, isRead })).stream ?? stream;
+    const touched = await this.#touch(path, isRead);
+    if (touched !== undefined) return touched.stream ?? stream;
+    // Nothing can be written, so the estimate decides, as it does for a list of streams.
+    const found = existingStream(this.store, path);
+    if (deadlineMs(found) > sweeper.nowMs) return found;
+    throw new Rejected('STREAM_NOT_FOUND', 'stream not found; create it first');
+  }
+
+  /** Resolves with undefined if the log has no disk space. */
+  #touch(path: string, isRead: boolean): Promise<Accepted | undefined> {
+    return this.#fullLog.unlessFull(() => this.submit({ op: 'touch', path, isRead }));
   }
 
   /** Renews or expires a stream on behalf of its live readers. Never rejects: the callers retry periodically. */
@@ -255,7 +270,7 @@ export class Gateway {
     try {
       const stream = streamAt(this.store, path);
       if (stream === undefined || !this.needsTouch(stream, true)) return;
-      await this.submit({ op: 'touch', path, isRead: true }).catch(unlessRemoved);
+      await this.#touch(path, true).catch(unlessRemoved);
     } catch (error) {
       this.parts.logger?.debug({ err: error }, 'stream TTL renewal failed');
     } finally {
