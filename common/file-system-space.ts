@@ -7,6 +7,13 @@ const commonUnitBytes = 4096;
 
 const statMsMax = 5000;
 
+/** Linux `f_type` of ext4, XFS, tmpfs and overlayfs. Other file systems may report made-up numbers of inodes. */
+const typesWithInodes: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x01021994, 0x794c7630]);
+
+/** With fewer free inodes, each counts as one table of a store, so the volume fills up as they run out. */
+const ampleInodesMin = 256;
+const bytesPerInode = 2 ** 20;
+
 export interface Space {
   /** Available to an unprivileged process; Infinity if the file system does not tell. */
   readonly freeBytes: number;
@@ -22,6 +29,9 @@ export interface BlockCounts {
   readonly blocks: number;
   readonly bfree?: number;
   readonly bavail: number;
+  readonly type?: number;
+  readonly files?: number;
+  readonly ffree?: number;
 }
 
 /** By directory. The unit does not change while a file system is mounted. */
@@ -41,18 +51,24 @@ export async function spaceOf(directory: string): Promise<Space> {
  * virtiofs mounts (1 MiB and 4 KiB in Docker Desktop), but are both large on NFS and ZFS, so neither can be assumed.
  */
 export async function spaceIn(
-  { bsize, frsize = 0, blocks, bavail, bfree = bavail }: BlockCounts,
+  counts: BlockCounts,
   findUnitBytes: () => Promise<number | undefined>,
 ): Promise<Space> {
+  const { bsize, frsize = 0, blocks, bavail, bfree = bavail } = counts;
   // An unlimited tmpfs, ramfs and many FUSE file systems report no blocks at all.
   if (blocks === 0) return { freeBytes: Infinity, totalBytes: Infinity, rootBytes: 0 };
   let unitBytes = frsize > 0 ? frsize : bsize;
   if (frsize === 0 && bsize > commonUnitBytes) unitBytes = (await findUnitBytes()) ?? bsize;
   return {
-    freeBytes: bavail * unitBytes,
+    freeBytes: Math.min(bavail * unitBytes, bytesInFreeInodes(counts)),
     totalBytes: blocks * unitBytes,
     rootBytes: Math.max(0, bfree - bavail) * unitBytes,
   };
+}
+
+function bytesInFreeInodes({ type = 0, files = 0, ffree = Infinity }: BlockCounts): number {
+  const isShort = typesWithInodes.has(type) && files > 0 && ffree < ampleInodesMin;
+  return isShort ? ffree * bytesPerInode : Infinity;
 }
 
 /** `frsize` according to the `stat` of coreutils or BusyBox; undefined if neither is installed. */

@@ -36,3 +36,14 @@ t.test('free blocks that are not available are reserved for root', async (t) => 
   const space = await spaceIn({ ...counts, bsize: 4096, bfree: 60 }, notAsked);
   t.equal(space.rootBytes, 50 * 4096);
 });
+
+t.test('a volume fills up as its inodes run out', async (t) => {
+  const ext4 = { type: 0xef53, bsize: 4096, blocks: 2 ** 20, bavail: 2 ** 20, files: 1000 };
+  const freeMiB = async (more: object): Promise<number> =>
+    (await spaceIn({ ...ext4, ...more }, notAsked)).freeBytes / 2 ** 20;
+  t.equal(await freeMiB({ ffree: 256 }), 4096);
+  t.equal(await freeMiB({ ffree: 5 }), 5);
+  t.equal(await freeMiB({ ffree: 0 }), 0);
+  t.equal(await freeMiB({ ffree: 0, files: 0 }), 4096, 'no limit');
+  t.equal(await freeMiB({ ffree: 0, type: 0x65735546 }), 4096, 'FUSE');
+});
