@@ -18,6 +18,7 @@ import { NoSpace } from '../failures.js';
 import type { Provenance } from '../provenance.js';
 import type { PolicyInputs, SnapshotPolicy } from './snapshot-policy.js';
 import type { SpaceReports } from '../space/space-reports.js';
+import { KeyValueStore } from '../store/key-value-store.js';
 import type { StateStore } from '../store/state-store.js';
 
 /** Unless disk space depends on the snapshot, replicas wait a random time, so that most need not append a `begin`. */
@@ -106,6 +107,12 @@ export class SnapshotSchedule {
 
   get stateBytes(): number {
     return this.#parts.activity.stateBytes;
+  }
+
+  /** The growth of the state that `stateBytes` does not include yet. */
+  get unwrittenBytes(): number {
+    const { store } = this.#parts;
+    return store instanceof KeyValueStore ? store.unwrittenBytes : 0;
   }
 
   get applied(): number {
@@ -263,8 +270,9 @@ export class SnapshotSchedule {
       bytes += Math.max(0, other.stateBytes - (other.#parts.activity.progress?.bytes ?? 0));
     }
     if (bytes === 0 || report === undefined) return false;
-    // Together they must leave the whole reserve, because each log has its own part of it.
-    return this.stateBytes + bytes + report.reserveBytes > (report.freeBytes ?? Infinity);
+    // Together they must leave the whole reserve, because each log has its own part of it, and as much again for the
+    // commands that pass meanwhile.
+    return this.stateBytes + bytes + 2 * report.reserveBytes > (report.freeBytes ?? Infinity);
   }
 
   #reviewAfter(waitMs: number): void {

@@ -99,8 +99,8 @@ export class Admission {
   #isDraining = false;
   /** Admitted, and not yet applied or given up. */
   #inFlightBytes = 0;
-  /** The bytes that may pass before the next answer, and how many those were at first. */
-  #credit = { bytes: 0, granted: 0, atMs: -Infinity };
+  /** The bytes that may pass before the next answer, and before that answer is requested. */
+  #credit = { bytes: 0, refreshInBytes: 0, atMs: -Infinity };
   #isRefreshing = false;
   /** When the commands that have passed at the low rate will have been paid for. */
   #slowUntilMs = -Infinity;
@@ -155,20 +155,24 @@ export class Admission {
     await snapshots.reports.refresh();
     this.#isRefreshing = false;
     const bytes = (Math.max(0, this.#spareBytes) * creditShare) / costPerByte / neighbors.size;
-    this.#credit = { bytes, granted: bytes, atMs: clock.monotonicMs() };
+    // A new leader does not know the free space of its followers yet, so an answer without it is not relied on for long.
+    const { reserveBytes = Infinity } = snapshots.reports.latest ?? {};
+    const refreshInBytes = bytes === Infinity ? creditShare * reserveBytes : bytes / 2;
+    this.#credit = { bytes, refreshInBytes, atMs: clock.monotonicMs() };
   }
 
   #charge(bytes: number): void {
     if (bytes === 0) return;
     const credit = this.#credit;
     credit.bytes = Math.max(0, credit.bytes - bytes);
+    credit.refreshInBytes -= bytes;
     this.#inFlightBytes += bytes;
     const nowMs = this.#parts.clock.monotonicMs();
     this.#slowUntilMs = this.#isSlow
       ? Math.max(nowMs, this.#slowUntilMs) + bytes / slowBytesPerMs
       : -Infinity;
     const isOld = nowMs - credit.atMs > answerAgeMsMax;
-    if ((isOld || credit.bytes < credit.granted / 2) && !this.#isRefreshing) void this.refresh();
+    if ((isOld || credit.refreshInBytes < 0) && !this.#isRefreshing) void this.refresh();
   }
 
   async #drain(): Promise<void> {
@@ -178,7 +182,7 @@ export class Admission {
     for (let next = this.#queue[this.#first]; next; next = this.#queue[this.#first]) {
       const isMoot = (): boolean => signal.aborted || next.isWithdrawn();
       if (this.#exceedsCredit(next.bytes, next.allowance) && !isFresh && !isMoot())
-        await this.refresh();
+        await this.#refreshFor(next);
       // A full queue may have let it pass meanwhile.
       if (next !== this.#queue[this.#first]) continue;
       const waitedMs = clock.monotonicMs() - next.sinceMs;
@@ -197,6 +201,15 @@ export class Admission {
       this.#dequeue(next, isShort);
     }
     this.#isDraining = false;
+  }
+
+  /** The snapshots that could make space are not due before the stores have written their changes. */
+  async #refreshFor({ bytes, allowance }: Waiting): Promise<void> {
+    await this.refresh();
+    const unwritten = [...this.#parts.neighbors].filter((each) => each.unwrittenBytes > 0);
+    if (unwritten.length === 0 || !this.#isShort(bytes, allowance)) return;
+    await Promise.all(unwritten.map((each) => each.measure()));
+    await this.refresh();
   }
 
   #dequeue(first: Waiting, isRefused: boolean): void {
@@ -231,12 +244,15 @@ export class Admission {
 
   /** The free space that commands may still take; Infinity if the leader does not tell. */
   get #spareBytes(): number {
-    const { snapshots, store } = this.#parts;
+    const { snapshots, store, neighbors } = this.#parts;
     const report = snapshots.reports.latest;
     if (report?.freeBytes === undefined) return Infinity;
     const spentBytes = 2 * Math.max(0, store.applied - report.end);
     const pendingBytes = costPerByte * writersAssumed * this.#inFlightBytes;
-    return report.freeBytes - this.#neededBytes(report) - spentBytes - pendingBytes;
+    // What a store has yet to write is missing from both the used space and the size of its state.
+    const unwrittenBytes = [...neighbors].reduce((sum, each) => sum + each.unwrittenBytes, 0);
+    const dueBytes = unwrittenBytes + (report.reclaims ? snapshotReserveBytes(unwrittenBytes) : 0);
+    return report.freeBytes - this.#neededBytes(report) - spentBytes - pendingBytes - dueBytes;
   }
 
   #neededBytes({ reclaims, reserveBytes, otherStateBytes = 0 }: ReportStateReply): number {

@@ -109,6 +109,8 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   readonly #dirtyBytesMax: number;
   /** How much the last transaction has enlarged the state. Extending many values a little is not bulk data. */
   #growthBytes = 0;
+  /** How much the changes that the disk does not have yet enlarge the state. */
+  #unwrittenBytes = 0;
   /** Being written. */
   #leaving: ReadonlySet<string> = new Set();
   #writing: Promise<void> | null = null;
@@ -146,6 +148,11 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
 
   get bytes(): number {
     return this.#disk?.bytes ?? this.#values.bytes;
+  }
+
+  /** The growth that `bytes` will show when the changes so far have been written. */
+  get unwrittenBytes(): number {
+    return Math.max(0, this.#unwrittenBytes);
   }
 
   /**
@@ -385,7 +392,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   #forgetChanges(): void {
     this.#dirty.clear();
     this.#added.clear();
-    this.#dirtyBytes = this.#deletions = 0;
+    this.#dirtyBytes = this.#deletions = this.#unwrittenBytes = 0;
     this.#shortage = undefined;
   }
 
@@ -431,7 +438,9 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     if (value === undefined) this.#keys.delete(key);
     else if (before === undefined) this.#keys.add(key);
     if (this.#disk === null) return;
-    this.#growthBytes += costOf(value) - costOf(before);
+    const grownBytes = costOf(value) - costOf(before);
+    this.#growthBytes += grownBytes;
+    this.#unwrittenBytes += grownBytes;
     if (wasDirty) this.#dirtyBytes -= costOf(before);
     else if (this.#keys.size > size) this.#added.add(key);
     if (value === undefined && this.#added.delete(key)) return void this.#dirty.delete(key);
@@ -492,6 +501,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     this.#dirty = new Set();
     this.#added.clear();
     this.#dirtyBytes = this.#deletions = 0;
+    const leavingBytes = this.#unwrittenBytes;
     try {
       await this.#disk?.write(changes, this.applied, this.metadata);
     } catch (cause) {
@@ -501,6 +511,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
       throw (this.#shortage = failure);
     }
     this.#leaving = new Set();
+    this.#unwrittenBytes -= leavingBytes;
     this.#shortage = undefined;
   }
 

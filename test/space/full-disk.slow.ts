@@ -26,6 +26,10 @@ for (const [size, prefix, seed] of [
   // The snapshots of both shards become due together, and fit only one at a time.
   [3, 'sharded/', 7],
   [3, 'sharded/', 9],
+  [3, 'sharded/', 12],
+  // The shards open before their leaders know the free space, and their stores lag behind the writers.
+  [3, 'sharded/', 14],
+  [3, 'sharded/', 22],
 ] as const) {
   t.test(`deletions free a full disk: ${size} nodes, ${prefix}, seed ${seed}`, async (t) => {
     const small = await SmallCluster.start({ seed, size, volumeBytes: 16 * MiB });
