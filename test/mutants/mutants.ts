@@ -27,7 +27,12 @@ import { archiveMutations } from './archive-mutants.js';
 import { trimmingMutations } from './trimming-mutants.js';
 import { namedLogMutations } from './named-logs-mutants.js';
 import { uploadMutations } from './uploads-mutants.js';
-import { progressMutations, spaceMutations, storeMutations } from './space-mutants.js';
+import {
+  progressMutations,
+  readableMutations,
+  spaceMutations,
+  storeMutations,
+} from './space-mutants.js';
 
 export interface Area {
   readonly name: string;
@@ -233,6 +238,17 @@ export const areas: readonly Area[] = [
     mutations: progressMutations,
     isCore: false,
     tests: ['space/short-runs.slow.js', 'space/hold-warnings.slow.js'],
+  },
+  {
+    name: 'readable',
+    mutations: readableMutations,
+    isCore: false,
+    tests: [
+      'raft/full-disk.test.js',
+      'space/readable.test.js',
+      'jobs/key-full-disk.test.js',
+      'space/level-reader.test.js',
+    ],
   },
   {
     name: 'stores',

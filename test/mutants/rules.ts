@@ -107,6 +107,8 @@ export const rules = {
   'reclaiming outlasts the processes': 'in short runs and crash loops, or a warning says why not',
   'a working machine causes no warning': 'so that operators are not advised to remove its cursor',
   'a full disk can be emptied': 'appends are refused while deletions and a snapshot still fit',
+  'a full disk stays readable':
+    'through restarts, and without the commands that reads usually write',
   'growth is admitted': 'for every machine of a log, unless the command is marked as freeing space',
   'a store returns what was written': 'or an error; damage never reaches a snapshot',
   'shards are invisible': 'each stream is on one log, and behaves the same through every gateway',

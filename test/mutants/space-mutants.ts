@@ -151,6 +151,36 @@ export const progressMutations: readonly Mutation[] = [
   ]),
 ];
 
+const readable = 'a full disk stays readable';
+
+export const readableMutations: readonly Mutation[] = [
+  breaks(readable, 'full-node-steps-down', 'ends the lead of a single node that cannot write', [
+    'if (isDiskFull) continueAlone(core);',
+    '',
+    'onTick',
+  ]),
+  breaks(readable, 'full-node-not-alone', 'commits although a former member may be elected', [
+    '.slice(committed)',
+    '.slice(-1)',
+    'isOnlyMember',
+  ]),
+  breaks(readable, 'read-waits-for-space', 'lets a read wait for a command that does not fit', [
+    'node.stalled !== undefined',
+    'false',
+    'FullLog',
+  ]),
+  breaks(readable, 'key-read-needs-command', 'refuses to read an expired key on a full disk', [
+    'estimated.trustsEstimate = true;',
+    '',
+    'JobReplica',
+  ]),
+  breaks(readable, 'files-read-oldest-first', 'prefers an older table of a closed LevelDB', [
+    'b.number - a.number',
+    'a.number - b.number',
+    'runsOf',
+  ]),
+];
+
 export const storeMutations: readonly Mutation[] = [
   breaks(intact, 'read-unverified', 'returns a value that does not match its checksum', [
     'if (found !== checksum)',
