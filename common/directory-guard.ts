@@ -52,6 +52,11 @@ export class DirectoryGuard {
       this.#loss ??= directoryLoss(this.#directory.path);
   }
 
+  /** For a node that has found another one in its directory. */
+  giveUp(reason: LogLogError): void {
+    this.#loss ??= reason;
+  }
+
   /** Throws DISK_FAILED. It costs one `stat`. */
   check(): void {
     if (this.#loss === undefined && !(this.#anchor ?? this.#directory).isAtPath())

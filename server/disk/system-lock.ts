@@ -27,6 +27,7 @@ import { systemCodeOf } from '../../common/system-codes.js';
 import { attempt, toDiskError } from './system-errors.js';
 
 const lockAnswerMsMax = 1000;
+const lockRetryMs = 250;
 
 /** Outlasts the lock of a killed process whose record does not match, as on file systems without creation times. */
 const untilExpired = { retries: 12, factor: 1, minTimeout: 1000 };
@@ -35,6 +36,11 @@ const untilExpired = { retries: 12, factor: 1, minTimeout: 1000 };
 const unwritable: ReadonlySet<string> = new Set(['EROFS', 'EACCES', 'EPERM', 'ENOSPC', 'EDQUOT']);
 
 type TryLock = (descriptor: number, options: { readonly shared: boolean }) => boolean;
+
+interface VolumeLock extends DirectoryLock {
+  /** Set if the file `lock` could not be created, and no socket file stands in for it. */
+  readonly lacksFile?: true;
+}
 
 /** Linux `f_type` of NFS, CIFS, SMB2, CephFS, FUSE and 9P. A socket there does not reach other machines. */
 const networkFileSystems: ReadonlySet<number> = new Set([
@@ -55,6 +61,7 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
     if (process.platform === 'linux') held.push(await lockBySocket(directory));
     const volume = await lockVolume(directory);
     held.push(volume);
+    if (volume.lacksFile === true) held.push(lockWhenPossible(directory, guard));
     if (process.platform !== 'linux')
       held.push(await lockByFile(directory, volume.limitation === undefined));
     guard.check();
@@ -65,8 +72,31 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   }
 }
 
+/** A full disk may have no inode for the file. A process of another container could take it once there is one. */
+function lockWhenPossible(directory: string, guard: DirectoryGuard): DirectoryLock {
+  let lock: DirectoryLock | undefined;
+  const timer = setInterval(() => {
+    try {
+      guard.check();
+      const tryLock = loadTryLock();
+      lock = tryLock && lockInKernel(directory, tryLock);
+      if (lock?.limitation === undefined) clearInterval(timer);
+    } catch (error) {
+      if (!(error instanceof LogLogError) || error.code !== 'DIRECTORY_IN_USE') return;
+      const message = `another container has locked data directory ${directory} while this node could not; stop one of them, and run 'loglog verify'`;
+      guard.giveUp(new LogLogError('DISK_FAILED', message));
+    }
+  }, lockRetryMs).unref();
+  return {
+    async release() {
+      clearInterval(timer);
+      await lock?.release();
+    },
+  };
+}
+
 /** Each kind of holder takes its own lock before it looks for the other kind, so one of two sees the other. */
-async function lockVolume(directory: string): Promise<DirectoryLock> {
+async function lockVolume(directory: string): Promise<VolumeLock> {
   const tryLock = loadTryLock();
   const kernel =
     tryLock === undefined
@@ -83,7 +113,10 @@ async function lockVolume(directory: string): Promise<DirectoryLock> {
     if (tryLock === undefined) checkNoLockFile(directory);
     if (socket === undefined) return kernel;
     const isShared = networkFileSystems.has((await statfs(directory)).type);
-    return { ...(isShared && kernel), release: () => socket.release() };
+    return {
+      ...(isShared && limitation !== undefined && { limitation }),
+      release: () => socket.release(),
+    };
   } catch (error) {
     await lock.release();
     throw error;
@@ -102,11 +135,12 @@ function checkNoLockFile(directory: string): void {
 }
 
 /** The file is removed on release, so that tools that only read leave the directory as they found it. */
-function lockInKernel(directory: string, tryLock: TryLock): DirectoryLock {
+function lockInKernel(directory: string, tryLock: TryLock): VolumeLock {
   const path = resolve(directory, 'lock');
   for (;;) {
     const file = openLockFile(path);
-    if (file === undefined) return withoutKernelLock(`${path} cannot be created`);
+    if (file === undefined)
+      return { ...withoutKernelLock(`${path} cannot be created`), lacksFile: true };
     const { descriptor, shared } = file;
     let isLocked: boolean;
     try {

@@ -75,6 +75,7 @@ async function restart(resource: 'blocks' | 'inodes'): Promise<void> {
   filler.free();
   const attached = await Application.open({ directory });
   await checkRecovery(attached);
+  await until('the lock file', () => existsSync(join(directory, 'lock')), waitMs);
   await attached.close();
   await second.close();
   await checkNothingIsLost(await Application.open({ directory }));
