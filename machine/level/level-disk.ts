@@ -11,6 +11,7 @@
  */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { BatchOperation } from 'classic-level';
 import { assert } from '../../proto/errors.js';
 import { ChecksumIndex } from './checksum-index.js';
@@ -54,6 +55,9 @@ const batchOptions = {
   keyEncoding: 'utf8',
   valueEncoding: 'buffer',
 };
+
+/** A store may vanish because its whole data directory is being emptied. By this time, the node has noticed that. */
+const deletionMsUsual = 1000;
 
 const reopenedDuringCopy = 'a full disk interrupted the snapshot';
 
@@ -202,6 +206,7 @@ export class LevelDisk implements StateDisk {
   /** A store whose directory was deleted is rebuilt at its path, unless that has other data by now. */
   async #recreateDirectory(): Promise<void> {
     const { name } = this.#directory;
+    await sleep(deletionMsUsual);
     if ((await readdir(name).catch(() => [])).length > 0) throw this.#directory.replaced();
     const directory = await StoreDirectory.open(name);
     await this.#directory.close();
