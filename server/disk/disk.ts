@@ -57,6 +57,8 @@ export interface DirectoryLock {
   readonly limitation?: string;
   /** Set by the real disk. It is closed with the lock. */
   readonly guard?: DirectoryGuard;
+  /** Takes the parts of the lock that are missing, such as a deleted file. Throws DIRECTORY_IN_USE. */
+  renew?(): void;
   release(): Promise<void>;
 }
 

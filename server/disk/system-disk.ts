@@ -16,6 +16,8 @@ import { systemCodeOf } from '../../common/system-codes.js';
 import type { Volume } from '../../common/volume.js';
 import { lockDirectory } from './system-lock.js';
 import { attempt, attemptSync, unlessMissing } from './system-errors.js';
+import type { WrittenFile } from './written-files.js';
+import { WrittenFiles } from './written-files.js';
 
 const onLinux = process.platform === 'linux';
 const onWindows = process.platform === 'win32';
@@ -58,18 +60,27 @@ const alignedMemory = new AlignedMemory();
 
 export function systemDiskWith(options: SystemDiskOptions): Disk {
   const at = (path: string): string => located(path, options);
+  const written = options.guard && new WrittenFiles(options.guard);
+  const change: WrittenFiles['change'] = (from, to, operation) =>
+    written?.change(from, to, operation) ?? operation();
   return {
-    open: (path, mode, unit) => openFile(path, mode, unit ?? 'bytes', options),
+    open: (path, mode, unit) => openFile(path, mode, unit ?? 'bytes', options, written),
     makeDirectory: (directory) => makeDirectory(resolve(directory), options),
-    rename: async (from, to) =>
-      attempt(`rename ${from} to ${to}`, renamePatiently(at(from), at(to))),
-    remove: async (path) => attempt(`remove ${path}`, unlink(at(path))),
+    rename: (from, to) =>
+      change(from, to, async () =>
+        attempt(`rename ${from} to ${to}`, renamePatiently(at(from), at(to))),
+      ),
+    remove: (path) =>
+      change(path, undefined, async () => attempt(`remove ${path}`, unlink(at(path)))),
     syncDirectory: (directory) => syncDirectory(directory, options),
-    async removeTree(directory) {
-      const location = at(directory);
-      const removal = withDescriptor(options, () => rm(location, { recursive: true, force: true }));
-      await attempt(`remove ${directory}`, removal);
-    },
+    removeTree: (directory) =>
+      change(directory, undefined, async () => {
+        const location = at(directory);
+        const removal = withDescriptor(options, () =>
+          rm(location, { recursive: true, force: true }),
+        );
+        await attempt(`remove ${directory}`, removal);
+      }),
     lengthOf: async (path) => (await unlessMissing(`stat ${path}`, stat(at(path))))?.size,
     async freeBytes(directory) {
       options.guard?.check();
@@ -125,14 +136,21 @@ async function openFile(
   mode: keyof typeof openFlags,
   unit: WriteUnit,
   options: SystemDiskOptions,
+  written: WrittenFiles | undefined,
 ): Promise<DiskFile> {
-  const { guard } = options;
+  const fileOf = (opened: FileHandle, memory?: AlignedMemory): SystemFile =>
+    new SystemFile(
+      path,
+      opened,
+      mode === 'read' ? undefined : written?.add(path, opened.fd),
+      memory,
+    );
   const location = located(path, options);
   const handle = await attempt(
     `open ${path}`,
     withDescriptor(options, () => open(location, openFlags[mode])),
   );
-  if (unit === 'bytes') return new SystemFile(path, handle, guard);
+  if (unit === 'bytes') return fileOf(handle);
   try {
     const direct = await attempt(
       `open ${path}`,
@@ -140,10 +158,10 @@ async function openFile(
     );
     if (direct === undefined) {
       options.onCached?.(path);
-      return new SystemFile(path, handle, guard, alignedMemory);
+      return fileOf(handle, alignedMemory);
     }
     await handle.close();
-    return new DirectFile(new SystemFile(path, direct, guard, alignedMemory));
+    return new DirectFile(fileOf(direct, alignedMemory));
   } catch (error) {
     await handle.close();
     throw error;
@@ -170,14 +188,14 @@ async function openDirect(path: string): Promise<FileHandle | undefined> {
 class SystemFile implements UnsyncedFile {
   readonly #path: string;
   readonly #handle: FileHandle;
-  readonly #guard: DirectoryGuard | undefined;
+  readonly #written: WrittenFile | undefined;
   /** For O_DIRECT. */
   readonly #memory: AlignedMemory | undefined;
 
-  constructor(path: string, handle: FileHandle, guard?: DirectoryGuard, memory?: AlignedMemory) {
+  constructor(path: string, handle: FileHandle, written?: WrittenFile, memory?: AlignedMemory) {
     this.#path = path;
     this.#handle = handle;
-    this.#guard = guard;
+    this.#written = written;
     this.#memory = memory;
   }
 
@@ -211,8 +229,7 @@ class SystemFile implements UnsyncedFile {
       rest = withoutFirst(rest, bytesWritten);
     }
     if (durableWrites === 0) await this.sync();
-    // A write to a file that is no longer in the data directory must not be acknowledged.
-    this.#guard?.check();
+    this.#written?.check();
   }
 
   sync(): Promise<void> {
@@ -229,6 +246,7 @@ class SystemFile implements UnsyncedFile {
   }
 
   close(): Promise<void> {
+    this.#written?.forget();
     return attempt(`close ${this.#path}`, this.#handle.close());
   }
 }

@@ -16,7 +16,7 @@ import { guard as guardService } from '../access/guarded-service.js';
 import { isolated, isolatedLogger } from './application-callbacks.js';
 import { checkUnclaimed } from '../identity/claim.js';
 import { ClaimWatch } from './claim-watch.js';
-import { whileInDirectory } from './directory-watch.js';
+import { checkHeld, whileInDirectory } from './directory-watch.js';
 import type { Neighbours } from '../identity/bootstrap.js';
 import type { Directory } from '../identity/directory.js';
 import { checkDirectory, openDirectory } from '../identity/directory.js';
@@ -92,11 +92,12 @@ export class ServerNode {
     const open: Closable[] = [];
     try {
       await checkArchiveSupport(settings);
-      const { limitation, guard } = lock ?? (await lockData(settings, open));
+      const held = lock ?? (await lockData(settings, open));
+      const { limitation } = held;
       if (limitation !== undefined) logger.warn({ reason: limitation }, noFileLock);
       const node = await startNode(
         settings,
-        { open, guard },
+        { open, lock: held },
         onEvent && isolated('an event listener', onEvent),
       );
       logServing(settings, node);
@@ -174,7 +175,7 @@ function existingPart(path: string): string {
 
 async function startNode(
   settings: NodeSettings,
-  { open, guard }: { readonly open: Closable[]; readonly guard: DirectoryGuard | undefined },
+  { open, lock }: { readonly open: Closable[]; readonly lock: DirectoryLock },
   onEvent: OnNodeEvent = () => undefined,
 ): Promise<ServerNode> {
   await checkUnclaimed(systemDisk, settings);
@@ -195,14 +196,15 @@ async function startNode(
     metrics: observer.metrics,
   });
   open.push(peers ?? noPeers);
-  const disk = fencedDisk(nodeDisk(settings, guard));
+  const disk = fencedDisk(nodeDisk(settings, lock.guard));
   open.push({ close: () => disk.fence() });
   const directory = await openOwnDirectory(disk, settings, onEvent, {
     announce: (answer) => claims.announce(answer),
     ask: clusterDiscovery(settings, peers, nodeCertificates),
   });
   open.push(directory.hardState);
-  guard?.watchContents();
+  lock.guard?.watchContents();
+  checkHeld(lock);
   const replicas = await recoverReplicas(disk, settings.directory);
   const host = await LogHost.open(settings, directory, {
     disk,
@@ -215,7 +217,7 @@ async function startNode(
     processStatus: () => monitoring.processStatus(peers?.bytesSent),
     resourcesFor: (link) => logResources(link, peers, monitoring),
   });
-  open.push(whileInDirectory(host, guard));
+  open.push(whileInDirectory(host, lock));
   await claims.start(host.defaultLog, disk, nodeCertificates);
   const service = createRouter(host);
   const server = await serveClients(settings, security, service);

@@ -2,10 +2,14 @@
 import type { ChildProcess } from 'node:child_process';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readdirSync, rmSync } from 'node:fs';
+import { closeSync, existsSync, mkdirSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
+import { quiet } from '../../common/logger.js';
+import { Node } from '../../index.js';
+import { loadTryLock } from '../../server/disk/kernel-lock.js';
+import { until } from '../harness/embedded-cluster.js';
 import { owned } from '../harness/processes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 
@@ -102,4 +106,42 @@ t.test('on macOS, the lock of release 0.1.0 is respected', async (t) => {
   mkdirSync(`${directory}.lock`);
   const { result } = await contend(t, directory, { addon: true, platform: 'darwin' });
   t.match(result, /^DIRECTORY_IN_USE/);
+});
+
+t.test(
+  'deleting the file does not release the lock of a node',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const directory = await dataDirectory(t);
+    const node = await Node.start({ id: 'n1', clusterName: 'test', directory, thread: false });
+    const lock = join(directory, 'lock');
+    rmSync(lock);
+    const hardState = openSync(join(directory, 'hard-state'), 'r+');
+    t.equal(loadTryLock()?.(hardState, 0, 0, { shared: false }), false, 'from the first moment');
+    closeSync(hardState);
+    t.match((await contend(t, directory, { addon: true })).result, /^DIRECTORY_IN_USE /);
+    await until('the file to return for earlier releases', () => existsSync(lock));
+    await node.stop();
+    t.equal((await contend(t, directory, { addon: true })).result, 'locked');
+  },
+);
+
+t.test('a node stops if an earlier release has taken a new lock file', async (t) => {
+  const directory = await dataDirectory(t);
+  const node = await Node.start({
+    id: 'n1',
+    clusterName: 'test',
+    directory,
+    thread: false,
+    logger: quiet,
+  });
+  rmSync(join(directory, 'lock'));
+  const descriptor = openSync(join(directory, 'lock'), 'w');
+  t.ok(loadTryLock()?.(descriptor, 0, 0, { shared: false }));
+  t.match(await node.failed, {
+    code: 'DISK_FAILED',
+    message: /in use by another process.*loglog verify/,
+  });
+  await node.stop();
+  closeSync(descriptor);
 });

@@ -28,9 +28,9 @@ export const copyMutations: readonly Mutation[] = [
 /** Each reverts the fix of one fault, which the careless host has to find. */
 export const carelessMutations: readonly Mutation[] = [
   breaks(belongs, 'replacement-unnoticed', 'continues while some directory is at its path', [
-    'held === undefined || isSame(named, held.stats)',
+    'this.#known === undefined || isSame(named, this.#known.stats)',
     'true',
-    'HeldPath',
+    'FileIdentity',
   ]),
   breaks(defines, 'owner-unreviewed', 'uses any owner that has the right names', [
     'this.options.noteOwner(finite(options));',
@@ -56,9 +56,9 @@ export const carelessMutations: readonly Mutation[] = [
 
 export const directoryMutations: readonly Mutation[] = [
   breaks(belongs, 'write-unchecked', 'acknowledges writes until the next periodic check', [
-    'this.#guard?.check();',
-    '',
-    'SystemFile',
+    'guard.loss === undefined && entry.path !== undefined && identity.isAt(entry.path)',
+    'true',
+    'WrittenFiles',
   ]),
   breaks(belongs, 'store-follows-path', 'uses the path of a store, not its directory', [
     'hasLink ? link : path',

@@ -1,0 +1,77 @@
+/**
+ * The files of a data directory that are open for writing. A write to one that another program has deleted, moved or
+ * replaced would succeed, and be missing at the next start, so it must not be acknowledged.
+ */
+import { sep } from 'node:path';
+import type { DirectoryGuard } from '../../common/directory-guard.js';
+import { FileIdentity } from '../../common/held-path.js';
+import { LogLogError } from '../../proto/errors.js';
+
+export interface WrittenFile {
+  /** Call it after each write. Throws DISK_FAILED. It costs one `stat`. */
+  check(): void;
+  /** Call it before closing the descriptor. */
+  forget(): void;
+}
+
+interface Entry {
+  /** The real path. Undefined while the node itself is renaming the file, and after it has removed it. */
+  path: string | undefined;
+}
+
+export class WrittenFiles {
+  readonly #guard: DirectoryGuard;
+  readonly #entries = new Set<Entry>();
+
+  constructor(guard: DirectoryGuard) {
+    this.#guard = guard;
+  }
+
+  add(given: string, descriptor: number): WrittenFile {
+    const guard = this.#guard;
+    const entry: Entry = { path: guard.realPathOf(given) };
+    const identity = new FileIdentity(descriptor, entry.path ?? given);
+    this.#entries.add(entry);
+    return {
+      check() {
+        if (guard.loss === undefined && entry.path !== undefined && identity.isAt(entry.path))
+          return;
+        guard.check();
+        if (entry.path === undefined) return;
+        const message = `${given} was deleted, moved or replaced while in use; put it back, or restore the data, and restart`;
+        guard.giveUp(new LogLogError('DISK_FAILED', message));
+        guard.check();
+      },
+      forget: () => void this.#entries.delete(entry),
+    };
+  }
+
+  /** Runs the node's own removal of a file or directory, or its renaming to `to`. */
+  async change(
+    from: string,
+    to: string | undefined,
+    operation: () => Promise<void>,
+  ): Promise<void> {
+    const [source, target] = [from, to].map((path) => path && this.#guard.realPathOf(path));
+    const affected = [...this.#entries].flatMap((entry) => {
+      const { path } = entry;
+      const isMoved =
+        path !== undefined && source !== undefined && `${path}${sep}`.startsWith(`${source}${sep}`);
+      if (path === undefined || (!isMoved && path !== target)) return [];
+      entry.path = undefined;
+      return {
+        entry,
+        path,
+        next: isMoved && target ? target + path.slice(source.length) : undefined,
+      };
+    });
+    try {
+      await operation();
+      for (const { entry, next } of affected) entry.path = next;
+    } catch (error) {
+      // A rename that has failed has changed nothing, but a removal may have begun.
+      if (to !== undefined) for (const { entry, path } of affected) entry.path = path;
+      throw error;
+    }
+  }
+}
