@@ -85,6 +85,7 @@ export function defaultLogView({ seeds, clusterId, ...environment }: ClientOptio
 
 /** What machines and sharded streams need beyond the public API. */
 export interface ClientInternals {
+  isClosed(): boolean;
   /** The id of the node that runs in this process. */
   readonly localNode: string | undefined;
   readonly view: Pick<ClusterView, 'leader' | 'refresh'>;
@@ -149,6 +150,7 @@ export class Client {
     this[internal] = {
       localNode: cluster.environment.localNode,
       view: cluster,
+      isClosed: () => this.#isClosed,
       openLog: (name) => named.open(name),
       createLog: (creation, limits = {}) =>
         this.#within('creating the log', limits, (signal) => createLog(root, creation, signal)),

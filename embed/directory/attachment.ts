@@ -24,7 +24,6 @@ import { blamingOwner, OwnerReview } from './owner-review.js';
 import { OwnerWatch } from './owner-watch.js';
 import type { Plan, SharedOptions } from './plan.js';
 import { Route } from './route.js';
-import { namesCluster } from './shared-options.js';
 
 /** How long takeovers may fail before the process gives up, as if its own node had failed. */
 const takeoverMsMax = 30_000;
@@ -133,11 +132,11 @@ export class Attachment implements LocalRelay {
     if (this.#current?.isOwn === false) this.#current.link.close();
   }
 
-  #fail(cause: LogLogError): void {
+  #fail(cause: LogLogError, isLost = false): void {
     if (!this.isUsable) return;
     // A node that has lost its directory may report another failure first.
     const loss = this.#parts.hold.loss();
-    this.#isLost = loss !== undefined;
+    this.#isLost = isLost || loss !== undefined;
     this.#end(loss ?? cause);
     if (this.#owner !== undefined) this.#failed.resolve(loss ?? cause);
   }
@@ -182,8 +181,8 @@ export class Attachment implements LocalRelay {
       this.#review.noteFailedStart();
       if (this.#owner !== undefined)
         failingSinceMs = await this.#pauseAfter(problem, failingSinceMs);
-      // The previous owner serves this process too, without the options that have failed.
-      else if (isSuccessor && !namesCluster(this.#parts.options)) waitMs = returnMs;
+      // This process only had the later release, so the previous owner can serve it.
+      else if (isSuccessor && this.#review.options.missing.length === 0) waitMs = returnMs;
       else throw problem;
     }
     return undefined;
@@ -287,7 +286,9 @@ export class Attachment implements LocalRelay {
         this.#detach(owner);
         return void this.#watch();
       case 'failed':
-        return this.#fail(errorIn(news.error));
+        // Only the owner's own path may be gone, as when its container unmounts the volume.
+        if (news.loss === 'path' && !owner.isOwn && this.#parts.hold.loss() === undefined) return;
+        return this.#fail(errorIn(news.error), news.loss !== undefined);
     }
   }
 

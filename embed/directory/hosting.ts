@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { Scope, untilAborted } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
+import type { LossKind } from '../../common/directory-guard.js';
 import { jobsService } from '../../jobs/service/endpoint.js';
 import { JobHost } from '../../jobs/service/job-host.js';
 import { relayHandler } from '../../jobs/service/relay.js';
@@ -31,8 +32,8 @@ export interface HostingParts extends RootStreamsParts {
   readonly privateSinceMs?: number | undefined;
   /** The signal of a scope. */
   readonly stopping: AbortSignal;
-  /** Whether the directory was deleted or replaced, so that no process may take over. */
-  readonly isLost: () => boolean;
+  /** What the node has lost of its directory, if anything. */
+  readonly loss: () => LossKind | undefined;
   readonly onReady: () => void;
   readonly onHandover: () => void;
   readonly stopListening: () => Promise<void>;
@@ -44,11 +45,17 @@ export async function host(node: HostedNode, parts: HostingParts): Promise<void>
   const running = new Scope(clock, 'the node', {}, stopping);
   void node.failed.then((error) => running.abort(error));
   const cleanup = new Cleanup();
+  const clients = new HostClients(node);
   try {
-    const log = { id: node.facts.id, logger, client: () => node.client(), [internal]: node.relays };
+    const log = {
+      id: node.facts.id,
+      logger,
+      client: () => clients.open(),
+      [internal]: node.relays,
+    };
     const streams = await openRootStreams(log, parts, running.signal);
     cleanup.add(() => streams.close());
-    const client = node.client();
+    const client = clients.open();
     cleanup.add(() => client.close({ timeoutMs: drainMs }));
     const { neighbors, localHandler } = streams[internal].service();
     const stored = directory === undefined ? {} : { directory: join(directory, 'jobs') };
@@ -70,15 +77,40 @@ export async function host(node: HostedNode, parts: HostingParts): Promise<void>
     parts.onReady();
     await untilAborted(links.yieldRequested, running.signal).catch(() => undefined);
     if (!stopping.aborted && running.reason !== undefined)
-      links.tellFailure(running.reason, parts.isLost() ? 'all' : 'own');
+      links.tellFailure(running.reason, parts.loss());
     await parts.stopListening();
     await links.leave(running.signal.aborted ? 'closing' : 'yielding');
     if (links.hasSuccessor) parts.onHandover();
-    await services.drain(clock, drainMs);
+    await services.drain(clock, parts.loss() === undefined ? drainMs : 0);
+    clients.closeIfNodeFails();
   } catch (error) {
+    clients.closeIfNodeFails();
     await cleanup.run().catch(() => undefined);
     if (stopping.aborted) return;
     throw running.reason ?? error;
   }
   await cleanup.run();
+}
+
+/** The clients of the built-in machines. */
+class HostClients {
+  readonly #node: HostedNode;
+  #open: Client[] = [];
+
+  constructor(node: HostedNode) {
+    this.#node = node;
+  }
+
+  open(): Client {
+    const client = this.#node.client();
+    this.#open = [...this.#open.filter((each) => !each[internal].isClosed()), client];
+    return client;
+  }
+
+  /** The calls of a closing machine would otherwise retry until their timeouts, while the directory stays locked. */
+  closeIfNodeFails(): void {
+    void this.#node.failed.then(() =>
+      Promise.allSettled(this.#open.map((client) => client.close({ timeoutMs: 0 }))),
+    );
+  }
 }

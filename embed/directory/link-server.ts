@@ -2,6 +2,7 @@
 import type { Deferred } from '../../common/call-scope.js';
 import { deferred, Scope, sleep, untilAborted } from '../../common/call-scope.js';
 import type { Clock } from '../../common/clock.js';
+import type { LossKind } from '../../common/directory-guard.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { FromNode, Port, ToNode } from '../../proto/port.js';
 import type { NodeEvent } from '../../server/index.js';
@@ -105,11 +106,11 @@ export class LinkServer {
     for (const { link } of this.#attached) link.send([message]);
   }
 
-  /** The processes that are not told take over instead. */
-  tellFailure(error: LogLogError, whom: 'own' | 'all'): void {
+  /** The other processes take over, unless the directory is lost. */
+  tellFailure(error: LogLogError, loss: LossKind | undefined): void {
+    const message = { call: 0, type: 'failed', error: plainError(error), loss } as const;
     for (const { link, isOwn } of this.#attached)
-      if (isOwn || whom === 'all')
-        link.send([{ call: 0, type: 'failed', error: plainError(error) }]);
+      if (isOwn || loss !== undefined) link.send([message]);
   }
 
   /** Lets another process get ready, and tells all to hold their further calls. After a yield, the own process attaches. */

@@ -6,6 +6,7 @@
  * sends `prepare` to one process after another until one has `prepared`, then `leaving` to all, and closes the links once
  * it has released the lock. A process that answers `ready` with `yield` starts the same handover, and is asked first.
  */
+import type { LossKind } from '../../common/directory-guard.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { FromNode, ToNode } from '../../proto/port.js';
 import type { NodeEvent } from '../../server/index.js';
@@ -50,7 +51,7 @@ export type OwnerControl = { readonly call: 0 } & (
   /** The set of attached processes has changed. `hasEarlier` is true if one is of a release that cannot yield. */
   | { readonly type: 'attached'; readonly count: number; readonly hasEarlier: boolean }
   /** Sent to the owner's own process, and to all others if the directory is lost. */
-  | { readonly type: 'failed'; readonly error: PlainError }
+  | { readonly type: 'failed'; readonly error: PlainError; readonly loss?: LossKind | undefined }
 );
 
 export type ProcessControl = { readonly call: 0 } &

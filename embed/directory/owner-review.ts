@@ -48,12 +48,13 @@ export class OwnerReview {
     this.options.noteOwner(finite(options));
     if (owner.isOwn)
       [this.#release, this.#yieldRequests] = [owner.greeting?.release ?? this.#release, 0];
-    const replaces = !owner.isOwn && this.#shouldReplace(owner.greeting);
-    const isNaming = (name: string): boolean => name === 'peers' || name === 'join';
-    // A node that starts with those options asks the cluster itself.
-    const isAskedAtStart = replaces && this.options.missing.some(isNaming);
-    if (known === undefined && !isAskedAtStart && this.options.conflicts.some(isNaming))
+    // Before a yield, which would interrupt the other processes for as long as the cluster is silent.
+    if (
+      known === undefined &&
+      this.options.conflicts.some((name) => name === 'peers' || name === 'join')
+    )
       await checkCluster?.(ready);
+    const replaces = !owner.isOwn && this.#shouldReplace(owner.greeting);
     if (!replaces) this.#reportConflicts();
     return replaces ? 'replace' : 'use';
   }

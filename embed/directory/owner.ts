@@ -64,7 +64,7 @@ export async function own(given: Plan, parts: OwnerParts): Promise<void> {
         directory,
         options: { ...plan.options, id, clusterName },
         privateSinceMs: isPrivate(node.facts) && !isTakeover(plan) ? startedMs : undefined,
-        isLost: () => lock.guard?.loss !== undefined,
+        loss: () => lock.guard?.lossKind,
         onFullDisk: () => diskWait.noteFullDisk(),
         onReady: () => diskWait.end(),
       });

@@ -76,6 +76,7 @@ t.test('a cluster of one waits for silent nodes, and grows if they are not runni
   await until('the warning', () =>
     n1.log.some((line) => line.startsWith('cannot ask the other nodes')),
   );
+  t.equal(await script.call('owner'), script.pid, 'the owner serves meanwhile');
   t.equal(await Promise.race([starting, sleep(2000, 'waiting')]), 'waiting');
   await Promise.all(silent.map((server) => once(server.close(), 'close')));
   await starting;

@@ -12,7 +12,8 @@ import { LevelDisk } from '../../machine/level/level-disk.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { sized } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
-import { until } from '../hosts/host-process.js';
+import { HostProcess, until } from '../hosts/host-process.js';
+import { canMount } from '../nemesis/namespace.js';
 import { readText } from '../project/repository.js';
 import { contentsOf, UserProcess } from './user-process.js';
 
@@ -178,3 +179,68 @@ t.test('process.exit leaves no socket', async (t) => {
   await other.end('exit');
   t.notOk(existsSync(join(directory, 'socket')));
 });
+
+for (const part of ['log', 'logs']) {
+  t.test(`no write is acknowledged after ${part}/ was deleted`, async (t) => {
+    const { directory } = await site(t);
+    const loglog = await open({ directory, logger: quiet });
+    const other = await UserProcess.open(t, { directory });
+    const client = part === 'log' ? loglog.client : loglog.client.log('named');
+    await client.append('first');
+    await rm(join(directory, part), { recursive: true });
+    await t.rejects(client.append('second', { timeoutMs: 3000 }));
+    const failure = { code: 'DISK_FAILED', message: /was deleted, moved or replaced/ };
+    t.match(await loglog.node?.failed, failure);
+    t.match(await until('the failure', () => other.failure), failure, 'no process takes over');
+    await loglog.close();
+  });
+}
+
+t.test('a node that fails while its job store opens releases the directory', async (t) => {
+  const { directory, replace } = await site(t);
+  const first = await UserProcess.open(t, { directory });
+  await first.call('lock');
+  await first.end('SIGKILL');
+  const second = await UserProcess.open(t, { directory });
+  await replace('reverted');
+  const server = await UserProcess.open(t, { directory });
+  t.strictSame(server.log, [], 'open does not have to wait for the lock');
+  t.match(await until('the failure', () => second.failure), lost);
+});
+
+const withoutMounts = !(await canMount()) && 'mount namespaces are unavailable';
+
+t.test(
+  'another process takes over if only the path of the owner is gone',
+  { skip: withoutMounts },
+  async (t) => {
+    const { root, directory } = await site(t);
+    const mounted = join(root, 'mounted');
+    await mkdir(mounted);
+    const source = `
+    const { open } = await import('${new URL('../../index.js', import.meta.url).href}');
+    const { execFileSync } = await import('node:child_process');
+    const { node } = await open({ directory: process.argv[1] });
+    process.once('SIGUSR2', () => execFileSync('umount', ['-l', process.argv[1]]));
+    console.log('serving');
+    console.log((await node.failed).code);`;
+    const script = 'mount --bind "$1" "$2" && exec "$0" --input-type=module --eval "$3" "$2"';
+    const owner = new HostProcess(t, root, [
+      'unshare',
+      '-rm',
+      'sh',
+      '-c',
+      script,
+      process.execPath,
+      directory,
+      mounted,
+      source,
+    ]);
+    await until('the owner', () => owner.output.includes('serving'));
+    const other = await UserProcess.open(t, { directory });
+    process.kill(Number(await other.call('owner')), 'SIGUSR2');
+    await until('the failure', () => owner.output.includes('DISK_FAILED'));
+    await other.call('set', 'after');
+    t.strictSame([await other.call('owner'), other.failure], [other.pid, undefined]);
+  },
+);

@@ -282,7 +282,7 @@ export class SharingProcess {
         clock,
         directory: undefined,
         options: { id, ...options },
-        isLost: () => false,
+        loss: () => undefined,
         onFullDisk() {},
         onReady() {},
       });

@@ -145,16 +145,24 @@ test('a script that wins the lock after a crash does not remove the options', as
   t.strictSame(world.owners, [options, {}, options]);
 });
 
-test('a process that cannot start the node with its options interrupts the owner once', async (t, world) => {
+test('a process that cannot start the node with its options fails as if it were alone', async (t, world) => {
   const owner = await world.open();
   world.startFailure = new LogLogError('ADDRESS_IN_USE', 'the port is taken');
   world.failingOption = 'http';
-  const other = await world.open({ http: '127.0.0.1:9000' });
-  await Promise.all([owner, other].map(({ streams }) => streams.create('s')));
+  await t.rejects(world.open({ http: '127.0.0.1:9000' }), world.startFailure);
+  await owner.streams.create('s');
+  t.strictSame(world.owners, [{}, { id: 'n1' }]);
+});
+
+test('a later release that cannot start the node interrupts the owner once', async (t, world) => {
+  const owner = await world.open();
+  world.startFailure = new LogLogError('CONFIG_INVALID', 'a module is missing');
+  world.failingOption = 'hotBytes';
+  const latest = await world.open({ hotBytes: 5 }, '2.0.0');
+  await Promise.all([owner, latest].map(({ streams }) => streams.create('s')));
   await world.cluster.sleep(20_000);
   t.ok(owner.process.isOwner);
   t.equal(world.owners.length, 2);
-  t.match(world.warnings, [/opened with other options/]);
 });
 
 test('the latest release owns the directory', async (t, world) => {
