@@ -6,12 +6,17 @@ import { clampTtlMs } from './key-space.js';
 export interface SessionData {
   readonly cookie?: {
     readonly expires?: Date | string | boolean | null | undefined;
-    readonly originalMaxAge?: number | null | undefined;
+    readonly originalMaxAge?: number | boolean | null | undefined;
   };
 }
 
 /** A touch that gains less than this, and less than 1% of the lifetime, is skipped. A cookie's expiry has whole seconds. */
 const skippedGainMsMax = 1000;
+
+/** express-session copies an `expires` that is not a date, such as `false` for a browser session, to `originalMaxAge`. */
+function maxAgeMsOf({ cookie }: SessionData): number {
+  return typeof cookie?.originalMaxAge === 'number' ? cookie.originalMaxAge : Infinity;
+}
 
 export class Sessions {
   readonly #space: KeySpace;
@@ -38,13 +43,13 @@ export class Sessions {
   /** `data` may be older than the stored session, so it can only extend that, and by no more than the stored `maxAge`. */
   async touch(id: string, data: SessionData): Promise<void> {
     const remainingMs = this.#remainingMs(data);
-    if ((data.cookie?.originalMaxAge ?? Infinity) <= 0) return this.destroy(id);
+    if (maxAgeMsOf(data) <= 0) return this.destroy(id);
     // A response that outlasts the cookie, such as an event stream, must not end a session that other requests have renewed.
     if (remainingMs <= 0) return;
     const found = await this.#space.get<SessionData>(id);
     if (found === undefined) return;
     const { cookie } = found.value;
-    const ttlMs = clampTtlMs(Math.min(remainingMs, cookie?.originalMaxAge ?? Infinity));
+    const ttlMs = clampTtlMs(Math.min(remainingMs, maxAgeMsOf(found.value)));
     if (ttlMs - (found.ttlMs ?? 0) < Math.min(skippedGainMsMax, ttlMs / 100)) return;
     // A handler that calls `save` passes the stored expiry back. If that were in the past, the save would end the session.
     const expires = cookie?.expires && new Date(this.#clock.wallMs() + ttlMs);

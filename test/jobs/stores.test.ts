@@ -162,6 +162,17 @@ simulated('a session lasts as long as its cookie, or the default TTL', async (t,
   }
 });
 
+simulated('touch renews a session whose cookie ends with the browser', async (t, a) => {
+  const sessions = sessionsOf(a);
+  for (const expires of [false, null, undefined]) {
+    const data = { cookie: { expires, originalMaxAge: expires } };
+    await sessions.set('id', data);
+    await a.sleep(10_000);
+    await sessions.touch('id', data);
+    t.equal(await ttlOf(a, 'session/id'), 500, `with expires: ${String(expires)}`);
+  }
+});
+
 simulated('touch renews only the expiry', async (t, a) => {
   const sessions = sessionsOf(a);
   await sessions.set('id', session(a, 100_000));

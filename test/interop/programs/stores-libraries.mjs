@@ -99,6 +99,11 @@ describe('express-session', () => {
       request.session.cookie.maxAge = 0;
       response.end();
     });
+    app.get('/until-browser-closes', (request, response) => {
+      request.session.cookie.expires = false;
+      request.session.user = 'ada';
+      response.end();
+    });
     app.get('/held', (_request, response) => app.emit('held', response));
     return { store, app, get: await serve(app) };
   }
@@ -115,6 +120,14 @@ describe('express-session', () => {
     expect(await promisify(store.load.bind(store))(id)).toBeInstanceOf(session.Session);
     await get('/expire', { cookie });
     expect(await store.length()).toBe(0);
+  });
+
+  test('a login with `expires = false` survives requests that only read it', async () => {
+    const { store, get } = await start('browser/', { maxAge: hourMs });
+    const { cookie } = await get('/until-browser-closes');
+    const touch = vi.spyOn(store, 'touch');
+    await get('/user', { cookie });
+    expect([touch.mock.calls.length, await store.length()]).toEqual([1, 1]);
   });
 
   test('a request that ends after a logout does not restore the session', async () => {
