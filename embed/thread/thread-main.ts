@@ -6,6 +6,7 @@ import { noteTermination } from '../../common/termination.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { plainError } from '../directory/link.js';
 import { portLink } from '../directory/port-link.js';
+import { explainMissingModule } from './incomplete-package.js';
 import { threadLogger } from './thread-logger.js';
 import type {
   FromThread,
@@ -61,5 +62,6 @@ const task = (workerData as ThreadData).loglogTask;
 
 ('plan' in task ? runOwner(task) : runNode(task)).then(
   () => tell({ type: 'stopped' }),
-  (error: unknown) => tell({ type: 'stopped', error: plainError(asLogLogError(error)) }),
+  (error: unknown) =>
+    tell({ type: 'stopped', error: plainError(explainMissingModule(asLogLogError(error))) }),
 );

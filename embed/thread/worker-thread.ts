@@ -5,10 +5,10 @@ import { fileURLToPath } from 'node:url';
 import type { WorkerOptions } from 'node:worker_threads';
 import { Worker, workerData } from 'node:worker_threads';
 import type { Logger } from '../../common/logger.js';
-import { systemCodeOf } from '../../common/system-codes.js';
 import { isTerminating } from '../../common/termination.js';
 import { LogLogError } from '../../proto/errors.js';
 import { errorIn } from '../directory/link.js';
+import { explainMissingModule, isMissingModule, missingEntryPoint } from './incomplete-package.js';
 import type { FromThread, StopRequest, ThreadData } from './thread-messages.js';
 
 /** Under load, V8 would let the young generation grow to several times this size, and keep dead buffers for as long. */
@@ -24,15 +24,10 @@ function startWorker(options: WorkerOptions): Worker {
     if (existsSync(program)) return new Worker(program, options);
   } catch (error) {
     // Turbopack replaces the constructor with a lookup in its bundle.
-    if (systemCodeOf(error) !== 'MODULE_NOT_FOUND') throw error;
+    if (!isMissingModule(error)) throw error;
     cause = error;
   }
-  const message =
-    `the worker thread's entry point is missing: ${program}; ` +
-    'bundle @loglog/loglog/thread-main into this file, or start the node with thread: false; ' +
-    "in Next.js, set serverExternalPackages: ['@loglog/loglog']; " +
-    'if a deployment has removed the package, reinstall it and restart';
-  throw new LogLogError('CONFIG_INVALID', message, { cause });
+  throw missingEntryPoint(program, cause);
 }
 
 export type ThreadNews = Exclude<FromThread, { type: 'log' | 'stopped' }>;
@@ -66,7 +61,9 @@ export class WorkerThread {
     });
     worker.on('error', (cause) => {
       const reason = `the node's worker thread has exited: ${String(cause)}`;
-      problem = new LogLogError('INTERNAL', reason, { outcome: 'unknown', cause });
+      problem = explainMissingModule(
+        new LogLogError('INTERNAL', reason, { outcome: 'unknown', cause }),
+      );
     });
   }
 

@@ -1,10 +1,20 @@
 /** A deployment changes the files of the package while its processes run. */
-import { fork } from 'node:child_process';
+import { fork, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, statSync } from 'node:fs';
-import { chmod, cp, mkdir, readdir, readFile, rename, symlink, writeFile } from 'node:fs/promises';
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import {
+  chmod,
+  cp,
+  mkdir,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  symlink,
+  writeFile,
+} from 'node:fs/promises';
 import module from 'node:module';
-import { join, relative } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
 import { owned } from '../harness/processes.js';
@@ -76,6 +86,21 @@ t.test('a takeover is retried while the package is being reinstalled', async (t)
   await until('the warning', () => attached.errors().includes('cannot take over'));
   await rename(`${dist}.removed`, dist);
   t.equal(await attached.use(), 201);
+});
+
+t.test('a module that the thread cannot find is named, with the remedy', async (t) => {
+  const { dist } = await install(t);
+  const bundle = join(dist, 'bundle');
+  const files = (await readdir(bundle)).filter((name) => /^thread-(?!main).*\.js$/.test(name));
+  const importsGrpc = (name: string) => readFileSync(join(bundle, name), 'utf8').includes('@grpc/');
+  // First one that is loaded on demand, and then those that the entry point imports.
+  for (const removed of [files.filter(importsGrpc), files]) {
+    for (const name of removed) await rm(join(bundle, name), { force: true });
+    const options = { cwd: dirname(dist), env: {}, encoding: 'utf8', timeout: 60_000 } as const;
+    const { stderr } = spawnSync(process.execPath, ['app.js', '{}'], options);
+    t.match(stderr, /cannot load a module .*thread-.*serverExternalPackages.*reinstall/);
+    t.match(stderr, 'CONFIG_INVALID');
+  }
 });
 
 for (const thread of [true, false]) {

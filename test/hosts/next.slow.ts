@@ -1,6 +1,6 @@
 /** The Next.js example, from development to three standalone servers, always with the same data. */
 import { spawnSync } from 'node:child_process';
-import { appendFile, cp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { appendFile, cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
@@ -64,25 +64,13 @@ t.test('the example has the recipe of the guide', async (t) => {
   t.ok(lines <= 10, `${lines} lines`);
 });
 
-t.test('without the setting, the error names it', { skip: atQuickSize }, async (t) => {
-  await configure({});
-  const host = new HostProcess(t, directory, [...next, 'dev', ...address]);
-  await until('an error', () => /Error: /.test(host.output));
-  t.match(host.output, "serverExternalPackages: ['@loglog/loglog']");
+t.test('without the setting', { skip: atQuickSize }, async (t) => {
+  await build(t, { output: 'standalone' });
+  const variables = { HOSTNAME: '127.0.0.1', PORT: String(port) };
+  const host = new HostProcess(t, directory, standalone, variables);
+  await until('an error', () => /LogLogError.*\n/.test(host.output));
+  t.match(host.output, "serverExternalPackages: ['@loglog/loglog']", 'the error names it');
 });
-
-t.test(
-  'so does the error of a route, without instrumentation.js',
-  { skip: atQuickSize },
-  async (t) => {
-    const instrumentation = join(directory, 'instrumentation.js');
-    await rename(instrumentation, `${instrumentation}.off`);
-    t.teardown(() => rename(`${instrumentation}.off`, instrumentation));
-    const host = await serve(t, [...next, 'dev', ...address]);
-    await until('an error', () => /Error\b.*: .*\n/.test(host.output));
-    t.match(host.output, "serverExternalPackages: ['@loglog/loglog']");
-  },
-);
 
 t.test('development, across a hot reload', async (t) => {
   await configure(external);
@@ -163,7 +151,7 @@ t.test('standalone', async (t) => {
         });
         // Next.js has exited without closing the node. Without the addon, the error advises deleting this file.
         if (!addon) await rm(join(directory, 'loglog-data/lock'), { force: true });
-        const first = await serve(t, standalone);
+        const first = await serve(t, standalone, { LOGLOG_ZONE: 'first' });
         const variables = { HOSTNAME: '0.0.0.0', PORT: String(port), LOGLOG_ZONE: 'other' };
         const second = new HostProcess(t, directory, ['unshare', '-rn', ...standalone], variables);
         await until('the second server', () => second.output.includes('opened with other options'));
