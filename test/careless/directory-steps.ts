@@ -22,6 +22,11 @@ const removals = [
   'rm -rf "$1.old" && mv "$1" "$1.old"',
 ];
 
+/** The script that opens an emptied directory before its application does. */
+const firstOpeners = ['none', 'running', 'running', 'finished', 'last release'] as const;
+
+type FirstOpener = (typeof firstOpeners)[number];
+
 /** A deletion fails if a running node adds a file meanwhile, and the operator then repeats it. */
 async function shell(script: string, ...args: string[]): Promise<void> {
   await until(script, () => promisify(execFile)('sh', ['-c', script, 'sh', ...args]), 10_000);
@@ -177,12 +182,19 @@ export async function emptyOnlyNode(site: Site): Promise<void> {
 }
 
 /** One of three nodes gets an empty disk, and a script may be the first to open it. */
-export async function emptyMember(site: Site): Promise<void> {
+export function emptyMember(site: Site): Promise<void> {
+  const { dice, nodes } = site.parts;
+  return replaceDisk(site, dice.pick(['n1', 'n1', ...nodes]), dice.pick(firstOpeners));
+}
+
+/** The case that can split the cluster. Only on n1 does a script create a node with the right name. */
+export function emptyMemberForScript(site: Site): Promise<void> {
+  return replaceDisk(site, 'n1', 'running');
+}
+
+async function replaceDisk(site: Site, node: string, script: FirstOpener): Promise<void> {
   const { dice, nodes, volumes, lastRelease } = site.parts;
-  // Only on n1 does the script create a node with the right name.
-  const [node, removal] = [dice.pick(['n1', 'n1', ...nodes]), dice.pick(removals)];
-  const script = dice.pick(['none', 'running', 'running', 'finished', 'last release'] as const);
-  const directory = volumes.dataOf(node);
+  const [directory, removal] = [volumes.dataOf(node), dice.pick(removals)];
   await site.checkAll();
   const forgotten = await stopCarelessly(site, [node]);
   await shell(removal, directory);

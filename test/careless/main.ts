@@ -10,6 +10,7 @@ import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { Volumes } from '../nemesis/volumes.js';
 import {
   emptyMember,
+  emptyMemberForScript,
   emptyOnlyNode,
   loseShardLogs,
   restoreBackup,
@@ -44,7 +45,14 @@ const { startScriptFirst, restartOnFullDisk } = processes;
 /** Each seed takes the next two, so that a few seeds cover all. */
 const disruptive: readonly Step[] =
   nodes.length > 1
-    ? [emptyMember, startScriptFirst, revertToCopies, restartOnFullDisk, emptyMember, emptyMember]
+    ? [
+        emptyMemberForScript,
+        startScriptFirst,
+        revertToCopies,
+        restartOnFullDisk,
+        emptyMember,
+        emptyMember,
+      ]
     : [
         revertToCopies,
         hasShards ? loseShardLogs : emptyOnlyNode,
