@@ -8,8 +8,8 @@ import { smallOptions } from './small-options.js';
 
 const clusterOf = (...ids: string[]): Membership => foundedBy(ids, new Map());
 
-/** Node a is the only member since offset 20. It has won an election, and proposed its no-op at offset 30. */
-function leading(founding: Membership, commitOffset: number): Raft {
+/** Node a is the only member since offset 20, and its log ends at offset 30. */
+function restarted(founding: Membership, commitOffset: number): Raft {
   const options = { id: 'a', founding, ...smallOptions, seed: 1 };
   const start = {
     term: 1,
@@ -24,7 +24,12 @@ function leading(founding: Membership, commitOffset: number): Raft {
     incarnation: firstIncarnation,
     admitted: true,
   };
-  const raft = new Raft(options, initialState(options, start));
+  return new Raft(options, initialState(options, start));
+}
+
+/** It has won an election, and proposed its no-op. */
+function leading(founding: Membership, commitOffset: number): Raft {
+  const raft = restarted(founding, commitOffset);
   raft.step({ type: 'tick' });
   raft.step({ type: 'propose', marks: [{ offset: 30, end: 35, term: 2, chain: 'no-op' }] });
   return raft;
@@ -41,6 +46,12 @@ function outcome(raft: Raft, isDiskFull: boolean): unknown[] {
 t.test('the only member serves what it has synced', async (t) => {
   t.same(outcome(leading(clusterOf('a'), 0), true), [30, 'leader']);
   t.same(outcome(leading(clusterOf('a', 'b'), 20), true), [30, 'leader']);
+});
+
+t.test('it commits nothing before it leads', async (t) => {
+  const raft = restarted(clusterOf('a'), 0);
+  raft.step({ type: 'tick', isDiskFull: true });
+  t.same([raft.state.role.type, raft.state.log.commitOffset], ['leader', 0]);
 });
 
 t.test('it steps down if its disk hangs', async (t) => {
