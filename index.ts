@@ -7,8 +7,8 @@ export { Node } from './embed/embedded-node.js';
 export type { OpenOptions } from './embed/open-settings.js';
 export type { LogLog } from './embed/open.js';
 export { open } from './embed/open.js';
-export type { KeyEntry, KeyOptions, Keys } from './jobs/keys.js';
-export type { Lock, LockOptions, Locks } from './jobs/locks.js';
+export type { KeyEntry, KeyOptions, Keys } from './records/keys/keys.js';
+export type { Lock, LockOptions, Locks } from './records/locks/locks.js';
 export type { Entries, KeyValues, Value } from './machine/store/key-value-store.js';
 export type { Divergence } from './machine/comparison.js';
 export type {

@@ -1,8 +1,8 @@
 /** One call that gives an application a node or client, and its streams. */
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
-import type { Keys } from '../jobs/keys.js';
-import type { Locks } from '../jobs/locks.js';
+import type { Keys } from '../records/keys/keys.js';
+import type { Locks } from '../records/locks/locks.js';
 import { sharedAcrossCopies } from '../proto/copies.js';
 import type { Streams } from '../streams/streams.js';
 import { sameDirectoryIn } from './data-directory.js';

@@ -44,7 +44,7 @@ export const hostTests = {
   ],
   'hosts/pm2-stores': [
     ...host,
-    ...below('jobs/stores', ['rate-limit-store.ts', 'sessions.ts']),
+    ...below('records/keys/stores', ['rate-limit-store.ts', 'sessions.ts']),
     'test/interop/programs/stores-application.mjs',
   ],
   'hosts/runtimes': [
@@ -85,12 +85,18 @@ export const hostTests = {
   ],
   'interop/nestjs': [
     ...host,
-    ...['jobs/bullmq/', 'streams/socket-io/', 'examples/nestjs/', 'docs/guide/replace-redis.md'],
+    ...[
+      'records/jobs/bullmq/',
+      'streams/socket-io/',
+      'examples/nestjs/',
+      'docs/guide/replace-redis.md',
+    ],
     ...below('test/interop', ['bull-board.ts', 'programs/replace-redis.mts']),
   ],
   'interop/stores': [
     ...host,
-    ...below('jobs', ['key', 'locks.', 'open-jobs.', 'service/', 'state/', 'stores/']),
+    'host/',
+    ...below('records', ['core/', 'jobs/state/', 'keys/', 'locks/', 'machine.', 'op', 'service/']),
     'test/interop/programs/stores-',
     'docs/guide/stores.md',
   ],

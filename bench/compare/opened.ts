@@ -1,10 +1,10 @@
 /** The rows of `open` with default options: in one process, and in a second process that has attached to it. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import type * as Library from '../../index.js';
-import type * as Backend from '../../jobs/bullmq/index.js';
+import type * as Backend from '../../records/jobs/bullmq/index.js';
+import { importFrom } from '../checkout.js';
 import { repeat } from '../driving.js';
 import type { Load } from './layers.js';
 import { calls } from './layers.js';
@@ -41,8 +41,7 @@ const reads =
 
 /** Each call adds a job, and ends when a worker has begun it. */
 const jobs: Row = async (loglog, checkout) => {
-  const entry = pathToFileURL(join(checkout, 'dist/jobs/bullmq/index.js')).href;
-  const { createBackend } = (await import(entry)) as typeof Backend;
+  const { createBackend } = (await importFrom(checkout, '@loglog/loglog/bullmq')) as typeof Backend;
   const { Queue, setDefaultBackendFactory, Worker } = await import('bullmq');
   setDefaultBackendFactory(await createBackend(loglog));
   const waiting = new Map<number, () => void>();

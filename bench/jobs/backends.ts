@@ -2,14 +2,14 @@
 import { execFile } from 'node:child_process';
 import { chmod } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { BackendFactory, IQueueBackend } from 'bullmq';
 import { createPostgresBackend, createRedisBackend, Queue } from 'bullmq';
 import { freeBasePort, LocalCluster, localHost } from '../../cli/serve/local-cluster.js';
 import type { LogLog } from '../../index.js';
 import { open } from '../../index.js';
-import { createBackend } from '../../jobs/bullmq/index.js';
+import { createBackend } from '../../records/jobs/bullmq/index.js';
+import { importFrom } from '../checkout.js';
 import { RedisConnection } from '../peers/redis-connection.js';
 import type { ServerPlan } from '../servers.js';
 import { eventually, killServers, planServers, ServerProcess, versionOf } from '../servers.js';
@@ -103,10 +103,10 @@ const otherCheckout: BackendSystem = {
   title: 'LogLog, the other checkout',
   async start(directory, defer, checkout) {
     if (checkout === undefined) return undefined;
-    const load = (path: string): Promise<unknown> =>
-      import(pathToFileURL(join(checkout, 'dist', path)).href);
-    const library = (await load('index.js')) as { open: typeof open };
-    const bullmq = (await load('jobs/bullmq/index.js')) as { createBackend: typeof createBackend };
+    const library = (await importFrom(checkout, '@loglog/loglog')) as { open: typeof open };
+    const bullmq = (await importFrom(checkout, '@loglog/loglog/bullmq')) as {
+      createBackend: typeof createBackend;
+    };
     const loglog = await library.open({ directory, handleSignals: false });
     defer(loglog.close);
     return { connection: {}, factory: await bullmq.createBackend(loglog) };

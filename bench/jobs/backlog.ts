@@ -4,7 +4,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { collectThoroughly } from '../../cli/shared/garbage.js';
 import { open } from '../../index.js';
-import { createBackend } from '../../jobs/bullmq/index.js';
+import { createBackend } from '../../records/jobs/bullmq/index.js';
 import { tell } from '../command.js';
 import { rate, table } from '../report.js';
 import type { Defer } from './backends.js';

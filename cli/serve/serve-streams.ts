@@ -9,7 +9,7 @@ import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
 import type { Client, Node, StreamsOptions } from '../../index.js';
 import { Streams } from '../../index.js';
 import { internal } from '../../client/internal.js';
-import { openJobs } from '../../jobs/open-jobs.js';
+import { openJobs } from '../../records/open-records.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { StreamsSecurity } from '../../server/index.js';
 import { parseBytes, parseCount, parseDuration } from '../shared/command-options.js';

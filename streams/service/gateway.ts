@@ -39,7 +39,7 @@ import { AppendBatcher } from './append-batcher.js';
 import type { Sweeper } from './sweeper.js';
 import type { Watchers } from './watchers.js';
 import type { WorkTurns } from './work-turns.js';
-import { FullLog } from '../../machine/host/full-log.js';
+import { FullLog } from '../../host/full-log.js';
 import { NoSpace } from '../../machine/failures.js';
 import { internal } from '../../client/internal.js';
 import { freesSpace } from './command-space.js';

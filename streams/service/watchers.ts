@@ -1,5 +1,5 @@
 /** The topics of a gateway, with a limit on the waiting readers and workers. */
-import { Topics } from '../../machine/host/topics.js';
+import { Topics } from '../../host/topics.js';
 import { Rejected } from '../state/rejected.js';
 
 /** The most live readers on this node. */

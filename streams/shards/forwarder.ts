@@ -3,8 +3,8 @@
  * while that fails. A write whose reply is lost is sent again only once it is known to have had no effect.
  */
 import type { Client } from '../../client/client.js';
-import type { Caller } from '../../machine/host/attempts.js';
-import { Attempts } from '../../machine/host/attempts.js';
+import type { Caller } from '../../host/attempts.js';
+import { Attempts } from '../../host/attempts.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LocalRelay } from '../../proto/local-relay.js';
 import type { ListLogsReply } from '../../proto/logs.js';

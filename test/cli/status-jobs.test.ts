@@ -5,7 +5,7 @@ import type { JobsCheck } from '../../cli/commands/status/status-jobs.js';
 import { checkJobs } from '../../cli/commands/status/status-jobs.js';
 import { problemIn, statusJson, statusLines } from '../../cli/commands/status/status-report.js';
 import type { ClusterStatus } from '../../index.js';
-import { keysMax } from '../../jobs/state/limits.js';
+import { keysMax } from '../../records/core/limits.js';
 import { JobCluster } from '../jobs/job-cluster.js';
 
 function reportOf(status: ClusterStatus, jobs: JobsCheck) {

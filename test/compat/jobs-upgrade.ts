@@ -6,7 +6,7 @@ import type { Test } from 'tap';
 import { quiet } from '../../common/logger.js';
 import type { Client, Streams } from '../../index.js';
 import { open } from '../../index.js';
-import { createBackend } from '../../jobs/bullmq/index.js';
+import { createBackend } from '../../records/jobs/bullmq/index.js';
 import { until } from '../harness/embedded-cluster.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';

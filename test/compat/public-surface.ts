@@ -6,11 +6,11 @@ import { pathToFileURL } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import type { Test } from 'tap';
 import { quiet } from '../../common/logger.js';
-import type * as stores from '../../jobs/stores/index.js';
+import type * as stores from '../../records/keys/stores/index.js';
 import type { Snippet } from '../project/snippets.js';
 import { runSnippet, snippetsIn } from '../project/snippets.js';
 import type { Release } from './releases.js';
-import { current, loglog, moduleUrl } from './releases.js';
+import { current, loglog, exportUrl } from './releases.js';
 
 /** The exports of every entry point, with their static and instance members. */
 async function exportsOf({ root }: Release): Promise<string[]> {
@@ -53,7 +53,7 @@ async function instanceNamesOf(release: Release): Promise<string[]> {
     'open().node': node,
   };
   if (keys !== undefined) {
-    const made = (await import(moduleUrl(release, 'jobs/stores/index.js'))) as typeof stores;
+    const made = (await import(exportUrl(release, './stores'))) as typeof stores;
     for (const name of [
       'createKeyvStore',
       'createRateLimitStore',

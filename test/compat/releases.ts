@@ -1,11 +1,12 @@
 /** The current code and an earlier release built from git history, behind one interface. */
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import * as library from '../../index.js';
-import type * as bullmq from '../../jobs/bullmq/index.js';
+import type * as bullmq from '../../records/jobs/bullmq/index.js';
 import { sharedFixture } from '../harness/fixtures.js';
 import { loglogProgram } from '../harness/program.js';
 import { repositoryRoot } from '../project/repository.js';
@@ -74,9 +75,15 @@ export function moduleUrl({ root }: Pick<Release, 'root'>, path: string): string
   return pathToFileURL(join(root, 'dist', path)).href;
 }
 
+/** The URL of one of the package's exports, such as `./bullmq`, whose file differs between releases. */
+export function exportUrl({ root }: Pick<Release, 'root'>, name: string): string {
+  const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  return pathToFileURL(join(root, exports[name].default)).href;
+}
+
 /** The last argument of `application` in test/jobs. The release must be 0.5.0 or later. */
 export async function withBullmq(release: Release) {
-  const url = moduleUrl(release, 'jobs/bullmq/index.js');
+  const url = exportUrl(release, './bullmq');
   const { createBackend } = (await import(url)) as typeof bullmq;
   return { open: release.library.open, createBackend };
 }

@@ -12,7 +12,7 @@ import { temporaryDirectory } from '../harness/temporary.js';
 import { application } from '../jobs/application.js';
 import { messagesOf } from '../streams/simulated-streams.js';
 import type { Release } from './releases.js';
-import { moduleUrl } from './releases.js';
+import { exportUrl, moduleUrl } from './releases.js';
 import type { JournalEntry, WriterPlan } from './sharing-main.js';
 
 const writerMain = fileURLToPath(new URL('sharing-main.js', import.meta.url));
@@ -29,7 +29,7 @@ function startWriter(t: Test, site: Site, release: Release, turn: number): Write
     ...site,
     name: `${release.name}-${turn}`,
     libraryUrl: moduleUrl(release, 'index.js'),
-    bullmqUrl: moduleUrl(release, 'jobs/bullmq/index.js'),
+    bullmqUrl: exportUrl(release, './bullmq'),
   };
   const child = owned(t, fork(writerMain, [JSON.stringify(plan)], { execArgv: [] }));
   return { name: plan.name, child };

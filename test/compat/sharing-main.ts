@@ -5,7 +5,7 @@
 import { appendFileSync } from 'node:fs';
 import { Queue, Worker } from 'bullmq';
 import type * as library from '../../index.js';
-import type * as bullmq from '../../jobs/bullmq/index.js';
+import type * as bullmq from '../../records/jobs/bullmq/index.js';
 
 export interface WriterPlan {
   readonly name: string;

@@ -11,10 +11,10 @@ import type { Test } from 'tap';
 import { quiet } from '../../common/logger.js';
 import type { Client, KeyEntry, LogLog } from '../../index.js';
 import { LogLogError, open } from '../../index.js';
-import { RelayedEndpoint } from '../../jobs/service/relay.js';
-import * as stores from '../../jobs/stores/index.js';
-import { KeySpace } from '../../jobs/stores/key-space.js';
-import { Sessions } from '../../jobs/stores/sessions.js';
+import { RelayedEndpoint } from '../../records/service/relay.js';
+import * as stores from '../../records/keys/stores/index.js';
+import { KeySpace } from '../../records/keys/stores/key-space.js';
+import { Sessions } from '../../records/keys/stores/sessions.js';
 import { RelayClient } from '../../streams/shards/relay-client.js';
 import { until } from '../harness/embedded-cluster.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
@@ -24,7 +24,7 @@ import { application } from '../jobs/application.js';
 import { churnUntilReclaimed } from '../jobs/backlog.js';
 import { all, text, textOf } from '../streams/simulated-streams.js';
 import type { Release, Version } from './releases.js';
-import { current, moduleUrl, withBullmq } from './releases.js';
+import { current, exportUrl, withBullmq } from './releases.js';
 
 const flags = ['--streams', '127.0.0.1:0', '--segment-bytes', '256KiB'];
 const options = { handleSignals: false, logger: quiet };
@@ -50,7 +50,7 @@ function summaryOf({ key, value, version, ttlMs }: KeyEntry) {
 async function writeStores(release: Release, loglog: LogLog): Promise<void> {
   const install = ['install', '--no-save', '--ignore-scripts', ...expressStorePackages];
   await promisify(execFile)('npm', install, { cwd: release.root });
-  const released = (await import(moduleUrl(release, 'jobs/stores/index.js'))) as typeof stores;
+  const released = (await import(exportUrl(release, './stores'))) as typeof stores;
   const sessions = await released.createSessionStore(loglog);
   const cookie = { originalMaxAge: 2 * hourMs, expires: new Date(Date.now() + 2 * hourMs) };
   await sessions.set('a/b', { cookie, ...{ user: 7 } });

@@ -4,7 +4,7 @@ import { internal } from '../../client/internal.js';
 import { quiet } from '../../common/logger.js';
 import type { Client, Command, NodeOptions } from '../../index.js';
 import { Machine, Streams } from '../../index.js';
-import { JobHost } from '../../jobs/service/job-host.js';
+import { JobHost } from '../../records/service/record-host.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
 import type { LogLogError } from '../../proto/errors.js';

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import { Queue } from 'bullmq';
 import t from 'tap';
 import { open } from '../../index.js';
-import { createBackend } from '../../jobs/bullmq/index.js';
+import { createBackend } from '../../records/jobs/bullmq/index.js';
 import { installPacked } from '../harness/installed-package.js';
 import { sized } from '../harness/sizes.js';
 import { copyProgram, expressStorePackages, pm2Package } from '../interop/third-party.js';

@@ -10,7 +10,7 @@ import { Queue } from 'bullmq';
 import type { Test } from 'tap';
 import t from 'tap';
 import { open } from '../../index.js';
-import { createBackend } from '../../jobs/bullmq/index.js';
+import { createBackend } from '../../records/jobs/bullmq/index.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { installPacked } from '../harness/installed-package.js';
 import { firstSeed } from '../harness/seeds.js';

@@ -11,7 +11,7 @@ import { io } from 'socket.io-client';
 import type { Test } from 'tap';
 import t from 'tap';
 import { open } from '../../index.js';
-import { createBackend } from '../../jobs/bullmq/index.js';
+import { createBackend } from '../../records/jobs/bullmq/index.js';
 import { withoutBrowser } from '../harness/browser.js';
 import { installPacked } from '../harness/installed-package.js';
 import { freePorts, HostProcess, until } from '../hosts/host-process.js';

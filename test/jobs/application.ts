@@ -4,7 +4,7 @@ import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
 import type { Test } from 'tap';
 import type { OpenOptions } from '../../index.js';
 import { open } from '../../index.js';
-import { createBackend } from '../../jobs/bullmq/index.js';
+import { createBackend } from '../../records/jobs/bullmq/index.js';
 
 export type Application = Awaited<ReturnType<typeof application>>;
 

@@ -1,12 +1,12 @@
 /** Scans of children against each version of the machine. */
 import t from 'tap';
-import { ChildReader, keyOf } from '../../jobs/bullmq/child-reader.js';
-import { callOf, resultOf } from '../../jobs/service/job-client.js';
-import { applyCommand, perform } from '../../jobs/state/apply.js';
-import { childHash } from '../../jobs/state/keys.js';
-import { readStepsMax } from '../../jobs/state/limits.js';
-import type { Call, OperationName, RequestOf } from '../../jobs/state/operations.js';
-import { Transaction } from '../../jobs/state/transaction.js';
+import { ChildReader, keyOf } from '../../records/jobs/bullmq/child-reader.js';
+import { callOf, resultOf } from '../../records/service/record-client.js';
+import { applyCommand, perform } from '../../records/machine.js';
+import { childHash } from '../../records/core/store-keys.js';
+import { readStepsMax } from '../../records/core/limits.js';
+import type { Call, OperationName, RequestOf } from '../../records/operations.js';
+import { Transaction } from '../../records/core/transaction.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 
 const queue = 'bull:jobs';

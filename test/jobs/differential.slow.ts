@@ -1,7 +1,7 @@
 /** BullMQ on LogLog against BullMQ on a real Redis. */
 import t from 'tap';
 import { open } from '../../index.js';
-import { createBackend } from '../../jobs/bullmq/index.js';
+import { createBackend } from '../../records/jobs/bullmq/index.js';
 import { sized } from '../harness/sizes.js';
 import { compare } from './comparison.js';
 import { themes } from './random-steps.js';

@@ -1,9 +1,9 @@
 /** Producers, workers and lock holders in the nodes and in other processes, under a random schedule of faults. */
 import assert from 'node:assert/strict';
 import { LogLogError } from '../../index.js';
-import type { Lock } from '../../jobs/locks.js';
-import type { JobWithData } from '../../jobs/state/reads.js';
-import { Refusal } from '../../jobs/state/refusal.js';
+import type { Lock } from '../../records/locks/locks.js';
+import type { JobWithData } from '../../records/jobs/state/reads.js';
+import { Refusal } from '../../records/core/refusal.js';
 import type { Dice } from '../../testing/seeded-random.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import type { JobProcess } from './job-cluster.js';

@@ -2,9 +2,9 @@
 import t from 'tap';
 import { deferred } from '../../common/call-scope.js';
 import { LogLogError } from '../../index.js';
-import type { Lock, LockOptions } from '../../jobs/locks.js';
-import { holdMs, withRetries } from '../../jobs/service/attempts.js';
-import { sessionMs } from '../../jobs/state/apply.js';
+import type { Lock, LockOptions } from '../../records/locks/locks.js';
+import { holdMs, withRetries } from '../../records/service/attempts.js';
+import { sessionMs } from '../../records/machine.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';

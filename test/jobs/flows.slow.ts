@@ -1,7 +1,7 @@
 /** Large flows, and reading the children of a parent. */
 import type { FlowJob, Job } from 'bullmq';
 import t from 'tap';
-import { dataBytesMax, flowJobsMax } from '../../jobs/state/limits.js';
+import { dataBytesMax, flowJobsMax } from '../../records/core/limits.js';
 import { application } from './application.js';
 import { missedByScan } from './overlapping-steps.js';
 

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { deferred } from '../../common/call-scope.js';
-import type { Lock } from '../../jobs/locks.js';
+import type { Lock } from '../../records/locks/locks.js';
 import { firstSeed, seeds } from '../harness/seeds.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { application } from './application.js';

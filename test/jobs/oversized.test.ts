@@ -1,7 +1,7 @@
 /** Values that Redis would store, and that exceed a limit here. */
 import type { Job } from 'bullmq';
 import t from 'tap';
-import { dataBytesMax, fieldBytesMax } from '../../jobs/state/limits.js';
+import { dataBytesMax, fieldBytesMax } from '../../records/core/limits.js';
 import { LogLogError } from '../../proto/errors.js';
 import { until } from '../harness/embedded-cluster.js';
 import { application, bulkOf } from './application.js';

@@ -1,7 +1,7 @@
 /** Work on a large store proceeds in steps that are bounded by count, because each key may cost a synchronous read. */
 import t from 'tap';
-import { applyCommand } from '../../jobs/state/apply.js';
-import { endOf, prefixes } from '../../jobs/state/keys.js';
+import { applyCommand } from '../../records/machine.js';
+import { endOf, prefixes } from '../../records/core/store-keys.js';
 import { inPieces } from '../../machine/snapshots/snapshot-format.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import type { StateDisk } from '../../machine/store/state-disk.js';

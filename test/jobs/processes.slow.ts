@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { connect, LogLogError, open } from '../../index.js';
-import { createBackend } from '../../jobs/bullmq/index.js';
+import { createBackend } from '../../records/jobs/bullmq/index.js';
 import { until } from '../harness/embedded-cluster.js';
 import { StreamsProcesses } from '../streams/streams-processes.js';
 import type { Report } from './worker-main.js';

@@ -1,7 +1,7 @@
 /** Random operations on few queues, IDs and tokens, so that they collide, and damaged forms of them. */
-import { inlineDataLengthMax } from '../../jobs/state/job-record.js';
-import { jobStates } from '../../jobs/state/keys.js';
-import type { Call, OperationName, RequestOf } from '../../jobs/state/operations.js';
+import { inlineDataLengthMax } from '../../records/jobs/state/job-record.js';
+import { jobStates } from '../../records/core/store-keys.js';
+import type { Call, OperationName, RequestOf } from '../../records/operations.js';
 import type { Dice } from '../../testing/seeded-random.js';
 
 export const queueNames = ['bull:a', 'bull:\uffff😀'];

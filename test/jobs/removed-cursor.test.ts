@@ -1,7 +1,7 @@
 /** An operator removes the cursor of the jobs, as release 0.4.0 suggests after a rollback. */
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
-import { JobHost } from '../../jobs/service/job-host.js';
+import { JobHost } from '../../records/service/record-host.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import { ProcessClock } from '../../testing/process-clock.js';

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
-import { fieldBytesMax } from '../../jobs/state/limits.js';
+import { fieldBytesMax } from '../../records/core/limits.js';
 import { until } from '../harness/embedded-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { application } from './application.js';
@@ -15,7 +15,7 @@ const resolved = (name: string): string => JSON.stringify(import.meta.resolve(na
 function processorFor(directory: string, port: number): string {
   return `
     import { open } from ${resolved('../../index.js')};
-    import { createBackend } from ${resolved('../../jobs/bullmq/index.js')};
+    import { createBackend } from ${resolved('../../records/jobs/bullmq/index.js')};
     import { Queue, setDefaultBackendFactory } from ${resolved('bullmq')};
 
     const loglog = await open({ directory: ${JSON.stringify(directory)} });

@@ -5,9 +5,9 @@ import type { Job } from 'bullmq';
 import t from 'tap';
 import { deferred } from '../../common/call-scope.js';
 import { quiet } from '../../common/logger.js';
-import { JobHost } from '../../jobs/service/job-host.js';
-import type { SpaceDemand } from '../../jobs/service/space-demand.js';
-import { decodeDemand, encodeDemand } from '../../jobs/service/space-demand.js';
+import { JobHost } from '../../records/service/record-host.js';
+import type { SpaceDemand } from '../../records/service/space-demand.js';
+import { decodeDemand, encodeDemand } from '../../records/service/space-demand.js';
 import { until } from '../harness/embedded-cluster.js';
 import { application, bulkOf } from './application.js';
 

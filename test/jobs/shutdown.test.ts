@@ -2,9 +2,9 @@
 import t from 'tap';
 import { internal } from '../../client/internal.js';
 import { quiet } from '../../common/logger.js';
-import { Backend } from '../../jobs/bullmq/backend.js';
-import { OrderedConnection } from '../../jobs/bullmq/ordered-connection.js';
-import { openJobs } from '../../jobs/open-jobs.js';
+import { Backend } from '../../records/jobs/bullmq/backend.js';
+import { OrderedConnection } from '../../records/jobs/bullmq/ordered-connection.js';
+import { openJobs } from '../../records/open-records.js';
 import { firstSeed } from '../harness/seeds.js';
 import { JobCluster } from './job-cluster.js';
 

@@ -1,7 +1,7 @@
 /** Jobs and locks on simulated clusters: under faults, while idle, and through weeks of churn. */
 import assert from 'node:assert/strict';
 import t from 'tap';
-import { sessionMs } from '../../jobs/state/apply.js';
+import { sessionMs } from '../../records/machine.js';
 import type { Dice } from '../../testing/seeded-random.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { firstSeed, seeds } from '../harness/seeds.js';

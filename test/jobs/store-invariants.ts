@@ -1,10 +1,16 @@
 /** What must hold between the keys of a job store after every command. */
 import assert from 'node:assert/strict';
-import type { Expiring } from '../../jobs/state/expiry.js';
-import type { Job } from '../../jobs/state/job-record.js';
-import { jobStates, numberAt, prefixes, sections, sortable } from '../../jobs/state/keys.js';
-import type { QueueRecord } from '../../jobs/state/queue.js';
-import type { Scheduler } from '../../jobs/state/scheduler-record.js';
+import type { Expiring } from '../../records/core/expiry.js';
+import type { Job } from '../../records/jobs/state/job-record.js';
+import {
+  jobStates,
+  numberAt,
+  prefixes,
+  sections,
+  sortable,
+} from '../../records/core/store-keys.js';
+import type { QueueRecord } from '../../records/jobs/state/queue.js';
+import type { Scheduler } from '../../records/jobs/state/scheduler-record.js';
 import { encoded } from '../../machine/store/decoded-values.js';
 import type { RawKeyValues } from '../../machine/store/key-value-store.js';
 

@@ -3,12 +3,12 @@ import { EventEmitter } from 'node:events';
 import { inspect } from 'node:util';
 import type { Test } from 'tap';
 import t from 'tap';
-import * as stores from '../../jobs/stores/index.js';
-import { KeySpace } from '../../jobs/stores/key-space.js';
-import type { BaseStore } from '../../jobs/stores/session-store.js';
-import { sessionStore } from '../../jobs/stores/session-store.js';
-import type { SessionData } from '../../jobs/stores/sessions.js';
-import { Sessions } from '../../jobs/stores/sessions.js';
+import * as stores from '../../records/keys/stores/index.js';
+import { KeySpace } from '../../records/keys/stores/key-space.js';
+import type { BaseStore } from '../../records/keys/stores/session-store.js';
+import { sessionStore } from '../../records/keys/stores/session-store.js';
+import type { SessionData } from '../../records/keys/stores/sessions.js';
+import { Sessions } from '../../records/keys/stores/sessions.js';
 import type { JobProcess } from './job-cluster.js';
 import { JobCluster } from './job-cluster.js';
 

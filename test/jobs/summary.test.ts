@@ -1,13 +1,13 @@
 /** The summary of a job store, without a log. */
 import assert from 'node:assert/strict';
 import t from 'tap';
-import { callOf, resultOf } from '../../jobs/service/job-client.js';
-import { reuseFactor, serveSummaries } from '../../jobs/service/summary-service.js';
-import { sliceKeysMax, summarize } from '../../jobs/service/summary.js';
-import { applyCommand } from '../../jobs/state/apply.js';
-import { fieldBytesMax } from '../../jobs/state/limits.js';
-import type { OperationName, RequestOf, ResultOf } from '../../jobs/state/operations.js';
-import { Transaction } from '../../jobs/state/transaction.js';
+import { callOf, resultOf } from '../../records/service/record-client.js';
+import { reuseFactor, serveSummaries } from '../../records/service/summary-service.js';
+import { sliceKeysMax, summarize } from '../../records/service/summary.js';
+import { applyCommand } from '../../records/machine.js';
+import { fieldBytesMax } from '../../records/core/limits.js';
+import type { OperationName, RequestOf, ResultOf } from '../../records/operations.js';
+import { Transaction } from '../../records/core/transaction.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import type { JobSummary } from '../../proto/job-summary.js';
 import { jobSummaryService, listedLocksMax, listedQueuesMax } from '../../proto/job-summary.js';

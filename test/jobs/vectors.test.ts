@@ -1,6 +1,6 @@
 /**
  * Version 1 of the jobs machine does exactly what LogLog 0.5.0 has recorded in test/vectors/jobs, version 2 what 0.8.0 has, and version 3 what 0.9.0 has. If a change makes this
- * fail, it needs a new version of the machine; see jobs/state/versions.ts.
+ * fail, it needs a new version of the machine; see records/core/versions.ts.
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -9,12 +9,12 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { brotliDecompressSync } from 'node:zlib';
 import t from 'tap';
-import { applyCommand, perform } from '../../jobs/state/apply.js';
-import * as limits from '../../jobs/state/limits.js';
-import { operationTraits } from '../../jobs/state/operation-traits.js';
-import type { Call } from '../../jobs/state/operations.js';
-import type { Outcome } from '../../jobs/state/refusal.js';
-import { Transaction } from '../../jobs/state/transaction.js';
+import { applyCommand, perform } from '../../records/machine.js';
+import * as limits from '../../records/core/limits.js';
+import { operationTraits } from '../../records/operation-traits.js';
+import type { Call } from '../../records/operations.js';
+import type { Outcome } from '../../records/core/refusal.js';
+import { Transaction } from '../../records/core/transaction.js';
 import { encoded } from '../../machine/store/decoded-values.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { LevelDisk } from '../../machine/level/level-disk.js';

@@ -1,10 +1,10 @@
 /** The jobs machine with a second version, as a later release will have. */
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
-import { JobHost } from '../../jobs/service/job-host.js';
-import { operationTraits } from '../../jobs/state/operation-traits.js';
-import type { JobsVersion } from '../../jobs/state/versions.js';
-import { jobsVersions } from '../../jobs/state/versions.js';
+import { JobHost } from '../../records/service/record-host.js';
+import { operationTraits } from '../../records/operation-traits.js';
+import type { JobsVersion } from '../../records/core/versions.js';
+import { jobsVersions } from '../../records/core/versions.js';
 import { peerVersions } from '../../server/raft/types.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';

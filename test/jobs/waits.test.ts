@@ -1,6 +1,6 @@
 /** All waits of a process share one long poll. */
 import t from 'tap';
-import { callOf } from '../../jobs/service/job-client.js';
+import { callOf } from '../../records/service/record-client.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { firstSeed, seeds } from '../harness/seeds.js';
 import type { JobProcess } from './job-cluster.js';

@@ -3,7 +3,7 @@ import { setDefaultBackendFactory, Worker } from 'bullmq';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
-import { createBackend } from '../../jobs/bullmq/index.js';
+import { createBackend } from '../../records/jobs/bullmq/index.js';
 
 export interface Report {
   readonly event: 'started' | 'completed';

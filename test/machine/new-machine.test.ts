@@ -2,7 +2,7 @@
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { Machine } from '../../index.js';
-import { JobHost } from '../../jobs/service/job-host.js';
+import { JobHost } from '../../records/service/record-host.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { JobProcess } from '../jobs/job-cluster.js';
 import { churn, KiB, MiB, SmallCluster } from '../space/small-cluster.js';

@@ -25,8 +25,8 @@ const files = [
   'machine/sqlite/sqlite-store.ts',
   'proto/errors.ts',
   'streams/streams.ts',
-  'jobs/locks.ts',
-  'jobs/bullmq/index.ts',
+  'records/locks/locks.ts',
+  'records/jobs/bullmq/index.ts',
 ];
 const examples = files.flatMap((file) =>
   docstringExamples(readText(file)).map((example) => ({ ...example, file })),

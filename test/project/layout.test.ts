@@ -36,23 +36,38 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^server\/(node\/|[^/]+$)/, /^(proto|common|server)\//],
   [/^client\//, /^(proto|common|client)\//],
   [/^machine\//, /^(proto|common|client|machine)\//],
+  [/^host\//, /^(proto|common|client|machine|host)\//],
   [/^testing\//, /^(proto|common|server|client|machine|testing)\//],
   [
     /^streams\/(http\/|socket-io\/|(streams|streams-options|open-streams|resumable)\.ts$)/,
-    /^(proto|common|client|machine|streams)\//,
+    /^(proto|common|client|machine|host|streams)\//,
   ],
   [
     /^streams\/(api\/|shards\/|workers\/|service\/stream-service)/,
-    /^(proto|common|client|machine|streams\/(?!http))/,
+    /^(proto|common|client|machine|host|streams\/(?!http))/,
   ],
-  [/^streams\/service\//, /^(proto|common|client|machine|streams\/(?!http|api|shards|workers))/],
+  [
+    /^streams\/service\//,
+    /^(proto|common|client|machine|host|streams\/(?!http|api|shards|workers))/,
+  ],
   [/^streams\/tiering\//, /^(proto|common|client|machine|streams\/(tiering|state)\/)/],
   [/^streams\/entry-decoder\.ts$/, /^(proto|common|machine|streams\/state\/)/],
   [/^streams\/reply-status\.ts$/, /^(proto|streams\/state)\//],
   [/^streams\/state\//, /^(proto|common\/stream-names|machine|streams\/state\/)/],
-  [/^jobs\/state\//, /^(proto\/copies\.ts$|(machine|jobs\/state)\/)/],
-  [/^jobs\/service\//, /^(proto|common|client|machine|jobs\/(state|service))\//],
-  [/^jobs\//, /^(proto|common|client|machine|jobs)\//],
+  [/^records\/core\//, /^(proto\/copies\.ts$|(machine|records\/(core|jobs\/state))\/)/],
+  [/^records\/(keys|locks)\/operations\.ts$/, /^records\/core\//],
+  [/^records\/jobs\/state\//, /^records\/(core|jobs\/state)\//],
+  [
+    /^records\/(machine|operations|operation-traits)\.ts$/,
+    /^(machine\/|records\/(core\/|jobs\/state\/|(\w+\/)?operation))/,
+  ],
+  [
+    /^records\/service\//,
+    /^((proto|common|client|machine|host)\/|records\/(core\/|jobs\/state\/|service\/|machine|operation))/,
+  ],
+  [/^records\/keys\//, /^((proto|common|client|machine)\/|records\/(?!jobs\/))/],
+  [/^records\/locks\//, /^((proto|common|client)\/|records\/(?!jobs\/|keys\/))/],
+  [/^records\//, /^(proto|common|client|machine|host|records)\//],
   // Not server/index.ts: an HTTP thread runs no node, and must not load one.
   [
     /^cli\/serve\/http-thread/,
@@ -60,12 +75,12 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   ],
   [
     /^cli\//,
-    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|jobs\/open-jobs|embed\/(salvage|salvage\/stored-state|directory\/connect)|index)\.ts$)/,
+    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|records\/open-records|embed\/(salvage|salvage\/stored-state|directory\/connect)|index)\.ts$)/,
   ],
   [/^console\//, /^((proto|common|client|streams|console\/backend)\/|server\/index\.ts$)/],
   // Not only server/index.ts: a process or thread that runs no node must not load one.
-  [/^embed\//, /^(proto|common|client|machine|streams|jobs|embed|server)\//],
-  [/^index\.ts$/, /^(proto|common|server|client|machine|streams|jobs|embed)\//],
+  [/^embed\//, /^(proto|common|client|machine|host|streams|records|embed|server)\//],
+  [/^index\.ts$/, /^(proto|common|server|client|machine|host|streams|records|embed)\//],
 ];
 /** The words that all of the server shares: types, and the number of the first incarnation. */
 const sharedTypes = 'server/raft/types.ts';
@@ -94,7 +109,7 @@ const worldlyWords =
   /\bDate\.now\b|\bnew Date\(\)|\bMath\.random\b|\bperformance\b|\bset(Timeout|Interval|Immediate)\(|\bprocess\.|\brandom(Bytes|Int|UUID|FillSync|Fill)\b|from 'node:(fs|net|http2?|timers|child_process|worker_threads|os|dns)\b/;
 
 function isDeterministic(path: string): boolean {
-  const inside = /^(common|proto|server|client|machine|streams|jobs)\//.test(path);
+  const inside = /^(common|proto|server|client|machine|host|streams|records)\//.test(path);
   return inside && !worldly.some((exception) => path.startsWith(exception));
 }
 

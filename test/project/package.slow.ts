@@ -37,7 +37,9 @@ t.test('the packed package installs, and the examples in the documents run with 
     t.ok(paths.includes(needed), `${needed} is packed`);
   }
   const strays = paths.filter((path) =>
-    /^(dist\/test|test|common|proto|server|client|machine|streams|jobs|testing|cli)\//.test(path),
+    /^(dist\/test|test|common|proto|server|client|machine|host|streams|records|testing|cli)\//.test(
+      path,
+    ),
   );
   t.same(strays, [], 'neither tests nor sources are');
 

@@ -46,7 +46,7 @@ t.test('every product file selects a host test, and most select only one', async
     [],
   );
   t.ok(selecting((count) => count > 1).length < product.length / 20);
-  t.same(selectedBy('jobs/bullmq/index.ts'), ['interop/nestjs']);
+  t.same(selectedBy('records/jobs/bullmq/index.ts'), ['interop/nestjs']);
   t.same(selectedBy('scripts/run-tap.mjs'), ['hosts/oldest-node']);
   t.same(selectedBy('docs/guide/streams.md'), []);
 });

@@ -2,7 +2,7 @@
 import { setDefaultBackendFactory, Worker } from 'bullmq';
 import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
-import { createBackend } from '../../jobs/bullmq/index.js';
+import { createBackend } from '../../records/jobs/bullmq/index.js';
 
 const loglog = await open({ cluster: process.argv.slice(2), logger: quiet });
 setDefaultBackendFactory(await createBackend(loglog));

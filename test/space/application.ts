@@ -5,7 +5,7 @@ import { internal } from '../../client/internal.js';
 import { quiet } from '../../common/logger.js';
 import type { NodeOptions } from '../../index.js';
 import { Machine, Streams } from '../../index.js';
-import { JobHost } from '../../jobs/service/job-host.js';
+import { JobHost } from '../../records/service/record-host.js';
 import type { Neighbors } from '../../machine/space/admission.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';

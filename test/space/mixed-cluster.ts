@@ -5,7 +5,7 @@ import { internal } from '../../client/internal.js';
 import { quiet } from '../../common/logger.js';
 import type { Client, Command } from '../../index.js';
 import { Machine } from '../../index.js';
-import { JobHost } from '../../jobs/service/job-host.js';
+import { JobHost } from '../../records/service/record-host.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';

@@ -1,0 +1,165 @@
+/**
+ * What a Queue, Worker, QueueEvents or FlowProducer has in place of a Redis connection. Its calls take effect in the
+ * order in which they were made, also if they are not awaited, and it can be closed alone.
+ */
+import { EventEmitter, once } from 'node:events';
+import { Scope, untilAborted } from '../../../common/call-scope.js';
+import type { JobClient } from '../../service/record-client.js';
+import { callOf, resultOf } from '../../service/record-client.js';
+import type { Session } from '../../service/session.js';
+import type { Call, OperationName, RequestOf, ResultOf } from '../../operations.js';
+import type { NotYet } from '../../core/operation.js';
+import type { Outcome } from '../../core/refusal.js';
+import type { ErrorContext } from './errors.js';
+import { closedConnection, errorFor } from './errors.js';
+import type { StartTimer } from './standing-waits.js';
+import { StandingWaits } from './standing-waits.js';
+
+/** How long closing waits to be removed from the list of workers. Otherwise the entry expires. */
+const farewellMs = 500;
+
+export class Connection extends EventEmitter {
+  readonly client: JobClient;
+  closing: Promise<void> | undefined;
+  readonly #session: Session;
+  readonly #standing = new StandingWaits((...wait) => this.#beginWait(...wait));
+  #renewals: Session | undefined;
+  /** Settles with the last write, and so with all. */
+  #lastWrite: Promise<unknown> | undefined;
+  /** Aborted while waits are interrupted. */
+  #waits: Scope;
+  #isClosed = false;
+
+  constructor(client: JobClient, session: Session) {
+    super();
+    this.client = client;
+    this.#session = session;
+    this.#waits = new Scope(client.caller.clock, 'the wait', {});
+  }
+
+  /** `expectedBytes` matters if the operation claims a job; see `SpaceDemand`. */
+  async write<Name extends OperationName>(
+    name: Name,
+    request: RequestOf<Name>,
+    context?: ErrorContext,
+    expectedBytes?: number,
+  ): Promise<ResultOf<Name>> {
+    if (this.#isClosed) throw closedConnection();
+    const sent = this.#session.send(callOf(name, request), { source: this, expectedBytes });
+    this.#lastWrite = sent;
+    try {
+      return resultOf<Name>(await sent);
+    } catch (error) {
+      throw errorFor(error, context ?? { command: name });
+    } finally {
+      if (this.#lastWrite === sent) this.#lastWrite = undefined;
+    }
+  }
+
+  /** The renewals of a worker do not wait behind its other calls. */
+  async extendLocks(request: RequestOf<'extendLocks'>): Promise<string[]> {
+    if (this.#session !== this.client.workers) return this.write('extendLocks', request);
+    if (this.#isClosed) throw closedConnection();
+    this.#renewals ??= this.client.renewalSession();
+    return resultOf<'extendLocks'>(await this.#renewals.send(callOf('extendLocks', request)));
+  }
+
+  /** Also for an operation that rarely has an effect: it is written to the log only if it has one. */
+  async read<Name extends OperationName>(
+    name: Name,
+    request: RequestOf<Name>,
+  ): Promise<ResultOf<Name>> {
+    if (this.#isClosed) throw closedConnection();
+    await this.#lastWrite?.catch(() => undefined);
+    try {
+      const outcome = await this.client.read(callOf(name, request));
+      if (outcome.refused !== 'needsWrite') return resultOf<Name>(outcome);
+    } catch (error) {
+      // During an outage, a check for stalled jobs outlives its worker, which would emit the failure.
+      throw this.#isClosed ? closedConnection() : errorFor(error, { command: name });
+    }
+    return this.write(name, request);
+  }
+
+  /** Undefined while waits are interrupted. */
+  async wait<Name extends 'awaitJob' | 'readEvents'>(
+    name: Name,
+    request: RequestOf<Name>,
+    startTimer: StartTimer,
+  ): Promise<Exclude<ResultOf<Name>, NotYet> | 'timeout' | undefined> {
+    const outcome = await this.#standing.wait(callOf(name, request), request.queue, startTimer);
+    if (outcome === undefined || outcome === 'timeout') return outcome;
+    return resultOf<Name>(outcome) as Exclude<ResultOf<Name>, NotYet>;
+  }
+
+  /**
+   * BullMQ repeats a wait without a pause, so it always takes a turn of the event loop: one that ended at once would keep
+   * timers and I/O from ever running.
+   */
+  async #beginWait(call: Call, topic: string, signal: AbortSignal): Promise<Outcome | undefined> {
+    const scope = new Scope(this.client.caller.clock, 'the wait', { signal }, this.#waits.signal);
+    try {
+      await new Promise<void>((resolve) => this.client.caller.clock.soon(resolve));
+      return await this.#poll(this.client.wait(call, topic, scope.signal));
+    } finally {
+      scope.end();
+    }
+  }
+
+  /** Like `read` for a claim, but undefined if waits are interrupted first. A worker can then close during an outage. */
+  async claimIfAny(
+    request: RequestOf<'claim'>,
+    expectedBytes: number,
+  ): Promise<ResultOf<'claim'> | undefined> {
+    await this.#lastWrite?.catch(() => undefined);
+    const outcome = await this.#poll(this.client.read(callOf('claim', request)));
+    if (outcome?.refused === 'needsWrite')
+      return this.write('claim', request, undefined, expectedBytes);
+    const claim = outcome && resultOf<'claim'>(outcome);
+    // The read may have seen a later write reach the rate limit, whose job must be returned first.
+    if (claim?.limitMs !== undefined) await this.#lastWrite?.catch(() => undefined);
+    return claim;
+  }
+
+  /** BullMQ polls in a loop. After LogLog is closed, that stops here until the worker or reader is closed too. */
+  async #poll(outcome: Promise<Outcome | undefined>): Promise<Outcome | undefined> {
+    const { signal } = this.#waits;
+    try {
+      return await untilAborted(outcome, signal);
+    } catch (error) {
+      if (!signal.aborted && !this.client.caller.closing.aborted) throw error;
+      if (!signal.aborted) await once(signal, 'abort');
+      return undefined;
+    }
+  }
+
+  get isInterrupted(): boolean {
+    return this.#waits.reason !== undefined;
+  }
+
+  interruptWaits(): void {
+    this.#waits.abort(closedConnection());
+  }
+
+  allowWaits(): void {
+    if (this.isInterrupted && this.closing === undefined)
+      this.#waits = new Scope(this.client.caller.clock, 'the wait', {});
+  }
+
+  close(force: boolean): Promise<void> {
+    return (this.closing ??= this.#close(force));
+  }
+
+  async #close(force: boolean): Promise<void> {
+    this.interruptWaits();
+    if (!force) await this.#lastWrite?.catch(() => undefined);
+    this.#isClosed = true;
+    const announced = this.client.presence.set(this, undefined);
+    const scope = new Scope(this.client.caller.clock, 'closing', {
+      timeoutMs: force ? 0 : farewellMs,
+    });
+    await untilAborted(announced, scope.signal).catch(() => undefined);
+    scope.end();
+    this.emit('close');
+  }
+}

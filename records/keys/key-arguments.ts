@@ -1,0 +1,116 @@
+/** Checks and encodes the arguments of `keys`. No message shows a key or a value, which may be secret. */
+import { types } from 'node:util';
+import type { OptionTypes } from '../../common/option-types.js';
+import type { Value } from '../../machine/store/store-values.js';
+import { LogLogError } from '../../proto/errors.js';
+import { msMax, nameBytesMax, valueBytesMax } from '../core/limits.js';
+import type { EncodedValue } from './operations.js';
+
+export interface KeyOptions {
+  /** The key expires after this time. Without it, `set` stores a key that never expires. */
+  readonly ttlMs?: number | undefined;
+  /** The version that the key must have, or null if it must be absent. */
+  readonly expect?: number | null;
+  /** What `increment` adds; 1 by default. It may be negative. */
+  readonly by?: number | undefined;
+}
+
+const { ttlMs, expect, by }: OptionTypes<KeyOptions> = {
+  ttlMs: {
+    what: 'a positive number of milliseconds',
+    accepts: (value) =>
+      typeof value === 'number' && value > 0 && (value <= msMax || value === Infinity),
+  },
+  expect: {
+    what: 'the version of the key, or null',
+    accepts: (value) => value === null || (Number.isSafeInteger(value) && Number(value) > 0),
+  },
+  by: { what: 'a safe integer', accepts: Number.isSafeInteger },
+};
+
+export const keyOptionTypes: {
+  readonly set: OptionTypes<Pick<KeyOptions, 'ttlMs' | 'expect'>>;
+  readonly increment: OptionTypes<Pick<KeyOptions, 'ttlMs' | 'by'>>;
+  readonly delete: OptionTypes<Pick<KeyOptions, 'expect'>>;
+} = {
+  set: { ttlMs, expect },
+  increment: { ttlMs, by },
+  delete: { expect },
+};
+
+export function wholeTtlMs({ ttlMs = Infinity }: KeyOptions): number | undefined {
+  return ttlMs === Infinity ? undefined : Math.ceil(ttlMs);
+}
+
+/** `{ expect: found?.version }` would otherwise overwrite a key that another process has just created. */
+export function expectedVersion(options: KeyOptions): number | null | undefined {
+  if (options.expect !== undefined || !('expect' in options)) return options.expect;
+  throw invalid(
+    'option expect is undefined; pass null if the key must be absent, as in found?.version ?? null, or omit the option',
+  );
+}
+
+export function checkKey(key: unknown, what = 'a key', bytesMin = 1): void {
+  const expected = `${what} must be a string of ${bytesMin} to ${nameBytesMax} bytes`;
+  if (typeof key !== 'string') throw invalid(`${expected}, got ${kindOf(key)}`);
+  if (
+    key.length < bytesMin ||
+    (3 * key.length > nameBytesMax && Buffer.byteLength(key) > nameBytesMax)
+  )
+    throw invalid(`${expected}, got ${Buffer.byteLength(key)}`);
+  if (!key.isWellFormed()) throw invalid(`${what} must be well-formed Unicode`);
+}
+
+export function encodeValue(value: unknown): EncodedValue {
+  if (types.isUint8Array(value)) {
+    checkSize(value.length);
+    return { base64: Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64') };
+  }
+  const json = hasNoJsonForm(value) ? undefined : stringified(value);
+  if (json === undefined)
+    throw invalid(`a value must be JSON or a Uint8Array, got ${kindOf(value)}`);
+  if (3 * json.length > valueBytesMax) checkSize(Buffer.byteLength(json));
+  return { json };
+}
+
+export function decodeValue({ json, base64 = '' }: EncodedValue): Value {
+  return json === undefined ? Buffer.from(base64, 'base64') : (JSON.parse(json) as Value);
+}
+
+/** `JSON.stringify` would turn these into `null` or `{}` without an error. */
+function hasNoJsonForm(value: unknown): boolean {
+  if (typeof value === 'number') return !Number.isFinite(value);
+  if (types.isDate(value)) return Number.isNaN(value.getTime());
+  if (typeof value !== 'object' || value === null || 'toJSON' in value) return false;
+  return !Array.isArray(value) && kindOf(value) !== 'Object';
+}
+
+function stringified(value: unknown): string | undefined {
+  try {
+    return JSON.stringify(value);
+  } catch (cause) {
+    const message =
+      'a value must be JSON or a Uint8Array; this one has a BigInt or a cycle, is nested too deeply, or its toJSON has thrown';
+    throw new LogLogError('INVALID_ARGUMENT', message, { cause });
+  }
+}
+
+function checkSize(bytes: number): void {
+  if (bytes <= valueBytesMax) return;
+  const message = `a value may have at most ${valueBytesMax} bytes, got ${bytes}; store large data in a stream`;
+  throw new LogLogError('INVALID_ARGUMENT', message, { limit: valueBytesMax });
+}
+
+/** Such as `undefined`, `NaN`, `Map` or `Promise`. */
+function kindOf(value: unknown): string {
+  if (typeof value === 'number' && !Number.isFinite(value)) return String(value);
+  if (typeof value !== 'object') return typeof value;
+  if (types.isDate(value) && Number.isNaN(value.getTime())) return 'an invalid Date';
+  return value === null
+    ? 'null'
+    : Object.prototype.toString.call(value).slice('[object '.length, -1);
+}
+
+function invalid(message: string): LogLogError {
+  return new LogLogError('INVALID_ARGUMENT', message);
+}

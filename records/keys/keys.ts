@@ -1,0 +1,159 @@
+/** A linearizable key-value store for all processes of a cluster. */
+import { checkOptions } from '../../common/option-types.js';
+import type { Value } from '../../machine/store/store-values.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { KeyOptions } from './key-arguments.js';
+import { checkKey, decodeValue, encodeValue, expectedVersion } from './key-arguments.js';
+import { keyOptionTypes, wholeTtlMs } from './key-arguments.js';
+import { isUnknown } from '../service/endpoint.js';
+import type { JobClient } from '../service/record-client.js';
+import { callOf, resultOf } from '../service/record-client.js';
+import type { OperationName, RequestOf, ResultOf } from '../operations.js';
+import { keyReads } from '../operations.js';
+import type { Outcome } from '../core/refusal.js';
+import type { FoundKey, Mismatch } from './operations.js';
+
+export type { KeyOptions };
+
+export interface KeyEntry<Kind = Value> {
+  readonly key: string;
+  /** Bytes are a Buffer. */
+  readonly value: Kind;
+  /** Every write gives the key a version that is greater than any earlier one, of any key. */
+  readonly version: number;
+  /** The time until the key expires; undefined if it never does. */
+  readonly ttlMs: number | undefined;
+}
+
+const upgradeAdvice =
+  "keys require a finalized upgrade to LogLog 0.9.0; after upgrading every node, call client.changeMembers({ type: 'finalize' }) once, or run 'loglog upgrade finalize' (for an embedded node, with --data DIRECTORY while the application is running)";
+
+/**
+ * Every write is synced on a quorum before it resolves, and takes effect once. The writes of one process take effect in
+ * the order of the calls.
+ *
+ * ```js
+ * import { open } from '@loglog/loglog';
+ *
+ * const { keys, close } = await open({ directory: './app-data' });
+ * await keys.set('session/abc', { user: 7 }, { ttlMs: 86_400_000 });
+ * const { value, version, ttlMs } = await keys.get('session/abc');
+ * await keys.set('session/abc', { ...value, theme: 'dark' }, { expect: version, ttlMs });
+ * console.log(await keys.increment('hits/user-7', { ttlMs: 60_000 }));
+ * for await (const { key } of keys.list('session/')) await keys.delete(key);
+ * await close();
+ * ```
+ */
+export class Keys {
+  readonly #client: JobClient;
+  #isEnabled = false;
+  #checking: Promise<unknown> | undefined;
+
+  /** Use the property `keys` of `open`. */
+  constructor(client: JobClient) {
+    this.#client = client;
+  }
+
+  /** Resolves with undefined if the key is absent or has expired. */
+  async get<Kind = Value>(key: string): Promise<KeyEntry<Kind> | undefined> {
+    checkKey(key);
+    const found = await this.#call('getKey', { key });
+    return found === null ? undefined : entryOf(key, found);
+  }
+
+  /** Replaces the value and the expiry of the key. Rejects with CONDITION_FAILED if `expect` does not hold. */
+  async set(
+    key: string,
+    value: Value,
+    options: Pick<KeyOptions, 'ttlMs' | 'expect'> = {},
+  ): Promise<{ readonly version: number }> {
+    checkKey(key);
+    checkOptions('keys.set', options, keyOptionTypes.set);
+    const [ttlMs, expect] = [wholeTtlMs(options), expectedVersion(options)];
+    const { json, base64 } = encodeValue(value);
+    return matched(await this.#call('setKey', { key, json, base64, ttlMs, expect }), expect);
+  }
+
+  /** Adds to an integer. An absent key counts as 0. `ttlMs` applies only if the key has no expiry yet. */
+  async increment(
+    key: string,
+    options: Pick<KeyOptions, 'ttlMs' | 'by'> = {},
+  ): Promise<KeyEntry<number>> {
+    checkKey(key);
+    checkOptions('keys.increment', options, keyOptionTypes.increment);
+    const request = { key, by: options.by ?? 1, ttlMs: wholeTtlMs(options) };
+    return entryOf(key, await this.#call('incrementKey', request));
+  }
+
+  /** Resolves with whether the key existed. Rejects with CONDITION_FAILED if `expect` does not hold. */
+  async delete(key: string, options: Pick<KeyOptions, 'expect'> = {}): Promise<boolean> {
+    checkKey(key);
+    checkOptions('keys.delete', options, keyOptionTypes.delete);
+    const expect = expectedVersion(options);
+    return matched(await this.#call('deleteKey', { key, expect }), expect).existed;
+  }
+
+  /** Yields the keys with the prefix in order. It reads them in pages, so it may or may not see a concurrent write. */
+  async *list<Kind = Value>(prefix = ''): AsyncGenerator<KeyEntry<Kind>, void> {
+    checkKey(prefix, 'a prefix', 0);
+    let after: string | undefined;
+    do {
+      const page = await this.#call('listKeys', { prefix, after });
+      const { clock } = this.#client.caller;
+      const readMs = clock.monotonicMs();
+      for (const [key, found] of page.items) {
+        // The caller's loop may be slow.
+        const ttlMs = found.ttlMs && found.ttlMs - Math.floor(clock.monotonicMs() - readMs);
+        if (ttlMs === undefined || ttlMs > 0) yield entryOf(key, { ...found, ttlMs });
+      }
+      after = page.after;
+    } while (after !== undefined);
+  }
+
+  async #call<Name extends OperationName>(
+    name: Name,
+    request: RequestOf<Name>,
+  ): Promise<ResultOf<Name>> {
+    if (!this.#isEnabled) {
+      await (this.#checking ??= this.#check());
+      // Only now, so that no later call overtakes those that have waited.
+      this.#isEnabled = true;
+    }
+    const call = callOf(name, request);
+    const isRead = keyReads.has(name);
+    const outcome = await (isRead ? this.#client.read(call) : this.#client.keys.send(call));
+    return resultOf<Name>(this.#known(outcome));
+  }
+
+  /** Waits for the store to load, and writes nothing if it lacks keys. */
+  #check(): Promise<unknown> {
+    return this.#client
+      .ready(callOf('getKey', { key: '' }))
+      .then((outcome) => this.#known(outcome))
+      .finally(() => (this.#checking = undefined));
+  }
+
+  #known(outcome: Outcome): Outcome {
+    if (!isUnknown(outcome)) return outcome;
+    // A restore can take the store back to an earlier version.
+    this.#isEnabled = false;
+    throw new LogLogError('PROTOCOL_VERSION', upgradeAdvice);
+  }
+}
+
+function entryOf<Kind>(key: string, found: FoundKey): KeyEntry<Kind> {
+  return { key, value: decodeValue(found) as Kind, version: found.version, ttlMs: found.ttlMs };
+}
+
+function matched<Result extends object>(
+  result: Result | Mismatch,
+  expected: number | null | undefined,
+): Result {
+  if (!('actual' in result)) return result;
+  const found = result.actual === null ? 'is absent' : `has version ${result.actual}`;
+  const wanted = expected === null ? 'to be absent' : `to have version ${expected}`;
+  throw new LogLogError(
+    'CONDITION_FAILED',
+    `the key ${found}, but was expected ${wanted}; read it again`,
+  );
+}

@@ -1,0 +1,139 @@
+/** Named locks across all processes of a cluster, after the Web Locks API. */
+import { Scope, untilAborted } from '../../common/call-scope.js';
+import { internal } from '../../client/internal.js';
+import type { OptionTypes } from '../../common/option-types.js';
+import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { JobClient } from '../service/record-client.js';
+import type { LocalTurns } from './lock-request.js';
+import { LockRequest } from './lock-request.js';
+import { nameBytesMax } from '../core/limits.js';
+
+export interface Lock {
+  readonly name: string;
+  readonly mode: 'exclusive';
+  /** Greater than that of every earlier holder. A resource that remembers the highest one can reject a stale holder. */
+  readonly fence: number;
+  /** Aborted when the lease may have expired, so that another process may hold the lock. */
+  readonly signal: AbortSignal;
+}
+
+export interface LockOptions {
+  /** The only mode. */
+  readonly mode?: 'exclusive' | undefined;
+  /** Aborting it ends the wait. It has no effect once the lock is held. */
+  readonly signal?: AbortSignal | undefined;
+  /** Does not wait: the callback receives null if the lock is taken. */
+  readonly ifAvailable?: boolean | undefined;
+  /** How long the lock outlives a process that has died or is blocked; 10 s by default. */
+  readonly leaseMs?: number | undefined;
+}
+
+type Held = Pick<Lock, 'fence' | 'signal'>;
+
+const leaseMsDefault = 10_000;
+const [leaseMsMin, leaseMsMax] = [1000, 24 * 60 * 60 * 1000];
+
+const lockOptionTypes: OptionTypes<LockOptions> = {
+  mode: { what: "'exclusive'", accepts: (value) => value === 'exclusive' },
+  signal: optionTypes.signal,
+  ifAvailable: optionTypes.flag,
+  leaseMs: {
+    what: `an integer from ${leaseMsMin} to ${leaseMsMax}`,
+    accepts: (value) =>
+      Number.isInteger(value) && Number(value) >= leaseMsMin && Number(value) <= leaseMsMax,
+  },
+};
+
+export class Locks {
+  /** For `createBackend`. */
+  readonly [internal]: JobClient;
+  readonly #turns: LocalTurns = new Map();
+
+  /** Use the property `locks` of `open`. */
+  constructor(client: JobClient) {
+    this[internal] = client;
+  }
+
+  /**
+   * Waits for the lock, runs the callback, and releases the lock when that has settled. Resolves with the callback's
+   * result. Requests are served in order, and the lock is not reentrant.
+   *
+   * ```js
+   * import { open } from '@loglog/loglog';
+   *
+   * const { locks, close } = await open({ directory: './app-data' });
+   * await locks.request('migrate', async ({ fence, signal }) => {
+   *   signal.throwIfAborted();
+   *   console.log(`migrating with fence ${fence}`);
+   * });
+   * await close();
+   * ```
+   */
+  request<Result>(name: string, callback: (lock: Lock) => Result): Promise<Awaited<Result>>;
+  request<Result>(
+    name: string,
+    options: (LockOptions & { readonly ifAvailable?: false | undefined }) | undefined,
+    callback: (lock: Lock) => Result,
+  ): Promise<Awaited<Result>>;
+  request<Result>(
+    name: string,
+    options: LockOptions | undefined,
+    callback: (lock: Lock | null) => Result,
+  ): Promise<Awaited<Result>>;
+  async request(name: string, ...rest: unknown[]): Promise<unknown> {
+    const [options, callback] = checked(name, rest);
+    const { clock, closing } = this[internal].caller;
+    const waiting = new Scope(clock, 'the request for the lock', options, closing);
+    try {
+      if (waiting.reason !== undefined) throw waiting.reason;
+      const leaseMs = options.leaseMs ?? leaseMsDefault;
+      const request = new LockRequest(this[internal], this.#turns, name, leaseMs);
+      return await this.#run(request, options, waiting.signal, (held) =>
+        callback(held && { name, mode: 'exclusive', ...held }),
+      );
+    } finally {
+      waiting.end();
+    }
+  }
+
+  async #run(
+    request: LockRequest,
+    { ifAvailable = false }: LockOptions,
+    signal: AbortSignal,
+    callback: (lock: Held | null) => unknown,
+  ): Promise<unknown> {
+    const { running } = this[internal];
+    let lock: Held | null;
+    try {
+      lock = await untilAborted(request.acquire(ifAvailable, signal), signal);
+    } catch (error) {
+      void request.release();
+      throw error;
+    }
+    if (lock === null) return callback(null);
+    running.add(1);
+    try {
+      return await callback(lock);
+    } finally {
+      await request.release();
+      running.add(-1);
+    }
+  }
+}
+
+function checked(name: unknown, rest: unknown[]): [LockOptions, (lock: Lock | null) => unknown] {
+  const [given, callback] = rest.length < 2 ? [undefined, rest[0]] : rest;
+  const options = given ?? {};
+  const isName = typeof name === 'string' && name !== '' && name.isWellFormed();
+  if (!isName || Buffer.byteLength(name) > nameBytesMax) {
+    const message = `the name of a lock must be a string of 1 to ${nameBytesMax} bytes`;
+    throw new LogLogError('INVALID_ARGUMENT', message);
+  }
+  if (typeof callback !== 'function') {
+    const message = `the last argument of locks.request must be a function, got ${shown(callback)}`;
+    throw new LogLogError('INVALID_ARGUMENT', message);
+  }
+  checkOptions('locks.request', options as LockOptions, lockOptionTypes);
+  return [options as LockOptions, callback as (lock: Lock | null) => unknown];
+}

@@ -1,0 +1,193 @@
+/** How one process uses the job store: through the host in the process, or through the relay to another. */
+import { Scope, sleep } from '../../common/call-scope.js';
+import type { Client } from '../../client/client.js';
+import type { Logger } from '../../common/logger.js';
+import { asLogLogError, LogLogError, withOutcome } from '../../proto/errors.js';
+import { operationsMax } from '../core/limits.js';
+import { notYet } from '../core/operation.js';
+import type { Call, OperationName, RequestOf, ResultOf } from '../operations.js';
+import type { Outcome } from '../core/refusal.js';
+import { Refusal } from '../core/refusal.js';
+import type { Caller } from '../../host/attempts.js';
+import { holdMs, withRetries } from './attempts.js';
+import type { Endpoint } from './endpoint.js';
+import { isPending, pollMs, waitMsMax } from './endpoint.js';
+import type { JobHost } from './record-host.js';
+import { namesIn, Presence } from './presence.js';
+import { RelayedEndpoint } from './relay.js';
+import { RunningWork } from './running-work.js';
+import { Session } from './session.js';
+import { Waits } from './waits.js';
+
+const spaceWarningIntervalMs = 60_000;
+
+interface Reading {
+  readonly call: Call;
+  readonly resolve: (outcome: Outcome) => void;
+  readonly reject: (error: LogLogError) => void;
+}
+
+export function callOf<Name extends OperationName>(name: Name, request: RequestOf<Name>): Call {
+  return [name, request];
+}
+
+/** Throws a Refusal, or a LogLogError for invalid input and an exhausted limit. */
+export function resultOf<Name extends OperationName>(outcome: Outcome): ResultOf<Name> {
+  if (outcome.refused === undefined) return outcome.value as ResultOf<Name>;
+  const { refused, detail } = outcome;
+  if (refused === 'invalid') throw new LogLogError('INVALID_ARGUMENT', detail);
+  if (refused === 'limit') throw new LogLogError('RESOURCE_EXHAUSTED', detail);
+  throw new Refusal(refused, detail);
+}
+
+export class JobClient {
+  readonly caller: Caller;
+  /** Each kind of caller has its own session, so that none waits behind jobs that wait for disk space. */
+  readonly producers: Session;
+  /** It outlasts any outage: BullMQ would fail a job whose completion has failed. */
+  readonly workers: Session;
+  readonly locks: Session;
+  readonly lockRenewals: Session;
+  readonly keys: Session;
+  readonly presence: Presence;
+  readonly running = new RunningWork();
+  readonly #scope: Scope;
+  readonly #host: JobHost | undefined;
+  readonly #relayed: RelayedEndpoint;
+  readonly #endpoint: Endpoint;
+  readonly #waits: Waits;
+  readonly #logger: Logger | undefined;
+  #readings: Reading[] = [];
+  #warnedMs = -Infinity;
+
+  constructor(client: Client, host: JobHost | undefined, logger?: Logger) {
+    this.#logger = logger;
+    const { clock, random } = client.environment;
+    this.#scope = new Scope(clock, 'the jobs', {});
+    this.caller = { clock, random, closing: this.#scope.signal };
+    this.#host = host;
+    this.#relayed = new RelayedEndpoint(client, this.#scope.signal);
+    const endpoint = (this.#endpoint = host ?? this.#relayed);
+    const onNoSpace = (reason: string): void => this.#warnOfSpace(reason);
+    this.producers = new Session(this.caller, endpoint, { timeoutMs: holdMs });
+    this.workers = new Session(this.caller, endpoint, { timeoutMs: Infinity, onNoSpace });
+    this.locks = new Session(this.caller, endpoint, { timeoutMs: holdMs });
+    this.lockRenewals = new Session(this.caller, endpoint, { timeoutMs: holdMs, isUrgent: true });
+    this.keys = new Session(this.caller, endpoint, { timeoutMs: holdMs });
+    this.#waits = new Waits(this.caller, endpoint);
+    const id = random.bytes(12).toString('base64url');
+    this.presence = new Presence(clock, id, (attendance) => endpoint.announce(attendance));
+    client.environment.localRelay?.onTakeover(() => this.presence.repeat());
+  }
+
+  /** Resolves when a replica answers the read. A local one may take as long as it needs to load. */
+  async ready(probe = callOf('lastEvent', {})): Promise<Outcome> {
+    await this.#endpoint.load().catch(() => undefined);
+    return this.read(probe);
+  }
+
+  /** The reads of one turn of the event loop share a barrier. An operation that would write has the outcome `needsWrite`. */
+  read(call: Call): Promise<Outcome> {
+    return new Promise((resolve, reject) => {
+      if (this.#readings.push({ call, resolve, reject }) === 1)
+        this.caller.clock.soon(this.#readAll);
+    });
+  }
+
+  /** Returns the first outcome that is not pending, or undefined when the signal is aborted. */
+  async wait(call: Call, topic: string, signal: AbortSignal): Promise<Outcome | undefined> {
+    try {
+      for (;;) {
+        const outcome = this.#waits.isSupported
+          ? await this.#waits.wait(call, topic, signal)
+          : { value: notYet };
+        if (outcome === undefined || !isPending(outcome)) return outcome;
+        const alone = await this.#waitAlone(call, topic, signal);
+        if (!isPending(alone)) return alone;
+      }
+    } catch (error) {
+      if (signal.aborted) return undefined;
+      throw withOutcome(asLogLogError(error), 'none');
+    }
+  }
+
+  /** For a node that is older than 0.8.0, or has reached its limit of waits. */
+  async #waitAlone(call: Call, topic: string, signal: AbortSignal): Promise<Outcome> {
+    const { clock } = this.caller;
+    const scope = new Scope(clock, 'the wait', { signal }, this.#scope.signal);
+    const nextMs = clock.monotonicMs() + pollMs;
+    try {
+      const outcome = await withRetries({ ...this.caller, closing: scope.signal }, holdMs, () =>
+        this.#endpoint.wait({ call, topic, timeoutMs: waitMsMax }, scope.signal),
+      );
+      const pauseMs = nextMs - clock.monotonicMs();
+      if (isPending(outcome) && pauseMs > 0) await sleep(clock, pauseMs, scope.signal);
+      return outcome;
+    } finally {
+      scope.end();
+    }
+  }
+
+  /**
+   * For the locks of one worker's jobs, which must not expire while results wait for disk space, or while the renewal of
+   * another worker waits for a turn of the event loop.
+   */
+  renewalSession(): Session {
+    return new Session(this.caller, this.#endpoint, { timeoutMs: Infinity, isUrgent: true });
+  }
+
+  /** The workers and event readers of all processes. */
+  async clientLines(): Promise<string[]> {
+    const local = this.#host?.attendees.list() ?? [];
+    return namesIn([...(await this.#relayed.attendance()), ...local, this.presence.attendance]);
+  }
+
+  /** Waits up to `timeoutMs` for the writes in progress, whose outcome would otherwise be unknown. */
+  async close(timeoutMs: number): Promise<void> {
+    const sessions = [this.producers, this.workers, this.locks, this.keys];
+    const idle = Promise.all(sessions.map((each) => each.idle()));
+    await Promise.race([idle, sleep(this.caller.clock, timeoutMs, this.#scope.signal)]).catch(
+      () => undefined,
+    );
+    const { names, count } = this.running.unfinished();
+    if (count > 0)
+      this.#logger?.warn(
+        { jobs: names, count },
+        'closing while jobs are running; they will run again',
+      );
+    this.#scope.abort(
+      new LogLogError('CLOSED', 'LogLog is closed; close workers and queues first'),
+    );
+    this.presence.close();
+  }
+
+  /** A worker gets no error, so only this tells why it has stopped. */
+  #warnOfSpace(reason: string): void {
+    const nowMs = this.caller.clock.monotonicMs();
+    if (nowMs - this.#warnedMs < spaceWarningIntervalMs) return;
+    this.#warnedMs = nowMs;
+    this.#logger?.warn({ reason }, 'job workers are waiting for disk space');
+  }
+
+  readonly #readAll = (): void => {
+    const readings = this.#readings;
+    this.#readings = [];
+    void this.#answer(readings);
+  };
+
+  async #answer(readings: readonly Reading[]): Promise<void> {
+    let answered = 0;
+    try {
+      while (answered < readings.length) {
+        const calls = readings.slice(answered, answered + operationsMax).map(({ call }) => call);
+        for (const outcome of await withRetries(this.caller, holdMs, () =>
+          this.#endpoint.read(calls),
+        ))
+          readings[answered++]?.resolve(outcome);
+      }
+    } catch (error) {
+      const failure = withOutcome(asLogLogError(error), 'none');
+      for (const { reject } of readings.slice(answered)) reject(failure);
+    }
+  }
+}

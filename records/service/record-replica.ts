@@ -1,0 +1,320 @@
+/** The job store on one node: its state machine, the readers that wait for it, and the upkeep of an idle log. */
+import { Scope, sleep } from '../../common/call-scope.js';
+import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
+import type { Clock, RandomSource } from '../../common/clock.js';
+import type { Neighbors } from '../../machine/space/admission.js';
+import { NoSpace } from '../../machine/failures.js';
+import { rawOf } from '../../machine/store/key-value-store.js';
+import type { CommandTerm, HostOptions, MachineOptions } from '../../machine/machine-options.js';
+import type { OpeningLimits } from '../../machine/machine-options.js';
+import { commandTerm } from '../../machine/machine-options.js';
+import type { MachineLog } from '../../machine/machine.js';
+import { Machine } from '../../machine/machine.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { Applied } from '../machine.js';
+import { applyCommand, machineName, perform } from '../machine.js';
+import type { Claim } from '../jobs/state/claiming.js';
+import { nextSweepMs } from '../core/expiry.js';
+import type { NotYet } from '../core/operation.js';
+import type { Call } from '../operations.js';
+import { keyReads } from '../operations.js';
+import { Queues } from '../jobs/state/queue.js';
+import { withData } from '../jobs/state/reads.js';
+import type { Outcome } from '../core/refusal.js';
+import { Transaction } from '../core/transaction.js';
+import type { JobsVersion } from '../core/versions.js';
+import { jobsVersions } from '../core/versions.js';
+import type { Wait, WriteReply } from './endpoint.js';
+import { isPending, isUnknown, waitMsMax } from './endpoint.js';
+import { FullLog } from '../../host/full-log.js';
+import { LogTime } from '../../host/log-time.js';
+import type { SpaceDemand } from './space-demand.js';
+import { Topics } from '../../host/topics.js';
+import { RunningLeases } from './running-leases.js';
+import { upgradeIfAllowed } from './upgrade.js';
+import { Watches } from './watches.js';
+
+/** The caller repeats a call that takes longer, here or on another node. */
+const attempt = { timeoutMs: 10_000 };
+
+/**
+ * The part of the disk reserve that claims and results may use after new work is refused. With the default reserve, the
+ * difference holds one result of the largest size.
+ */
+const reserveShares = { claim: 1 / 6, result: 1 / 3 } as const;
+
+const upkeepMs = 1000;
+
+/** While a lease is running, the log gets a command when the last one is this old; see running-leases.ts. */
+const leaseTickMs = 1000;
+
+/** How often a replica that supports a later version asks whether the upgrade has been finalized. */
+const upgradeCheckMs = 5000;
+
+/** Expired records wait this long for an ordinary command, and are then swept together. */
+const sweepDelayMs = 30_000;
+
+const sweepCommand = Buffer.from('{}');
+
+const lostHistoryMessage =
+  `the log no longer has the jobs, because the cursor machine/${machineName} was removed, moved or trimmed; ` +
+  'jobs/ in the data directory is unchanged, and may be the last copy; start any other node that has an up-to-date ' +
+  'jobs/, or restore a backup into a new data directory; to start again without the jobs, stop all nodes, move jobs/ ' +
+  'out of each data directory, start them, and call ' +
+  `client.cursor('machine/${machineName}').save((await client.end()).end)`;
+
+export interface ReplicaOptions
+  extends Pick<MachineOptions<Applied>, 'directory' | 'store' | 'logger'>, OpeningLimits {
+  readonly neighbors?: Neighbors | undefined;
+  /**
+   * Set if only the processes of the data directory can reach the node, to the monotonic time at which it began to start.
+   * A live holder would have taken the directory over, so the time before that is no outage.
+   */
+  readonly privateSinceMs?: number | undefined;
+  /** Tests replace the versions of this release. */
+  readonly versions?: readonly JobsVersion[];
+}
+
+export class JobReplica {
+  readonly machine: Machine<Applied>;
+  readonly watches: Watches;
+  readonly #client: Client;
+  readonly #versions: readonly JobsVersion[];
+  readonly #clock: Clock;
+  readonly #topics: Topics;
+  readonly #time: LogTime;
+  readonly #leases: RunningLeases;
+  readonly #fullLog: FullLog;
+  readonly #scope: Scope;
+
+  static async open(
+    log: MachineLog,
+    client: Client,
+    { neighbors, privateSinceMs, versions = jobsVersions, ...options }: ReplicaOptions,
+  ): Promise<JobReplica> {
+    const { clock, random } = client.environment;
+    const topics = new Topics(clock);
+    const time = new LogTime(clock);
+    const leases = new RunningLeases();
+    const onRebuilt = (): void => {
+      leases.reset();
+      topics.notifyAll();
+    };
+    const remedy =
+      'remove jobs with queue.clean() or queue.drain(), events with queue.trimEvents(0), and keys with keys.delete()';
+    const host: HostOptions = {
+      [internal]: {
+        neighbors,
+        remedy,
+        onRebuilt,
+        borrowsCommands: true,
+        lostHistoryMessage,
+        startsAtEnd: true,
+      },
+    };
+    const machine = await Machine.open<Applied>(log, {
+      ...options,
+      ...host,
+      name: machineName,
+      version: versions.length,
+      apply(given) {
+        const timeMs = given.time.getTime();
+        const term = (given as CommandTerm)[commandTerm] ?? 0;
+        const applied = applyCommand(
+          rawOf(given.store),
+          given.command,
+          timeMs,
+          given.version,
+          term,
+        );
+        time.applied(timeMs);
+        leases.changed(applied.topics);
+        topics.notify(applied.topics);
+        return applied;
+      },
+    });
+    const replica = new JobReplica(machine, client, versions, topics, time, leases);
+    if (privateSinceMs !== undefined)
+      await replica.#limitOutage(privateSinceMs).catch(() => undefined);
+    void replica.#keepUp(random);
+    const upgraded = replica.#upgrade();
+    await replica.#fullLog.unlessFull(() => upgraded);
+    return replica;
+  }
+
+  private constructor(
+    machine: Machine<Applied>,
+    client: Client,
+    versions: readonly JobsVersion[],
+    topics: Topics,
+    time: LogTime,
+    leases: RunningLeases,
+  ) {
+    const { clock } = client.environment;
+    this.machine = machine;
+    this.#client = client;
+    this.#versions = versions;
+    this.#clock = clock;
+    this.#topics = topics;
+    this.#time = time;
+    this.#leases = leases;
+    this.#fullLog = new FullLog(client);
+    this.watches = new Watches({
+      clock,
+      topics,
+      isRebuilding: () => machine[internal].isRebuilding(),
+      reading: () => this.#reading(),
+      barrier: () => machine.barrier(attempt),
+    });
+    this.#scope = new Scope(clock, 'the job store', {});
+  }
+
+  async write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply> {
+    try {
+      const { outcomes } = await this.#submit(command, demand);
+      this.#time.synchronize();
+      return { outcomes: this.#withClaimedJobs(outcomes) };
+    } catch (error) {
+      if (error instanceof NoSpace) return { noSpace: error.message };
+      throw error;
+    }
+  }
+
+  async read(calls: readonly Call[]): Promise<Outcome[]> {
+    await this.machine.barrier(attempt);
+    const outcomes = performAll(this.#reading(), calls);
+    // An application may use a new operation right after it has finalized the upgrade.
+    if (outcomes.some(isUnknown) && (await this.#tryUpgrade())) return this.read(calls);
+    // A key has expired, but the log does not say so yet (keys/operations.ts), or a slow clock may hide that it has.
+    const needsTime = ({ refused }: Outcome, index: number): boolean =>
+      (refused === undefined ? !this.#time.isSynchronized : refused === 'needsWrite') &&
+      keyReads.has(calls[index]?.[0]);
+    if (!outcomes.some(needsTime)) return outcomes;
+    const written = await this.#fullLog.unlessFull(() => this.write(sweepCommand, undefined));
+    if (written !== undefined) return performAll(this.#reading(0), calls);
+    // Nothing can be written, so the estimate decides.
+    const estimated = this.#reading();
+    estimated.trustsEstimate = true;
+    return performAll(estimated, calls);
+  }
+
+  /** Looks at this replica only. After a wait in vain, a barrier confirms that it still follows the log. */
+  async wait({ call, topic, timeoutMs }: Wait, signal?: AbortSignal): Promise<Outcome> {
+    const endMs = this.#clock.monotonicMs() + Math.min(timeoutMs, waitMsMax);
+    for (;;) {
+      if (this.machine[internal].isRebuilding()) await this.machine.barrier(attempt);
+      const outcome = perform(this.#reading(), call);
+      if (!isPending(outcome) || signal?.aborted) return outcome;
+      const leftMs = endMs - this.#clock.monotonicMs();
+      if (leftMs <= 0) {
+        if (timeoutMs >= waitMsMax) await this.machine.barrier(attempt);
+        return outcome;
+      }
+      const { recheckMs = Infinity } = (outcome as { value: NotYet }).value;
+      await this.#topics.wait(topic, Math.ceil(Math.min(leftMs, recheckMs)), signal);
+    }
+  }
+
+  /** For the summary, which reads the store in many slices. */
+  reading(): Transaction {
+    return this.#reading();
+  }
+
+  async close(): Promise<void> {
+    this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the job store of this node is closed'));
+    this.#topics.notifyAll();
+    this.watches.close();
+    await this.machine.close();
+  }
+
+  #submit(command: Buffer, demand: SpaceDemand | undefined): Promise<Applied> {
+    const machine = this.machine[internal];
+    // These must not queue behind commands that wait for disk space: they renew locks and free space.
+    if (demand === undefined) return machine.submitAhead(command, attempt);
+    const { use, expectedBytes } = demand;
+    if (use === 'work') return machine.submit(command, true, attempt);
+    const allowance = { reserveShare: reserveShares[use], expectedBytes };
+    return machine.submitWithAllowance(command, allowance, attempt);
+  }
+
+  /** With 0, it has the time of the last command. */
+  #reading(timeMs = this.#time.nowMs): Transaction {
+    if (this.#scope.reason !== undefined) throw this.#scope.reason;
+    if (this.machine[internal].isRebuilding())
+      throw new LogLogError('UNAVAILABLE', 'the job store of this node is being rebuilt');
+    return new Transaction(rawOf(this.machine.store), timeMs, this.machine.version);
+  }
+
+  /** An outcome names the claimed job, so that stored outcomes stay small. The caller reads those that do not fit. */
+  #withClaimedJobs(outcomes: readonly Outcome[]): readonly Outcome[] {
+    let queues: Queues | undefined;
+    return outcomes.map((outcome) => {
+      const claim =
+        outcome.refused === undefined ? (outcome.value as Claim | undefined) : undefined;
+      if (claim?.claimed === undefined) return outcome;
+      queues ??= new Queues(this.#reading());
+      if (queues.transaction.isSpent) return outcome;
+      const { queue, id } = claim.claimed;
+      return { value: { claimed: claim.claimed, found: withData(queues.get(queue), id) } };
+    });
+  }
+
+  /** Resolves after the first attempt, so that a new cluster has its version before its first command. */
+  async #upgrade(): Promise<void> {
+    await this.#tryUpgrade();
+    if (this.machine.version >= this.#versions.length) return;
+    sleep(this.#clock, upgradeCheckMs, this.#scope.signal)
+      .then(() => this.#upgrade())
+      .catch(() => undefined);
+  }
+
+  /** Resolves with whether the version has risen. */
+  async #tryUpgrade(): Promise<boolean> {
+    const { machine } = this;
+    const before = machine.version;
+    const { signal } = this.#scope;
+    await upgradeIfAllowed(machine, this.#client, this.#versions, signal).catch(() => undefined);
+    return machine.version > before;
+  }
+
+  /** Only the first command of a term can limit the outage. Version 1 ignores the field. */
+  async #limitOutage(sinceMs: number): Promise<void> {
+    if (!this.#leases.existIn(this.#reading(0))) return;
+    const outageMsMax = Math.ceil(this.#clock.monotonicMs() - sinceMs);
+    const command = Buffer.from(JSON.stringify({ outageMsMax }));
+    await this.#fullLog.unlessFull(() => this.write(command, undefined));
+  }
+
+  /** A sweep is due, a lease is running, or a new term has begun: leases stand still until its first command. */
+  get #needsCommand(): boolean {
+    const transaction = this.#reading();
+    const { term, lastMs } = transaction.root;
+    if (lastMs > 0 && term < this.machine[internal].term()) return true;
+    if (this.#leases.existIn(this.#reading(0)) && lastMs + leaseTickMs <= transaction.timeMs)
+      return true;
+    return nextSweepMs(transaction) + sweepDelayMs <= transaction.timeMs;
+  }
+
+  /** The random pause usually lets one replica do the work for all. */
+  async #keepUp(random: RandomSource): Promise<void> {
+    while (this.#scope.reason === undefined) {
+      try {
+        await sleep(this.#clock, upkeepMs * (0.5 + random.fraction()), this.#scope.signal);
+        while (this.#needsCommand) await this.write(sweepCommand, undefined);
+      } catch {
+        // The machine reports its own failures, and the next round tries again.
+      }
+    }
+  }
+}
+
+/** Stops when the outcomes fill a reply. */
+function performAll(transaction: Transaction, calls: readonly Call[]): Outcome[] {
+  const outcomes: Outcome[] = [];
+  for (const call of calls) {
+    outcomes.push(perform(transaction, call));
+    if (transaction.isSpent) break;
+  }
+  return outcomes;
+}

@@ -1,0 +1,204 @@
+/**
+ * Sends operations in order, each exactly once. One batch is in flight, and the calls that arrive meanwhile form the
+ * next. A batch is repeated under the same number until it has an answer; the machine recognizes the repetition.
+ *
+ * An operation that is refused for disk space fails. In a session without a timeout, a job's result is postponed and sent
+ * again instead. The later operations of its source wait behind it, and those of other sources continue.
+ */
+import { sleep } from '../../common/call-scope.js';
+import { asLogLogError, LogLogError, withOutcome } from '../../proto/errors.js';
+import { operationsMax } from '../core/limits.js';
+import type { Call } from '../operations.js';
+import type { Outcome } from '../core/refusal.js';
+import type { Caller } from '../../host/attempts.js';
+import { withRetries } from './attempts.js';
+import type { Endpoint, WriteReply } from './endpoint.js';
+import type { SpaceDemand } from './space-demand.js';
+import { demandOf, SpaceRefusal, strictest } from './space-demand.js';
+
+/** One operation, as JSON. It must fit into an entry. */
+export const callBytesMax = 15 * 2 ** 20;
+
+/** Only a single operation makes a batch longer. */
+const batchLengthMax = 2 ** 20;
+
+const waitingMax = 2 ** 20;
+
+/** The average time between two attempts to store a result that was refused for disk space. */
+const spaceRetryMs = 500;
+
+const resultDemand: SpaceDemand = { use: 'result', expectedBytes: 0 };
+
+export interface SendOptions {
+  /** The operations of one source keep their order. */
+  readonly source?: object;
+  /** See `SpaceDemand`. */
+  readonly expectedBytes?: number | undefined;
+}
+
+export interface SessionOptions {
+  /** Operations fail when no batch has been answered for this long. */
+  readonly timeoutMs: number;
+  /**
+   * Sends a batch after the current event instead of after the turn of the event loop. A handler that computes in slices
+   * makes each turn long, and a renewal cannot afford an extra one.
+   */
+  readonly isUrgent?: boolean;
+  readonly onNoSpace?: (reason: string) => void;
+}
+
+interface Waiting {
+  readonly json: string;
+  readonly demand: SpaceDemand | undefined;
+  readonly source: object | undefined;
+  readonly resolve: (outcome: Outcome) => void;
+  readonly reject: (error: LogLogError) => void;
+}
+
+export class Session {
+  readonly #caller: Caller;
+  readonly #endpoint: Endpoint;
+  readonly #timeoutMs: number;
+  readonly #isUrgent: boolean;
+  readonly #onNoSpace: (reason: string) => void;
+  readonly #id: string;
+  #sequence = 0;
+  #waiting: Waiting[] = [];
+  /** By source, a result that was refused for disk space, and the operations after it. */
+  readonly #postponed = new Map<object | undefined, Waiting[]>();
+  #last: Promise<unknown> | undefined;
+  /** Set while operations are waiting or in flight. */
+  #sending: Promise<void> | undefined;
+
+  constructor(
+    caller: Caller,
+    endpoint: Endpoint,
+    { timeoutMs, isUrgent = false, onNoSpace = () => {} }: SessionOptions,
+  ) {
+    this.#isUrgent = isUrgent;
+    this.#onNoSpace = onNoSpace;
+    this.#caller = caller;
+    this.#endpoint = endpoint;
+    this.#timeoutMs = timeoutMs;
+    this.#id = caller.random.bytes(12).toString('base64url');
+  }
+
+  /** Rejects with a SpaceRefusal while disk space is too short for this kind of operation. */
+  send(call: Call, { source, expectedBytes }: SendOptions = {}): Promise<Outcome> {
+    const outcome = new Promise<Outcome>((resolve, reject) => {
+      const json = JSON.stringify(call);
+      if (3 * json.length > callBytesMax && Buffer.byteLength(json) > callBytesMax) {
+        const message = `a job or flow may take at most ${callBytesMax} bytes as JSON; store large data elsewhere`;
+        throw new LogLogError('INVALID_ARGUMENT', message, { limit: callBytesMax });
+      }
+      if ((this.#postponed.get(source) ?? this.#waiting).length >= waitingMax) {
+        const message = `${waitingMax} job operations are waiting; await some before starting more`;
+        throw new LogLogError('RESOURCE_EXHAUSTED', message, { limit: waitingMax });
+      }
+      this.#enqueue({ json, demand: demandOf(call, expectedBytes), source, resolve, reject });
+      this.#sending ??= this.#sendAll();
+    });
+    return (this.#last = outcome);
+  }
+
+  /** Resolves when the operations so far have their outcomes. */
+  async settled(): Promise<void> {
+    await this.#last?.catch(() => undefined);
+  }
+
+  /** Resolves when no operation is left. */
+  async idle(): Promise<void> {
+    await this.#sending;
+  }
+
+  async #sendAll(): Promise<void> {
+    for (;;) {
+      // The callers that the last answer has woken join this batch.
+      await new Promise<void>((resolve) =>
+        this.#isUrgent ? resolve() : this.#caller.clock.soon(resolve),
+      );
+      if (this.#waiting.length === 0) break;
+      const batch = this.#nextBatch();
+      try {
+        const demand = strictest(batch.map((each) => each.demand));
+        const reply = await this.#write(batch, demand);
+        if ('outcomes' in reply) this.#settle(batch, reply.outcomes);
+        else if (demand === undefined) throw new SpaceRefusal(reply.noSpace);
+        else this.#refused(batch, demand, reply.noSpace);
+      } catch (error) {
+        const failure = asLogLogError(error);
+        for (const { reject } of batch) reject(failure);
+        // They have been waiting for the same outage.
+        for (const { reject } of this.#waiting.splice(0)) reject(withOutcome(failure, 'none'));
+      }
+    }
+    this.#sending = this.#last = undefined;
+  }
+
+  #nextBatch(): Waiting[] {
+    let [count, length] = [0, 0];
+    for (const { json } of this.#waiting) {
+      length += json.length;
+      if (count === operationsMax || (count > 0 && length > batchLengthMax)) break;
+      count += 1;
+    }
+    return this.#waiting.splice(0, count);
+  }
+
+  #write(batch: readonly Waiting[], demand: SpaceDemand | undefined): Promise<WriteReply> {
+    this.#sequence += 1;
+    const calls = batch.map(({ json }) => json).join();
+    const command = Buffer.from(
+      `{"session":"${this.#id}","sequence":${this.#sequence},"calls":[${calls}]}`,
+    );
+    return withRetries(this.#caller, this.#timeoutMs, async (isUncertain) => {
+      // The batch may have been applied, so it cannot be withdrawn, and its claims must not hold back the results.
+      const isRepeatedClaim = isUncertain && demand?.use === 'claim';
+      const reply = await this.#endpoint.write(command, isRepeatedClaim ? resultDemand : demand);
+      if (isUncertain && 'noSpace' in reply)
+        throw new LogLogError('RESOURCE_EXHAUSTED', reply.noSpace);
+      return reply;
+    });
+  }
+
+  /** Only the operations that are the reason for the refusal fail or wait. The others are sent again. */
+  #refused(batch: readonly Waiting[], { use }: SpaceDemand, reason: string): void {
+    const later = this.#waiting;
+    this.#waiting = [];
+    for (const each of batch) {
+      if (each.demand?.use !== use) this.#enqueue(each);
+      else if (use === 'result' && this.#timeoutMs === Infinity) this.#postpone(each);
+      else each.reject(new SpaceRefusal(reason));
+    }
+    for (const each of later) this.#enqueue(each);
+    this.#onNoSpace(reason);
+  }
+
+  #enqueue(operation: Waiting): void {
+    (this.#postponed.get(operation.source) ?? this.#waiting).push(operation);
+  }
+
+  /** The delay is random, so that a small result does not always share a batch with a large one. */
+  #postpone(operation: Waiting): void {
+    const { source } = operation;
+    if (this.#postponed.has(source)) return this.#enqueue(operation);
+    const { clock, random, closing } = this.#caller;
+    const operations = [operation];
+    this.#postponed.set(source, operations);
+    const resume = (): void => {
+      this.#postponed.delete(source);
+      this.#waiting = this.#waiting.concat(operations);
+      this.#sending ??= this.#sendAll();
+    };
+    sleep(clock, spaceRetryMs * (0.5 + random.fraction()), closing).then(resume, resume);
+  }
+
+  #settle(batch: readonly Waiting[], outcomes: readonly Outcome[]): void {
+    for (const [index, { resolve }] of batch.entries()) {
+      const outcome = outcomes[index];
+      if (outcome === undefined)
+        throw new LogLogError('INTERNAL', 'a job operation has no outcome', { outcome: 'unknown' });
+      resolve(outcome);
+    }
+  }
+}
