@@ -5,7 +5,6 @@
  */
 import type { RawKeyValues } from '../machine/store/key-value-store.js';
 import { integer, list, name, optional, shape } from './core/checks.js';
-import { storeEvents } from './jobs/state/events.js';
 import type { Expiring } from './core/expiry.js';
 import { putExpiring, sweep } from './core/expiry.js';
 import { prefixes, rootKey } from './core/store-keys.js';
@@ -14,8 +13,6 @@ import type { Operation } from './core/operation.js';
 import { operationTraits } from './operation-traits.js';
 import type { OperationName } from './operations.js';
 import { largeReads, operations } from './operations.js';
-import type { QueueEvent } from './jobs/state/queue.js';
-import { Queues } from './jobs/state/queue.js';
 import type { Outcome } from './core/refusal.js';
 import { Refusal } from './core/refusal.js';
 import { Transaction } from './core/transaction.js';
@@ -50,9 +47,6 @@ export interface Applied {
   readonly outcomes: readonly Outcome[];
   readonly topics: ReadonlySet<string>;
 }
-
-/** Events by the name of their queue. The number tells the queue from one of that name that was obliterated. */
-type PendingEvents = Map<string, { readonly number: number; readonly events: QueueEvent[] }>;
 
 export function applyCommand(
   store: RawKeyValues,
@@ -89,12 +83,8 @@ function applyOnce(
   if (last !== undefined && sequence <= last.sequence)
     return sequence === last.sequence ? last.outcomes : [];
   transaction.batch = `${session} ${sequence}`;
-  const pending: PendingEvents = new Map();
-  const outcomes = calls.map((call) => perform(transaction, call, pending));
-  for (const [queueName, { number, events }] of pending) {
-    const queue = new Queues(transaction).get(queueName);
-    if (queue.record.number === number) storeEvents(queue, events);
-  }
+  const outcomes = calls.map((call) => perform(transaction, call));
+  for (const work of transaction.deferred.values()) work.run();
   const record: SessionRecord = {
     sequence,
     outcomes,
@@ -104,21 +94,18 @@ function applyOnce(
   return outcomes;
 }
 
-/** Runs one call atomically. A read has no `pending`. */
-export function perform(transaction: Transaction, call: unknown, pending?: PendingEvents): Outcome {
-  const queues = new Queues(transaction);
+/** Runs one call atomically. */
+export function perform(transaction: Transaction, call: unknown): Outcome {
   try {
     const [operationName, request] = Array.isArray(call) ? (call as unknown[]) : [];
     const { check, run } = operationNamed(operationName, transaction.version);
-    if (pending !== undefined && largeReads.has(operationName))
+    if (!transaction.isRead && largeReads.has(operationName))
       throw new Refusal('invalid', 'this operation can only be sent as a read');
-    const value = transaction.atomically(() => run(queues, check(request)));
-    if (pending !== undefined) collectEvents(queues, pending);
-    return { value };
+    return { value: transaction.atomically(() => run(transaction, check(request))) };
   } catch (error) {
     if (error instanceof Refusal) return { refused: error.reason, detail: error.message };
     // The message of any other error may depend on the release of Node.js. A failed store stops the command anyway.
-    if (pending === undefined) throw error;
+    if (transaction.isRead) throw error;
     return { refused: 'invalid', detail: 'the operation failed unexpectedly' };
   }
 }
@@ -132,14 +119,4 @@ function operationNamed(given: unknown, version: number): Operation<unknown, unk
 
 function isOperationName(given: unknown): given is OperationName {
   return typeof given === 'string' && Object.hasOwn(operations, given);
-}
-
-function collectEvents(queues: Queues, pending: PendingEvents): void {
-  for (const { name: queueName, record, events } of queues.used.values()) {
-    if (events.length === 0) continue;
-    const earlier = pending.get(queueName);
-    if (earlier?.number !== record.number)
-      pending.set(queueName, { number: record.number, events });
-    else for (const event of events) earlier.events.push(event);
-  }
 }

@@ -12,9 +12,9 @@ import { count, countByPriority, job, maxed, page, stateOf } from './jobs/state/
 import { clean, obliterate, remove, removeDependency } from './jobs/state/removal.js';
 import { removeUnprocessedChildren, reportCleaned } from './jobs/state/removal.js';
 import * as schedulers from './jobs/state/schedulers.js';
-import { deleteKey, getKey, incrementKey, listKeys, setKey } from './keys/operations.js';
+import * as keyOperations from './keys/operations.js';
 
-export const operations = {
+const jobOperations = {
   add,
   awaitJob,
   claim,
@@ -43,16 +43,17 @@ export const operations = {
   removeDependency,
   removeUnprocessedChildren,
   reportCleaned,
-  awaitLock,
-  releaseLock,
-  renewLock,
-  requestLock,
-  deleteKey,
-  getKey,
-  incrementKey,
-  listKeys,
-  setKey,
 };
+
+const lockOperations = { awaitLock, releaseLock, renewLock, requestLock };
+
+export const operations = { ...jobOperations, ...lockOperations, ...keyOperations };
+
+/** The subject of an error message about the operation. */
+export function featureOf(name: string): 'keys' | 'locks' | 'jobs' {
+  if (Object.hasOwn(keyOperations, name)) return 'keys';
+  return Object.hasOwn(lockOperations, name) ? 'locks' : 'jobs';
+}
 
 export type OperationName = keyof typeof operations;
 export type RequestOf<Name extends OperationName> = ReturnType<(typeof operations)[Name]['check']>;

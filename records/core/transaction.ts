@@ -50,8 +50,10 @@ export class Transaction {
   trustsEstimate = false;
   /** Queues and locks whose waiting readers must look again. */
   readonly topics = new Set<string>();
+  /** Work that the operations of a command share, by a key of their choice. It runs after the last operation. */
+  readonly deferred = new Map<string, { run(): void }>();
+  readonly isRead: boolean;
   readonly #store: RawKeyValues;
-  readonly #isRead: boolean;
   #journal: [key: string, before: CachedValue | undefined][] = [];
   #steps: number;
   #bytes: number;
@@ -70,9 +72,9 @@ export class Transaction {
     const last = rootIn(store) ?? emptyRoot;
     this.#store = store;
     this.version = version;
-    this.#isRead = term === undefined;
-    this.#steps = this.#isRead ? readStepsMax : stepsMax;
-    this.#bytes = this.#isRead ? readBytesMax : commandBytesMax;
+    this.isRead = term === undefined;
+    this.#steps = this.isRead ? readStepsMax : stepsMax;
+    this.#bytes = this.isRead ? readBytesMax : commandBytesMax;
     this.timeMs = Math.max(timeMs, last.lastMs);
     const outageMs = term === last.term || last === emptyRoot ? 0 : this.timeMs - last.lastMs;
     const outagesMs = last.outagesMs + Math.min(outageMs, outageMsMax);
@@ -179,7 +181,7 @@ export class Transaction {
   }
 
   checkWritable(): void {
-    if (this.#isRead) throw needsWrite;
+    if (this.isRead) throw needsWrite;
   }
 
   #write(key: string, value: CachedValue | undefined): CachedValue | undefined {

@@ -44,7 +44,7 @@ const version = integer(1, Number.MAX_SAFE_INTEGER);
 const expect: Check<number | null | undefined> = (value, field) =>
   value === undefined || value === null ? value : version(value, field);
 
-export const getKey = operation({ key: name }, ({ transaction }, { key }): FoundKey | null => {
+export const getKey = operation({ key: name }, (transaction, { key }): FoundKey | null => {
   const record = liveKey(transaction, prefixes.key + key);
   transaction.spend(lengthOf(record));
   return record === undefined ? null : found(transaction, record);
@@ -53,7 +53,7 @@ export const getKey = operation({ key: name }, ({ transaction }, { key }): Found
 /** `after` is absent from the last page. A page may be empty although others follow. */
 export const listKeys = operation(
   { prefix: wellFormed(nameBytesMax), after: optional(name) },
-  ({ transaction }, request): { items: [string, FoundKey][]; after?: string } => {
+  (transaction, request): { items: [string, FoundKey][]; after?: string } => {
     const prefix = prefixes.key + request.prefix;
     const items: [string, FoundKey][] = [];
     let stored = request.after === undefined ? undefined : prefixes.key + request.after;
@@ -75,7 +75,7 @@ export const setKey = operation(
     ttlMs,
     expect,
   },
-  ({ transaction }, { key, json, base64, ...options }): { version: number } | Mismatch => {
+  (transaction, { key, json, base64, ...options }): { version: number } | Mismatch => {
     if ((json === undefined) === (base64 === undefined))
       throw new Refusal('invalid', 'a value must have either json or base64');
     const stored = prefixes.key + key;
@@ -89,7 +89,7 @@ export const setKey = operation(
 /** An absent key counts as 0. `ttlMs` applies only to a key that has no end yet. */
 export const incrementKey = operation(
   { key: name, by: integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER), ttlMs },
-  ({ transaction }, request): FoundKey => {
+  (transaction, request): FoundKey => {
     const stored = prefixes.key + request.key;
     const record = liveKey(transaction, stored);
     const json = record === undefined ? '0' : (record.json ?? '');
@@ -111,7 +111,7 @@ export const incrementKey = operation(
 
 export const deleteKey = operation(
   { key: name, expect },
-  ({ transaction }, request): { existed: boolean } | Mismatch => {
+  (transaction, request): { existed: boolean } | Mismatch => {
     const stored = prefixes.key + request.key;
     const record = liveKey(transaction, stored);
     const actual = record?.version ?? null;

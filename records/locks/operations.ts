@@ -37,7 +37,7 @@ function holderOf(
 /** Joins the queue. Returns null if the lock is taken and the caller does not wait. */
 export const requestLock = operation(
   { name, leaseMs: milliseconds, ifAvailable: flag },
-  ({ transaction }, { name, leaseMs, ifAvailable }): { fence: number; isHeld: boolean } | null => {
+  (transaction, { name, leaseMs, ifAvailable }): { fence: number; isHeld: boolean } | null => {
     const isHeld = holderOf(transaction, name) === undefined;
     if (ifAvailable && !isHeld) return null;
     if (transaction.count(lockTopic(name)) >= lockRequestsMax)
@@ -58,7 +58,7 @@ export const requestLock = operation(
 /** Returns false if the lease has expired. */
 export const renewLock = operation(
   { ...request, leaseMs: milliseconds },
-  ({ transaction }, { name, fence, leaseMs }): boolean => {
+  (transaction, { name, fence, leaseMs }): boolean => {
     const key = lockTopic(name) + sortable(fence);
     if (liveRecord(transaction, key) === undefined) return false;
     putExpiring(transaction, key, { untilMs: transaction.leaseTimeMs + leaseMs });
@@ -66,7 +66,7 @@ export const renewLock = operation(
   },
 );
 
-export const releaseLock = operation(request, ({ transaction }, { name, fence }): void => {
+export const releaseLock = operation(request, (transaction, { name, fence }): void => {
   deleteExpiring(transaction, lockTopic(name) + sortable(fence));
   transaction.topics.add(lockTopic(name));
 });
@@ -74,7 +74,7 @@ export const releaseLock = operation(request, ({ transaction }, { name, fence })
 /** Ends when the request holds the lock, or has expired. */
 export const awaitLock = operation(
   request,
-  ({ transaction }, { name, fence }): { isHeld: boolean } | NotYet => {
+  (transaction, { name, fence }): { isHeld: boolean } | NotYet => {
     const key = lockTopic(name) + sortable(fence);
     const holder = holderOf(transaction, name);
     if (holder?.key === key) return { isHeld: true };

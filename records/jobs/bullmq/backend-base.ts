@@ -4,7 +4,7 @@ import type { StreamReadRaw, WorkerOptions } from 'bullmq';
 import { sleep, timeoutMsMax } from '../../../common/call-scope.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { shown } from '../../../common/option-types.js';
-import type { EventId } from '../state/events.js';
+import type { EventId } from '../state/event-ring.js';
 import { splitKey } from './child-queues.js';
 import { whole } from './conversions.js';
 import { closedConnection } from './errors.js';

@@ -7,7 +7,7 @@ import type { Job } from './job-record.js';
 import { flowJobsMax } from '../../core/limits.js';
 import type { NewJob } from './new-job.js';
 import { createJob, newJobFields } from './new-job.js';
-import { operation } from '../../core/operation.js';
+import { jobsOperation } from './queue-operation.js';
 import type { Queue } from './queue.js';
 import { Refusal } from '../../core/refusal.js';
 import { removeJob } from './removal.js';
@@ -17,7 +17,7 @@ import { secondVersion } from '../../core/versions.js';
  * Adds jobs atomically, parents before their children. Returns the ID of each, or of the job that it duplicates. With
  * `skipsOrphans`, the result for a job whose parent is missing is null.
  */
-export const add = operation(
+export const add = jobsOperation(
   {
     jobs: list(shape({ queue: name, ...newJobFields }), flowJobsMax),
     skipsOrphans: flag,

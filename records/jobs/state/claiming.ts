@@ -4,7 +4,8 @@ import { integer, list, milliseconds, name, optional, shape, text } from '../../
 import type { Job } from './job-record.js';
 import { flowJobsMax, msMax } from '../../core/limits.js';
 import type { NotYet } from '../../core/operation.js';
-import { notYet, queueOperation } from '../../core/operation.js';
+import { notYet } from '../../core/operation.js';
+import { queueOperation } from './queue-operation.js';
 import type { Queue } from './queue.js';
 import { Refusal } from '../../core/refusal.js';
 import { schedulerOf } from './scheduler-record.js';

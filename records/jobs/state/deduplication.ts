@@ -3,7 +3,7 @@ import { name, optional } from '../../core/checks.js';
 import type { Expiring } from '../../core/expiry.js';
 import { deleteExpiring, liveRecord, putExpiring } from '../../core/expiry.js';
 import type { Job } from './job-record.js';
-import { queueOperation } from '../../core/operation.js';
+import { queueOperation } from './queue-operation.js';
 import type { Queue } from './queue.js';
 
 export interface Deduplication extends Expiring {

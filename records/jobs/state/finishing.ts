@@ -19,7 +19,7 @@ import { releaseAfterRemoval, unlistChild } from './flows.js';
 import type { Job } from './job-record.js';
 import { resultBytesMax } from '../../core/limits.js';
 import { countFinished } from './metrics.js';
-import { queueOperation } from '../../core/operation.js';
+import { queueOperation } from './queue-operation.js';
 import type { Queue } from './queue.js';
 import { Refusal } from '../../core/refusal.js';
 import { eraseJob } from './removal.js';

@@ -7,7 +7,7 @@ import type { JobState } from '../../core/store-keys.js';
 import { numberAt, sortable } from '../../core/store-keys.js';
 import { logRowsMax } from '../../core/limits.js';
 import { jobData, priority } from './new-job.js';
-import { queueOperation } from '../../core/operation.js';
+import { queueOperation } from './queue-operation.js';
 import type { Queue } from './queue.js';
 import { Refusal } from '../../core/refusal.js';
 

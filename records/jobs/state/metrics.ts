@@ -1,7 +1,7 @@
 /** Finished jobs per minute, for workers with the option `metrics`. */
 import { oneOf } from '../../core/checks.js';
 import { metricPointsMax } from '../../core/limits.js';
-import { queueOperation } from '../../core/operation.js';
+import { queueOperation } from './queue-operation.js';
 import type { Queue } from './queue.js';
 
 type Kind = 'completed' | 'failed';

@@ -2,7 +2,7 @@
 import { flag, integer, list, milliseconds, name, optional, shape } from '../../core/checks.js';
 import { limitedMs, windowLeftMs } from './claiming.js';
 import { metaFieldsMax } from '../../core/limits.js';
-import { queueOperation } from '../../core/operation.js';
+import { queueOperation } from './queue-operation.js';
 import type { Queue } from './queue.js';
 import { Refusal } from '../../core/refusal.js';
 

@@ -16,7 +16,7 @@ import { recordBytesOf } from './job-record.js';
 import type { JobState } from '../../core/store-keys.js';
 import { jobStates, sortable } from '../../core/store-keys.js';
 import { msMax, operationsMax } from '../../core/limits.js';
-import { queueOperation } from '../../core/operation.js';
+import { queueOperation } from './queue-operation.js';
 import type { Queue } from './queue.js';
 
 export interface JobWithData {

@@ -14,7 +14,7 @@ import type { Job } from './job-record.js';
 import type { JobState } from '../../core/store-keys.js';
 import { jobStates, numberAt, prefixes } from '../../core/store-keys.js';
 import { flowJobsMax } from '../../core/limits.js';
-import { queueOperation } from '../../core/operation.js';
+import { queueOperation } from './queue-operation.js';
 import type { Queue } from './queue.js';
 import { Refusal } from '../../core/refusal.js';
 import { isNextIteration } from './scheduler-record.js';

@@ -5,7 +5,7 @@ import type { Job } from './job-record.js';
 import { sortable } from '../../core/store-keys.js';
 import { schedulerIdBytesMax, skippedSlotsMax } from '../../core/limits.js';
 import { createJob, priority } from './new-job.js';
-import { queueOperation } from '../../core/operation.js';
+import { queueOperation } from './queue-operation.js';
 import type { Queue } from './queue.js';
 import { Refusal } from '../../core/refusal.js';
 import { eraseJob } from './removal.js';
