@@ -14,7 +14,7 @@ import { opening } from '../machine/machine-options.js';
 import type { MachineLog } from '../machine/machine.js';
 import { asLogLogError } from '../proto/errors.js';
 import { callError } from './api/call-errors.js';
-import { upgradeIfNew } from './api/upgrade.js';
+import { upgradeIfNew } from './service/versions.js';
 import type { HttpContext } from './http/http-context.js';
 import { HttpMemory } from './http/http-memory.js';
 import { checkedReducers } from './service/reducer.js';
@@ -112,7 +112,7 @@ async function openWith(
     readers: shared?.readers,
   });
   try {
-    if (root !== undefined) await upgradeIfNew(root.gateway);
+    if (root !== undefined) await upgradeIfNew(root.gateway, service.closing);
     await service.reductions.bind();
   } catch (error) {
     await service.close();

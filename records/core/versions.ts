@@ -7,21 +7,15 @@
  * change depend on `Transaction.version`. `loglog upgrade finalize` then enables it. A replica that does not support the
  * version stops with FORMAT_UNKNOWN where the log raises it, before any command that it would misunderstand.
  */
+import type { MachineVersion } from '../../host/versions.js';
 
 /** docs/reference/format.md lists what they change. */
 export const secondVersion = 2;
 export const thirdVersion = 3;
 
-export interface JobsVersion {
-  /** The first release that supports it. A cluster that this release or a later one has bootstrapped starts with it. */
-  readonly release: string;
-  /** Any other cluster gets it when this peer protocol version is finalized. */
-  readonly peerVersion: number;
-}
-
-/** From version 1 on. */
-export const jobsVersions: readonly JobsVersion[] = [
-  { release: '0.5.0', peerVersion: 10 },
-  { release: '0.8.0', peerVersion: 11 },
-  { release: '0.9.0', peerVersion: 12 },
+/** Only nodes have replicas of this machine, so finalizing an upgrade proves that all replicas support its version. */
+export const jobsVersions: readonly Required<MachineVersion>[] = [
+  { version: 1, release: '0.5.0', peerVersion: 10 },
+  { version: secondVersion, release: '0.8.0', peerVersion: 11 },
+  { version: thirdVersion, release: '0.9.0', peerVersion: 12 },
 ];

@@ -2,7 +2,7 @@
 import { Scope, sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
-import type { Clock, RandomSource } from '../../common/clock.js';
+import type { Clock } from '../../common/clock.js';
 import type { Neighbors } from '../../machine/space/admission.js';
 import { NoSpace } from '../../machine/failures.js';
 import { rawOf } from '../../machine/store/key-value-store.js';
@@ -23,7 +23,6 @@ import { Queues } from '../jobs/state/queue.js';
 import { withData } from '../jobs/state/reads.js';
 import type { Outcome } from '../core/refusal.js';
 import { Transaction } from '../core/transaction.js';
-import type { JobsVersion } from '../core/versions.js';
 import { jobsVersions } from '../core/versions.js';
 import type { Wait, WriteReply } from './endpoint.js';
 import { isPending, isUnknown, waitMsMax } from './endpoint.js';
@@ -32,7 +31,10 @@ import { LogTime } from '../../host/log-time.js';
 import type { SpaceDemand } from './space-demand.js';
 import { Topics } from '../../host/topics.js';
 import { RunningLeases } from './running-leases.js';
-import { upgradeIfAllowed } from './upgrade.js';
+import type { UpkeepParts } from '../../host/upkeep.js';
+import { Upkeep } from '../../host/upkeep.js';
+import type { MachineVersion } from '../../host/versions.js';
+import { allowedVersion } from '../../host/versions.js';
 import { Watches } from './watches.js';
 
 /** The caller repeats a call that takes longer, here or on another node. */
@@ -43,8 +45,6 @@ const attempt = { timeoutMs: 10_000 };
  * difference holds one result of the largest size.
  */
 const reserveShares = { claim: 1 / 6, result: 1 / 3 } as const;
-
-const upkeepMs = 1000;
 
 /** While a lease is running, the log gets a command when the last one is this old; see running-leases.ts. */
 const leaseTickMs = 1000;
@@ -73,19 +73,27 @@ export interface ReplicaOptions
    */
   readonly privateSinceMs?: number | undefined;
   /** Tests replace the versions of this release. */
-  readonly versions?: readonly JobsVersion[];
+  readonly versions?: readonly MachineVersion[];
+}
+
+interface ReplicaParts extends UpkeepParts {
+  readonly machine: Machine<Applied>;
+  readonly versions: readonly MachineVersion[];
+  readonly topics: Topics;
+  readonly leases: RunningLeases;
 }
 
 export class JobReplica {
   readonly machine: Machine<Applied>;
   readonly watches: Watches;
   readonly #client: Client;
-  readonly #versions: readonly JobsVersion[];
+  readonly #versions: readonly MachineVersion[];
   readonly #clock: Clock;
   readonly #topics: Topics;
   readonly #time: LogTime;
   readonly #leases: RunningLeases;
   readonly #fullLog: FullLog;
+  readonly #upkeep: Upkeep;
   readonly #scope: Scope;
 
   static async open(
@@ -93,7 +101,7 @@ export class JobReplica {
     client: Client,
     { neighbors, privateSinceMs, versions = jobsVersions, ...options }: ReplicaOptions,
   ): Promise<JobReplica> {
-    const { clock, random } = client.environment;
+    const { clock } = client.environment;
     const topics = new Topics(clock);
     const time = new LogTime(clock);
     const leases = new RunningLeases();
@@ -134,23 +142,24 @@ export class JobReplica {
         return applied;
       },
     });
-    const replica = new JobReplica(machine, client, versions, topics, time, leases);
+    const replica = new JobReplica({
+      machine,
+      client,
+      versions,
+      topics,
+      time,
+      leases,
+      logger: options.logger,
+    });
     if (privateSinceMs !== undefined)
       await replica.#limitOutage(privateSinceMs).catch(() => undefined);
-    void replica.#keepUp(random);
     const upgraded = replica.#upgrade();
     await replica.#fullLog.unlessFull(() => upgraded);
     return replica;
   }
 
-  private constructor(
-    machine: Machine<Applied>,
-    client: Client,
-    versions: readonly JobsVersion[],
-    topics: Topics,
-    time: LogTime,
-    leases: RunningLeases,
-  ) {
+  private constructor(parts: ReplicaParts) {
+    const { machine, client, versions, topics, time, leases } = parts;
     const { clock } = client.environment;
     this.machine = machine;
     this.#client = client;
@@ -167,7 +176,8 @@ export class JobReplica {
       reading: () => this.#reading(),
       barrier: () => machine.barrier(attempt),
     });
-    this.#scope = new Scope(clock, 'the job store', {});
+    this.#scope = new Scope(clock, 'the replica', {});
+    this.#upkeep = new Upkeep(parts, { dueMs: () => this.#dueMs, run: () => this.#sweep() });
   }
 
   async write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply> {
@@ -223,6 +233,7 @@ export class JobReplica {
 
   async close(): Promise<void> {
     this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the job store of this node is closed'));
+    this.#upkeep.close();
     this.#topics.notifyAll();
     this.watches.close();
     await this.machine.close();
@@ -273,8 +284,14 @@ export class JobReplica {
   async #tryUpgrade(): Promise<boolean> {
     const { machine } = this;
     const before = machine.version;
+    if (before >= this.#versions.length) return false;
     const { signal } = this.#scope;
-    await upgradeIfAllowed(machine, this.#client, this.#versions, signal).catch(() => undefined);
+    try {
+      const version = await allowedVersion(this.#versions, this.#client, signal);
+      if (version > machine.version) await machine.upgrade({ version, signal });
+    } catch {
+      // `#upgrade` tries again.
+    }
     return machine.version > before;
   }
 
@@ -286,26 +303,18 @@ export class JobReplica {
     await this.#fullLog.unlessFull(() => this.write(command, undefined));
   }
 
-  /** A sweep is due, a lease is running, or a new term has begun: leases stand still until its first command. */
-  get #needsCommand(): boolean {
-    const transaction = this.#reading();
+  /** When a sweep or the tick of a lease is due. Leases stand still until the first command of a term, so that is due at once. */
+  get #dueMs(): number {
+    const transaction = this.#reading(0);
     const { term, lastMs } = transaction.root;
-    if (lastMs > 0 && term < this.machine[internal].term()) return true;
-    if (this.#leases.existIn(this.#reading(0)) && lastMs + leaseTickMs <= transaction.timeMs)
-      return true;
-    return nextSweepMs(transaction) + sweepDelayMs <= transaction.timeMs;
+    if (lastMs > 0 && term < this.machine[internal].term()) return 0;
+    const tickMs = this.#leases.existIn(transaction) ? lastMs + leaseTickMs : Infinity;
+    return Math.min(tickMs, nextSweepMs(transaction) + sweepDelayMs);
   }
 
-  /** The random pause usually lets one replica do the work for all. */
-  async #keepUp(random: RandomSource): Promise<void> {
-    while (this.#scope.reason === undefined) {
-      try {
-        await sleep(this.#clock, upkeepMs * (0.5 + random.fraction()), this.#scope.signal);
-        while (this.#needsCommand) await this.write(sweepCommand, undefined);
-      } catch {
-        // The machine reports its own failures, and the next round tries again.
-      }
-    }
+  async #sweep(): Promise<boolean> {
+    while (this.#dueMs <= this.#time.nowMs) await this.write(sweepCommand, undefined);
+    return true;
   }
 }
 

@@ -1,21 +1,15 @@
 /** Raises the streams to the version of this release, which stops the gateways of earlier ones. */
 import type { Client } from '../../client/client.js';
-import { asLogLogError, LogLogError } from '../../proto/errors.js';
-import type { Gateway } from '../service/gateway.js';
+import { versionOf } from '../../host/versions.js';
+import { LogLogError } from '../../proto/errors.js';
 import { holdMs } from '../service/gateway.js';
 import type { StreamService } from '../service/stream-service.js';
+import { streamsVersions } from '../service/versions.js';
 import { hostsOf } from '../shards/forwarder.js';
 import { RelayClient } from '../shards/relay-client.js';
 import type { CreateCommand } from '../state/stream-command.js';
 import { groupsVersion, limitsVersion, sessionsVersion } from '../state/stream-command.js';
 import { hasLimits } from '../state/stream-record.js';
-
-/** The highest version of the streams that a release supports, or 1 for any below `groupsVersion`. */
-function versionOf(release: string): number {
-  if (/^0\.[12]\./.test(release)) return 1;
-  if (release.startsWith('0.3.')) return groupsVersion;
-  return /^0\.[456]\./.test(release) ? limitsVersion : sessionsVersion;
-}
 
 /** The default log comes first, so its version records the operator's decision. Repeating the call completes it. */
 export async function upgradeStreams(service: StreamService): Promise<void> {
@@ -33,21 +27,6 @@ export async function upgradeShards(service: StreamService): Promise<boolean> {
   const logs = (await service.router.refresh()).flatMap((route) => route.logs);
   await Promise.all(logs.map((log) => service.router.on(log)('upgrade', { version })));
   return true;
-}
-
-/** Unused streams start with the version of the oldest release that the cluster has run, which a rollback may need. */
-export async function upgradeIfNew({ store, parts: { machine, client } }: Gateway): Promise<void> {
-  const isUnusedBelow = (version: number): boolean => store.size === 0 && machine.version < version;
-  if (!isUnusedBelow(sessionsVersion)) return;
-  const nodes = (await client.status()).nodes.filter((node) => node.reachable);
-  const bootstrapped = nodes.flatMap(({ bootstrapRelease }) => bootstrapRelease ?? []);
-  const releases = [...bootstrapped, ...nodes.map((node) => node.version)];
-  const version = Math.min(...releases.map(versionOf));
-  if (bootstrapped.length === 0 || !isUnusedBelow(version)) return;
-  await machine.upgrade({ timeoutMs: holdMs, version }).catch((error: unknown) => {
-    // A read-only gateway leaves it to the others.
-    if (asLogLogError(error).code !== 'PERMISSION_DENIED') throw error;
-  });
 }
 
 /** Throws unless the log that has the path is at the `required` version or a later one. */
@@ -87,7 +66,7 @@ async function checkNodes(client: Client, signal: AbortSignal): Promise<void> {
     new LogLogError('CHANGE_REJECTED', `cannot upgrade the streams: ${reason}`);
   for (const node of (await client.status({ signal })).nodes) {
     if (!node.reachable) throw refusal(`node ${node.id} is unreachable; start or remove it first`);
-    if (versionOf(node.version) < sessionsVersion)
+    if (versionOf(streamsVersions, node.version) < sessionsVersion)
       throw refusal(`node ${node.id} runs LogLog ${node.version}; upgrade it first`);
   }
   const relay = new RelayClient(client, signal);

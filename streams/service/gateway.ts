@@ -40,6 +40,7 @@ import type { Sweeper } from './sweeper.js';
 import type { Watchers } from './watchers.js';
 import type { WorkTurns } from './work-turns.js';
 import { FullLog } from '../../host/full-log.js';
+import type { LogTime } from '../../host/log-time.js';
 import { NoSpace } from '../../machine/failures.js';
 import { internal } from '../../client/internal.js';
 import { freesSpace } from './command-space.js';
@@ -65,6 +66,7 @@ export interface GatewayParts {
   readonly machine: Machine<Applied>;
   readonly watchers: Watchers;
   readonly turns: WorkTurns;
+  readonly time: LogTime;
   readonly cold: ColdReads;
   readonly packer: Packer;
   readonly sweeper: Sweeper;
@@ -215,12 +217,12 @@ export class Gateway {
 
   /** Resolves with true when the requests before this one have been applied. */
   async #isDue({ path, producer }: AppendCommand): Promise<boolean> {
-    const { clock, watchers } = this.parts;
+    const { clock, time, watchers } = this.parts;
     const endMs = clock.monotonicMs() + earlyMsMax;
     for (;;) {
       const stream = streamAt(this.store, path);
       if (stream === undefined || producer === undefined) return false;
-      const expected = expectedSequence(this.store, stream, producer, clock.wallMs());
+      const expected = expectedSequence(this.store, stream, producer, time.nowMs);
       if (expected === undefined || expected >= producer.sequence) return true;
       const leftMs = endMs - clock.monotonicMs();
       if (leftMs <= 0) return false;
@@ -243,10 +245,10 @@ export class Gateway {
   async current(path: string, isRead: boolean): Promise<StreamRecord> {
     await this.barrier();
     const stream = existingStream(this.store, path);
-    const { sweeper } = this.parts;
+    const { sweeper, time } = this.parts;
     if (!this.needsTouch(stream, isRead)) {
       // A read-only gateway serves aged appends until another drops them.
-      if (sweeper.nowMs >= ageDeadlineMs(stream))
+      if (time.nowMs >= ageDeadlineMs(stream))
         await this.#fullLog.unlessFull(() => sweeper.touch(path));
       return stream;
     }
@@ -254,7 +256,7 @@ export class Gateway {
     if (touched !== undefined) return touched.stream ?? stream;
     // Nothing can be written, so the estimate decides, as it does for a list of streams.
     const found = existingStream(this.store, path);
-    if (deadlineMs(found) > sweeper.nowMs) return found;
+    if (deadlineMs(found) > time.nowMs) return found;
     throw new Rejected('STREAM_NOT_FOUND', 'stream not found; create it first');
   }
 
@@ -280,13 +282,12 @@ export class Gateway {
 
   /** Infinity if no writer holds a lease. */
   leaseLeftMs({ leaseEndMs }: StreamRecord): number {
-    const { clock, turns } = this.parts;
-    return leaseEndMs === undefined ? Infinity : leaseEndMs - Math.max(clock.wallMs(), turns.logMs);
+    return leaseEndMs === undefined ? Infinity : leaseEndMs - this.parts.time.nowMs;
   }
 
   /** Only the log knows whether a stream has expired: clocks differ. */
   needsTouch(stream: StreamRecord, isRead: boolean): boolean {
-    const nowMs = this.parts.clock.wallMs();
+    const { nowMs } = this.parts.time;
     if (nowMs >= deadlineMs(stream) || this.leaseLeftMs(stream) <= 0) return true;
     const { ttlSeconds, expiresMs, usedMs } = stream;
     if (!isRead || ttlSeconds === undefined || expiresMs !== undefined) return false;

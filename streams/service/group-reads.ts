@@ -58,14 +58,14 @@ export async function awaitWork(
   signal?: AbortSignal,
 ): Promise<DueWork> {
   const { name, worker, takesSuspect } = request;
-  const { clock, random, watchers, turns, machine } = gateway.parts;
+  const { clock, random, watchers, turns, time, machine } = gateway.parts;
   if (machine.applied < request.applied) await gateway.barrier();
   const endMs = clock.monotonicMs() + (takesSuspect ? waitMs : suspectPollMs);
   const queues = takesSuspect ? (['ready', 'suspect'] as const) : (['ready'] as const);
   let deferred: { readonly head: string; readonly untilMs: number } | undefined;
   while (clock.monotonicMs() < endMs && signal?.aborted !== true) {
     const group = existingGroup(gateway.store, request);
-    const { logMs } = turns;
+    const logMs = time.nowMs;
     const nowMs = clock.monotonicMs();
     const heads = queues.flatMap((queue) => headOf(gateway.store, group, queue) ?? []);
     // Only a new command shows the leader's time, so the worker is told to send one.
@@ -95,7 +95,7 @@ export async function awaitAnyWork(
   request: { readonly groups: readonly GroupIdentity[] },
   signal?: AbortSignal,
 ): Promise<{ indexes: number[] }> {
-  const { clock, watchers, turns } = gateway.parts;
+  const { clock, watchers, turns, time } = gateway.parts;
   const endMs = clock.monotonicMs() + waitMs;
   const dueMs = request.groups.map((group) => firstDueMs(gateway, group));
   const changed = new Map<number, GroupIdentity>();
@@ -112,7 +112,7 @@ export async function awaitAnyWork(
       if (watchers.isClosed) throw shuttingDown();
       for (const [index, group] of changed) dueMs[index] = firstDueMs(gateway, group);
       changed.clear();
-      const { logMs, isAfterReplay } = turns;
+      const [logMs, { isAfterReplay }] = [time.nowMs, turns];
       const isDue = (ms: number): boolean => ms <= logMs || (isAfterReplay && ms < Infinity);
       const indexes = dueMs.flatMap((ms, index) => (isDue(ms) ? index : []));
       if (indexes.length > 0) return { indexes };
@@ -219,9 +219,8 @@ export interface LogLag extends GroupLag {
 export async function groupLag(gateway: Gateway, request: GroupIdentity): Promise<LogLag> {
   await gateway.barrier();
   const { store } = gateway;
-  const { clock, turns } = gateway.parts;
   const group = existingGroup(store, request);
-  const nowMs = Math.max(turns.logMs, clock.wallMs());
+  const { nowMs } = gateway.parts.time;
   const lag = { pending: 0, leased: 0, parked: 0, retrying: 0, pendingBytes: 0, oldestWaitMs: 0 };
   // The tally has trimmed data only after the next claim. It is read first, so that none is counted twice.
   const tally = tallyOf(store, group);
@@ -246,7 +245,7 @@ export async function groupLag(gateway: Gateway, request: GroupIdentity): Promis
       }
     }
     if ((count += 1) % itemsPerTurn > 0) continue;
-    await new Promise<void>((resolve) => clock.soon(resolve));
+    await new Promise<void>((resolve) => gateway.parts.clock.soon(resolve));
     // The work items of a deleted group outlive their streams.
     existingGroup(store, request);
   }

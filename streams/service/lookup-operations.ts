@@ -168,7 +168,7 @@ export async function list(
       ...gateway.store.entries<StreamRecord>({ prefix, from, limit: limit - found.length }),
     );
   }
-  const { nowMs } = gateway.parts.sweeper;
+  const { nowMs } = gateway.parts.time;
   const showsPrivate = prefixes.some(isPrivate);
   const streams = found
     .filter(([key]) => showsPrivate || !isPrivate(key.slice(streamKey('').length)))

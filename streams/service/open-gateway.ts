@@ -1,5 +1,6 @@
 /** Connects a gateway to the state machine of the streams, and to tiering. */
 import type { Logger } from '../../common/logger.js';
+import { LogTime } from '../../host/log-time.js';
 import type { MachineOptions, OpeningLimits } from '../../machine/machine-options.js';
 import type { MachineLog } from '../../machine/machine.js';
 import { loggerOf, Machine } from '../../machine/machine.js';
@@ -36,7 +37,8 @@ export async function openGateway(
   const { clock, random } = client.environment;
   const logger = settings.logger ?? loggerOf(log);
   const watchers = new Watchers(clock);
-  const turns = new WorkTurns(clock);
+  const turns = new WorkTurns();
+  const time = new LogTime(clock);
   let packer: Packer | undefined = undefined;
   let sweeper: Sweeper | undefined = undefined;
   const onRebuilt = (): void => watchers.notifyAll();
@@ -55,24 +57,26 @@ export async function openGateway(
     version: sessionsVersion,
     apply(command) {
       const applied = applyCommand(command);
-      turns.applied(command.time.getTime(), applied);
+      const timeMs = command.time.getTime();
+      time.applied(timeMs);
+      turns.applied(applied);
       watchers.notify(applied.changed);
       packer?.applied(applied);
-      sweeper?.applied(command.time.getTime(), applied);
+      sweeper?.applied(timeMs, applied);
       return applied;
     },
   });
   turns.isAfterReplay = true;
   const cold = new ColdReads(machine, client, settings.cacheBytes);
   packer = new Packer({ machine, client, cold, hotBytes: settings.hotBytes, logger });
-  const isOnNode = client.environment.localNode !== undefined;
-  sweeper = new Sweeper({ machine, turns, clock, random, logger, isOnNode });
+  sweeper = new Sweeper({ machine, client, time, logger });
   return new Gateway({
     logger: settings.logger,
     client,
     machine,
     watchers,
     turns,
+    time,
     cold,
     packer,
     sweeper,

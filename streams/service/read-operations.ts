@@ -287,7 +287,7 @@ function rangeEnd(data: StreamData, stream: StreamRecord, limit: number): number
 function mayBeSettled(gateway: Gateway, { path, offset, bytesMax }: CatchUpRequest): boolean {
   const stream = streamAt(gateway.store, path);
   if (stream === undefined || stream.isGone || gateway.needsTouch(stream, true)) return false;
-  if (gateway.parts.sweeper.nowMs >= ageDeadlineMs(stream)) return false;
+  if (gateway.parts.time.nowMs >= ageDeadlineMs(stream)) return false;
   // Other tokens mean something else when the stream has been created again.
   return (
     isOffsetOf(stream, offset) && offset < offsetToken(stream, Math.max(0, stream.tail - bytesMax))

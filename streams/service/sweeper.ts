@@ -1,14 +1,12 @@
 /**
- * Expired streams, aged appends and deleted data are removed by later commands (state/sweep.ts), which an idle log
- * lacks. Every gateway runs a sweeper that submits them. It waits a random time first, and leaves the work to any other
- * that has begun meanwhile. The same commands record that time passes for leases (state/outages.ts).
+ * The upkeep of a gateway (host/upkeep.ts). Its commands remove expired streams, aged appends and deleted data
+ * (state/sweep.ts), and record that time passes for leases (state/outages.ts).
  */
-import { Scope, sleep, untilAborted } from '../../common/call-scope.js';
+import { Scope, untilAborted } from '../../common/call-scope.js';
 import { internal } from '../../client/internal.js';
-import type { Clock, RandomSource } from '../../common/clock.js';
-import type { Logger } from '../../common/logger.js';
+import type { UpkeepParts } from '../../host/upkeep.js';
+import { Upkeep } from '../../host/upkeep.js';
 import type { Machine } from '../../machine/machine.js';
-import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { Applied } from '../state/apply.js';
 import type { LeaseChange } from '../state/lease-changes.js';
 import { countedUntilMs, isOutageOpen, outagesMs } from '../state/outages.js';
@@ -16,24 +14,10 @@ import { oldPrefix } from '../state/removal.js';
 import type { TouchCommand } from '../state/stream-command.js';
 import { encodeCommand, limitsVersion } from '../state/stream-command.js';
 import { nextSweepMs, sweepCommand } from '../state/sweep.js';
-import type { WorkTurns } from './work-turns.js';
-
-/** The longest sleep. Looking at two keys is cheaper than following commands, snapshots and changes of the clock. */
-const pollMs = 1000;
-
-/** The random wait. In a busy log, ordinary commands do the work during it. */
-const deferralMsMin = 100;
-const deferralMsMax = 1000;
-
-/** After a failure or a command without effect, the pause doubles up to this. */
-const retryMsMax = 60_000;
 
 /** How long a gateway that is being closed continues with work that is due, and how long it waits for a leader. */
 const finishMsMax = 2000;
 const leaderWaitMsMax = 500;
-
-/** A read-only gateway leaves the work to the others, but may be granted the permission. */
-const deniedMs = 3_600_000;
 
 /** Before version 4 a command removes one stream, so several are sent at once while each removes only a few keys. */
 const commandsMax = 256;
@@ -42,26 +26,15 @@ const fewKeys = 64;
 /** While a lease is running, a command is due when the last one is this old. */
 const leaseTickMs = 500;
 
-export interface SweeperParts {
+export interface SweeperParts extends UpkeepParts {
   readonly machine: Machine<Applied>;
-  readonly turns: WorkTurns;
-  readonly clock: Clock;
-  readonly random: RandomSource;
-  readonly logger: Logger | undefined;
-  /** The gateway closes with a node, which may end the term. */
-  readonly isOnNode: boolean;
 }
 
 export class Sweeper {
   readonly #parts: SweeperParts;
-  readonly #scope: Scope;
-  /** The sweep commands of all gateways that this replica has applied, and the log time of the last. */
-  #sweeps = 0;
+  readonly #upkeep: Upkeep;
+  /** The log time of the last sweep command of any gateway. */
   #sweptMs = 0;
-  /** How far the leader's clock was ahead of this one at the last own command. */
-  #skewMs = 0;
-  /** Monotonic. Until then, this gateway is taken to be read-only. */
-  #deniedUntilMs = -Infinity;
   /** The ends of the leases that this replica has seen, less the outages up to then. */
   readonly #leases = new Map<string, number>();
   /** By path, the commands in flight that readers wait for. */
@@ -69,30 +42,27 @@ export class Sweeper {
 
   constructor(parts: SweeperParts) {
     this.#parts = parts;
-    this.#scope = new Scope(parts.clock, 'the stream sweeper', {});
-    void this.#run();
-  }
-
-  /** An estimate of the time that a command would get now. That of the last command may be long ago. */
-  get nowMs(): number {
-    const { clock, turns } = this.#parts;
-    return Math.max(turns.logMs, clock.wallMs() + this.#skewMs);
+    const dueMs = (): number => {
+      this.#forgetEndedLeases();
+      return this.#dueMs;
+    };
+    this.#upkeep = new Upkeep(parts, { dueMs, run: () => this.#sweep() });
   }
 
   applied(timeMs: number, { isSweep, leases }: Applied): void {
     if (leases !== undefined) this.#noteLeases(leases);
     if (isSweep !== true) return;
-    this.#sweeps += 1;
+    this.#upkeep.commands += 1;
     this.#sweptMs = timeMs;
   }
 
   /** Drops the aged appends of one stream before it is read. Concurrent calls share a command. Never rejects. */
   async touch(path: string): Promise<void> {
-    if (this.#isDenied) return;
+    if (!this.#upkeep.canSubmit) return;
     const touch =
       this.#touches.get(path) ??
       this.#submit({ op: 'touch', path, isRead: false })
-        .catch((error: unknown) => this.#failed(error))
+        .catch((error: unknown) => this.#upkeep.noteFailure(error))
         .finally(() => this.#touches.delete(path));
     this.#touches.set(path, touch);
     await touch;
@@ -103,40 +73,37 @@ export class Sweeper {
     return this.#isDue(() => nextSweepMs(this.#parts.machine.store));
   }
 
-  /** Whether leases would lose the time since the last command if the term ended now. Some may be unknown here. */
+  /** Whether leases would lose the time since the last command, because the gateway's node may end the term as it closes. */
   get hasUncountedTime(): boolean {
-    return this.#parts.isOnNode && this.#isDue(() => this.#tickMs);
+    const isOnNode = this.#parts.client.environment.localNode !== undefined;
+    return isOnNode && this.#isDue(() => this.#tickMs);
   }
 
-  /** For a process that ends before its turn comes. Never rejects. */
+  /** Does the due work of a process that ends before its turn. Never rejects. */
   async finish(): Promise<void> {
-    const { machine, clock } = this.#parts;
+    const { machine, client } = this.#parts;
+    const { clock } = client.environment;
     const scope = new Scope(clock, 'sweeping the streams', { timeoutMs: finishMsMax });
     try {
       await machine.barrier({ timeoutMs: leaderWaitMsMax });
       if (this.hasWork) await untilAborted(this.#sweep(), scope.signal);
       if (this.hasUncountedTime) await untilAborted(this.#submit(sweepCommand), scope.signal);
     } catch (error) {
-      this.#failed(error);
+      this.#upkeep.noteFailure(error);
     } finally {
       scope.end();
     }
   }
 
   close(): void {
-    this.#scope.abort(new LogLogError('CLOSED', 'the streams are closed'));
-  }
-
-  get #isDenied(): boolean {
-    return this.#parts.clock.monotonicMs() < this.#deniedUntilMs;
+    this.#upkeep.close();
   }
 
   #isDue(dueMs: () => number): boolean {
-    const { machine } = this.#parts;
-    if (this.#isDenied || this.#scope.reason !== undefined || machine[internal].isRebuilding())
-      return false;
+    const { machine, time } = this.#parts;
+    if (!this.#upkeep.canSubmit || machine[internal].isRebuilding()) return false;
     try {
-      return dueMs() <= this.nowMs;
+      return dueMs() <= time.nowMs;
     } catch {
       return false; // the machine reports a failure of its store
     }
@@ -170,66 +137,17 @@ export class Sweeper {
     for (const [lease, endMs] of this.#leases) if (endMs <= countedMs) this.#leases.delete(lease);
   }
 
-  #failed(error: unknown): void {
-    const { clock, logger } = this.#parts;
-    const { code } = asLogLogError(error);
-    if (code === 'CLOSED') return this.close();
-    if (code === 'PERMISSION_DENIED') this.#deniedUntilMs = clock.monotonicMs() + deniedMs;
-    logger?.debug({ err: error }, 'sweeping the streams failed');
-  }
-
-  async #run(): Promise<void> {
-    const { clock } = this.#parts;
-    let pauseMs = 0;
-    while (this.#scope.reason === undefined) {
-      const longerMs = Math.min(2 * pauseMs + pollMs, retryMsMax);
-      try {
-        if (pauseMs > 0) await sleep(clock, pauseMs, this.#scope.signal);
-        await this.#untilOwnTurn();
-        pauseMs = (await this.#sweep()) ? 0 : longerMs;
-      } catch (error) {
-        this.#failed(error);
-        pauseMs = longerMs;
-      }
-    }
-  }
-
-  /** Resolves when work is due that no other gateway is doing. */
-  async #untilOwnTurn(): Promise<void> {
-    const { machine, clock, random } = this.#parts;
-    const { signal } = this.#scope;
-    for (;;) {
-      this.#forgetEndedLeases();
-      const nowMs = this.nowMs;
-      const leftMs = this.#isDenied ? Infinity : this.#dueMs - nowMs;
-      if (leftMs > 0) {
-        await sleep(clock, Math.ceil(Math.min(leftMs, pollMs)), signal);
-        continue;
-      }
-      const sweeps = this.#sweeps;
-      await sleep(
-        clock,
-        deferralMsMin + random.fraction() * (deferralMsMax - deferralMsMin),
-        signal,
-      );
-      if (this.#dueMs > nowMs) continue;
-      // A replica that is behind would repeat what the others have done.
-      await machine.barrier({ signal });
-      if (this.#sweeps === sweeps && this.#dueMs <= nowMs) return;
-    }
-  }
-
-  /** Does what is due now. False if nothing was by the leader's clock. */
   async #sweep(): Promise<boolean> {
-    const { machine, random } = this.#parts;
+    const { machine, client } = this.#parts;
     const firstMs = this.#dueMs;
     let untilMs = Infinity;
     for (let count = 1; this.#dueMs <= untilMs;) {
-      const [sweeps, keys] = [this.#sweeps, machine.store.size];
+      const [sweeps, keys] = [this.#upkeep.commands, machine.store.size];
       await Promise.all(Array.from({ length: count }, () => this.#submit(sweepCommand)));
       untilMs = Math.min(untilMs, this.#sweptMs);
       // Gateways that sweep concurrently drop out at random, until one remains.
-      if (this.#sweeps - sweeps > count && random.fraction() < 0.5) break;
+      if (this.#upkeep.commands - sweeps > count && client.environment.random.fraction() < 0.5)
+        break;
       const isLight =
         machine.version < limitsVersion && keys - machine.store.size < count * fewKeys;
       const limit = isLight ? Math.min(2 * count, commandsMax) : 1;
@@ -238,11 +156,9 @@ export class Sweeper {
     return firstMs <= untilMs;
   }
 
-  /** Every command of the sweeper goes through here. */
   async #submit(command: TouchCommand): Promise<void> {
-    const { machine, clock, turns } = this.#parts;
+    const { machine, time } = this.#parts;
     await machine[internal].submitAhead(encodeCommand(command, Buffer.alloc(0)));
-    turns.synchronize();
-    this.#skewMs = turns.logMs - clock.wallMs();
+    time.synchronize();
   }
 }

@@ -128,12 +128,12 @@ export async function work(
   _signal?: AbortSignal,
   origin?: Ticketed,
 ): Promise<WorkResult & { readonly applied: number }> {
-  const { machine, turns } = gateway.parts;
+  const { machine, time } = gateway.parts;
   const [command, { bytes }] = [{ ...request.command, ...origin }, request];
   const { reply, work: result } = await (bytes.length === 0
     ? gateway.submitUnordered(command)
     : submitWithLetters(gateway, command, bytes));
-  turns.synchronize();
+  time.synchronize();
   accepted(reply);
   assert(result !== undefined, 'an accepted work command has a result');
   return { ...result, applied: machine.applied };

@@ -8,7 +8,7 @@ import { JobHost } from '../../records/service/record-host.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
 import type { LogLogError } from '../../proto/errors.js';
-import { upgradeIfNew } from '../../streams/api/upgrade.js';
+import { upgradeIfNew } from '../../streams/service/versions.js';
 import { RootGateway } from '../../streams/service/root-gateway.js';
 import { StreamService } from '../../streams/service/stream-service.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
@@ -126,7 +126,7 @@ export class App {
       const settings = { logger, hotBytes: Infinity };
       const root = await RootGateway.open(log, settings, { logger, store, ...patient });
       const service = new StreamService(log, { ...settings, root, disks: undefined });
-      await upgradeIfNew(root.gateway).catch(() => undefined);
+      await upgradeIfNew(root.gateway, service.closing).catch(() => undefined);
       const streams = Reflect.construct(Streams, [{ service }]) as Streams;
       const machine = async () => root.gateway.parts.machine as Machine<unknown>;
       return { ...common, machine, write: (fact) => streams.create(fact) };

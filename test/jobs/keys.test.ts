@@ -141,7 +141,11 @@ t.test('bad input is rejected, and no message shows a key or a value', async (t)
 t.test('an older cluster names the upgrade step, and has keys right after it', async (t) => {
   const cluster = await SimulatedCluster.start({ seed: firstSeed });
   const [{ clock }, client] = [cluster, cluster.client()];
-  const versions = jobsVersions.with(2, { release: '99.0.0', peerVersion: peerVersions.max });
+  const versions = jobsVersions.with(2, {
+    version: 3,
+    release: '99.0.0',
+    peerVersion: peerVersions.max,
+  });
   const host = new JobHost({ log: client, client, relays: undefined, logger: quiet, versions });
   const { keys } = new JobProcess('host', new ProcessClock(clock, 0), client, host);
   const refusal = { code: 'PROTOCOL_VERSION', message: /loglog upgrade finalize/ };

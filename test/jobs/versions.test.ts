@@ -3,7 +3,7 @@ import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { JobHost } from '../../records/service/record-host.js';
 import { operationTraits } from '../../records/operation-traits.js';
-import type { JobsVersion } from '../../records/core/versions.js';
+import type { MachineVersion } from '../../host/versions.js';
 import { jobsVersions } from '../../records/core/versions.js';
 import { peerVersions } from '../../server/raft/types.js';
 import { ProcessClock } from '../../testing/process-clock.js';
@@ -17,7 +17,7 @@ async function start() {
   const cluster = await SimulatedCluster.start({ seed: firstSeed });
   const { clock } = cluster;
   const client = cluster.client();
-  const startHost = async (versions: readonly JobsVersion[]) => {
+  const startHost = async (versions: readonly MachineVersion[]) => {
     const host = new JobHost({ log: client, client, relays: undefined, logger: quiet, versions });
     const process = new JobProcess('host', new ProcessClock(clock, 0), client, host);
     const { machine } = await clock.run(host.open());
@@ -34,7 +34,10 @@ t.test('each version needs a peer protocol version of its own', async (t) => {
 
 t.test('a new cluster starts with the latest version', async (t) => {
   const { startHost } = await start();
-  const { machine } = await startHost([...current, { release: '0.5.0', peerVersion: 99 }]);
+  const { machine } = await startHost([
+    ...current,
+    { version: 2, release: '0.5.0', peerVersion: 99 },
+  ]);
   t.equal(machine.version, 2);
 });
 
@@ -45,7 +48,10 @@ t.test('an older cluster keeps its version until the upgrade is finalized', asyn
   t.teardown(() => void Object.assign(promoteAll, { since: 1 }));
   const { cluster, clock, client, startHost } = await start();
   const old = await startHost(current);
-  const next = await startHost([...current, { release: '0.99.0', peerVersion: peerVersions.max }]);
+  const next = await startHost([
+    ...current,
+    { version: 2, release: '0.99.0', peerVersion: peerVersions.max },
+  ]);
   const counts = ({ process }: typeof old) =>
     clock.run(process.read('count', { queue, of: [{ index: 'delayed' }, { index: 'waiting' }] }));
   await clock.run(old.process.add({ delay: 1e9 }));

@@ -57,8 +57,8 @@ export const streamSpaceMutations: readonly Mutation[] = [
     'list',
   ]),
   breaks(space, 'sweeper-ignores-leader', 'keeps sweeping by a clock that is ahead', [
-    'turns.logMs - clock.wallMs()',
+    'this.#clock.monotonicMs() + this.#offsetMs - this.#clock.wallMs()',
     '0',
-    'Sweeper',
+    'LogTime',
   ]),
 ];

@@ -54,7 +54,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^streams\/entry-decoder\.ts$/, /^(proto|common|machine|streams\/state\/)/],
   [/^streams\/reply-status\.ts$/, /^(proto|streams\/state)\//],
   [/^streams\/state\//, /^(proto|common\/stream-names|machine|streams\/state\/)/],
-  [/^records\/core\//, /^(proto\/copies\.ts$|(machine|records\/core)\/)/],
+  [/^records\/core\//, /^((proto\/copies|host\/versions)\.ts$|(machine|records\/core)\/)/],
   [/^records\/(keys|locks)\/operations\.ts$/, /^records\/core\//],
   [/^records\/jobs\/state\//, /^records\/(core|jobs\/state)\//],
   [

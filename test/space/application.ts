@@ -9,7 +9,7 @@ import { JobHost } from '../../records/service/record-host.js';
 import type { Neighbors } from '../../machine/space/admission.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
-import { upgradeIfNew } from '../../streams/api/upgrade.js';
+import { upgradeIfNew } from '../../streams/service/versions.js';
 import { RootGateway } from '../../streams/service/root-gateway.js';
 import { StreamService } from '../../streams/service/stream-service.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
@@ -91,7 +91,7 @@ export class Application {
     });
     const disks = { open: async (shard: string) => this.#disk(shard), remove: async () => {} };
     const service = new StreamService(log, { ...settings, root, disks });
-    await upgradeIfNew(root.gateway);
+    await upgradeIfNew(root.gateway, service.closing);
     const streams = Reflect.construct(Streams, [{ service }]) as Streams;
     const client = this.#client();
     const store = () => this.#store('jobs');

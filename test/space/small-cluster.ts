@@ -10,7 +10,7 @@ import { opening } from '../../machine/machine-options.js';
 import type { StateDisk } from '../../machine/store/state-disk.js';
 import type { Identity } from '../../server/identity/identity.js';
 import { loadIdentity, saveIdentity } from '../../server/identity/identity.js';
-import { upgradeIfNew } from '../../streams/api/upgrade.js';
+import { upgradeIfNew } from '../../streams/service/versions.js';
 import { RootGateway } from '../../streams/service/root-gateway.js';
 import { StreamService } from '../../streams/service/stream-service.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
@@ -181,7 +181,7 @@ export class SmallCluster {
     });
     const disks = { open: openDisk, remove: async (log: string) => void member.disks.delete(log) };
     const service = new StreamService(node, { ...settings, root, disks });
-    await upgradeIfNew(root.gateway);
+    await upgradeIfNew(root.gateway, service.closing);
     member.streams = Reflect.construct(Streams, [{ service }]) as Streams;
   }
 }
