@@ -96,7 +96,7 @@ async function start(
 ): Promise<Shared> {
   const { temporary = false, handleSignals = !temporary } = options;
   const running = await RunningInstance.start(settings, temporary);
-  const { node, client, streams, jobs, logger } = running;
+  const { node, client, streams, records, logger } = running;
   const close = (): Promise<void> => {
     // The host's own signal handler may call this, and must not cut the jobs short.
     const finished = handleSignals ? registry.signals.jobsFinished : undefined;
@@ -107,10 +107,10 @@ async function start(
     });
     return shared.closed.then(() => closing);
   };
-  const { locks, keys } = jobs;
+  const { locks, keys } = records;
   const { endLiveReaders, reconfigure } = streams[internal];
   const finishJobs = (limits: { readonly signal: AbortSignal }): Promise<unknown> =>
-    Promise.all([streams[internal].finishJobs(limits), jobs.finish(limits.signal)]);
+    Promise.all([streams[internal].finishJobs(limits), records.finish(limits.signal)]);
   const unlisten = handleSignals
     ? registry.signals.add({ endLiveReaders, finishJobs, close })
     : undefined;

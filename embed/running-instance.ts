@@ -7,13 +7,13 @@ import { realPathOf } from '../common/directories.js';
 import type { Logger } from '../common/logger.js';
 import { systemClock } from '../common/system.js';
 import { loadTracing } from '../common/tracing.js';
-import type { Jobs } from '../records/open-records.js';
-import { openJobs } from '../records/open-records.js';
+import type { Records } from '../records/open-records.js';
+import { openRecords } from '../records/open-records.js';
 import type { LogLogError } from '../proto/errors.js';
 import { asLogLogError } from '../proto/errors.js';
 import { isolatedLogger } from '../server/node/application-callbacks.js';
 import { Streams } from '../streams/streams.js';
-import { Cleanup } from './cleanup.js';
+import { Cleanup } from '../common/cleanup.js';
 import { createTemporary } from './data-directory.js';
 import { attach } from './directory/attach.js';
 import type { Attachment } from './directory/attachment.js';
@@ -32,7 +32,7 @@ export class RunningInstance {
   readonly node: Node | undefined;
   readonly client: Client;
   readonly streams: Streams;
-  readonly jobs: Jobs;
+  readonly records: Records;
   readonly logger: Logger;
   /** Set if the instance has closed itself. */
   failure: LogLogError | undefined;
@@ -69,9 +69,9 @@ export class RunningInstance {
       const streams = await Streams.open(client, { ...settings.streams, replica: false, logger });
       cleanup.add(() => streams.close());
       cleanup.add(() => streams[internal].drain(drainMs));
-      const jobs = openJobs(client, logger);
-      cleanup.add(() => jobs.close());
-      const instance = new RunningInstance({ node, client, streams, jobs, logger }, cleanup);
+      const records = openRecords(client, logger);
+      cleanup.add(() => records.close());
+      const instance = new RunningInstance({ node, client, streams, records, logger }, cleanup);
       if (attached !== undefined)
         void instance.#closeIfLost(attached.directory, attached.attachment);
       return instance;
@@ -83,13 +83,13 @@ export class RunningInstance {
   }
 
   private constructor(
-    parts: Pick<RunningInstance, 'node' | 'client' | 'streams' | 'jobs' | 'logger'>,
+    parts: Pick<RunningInstance, 'node' | 'client' | 'streams' | 'records' | 'logger'>,
     cleanup: Cleanup,
   ) {
     this.node = parts.node;
     this.client = parts.client;
     this.streams = parts.streams;
-    this.jobs = parts.jobs;
+    this.records = parts.records;
     this.logger = parts.logger;
     this.#cleanup = cleanup;
   }

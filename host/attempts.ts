@@ -1,4 +1,4 @@
-/** Decides whether a failed call to a replica of a built-in machine is repeated, and what the caller is told if not. */
+/** The deadline and the backoff of one call to a replica, and the outcome that its caller is told. */
 import { Backoff, reasonOf, sleep } from '../common/call-scope.js';
 import type { Clock, RandomSource } from '../common/clock.js';
 import type { ErrorCode } from '../proto/errors.js';
@@ -23,16 +23,17 @@ export interface Caller {
   readonly closing: AbortSignal;
 }
 
-/** The attempts of one call. */
 export class Attempts {
   /** Whether an attempt may have taken effect. It determines the outcome of the final error. */
   isUncertain = false;
   readonly #caller: Caller;
+  readonly #log: string | undefined;
   readonly #endMs: number;
   #backoff: Backoff | undefined;
 
-  constructor(caller: Caller, timeoutMs: number) {
+  constructor(caller: Caller, timeoutMs: number, log?: string) {
     this.#caller = caller;
+    this.#log = log;
     this.#endMs = caller.clock.monotonicMs() + timeoutMs;
   }
 
@@ -50,23 +51,24 @@ export class Attempts {
     if (closing.aborted) throw this.final(reasonOf(closing));
   }
 
-  /** Resolves when the next attempt is due, or throws the final error. `summary` begins the message after a timeout. */
-  async pauseAfter(cause: LogLogError, summary: string): Promise<void> {
+  /** Resolves when the next attempt is due, or throws the final error. */
+  async pauseAfter(cause: LogLogError): Promise<void> {
     const { clock, random, closing } = this.#caller;
     this.checkOpen();
     if (finalCodes.has(cause.code)) throw this.final(cause);
     this.#backoff ??= new Backoff(random);
     if (!this.isLate) await sleep(clock, this.#backoff.next(), closing).catch(() => undefined);
     this.checkOpen();
-    // After the sleep: a process that was suspended in it may have outlived the session that detects a repetition.
-    if (this.isLate) throw this.unavailable(cause, summary);
+    // A process that was suspended during the sleep may have outlived the session that detects a repetition.
+    if (this.isLate) throw this.unavailable(cause);
   }
 
   final(error: LogLogError): LogLogError {
     return withOutcome(error, this.isUncertain ? 'unknown' : 'none');
   }
 
-  unavailable(cause: LogLogError, summary: string): LogLogError {
-    return this.final(new LogLogError('UNAVAILABLE', `${summary}: ${cause.message}`, { cause }));
+  unavailable(cause: LogLogError): LogLogError {
+    const message = `no replica of ${this.#log ?? 'the default log'} completed the request: ${cause.message}`;
+    return this.final(new LogLogError('UNAVAILABLE', message, { cause }));
   }
 }

@@ -2,23 +2,19 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { streamsDirectory } from '../client/internal.js';
-import type { Clock, Timer } from '../common/clock.js';
 import { guardedPath } from '../common/directory-guard.js';
-import type { Logger } from '../common/logger.js';
 import { checkOptions } from '../common/option-types.js';
-import { systemClock } from '../common/system.js';
 import { isDiskFull } from '../machine/failures.js';
 import { LevelDisk } from '../machine/level/level-disk.js';
-import type { OpeningLimits } from '../machine/machine-options.js';
 import { opening } from '../machine/machine-options.js';
 import type { MachineLog } from '../machine/machine.js';
 import { asLogLogError } from '../proto/errors.js';
 import { callError } from './api/call-errors.js';
-import { upgradeIfNew } from './service/versions.js';
 import type { HttpContext } from './http/http-context.js';
 import { HttpMemory } from './http/http-memory.js';
 import { checkedReducers } from './service/reducer.js';
-import { RootGateway } from './service/root-gateway.js';
+import type { RootOptions } from './service/root-replica.js';
+import { startPolicy } from './service/root-replica.js';
 import { StreamService } from './service/stream-service.js';
 import type { ThreadLimits } from './service/thread-limits.js';
 import { threadLimits } from './service/thread-limits.js';
@@ -26,7 +22,6 @@ import type { ShardDisks } from './shards/hosted-shards.js';
 import { shardStoresIn } from './shards/shard-stores.js';
 import type { StreamsOptions } from './streams-options.js';
 import { streamsOptionTypes } from './streams-options.js';
-import type { Neighbors } from '../machine/space/admission.js';
 
 /** A missing addon, a second `Streams` on the node, or a directory that the application uses for another machine. */
 const unusableStore: ReadonlySet<string> = new Set([
@@ -34,8 +29,6 @@ const unusableStore: ReadonlySet<string> = new Set([
   'DIRECTORY_IN_USE',
   'WRONG_CLUSTER',
 ]);
-
-const openMsUsual = 10_000;
 
 /** The first start after streams in memory writes all of their data to the store. */
 const firstOpenMsMax = 600_000;
@@ -46,24 +39,18 @@ const hotBytesDefault = 128 * 2 ** 20;
 /** JavaScript clients decode a response into one string, which V8 limits to 512 MiB. */
 const catchUpBytesMaxDefault = 256 * 2 ** 20;
 
+/** What `open` and `loglog serve` add to the public options. */
+type InternalOptions = StreamsOptions &
+  Pick<RootOptions, typeof opening | typeof startPolicy> & {
+    readonly [threadLimits]?: ThreadLimits;
+  };
+
 export function openStreams(log: MachineLog, options: StreamsOptions): Promise<HttpContext> {
   checkOptions('Streams.open', options, streamsOptionTypes);
-  if (!(streamsDirectory in log)) return openWith(log, options);
-  const directory = log[streamsDirectory];
-  const { logger = 'client' in log ? log.logger : undefined } = options;
-  const slow = warnIfSlow(systemClock, logger);
-  const result =
-    options.directory === undefined && typeof directory === 'string'
-      ? openByDefault(log, options, directory)
-      : openWith(log, options);
-  return result.finally(() => slow.cancel());
-}
-
-/** The caller cancels the timer once the streams of a node are open. */
-export function warnIfSlow(clock: Clock, logger: Logger | undefined): Timer {
-  const message =
-    'streams are not open yet; check that a quorum is running, and that this node was added with node.grow() or loglog members add';
-  return clock.after(openMsUsual, () => logger?.warn({}, message));
+  const directory = streamsDirectory in log ? log[streamsDirectory] : undefined;
+  return options.directory === undefined && typeof directory === 'string'
+    ? openByDefault(log, options, directory)
+    : openWith(log, options);
 }
 
 async function openByDefault(
@@ -83,48 +70,31 @@ async function openByDefault(
   }
 }
 
-async function openWith(
-  log: MachineLog,
-  options: StreamsOptions & OpeningLimits & { readonly [threadLimits]?: ThreadLimits },
-): Promise<HttpContext> {
-  const { authorize, longPollMs = longPollMsDefault } = options;
-  const { logger = 'client' in log ? log.logger : undefined, [opening]: limits } = options;
-  const directory = options.directory ?? undefined;
+async function openWith(log: MachineLog, options: InternalOptions): Promise<HttpContext> {
+  const { authorize, longPollMs = longPollMsDefault, [threadLimits]: shared } = options;
   const { catchUpBytesMax = catchUpBytesMaxDefault, hotBytes = hotBytesDefault } = options;
-  const reducers = checkedReducers(options.reducers ?? {});
-  const neighbors: Neighbors = new Set();
-  const settings = { hotBytes, logger, neighbors };
-  const machine = {
+  const directory = options.directory ?? undefined;
+  const root = {
     acceptLineage: options.acceptLineage,
-    ...(limits !== undefined && { [opening]: limits }),
+    [opening]: options[opening] ?? {},
+    [startPolicy]: options[startPolicy],
     ...(directory !== undefined && { directory }),
-    ...(logger !== undefined && { logger }),
   };
-  const root =
-    options.replica === false ? undefined : await RootGateway.open(log, settings, machine);
-  const disks = directory === undefined ? undefined : shardDisks(directory);
-  const shared = options[threadLimits];
-  const service = new StreamService(log, {
-    ...settings,
-    root,
-    disks,
-    reducers,
+  const service = await StreamService.open(log, {
+    hotBytes,
+    logger: options.logger,
+    root: options.replica === false ? undefined : root,
+    disks: directory === undefined ? undefined : shardDisks(directory),
+    reducers: checkedReducers(options.reducers ?? {}),
     readers: shared?.readers,
-  });
-  try {
-    if (root !== undefined) await upgradeIfNew(root.gateway, service.closing);
-    await service.reductions.bind();
-  } catch (error) {
-    await service.close();
-    throw callError(error);
-  }
+  }).catch((error: unknown) => Promise.reject(callError(error)));
   return {
     service,
     memory: new HttpMemory(service.clock, shared),
     longPollMs,
     catchUpBytesMax,
     authorize,
-    logger,
+    logger: service.logger,
   };
 }
 

@@ -150,7 +150,7 @@ async function runDev(given: DevCommandOptions): Promise<void> {
     }
     if (streams === undefined) return;
     const logger = createLogger('streams', logLevel);
-    const at = { directory: join(data, 'streams'), hotBytes, longPoll, logger };
+    const at = { directory: data, hotBytes, longPoll, logger };
     const address = `${localHost}:${streams}`;
     const security = await openStreamsSecurity(address, { clusterName: 'dev' }, logger);
     served = await serveStreams(client, address, security, at);

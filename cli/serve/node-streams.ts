@@ -1,5 +1,4 @@
-/** The streams and jobs of `loglog serve`, from the start of the node to its shutdown. */
-import { join } from 'node:path';
+/** The built-in machines of `loglog serve`, from the start of the node to its shutdown. */
 import { consoleHost } from '../../client/internal.js';
 import type { Logger, Node, NodeOptions, Streams } from '../../index.js';
 import type { LogLogError } from '../../proto/errors.js';
@@ -9,7 +8,7 @@ import type { HttpSettings } from './http-thread-messages.js';
 import { HttpThreads } from './http-threads.js';
 import type { ProcessOptions } from './serve-options.js';
 import type { ServedStreams } from './serve-streams.js';
-import { listenAddress, openStreams, serveJobs, serveStreams, urlOf } from './serve-streams.js';
+import { listenAddress, openStreams, serveStreams, urlOf } from './serve-streams.js';
 import { announce } from './service-output.js';
 
 export interface NodeStreams {
@@ -48,9 +47,8 @@ export function startStreams(
   listening: ListeningThreads | undefined,
 ): NodeStreams {
   const { streamsOrigins: origins, longPoll, data } = flags;
-  const store = { directory: join(data, 'streams'), hotBytes: flags.streamsHotBytes, logger };
+  const store = { directory: data, hotBytes: flags.streamsHotBytes, logger };
   let served: ServedStreams | undefined;
-  let closeJobs: (() => Promise<void>) | undefined;
   let denials = 0;
   node[consoleHost]?.access.includeStreamDenials(() => listening?.threads.denials ?? denials);
   const failed = new Promise<LogLogError>((resolve) => {
@@ -74,17 +72,14 @@ export function startStreams(
     open(flags.streams)
       .then((started) => {
         served = started;
-        closeJobs = serveJobs(node, started.streams, data, logger);
         announce(`${node.id} serves streams below ${started.url}`);
       })
       .catch(fail);
   });
-  const closeStreams = async ({ streams }: ServedStreams): Promise<void> => {
-    await listening?.threads.close();
-    await streams.close();
-  };
   const close = async (): Promise<void> => {
-    await Promise.all([closeJobs?.(), served && closeStreams(served)]);
+    if (served === undefined) return;
+    await listening?.threads.close();
+    await served.streams.close();
   };
   return { failed, opened: () => served?.streams, close };
 }

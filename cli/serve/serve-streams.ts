@@ -1,15 +1,12 @@
 /** `--streams`: named streams over HTTP, for `loglog dev` and `loglog serve`. */
 import { Option } from 'commander';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { ListenAddress } from '../../common/listen.js';
 import { listen } from '../../common/listen.js';
 import type { Logger } from '../../common/logger.js';
 import { invalidAddress, splitAddress, splitList } from '../../common/parse/address.js';
 import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
-import type { Client, Node, StreamsOptions } from '../../index.js';
-import { Streams } from '../../index.js';
-import { internal } from '../../client/internal.js';
-import { openJobs } from '../../records/open-records.js';
+import { openMachines } from '../../embed/machines.js';
+import type { Client, Node, Streams, StreamsOptions } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { StreamsSecurity } from '../../server/index.js';
 import { parseBytes, parseCount, parseDuration } from '../shared/command-options.js';
@@ -18,8 +15,6 @@ import { canShareAPort } from './http-threads.js';
 
 /** The default port of the Durable Streams protocol. */
 export const streamsPort = 4437;
-
-const retryMs = 1000;
 
 const threadsMax = 16;
 
@@ -88,9 +83,20 @@ export interface ServedStreams {
 }
 
 interface StoreOptions {
+  /** The data directory. */
   readonly directory: string;
   readonly hotBytes: number | undefined;
   readonly logger: Logger;
+}
+
+/** A node that serves streams also serves keys, locks and jobs. They are closed with the streams. */
+export async function openStreams(
+  log: Node | Client,
+  { directory, hotBytes, logger }: StoreOptions,
+  http: StreamsOptions = {},
+): Promise<Streams> {
+  const streams = { ...http, logger, ...(hotBytes !== undefined && { hotBytes }) };
+  return (await openMachines(log, { directory, streams })).streams;
 }
 
 export async function serveStreams(
@@ -119,45 +125,4 @@ export function listenAddress(address: string): ListenAddress {
 
 export function urlOf(bound: string, isTls: boolean): string {
   return `${isTls ? 'https' : 'http'}://${bound}/v1/stream/`;
-}
-
-/** A node that serves streams also serves jobs and locks. Returns a function that ends that. */
-export function serveJobs(
-  node: Node,
-  streams: Streams,
-  directory: string,
-  logger: Logger,
-): () => Promise<void> {
-  const client = node.client();
-  const jobs = openJobs(client, logger, {
-    node,
-    directory,
-    neighbors: streams[internal].service().neighbors,
-  });
-  return async () => {
-    await jobs.close();
-    await client.close();
-  };
-}
-
-/** A node that starts alone waits for the others. */
-export async function openStreams(
-  log: Node | Client,
-  { hotBytes, ...store }: StoreOptions,
-  http: StreamsOptions = {},
-): Promise<Streams> {
-  const options = { ...http, ...store, ...(hotBytes !== undefined && { hotBytes }) };
-  for (;;) {
-    try {
-      return await Streams.open(log, options);
-    } catch (error) {
-      if (!(error instanceof LogLogError) || error.retry === 'no') throw error;
-      const { code, message: reason } = error;
-      // The log stays available, and a store that is repaired or moved away needs no restart.
-      if (code === 'DISK_FAILED' || code === 'DATA_CORRUPT')
-        options.logger.warn({ code, reason }, 'cannot open the stream store; retrying');
-      else options.logger.warn({ reason }, 'waiting for a leader to open streams');
-      await sleep(retryMs);
-    }
-  }
 }

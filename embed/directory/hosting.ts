@@ -1,23 +1,21 @@
-/** The streams and jobs of a running node, served to the processes of its data directory until it stops. */
-import { join } from 'node:path';
+/** The built-in machines of a running node, served to the processes of its data directory until it stops. */
 import { Scope, untilAborted } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
+import type { Clock } from '../../common/clock.js';
 import type { LossKind } from '../../common/directory-guard.js';
-import { jobsService } from '../../records/service/endpoint.js';
-import { JobHost } from '../../records/service/record-host.js';
-import { relayHandler } from '../../records/service/relay.js';
+import type { Logger } from '../../common/logger.js';
+import type { Host } from '../../host/host.js';
+import type { Streams } from '../../streams/streams.js';
 import type { LogLogError } from '../../proto/errors.js';
 import type { RelayHost } from '../../proto/relay.js';
-import { streamsService } from '../../streams/shards/relay-frames.js';
-import { Cleanup } from '../cleanup.js';
+import { openMachines } from '../machines.js';
 import type { LinkServer } from './link-server.js';
 import type { ServedNode } from './local-services.js';
 import { LocalServices } from './local-services.js';
-import type { RootStreamsParts } from './root-streams.js';
-import { openRootStreams } from './root-streams.js';
+import type { SharedOptions } from './plan.js';
 
-/** How long an owner that closes waits for the writes in progress, and then for its own appends. */
+/** How long an owner that closes waits for the writes in progress. */
 const drainMs = 1000;
 
 export interface HostedNode extends ServedNode {
@@ -26,7 +24,12 @@ export interface HostedNode extends ServedNode {
   client(): Client;
 }
 
-export interface HostingParts extends RootStreamsParts {
+export interface HostingParts {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Undefined keeps the stores in memory. */
+  readonly directory: string | undefined;
+  readonly options: SharedOptions;
   readonly links: LinkServer;
   /** See `ReplicaOptions`. */
   readonly privateSinceMs?: number | undefined;
@@ -34,17 +37,19 @@ export interface HostingParts extends RootStreamsParts {
   readonly stopping: AbortSignal;
   /** What the node has lost of its directory, if anything. */
   readonly loss: () => LossKind | undefined;
-  readonly onReady: () => void;
+  readonly onFullDisk: () => void;
+  /** Called before the first call is served. */
+  readonly onReady: (host: Host) => void;
   readonly onHandover: () => void;
   readonly stopListening: () => Promise<void>;
 }
 
 /** Resolves when the stores are closed, after `stopping` was aborted, the node has failed, or the owner has yielded. */
-export async function host(node: HostedNode, parts: HostingParts): Promise<void> {
-  const { clock, logger, links, directory, options, privateSinceMs, stopping } = parts;
+export async function serveMachines(node: HostedNode, parts: HostingParts): Promise<void> {
+  const { clock, logger, links, directory, options, privateSinceMs, onFullDisk, stopping } = parts;
   const running = new Scope(clock, 'the node', {}, stopping);
   void node.failed.then((error) => running.abort(error));
-  const cleanup = new Cleanup();
+  let streams: Streams | undefined;
   const clients = new HostClients(node);
   try {
     const log = {
@@ -53,28 +58,23 @@ export async function host(node: HostedNode, parts: HostingParts): Promise<void>
       client: () => clients.open(),
       [internal]: node.relays,
     };
-    const streams = await openRootStreams(log, parts, running.signal);
-    cleanup.add(() => streams.close());
-    const client = clients.open();
-    cleanup.add(() => client.close({ timeoutMs: drainMs }));
-    const { neighbors, localHandler } = streams[internal].service();
-    const stored = directory === undefined ? {} : { directory: join(directory, 'jobs') };
-    const jobs = new JobHost({
-      ...stored,
-      log,
-      client,
-      relays: node.relays,
-      neighbors,
+    const { hotBytes, acceptLineage } = options;
+    const machines = await openMachines(log, {
+      directory,
+      streams: {
+        logger,
+        ...(hotBytes !== undefined && { hotBytes }),
+        ...(acceptLineage !== undefined && { acceptLineage }),
+      },
+      reportsFailedStore: true,
+      onFullDisk,
       privateSinceMs,
-      logger,
+      signal: running.signal,
     });
-    cleanup.add(() => jobs.close());
-    const services = new LocalServices(node, options, logger, {
-      [streamsService]: localHandler,
-      [jobsService]: relayHandler(jobs, jobs.attendees, true),
-    });
+    ({ streams } = machines);
+    const services = new LocalServices(node, options, logger, machines.host.localHandlers);
+    parts.onReady(machines.host);
     links.serve(services);
-    parts.onReady();
     await untilAborted(links.yieldRequested, running.signal).catch(() => undefined);
     if (!stopping.aborted && running.reason !== undefined)
       links.tellFailure(running.reason, parts.loss());
@@ -85,11 +85,11 @@ export async function host(node: HostedNode, parts: HostingParts): Promise<void>
     clients.closeIfNodeFails();
   } catch (error) {
     clients.closeIfNodeFails();
-    await cleanup.run().catch(() => undefined);
+    await streams?.close().catch(() => undefined);
     if (stopping.aborted) return;
     throw running.reason ?? error;
   }
-  await cleanup.run();
+  await streams.close();
 }
 
 /** The clients of the built-in machines. */

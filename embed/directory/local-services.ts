@@ -33,13 +33,13 @@ export class LocalServices implements Service {
     hosted: ServedNode,
     options: SharedOptions,
     logger: Logger,
-    handlers: Readonly<Record<string, RelayHandler>>,
+    handlers: ReadonlyMap<string, RelayHandler>,
   ) {
     this.node = hosted.facts;
     this.options = options;
     this.#hosted = hosted;
     this.#logger = logger;
-    this.#handlers = new Map(Object.entries(handlers));
+    this.#handlers = handlers;
   }
 
   get hasWrites(): boolean {

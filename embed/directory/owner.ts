@@ -20,7 +20,7 @@ import { DiskWait } from '../disk-wait.js';
 import { growFromOne } from '../grow.js';
 import type { OwnerParts } from './contender.js';
 import type { HostedNode } from './hosting.js';
-import { host } from './hosting.js';
+import { serveMachines } from './hosting.js';
 import { checkAlone, withStoredNames } from './node-names.js';
 import type { Plan } from './plan.js';
 import { nodeOptionsOf } from './plan.js';
@@ -57,7 +57,7 @@ export async function own(given: Plan, parts: OwnerParts): Promise<void> {
     );
     try {
       if (server.peerAddress === undefined) checkAlone(directory, id, await status());
-      await host(node, {
+      await serveMachines(node, {
         ...parts,
         clock: systemClock,
         logger,

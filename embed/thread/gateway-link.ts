@@ -10,7 +10,6 @@ import { LogLogError } from '../../proto/errors.js';
 import type { FromNode, ToNode } from '../../proto/port.js';
 import type { ThreadLimits } from '../../streams/service/thread-limits.js';
 import { threadLimits } from '../../streams/service/thread-limits.js';
-import { streamsService } from '../../streams/shards/relay-frames.js';
 import type { StreamsOptions } from '../../streams/streams-options.js';
 import { Streams } from '../../streams/streams.js';
 import { clientOf } from '../directory/connect.js';
@@ -29,11 +28,11 @@ export function serveGateway(
   streams: Streams,
   logger: Logger,
 ): () => void {
-  const { client, localHandler } = streams[internal].service();
+  const { client, host } = streams[internal].service();
   const { transport } = client.environment;
   const node = { facts, service: transport.open(facts.address).service, others: transport };
   const link = portLink<FromNode, ToNode>(port);
-  const cancel = new LocalServices(node, {}, logger, { [streamsService]: localHandler }).serve({
+  const cancel = new LocalServices(node, {}, logger, host.localHandlers).serve({
     postMessage: (messages, transferred) => link.send(messages, transferred),
     on: (_event, listener) => link.listen(listener, () => undefined),
   });

@@ -5,8 +5,8 @@ import { LogLogError } from '../../proto/errors.js';
 import type { KeyOptions } from './key-arguments.js';
 import { checkKey, decodeValue, encodeValue, expectedVersion } from './key-arguments.js';
 import { keyOptionTypes, wholeTtlMs } from './key-arguments.js';
-import { isUnknown } from '../service/endpoint.js';
-import type { JobClient } from '../service/record-client.js';
+import { isUnknown } from '../service/protocol.js';
+import type { RecordClient } from '../service/record-client.js';
 import { callOf, resultOf } from '../service/record-client.js';
 import type { OperationName, RequestOf, ResultOf } from '../operations.js';
 import { keyReads } from '../operations.js';
@@ -45,12 +45,12 @@ const upgradeAdvice =
  * ```
  */
 export class Keys {
-  readonly #client: JobClient;
+  readonly #client: RecordClient;
   #isEnabled = false;
   #checking: Promise<unknown> | undefined;
 
   /** Use the property `keys` of `open`. */
-  constructor(client: JobClient) {
+  constructor(client: RecordClient) {
     this.#client = client;
   }
 

@@ -10,7 +10,7 @@ import type { Timer } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
 import { lockTopic } from './operations.js';
 import type { OperationName, RequestOf, ResultOf } from '../operations.js';
-import type { JobClient } from '../service/record-client.js';
+import type { RecordClient } from '../service/record-client.js';
 import { callOf, resultOf } from '../service/record-client.js';
 
 const renewalsPerLease = 4;
@@ -37,7 +37,7 @@ interface Ticket {
 }
 
 export class LockRequest {
-  readonly #client: JobClient;
+  readonly #client: RecordClient;
   readonly #turns: LocalTurns;
   readonly #name: string;
   readonly #leaseMs: number;
@@ -47,7 +47,7 @@ export class LockRequest {
   #holding: Scope | undefined;
   #expiry: Timer | undefined;
 
-  constructor(client: JobClient, turns: LocalTurns, name: string, leaseMs: number) {
+  constructor(client: RecordClient, turns: LocalTurns, name: string, leaseMs: number) {
     this.#client = client;
     this.#turns = turns;
     this.#name = name;

@@ -4,7 +4,7 @@ import { internal } from '../../client/internal.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { JobClient } from '../service/record-client.js';
+import type { RecordClient } from '../service/record-client.js';
 import type { LocalTurns } from './lock-request.js';
 import { LockRequest } from './lock-request.js';
 import { nameBytesMax } from '../core/limits.js';
@@ -47,11 +47,11 @@ const lockOptionTypes: OptionTypes<LockOptions> = {
 
 export class Locks {
   /** For `createBackend`. */
-  readonly [internal]: JobClient;
+  readonly [internal]: RecordClient;
   readonly #turns: LocalTurns = new Map();
 
   /** Use the property `locks` of `open`. */
-  constructor(client: JobClient) {
+  constructor(client: RecordClient) {
     this[internal] = client;
   }
 

@@ -1,80 +1,138 @@
-/** What a process can ask of a replica of the job store, whether that is in the process or behind a relay. */
-import { unknownOperation } from '../machine.js';
-import type { Call } from '../operations.js';
+/** Encodes the calls of one process to the replicas of keys, locks and jobs (protocol.ts), and gives them to the router. */
+import type { Client } from '../../client/client.js';
+import type { Caller } from '../../host/attempts.js';
+import type { RoutedCall, ServicePolicy, Target } from '../../host/router.js';
+import { Router } from '../../host/router.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { LocalRelay } from '../../proto/local-relay.js';
 import type { Outcome } from '../core/refusal.js';
+import type { Call } from '../operations.js';
+import type { Attendance, Request, WatchReply, WatchRequest, WriteReply } from './protocol.js';
+import { recordsService, waitMsMax } from './protocol.js';
 import type { SpaceDemand } from './space-demand.js';
+import { encodeDemand } from './space-demand.js';
 
-/** The name under which a node announces that it serves jobs and locks. */
-export const jobsService = 'jobs';
+/** How long a call is retried without a quorum or a host. */
+export const holdMs = 30_000;
 
-/** The longest wait of one call. A longer one is repeated, which also detects a replica that has lost its leader. */
-export const waitMsMax = 5000;
+/** After this long, a call is repeated on another node. A growing write may wait 10 s for disk space. */
+const attemptMs = 5000;
+const growingAttemptMs = 12_000;
 
-/** The interval of a wait that an endpoint has no capacity for. */
-export const pollMs = 250;
+const resultDemand: SpaceDemand = { use: 'result', expectedBytes: 0 };
 
-/** The waits that one request adds to a watch, and those that it drops. */
-export const watchChangesMax = 1000;
+const policy: ServicePolicy = {
+  service: recordsService,
+  prefersLeader: true,
+  unservedMessage:
+    'no node serves keys, locks and jobs; start the nodes with --streams, on LogLog 0.5.0 or later',
+};
 
-/** `noSpace` is the message of a command that was refused for disk space, and so was not sent. */
-export type WriteReply = { readonly outcomes: readonly Outcome[] } | { readonly noSpace: string };
-
-export interface Wait {
-  /** An operation that returns `NotYet` until the wait is over. */
-  readonly call: Call;
-  /** The queue or lock whose changes can end it. */
-  readonly topic: string;
-  readonly timeoutMs: number;
+/** The store cannot be opened, which only an operator can change. */
+export function isPermanent({ code }: LogLogError): boolean {
+  return code === 'WRONG_CLUSTER' || code === 'FORMAT_UNKNOWN';
 }
 
-export interface KeyedWait extends Pick<Wait, 'call' | 'topic'> {
-  /** Unique in its process. */
-  readonly key: number;
-}
+const finalError: NonNullable<RoutedCall<unknown>['finalError']> = (failure, attempts) =>
+  isPermanent(failure) ? attempts.final(failure) : undefined;
 
-/** Changes the watch of a process, and waits up to `waitMsMax` for the end of one of its waits. */
-export interface WatchRequest {
-  readonly id: string;
-  readonly isNew?: boolean | undefined;
-  readonly add: readonly KeyedWait[];
-  readonly drop: readonly number[];
-  readonly canWait?: boolean | undefined;
-}
+export class Endpoint {
+  readonly caller: Caller;
+  readonly #client: Client;
+  readonly #router: Router;
 
-export type WatchReply =
-  /** The watch no longer has these waits. */
-  | { readonly ended: readonly (readonly [key: number, outcome: Outcome])[] }
-  /** The replica has forgotten the watch, or is another one. */
-  | { readonly isUnknown: true }
-  /** The node is older than 0.8.0. */
-  | { readonly isUnsupported: true };
+  constructor(client: Client, closing: AbortSignal, local?: LocalRelay) {
+    this.#client = client;
+    this.#router = new Router(client, policy, closing, local);
+    this.caller = this.#router.caller;
+  }
 
-/** The workers and event readers of one process, each as a line of BullMQ's client list. */
-export interface Attendance {
-  readonly process: string;
-  /** Increases with every change. */
-  readonly version: number;
-  readonly names: readonly string[];
-}
+  /** Resolves when the replica of the data directory has caught up, however long that takes. */
+  async load(): Promise<void> {
+    const { localNode } = this.#router;
+    if (localNode !== undefined) await this.#ask(localNode, { load: {} });
+  }
 
-export interface Endpoint {
-  /** Resolves when the replica of this process or its data directory has caught up, however long that takes. */
-  load(): Promise<void>;
-  /** A command with a demand is refused while disk space is short. */
-  write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply>;
+  /** The machine recognizes a repeated command. One with a demand is refused while disk space is short. */
+  write(command: Buffer, demand: SpaceDemand | undefined, timeoutMs: number): Promise<WriteReply> {
+    const attempt: RoutedCall<WriteReply>['attempt'] = async (node, { isUncertain }) => {
+      // The command may have been applied, so it cannot be withdrawn, and its claims must not hold back the results.
+      const sent = isUncertain && demand?.use === 'claim' ? resultDemand : demand;
+      const payload = Buffer.concat([Buffer.of(encodeDemand(sent)), command]);
+      const delivery = { node, timeoutMs: sent ? growingAttemptMs : attemptMs, failsOver: true };
+      const reply = parsed<WriteReply>(await this.#router.send(delivery, 'append', payload));
+      if (isUncertain && 'noSpace' in reply)
+        throw new LogLogError('RESOURCE_EXHAUSTED', reply.noSpace);
+      return reply;
+    };
+    return this.#router.run({ timeoutMs, isWrite: true, attempt, finalError });
+  }
+
   /** Linearizable. Answers at least the first call, and the others as far as the size of a reply allows. */
-  read(calls: readonly Call[]): Promise<readonly Outcome[]>;
-  watch(request: WatchRequest, signal?: AbortSignal): Promise<WatchReply>;
-  /** One wait alone, if it cannot be part of a watch. */
-  wait(wait: Wait, signal?: AbortSignal): Promise<Outcome>;
-  announce(attendance: Attendance): Promise<void>;
+  read(calls: readonly Call[]): Promise<readonly Outcome[]> {
+    return this.#retried((node) => this.#ask(node, { read: calls }));
+  }
+
+  /** A failure leaves the content of the watch unknown, so the request is not retried. */
+  async watch(watch: WatchRequest): Promise<WatchReply> {
+    const reply = await this.#once<WatchReply | Attendance[]>((node) =>
+      this.#ask(node, { watch }, waitMsMax, this.#router.pollSignal()),
+    );
+    // An earlier release takes the request for the empty one, and lists its attendees.
+    return Array.isArray(reply) ? { isUnsupported: true } : reply;
+  }
+
+  /** One wait alone, if it cannot be part of a watch. `closing` is the signal of a scope. */
+  wait(call: Call, topic: string, closing: AbortSignal): Promise<Outcome> {
+    const attempt = (node: Target): Promise<Outcome> => {
+      const ask = (canWait: boolean): Promise<Outcome> => {
+        const timeoutMs = canWait ? waitMsMax : 0;
+        return this.#ask(node, { wait: { call, topic, timeoutMs } }, timeoutMs, closing);
+      };
+      return typeof node === 'string' ? this.#router.waitsAt(node).run(ask) : ask(true);
+    };
+    return this.#retried(attempt, { ...this.caller, closing });
+  }
+
+  announce(attendance: Attendance): Promise<unknown> {
+    return this.#once((node) => this.#ask(node, { announce: attendance }));
+  }
+
+  /** What all hosts know, without those that do not answer. */
+  async attendance(): Promise<Attendance[]> {
+    const replies = (await this.#router.hosts()).map((node) =>
+      this.#ask<Attendance[]>(node, {}).catch(() => []),
+    );
+    return (await Promise.all(replies)).flat();
+  }
+
+  /** Makes the other hosts open their replicas now. During a failover, that would take too long for a short lease. */
+  async loadEverywhere(): Promise<void> {
+    const hosts = await this.#router.hosts().catch(() => []);
+    const others = hosts.filter((node) => node !== this.#client.environment.localNode);
+    await Promise.allSettled(others.map((node) => this.#ask(node, { read: [] })));
+  }
+
+  #retried<Reply>(attempt: (node: Target) => Promise<Reply>, caller?: Caller): Promise<Reply> {
+    return this.#router.run({ timeoutMs: holdMs, isWrite: false, attempt, finalError }, caller);
+  }
+
+  #once<Reply>(attempt: (node: Target) => Promise<Reply>): Promise<Reply> {
+    return this.#router.run({
+      timeoutMs: 0,
+      isWrite: false,
+      attempt,
+      finalError: (error) => error,
+    });
+  }
+
+  #ask<Reply>(node: Target, request: Request, waitMs = 0, signal?: AbortSignal): Promise<Reply> {
+    const delivery = { node, timeoutMs: waitMs + attemptMs, failsOver: waitMs === 0 };
+    const payload = Buffer.from(JSON.stringify(request));
+    return this.#router.send(delivery, 'read', payload, signal).then(parsed<Reply>);
+  }
 }
 
-export function isPending(outcome: Outcome): boolean {
-  return outcome.refused === undefined && Object(outcome.value).isPending === true;
-}
-
-/** Whether the machine's version, or the release of the node, lacks the operation. */
-export function isUnknown(outcome: Outcome): boolean {
-  return outcome.refused === 'invalid' && outcome.detail === unknownOperation;
+function parsed<Reply>(reply: Buffer): Reply {
+  return JSON.parse(reply.toString()) as Reply;
 }

@@ -3,7 +3,7 @@
  * reports to one host, which forgets it after a silence, and a query asks all hosts.
  */
 import type { Clock, Timer } from '../../common/clock.js';
-import type { Attendance } from './endpoint.js';
+import type { Attendance } from './protocol.js';
 
 const heartbeatMs = 10_000;
 const silenceMsMax = 3 * heartbeatMs;
@@ -59,13 +59,13 @@ export class Attendees {
 export class Presence {
   readonly #clock: Clock;
   readonly #id: string;
-  readonly #announce: (attendance: Attendance) => Promise<void>;
+  readonly #announce: (attendance: Attendance) => Promise<unknown>;
   readonly #names = new Map<object, string>();
   #version = 0;
   #timer: Timer | undefined;
   #next: Promise<void> | undefined;
 
-  constructor(clock: Clock, id: string, announce: (attendance: Attendance) => Promise<void>) {
+  constructor(clock: Clock, id: string, announce: (attendance: Attendance) => Promise<unknown>) {
     this.#clock = clock;
     this.#id = id;
     this.#announce = announce;

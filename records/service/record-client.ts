@@ -1,20 +1,18 @@
-/** How one process uses the job store: through the host in the process, or through the relay to another. */
+/** What the keys, locks and jobs of one process share: its sessions, batched reads and waits. */
 import { Scope, sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import type { Logger } from '../../common/logger.js';
-import { asLogLogError, LogLogError, withOutcome } from '../../proto/errors.js';
+import { LogLogError } from '../../proto/errors.js';
 import { operationsMax } from '../core/limits.js';
 import { notYet } from '../core/operation.js';
 import type { Call, OperationName, RequestOf, ResultOf } from '../operations.js';
 import type { Outcome } from '../core/refusal.js';
 import { Refusal } from '../core/refusal.js';
 import type { Caller } from '../../host/attempts.js';
-import { holdMs, withRetries } from './attempts.js';
-import type { Endpoint } from './endpoint.js';
-import { isPending, pollMs, waitMsMax } from './endpoint.js';
-import type { JobHost } from './record-host.js';
+import { Endpoint, holdMs } from './endpoint.js';
+import { failureOf } from './failures.js';
 import { namesIn, Presence } from './presence.js';
-import { RelayedEndpoint } from './relay.js';
+import { isPending, pollMs } from './protocol.js';
 import { RunningWork } from './running-work.js';
 import { Session } from './session.js';
 import { Waits } from './waits.js';
@@ -40,7 +38,7 @@ export function resultOf<Name extends OperationName>(outcome: Outcome): ResultOf
   throw new Refusal(refused, detail);
 }
 
-export class JobClient {
+export class RecordClient {
   readonly caller: Caller;
   /** Each kind of caller has its own session, so that none waits behind jobs that wait for disk space. */
   readonly producers: Session;
@@ -52,32 +50,29 @@ export class JobClient {
   readonly presence: Presence;
   readonly running = new RunningWork();
   readonly #scope: Scope;
-  readonly #host: JobHost | undefined;
-  readonly #relayed: RelayedEndpoint;
   readonly #endpoint: Endpoint;
   readonly #waits: Waits;
   readonly #logger: Logger | undefined;
   #readings: Reading[] = [];
   #warnedMs = -Infinity;
 
-  constructor(client: Client, host: JobHost | undefined, logger?: Logger) {
+  /** Tests replace `local`, the node of the data directory. */
+  constructor(client: Client, logger?: Logger, local = client.environment.localRelay) {
     this.#logger = logger;
     const { clock, random } = client.environment;
-    this.#scope = new Scope(clock, 'the jobs', {});
-    this.caller = { clock, random, closing: this.#scope.signal };
-    this.#host = host;
-    this.#relayed = new RelayedEndpoint(client, this.#scope.signal);
-    const endpoint = (this.#endpoint = host ?? this.#relayed);
+    this.#scope = new Scope(clock, 'keys, locks and jobs', {});
+    const endpoint = (this.#endpoint = new Endpoint(client, this.#scope.signal, local));
+    this.caller = endpoint.caller;
     const onNoSpace = (reason: string): void => this.#warnOfSpace(reason);
-    this.producers = new Session(this.caller, endpoint, { timeoutMs: holdMs });
-    this.workers = new Session(this.caller, endpoint, { timeoutMs: Infinity, onNoSpace });
-    this.locks = new Session(this.caller, endpoint, { timeoutMs: holdMs });
-    this.lockRenewals = new Session(this.caller, endpoint, { timeoutMs: holdMs, isUrgent: true });
-    this.keys = new Session(this.caller, endpoint, { timeoutMs: holdMs });
-    this.#waits = new Waits(this.caller, endpoint);
+    this.producers = new Session(endpoint, { timeoutMs: holdMs });
+    this.workers = new Session(endpoint, { timeoutMs: Infinity, onNoSpace });
+    this.locks = new Session(endpoint, { timeoutMs: holdMs });
+    this.lockRenewals = new Session(endpoint, { timeoutMs: holdMs, isUrgent: true });
+    this.keys = new Session(endpoint, { timeoutMs: holdMs });
+    this.#waits = new Waits(endpoint);
     const id = random.bytes(12).toString('base64url');
     this.presence = new Presence(clock, id, (attendance) => endpoint.announce(attendance));
-    client.environment.localRelay?.onTakeover(() => this.presence.repeat());
+    local?.onTakeover(() => this.presence.repeat());
   }
 
   /** Resolves when a replica answers the read. A local one may take as long as it needs to load. */
@@ -107,7 +102,7 @@ export class JobClient {
       }
     } catch (error) {
       if (signal.aborted) return undefined;
-      throw withOutcome(asLogLogError(error), 'none');
+      throw failureOf(call[0], error, 'none');
     }
   }
 
@@ -117,9 +112,7 @@ export class JobClient {
     const scope = new Scope(clock, 'the wait', { signal }, this.#scope.signal);
     const nextMs = clock.monotonicMs() + pollMs;
     try {
-      const outcome = await withRetries({ ...this.caller, closing: scope.signal }, holdMs, () =>
-        this.#endpoint.wait({ call, topic, timeoutMs: waitMsMax }, scope.signal),
-      );
+      const outcome = await this.#endpoint.wait(call, topic, scope.signal);
       const pauseMs = nextMs - clock.monotonicMs();
       if (isPending(outcome) && pauseMs > 0) await sleep(clock, pauseMs, scope.signal);
       return outcome;
@@ -133,13 +126,12 @@ export class JobClient {
    * another worker waits for a turn of the event loop.
    */
   renewalSession(): Session {
-    return new Session(this.caller, this.#endpoint, { timeoutMs: Infinity, isUrgent: true });
+    return new Session(this.#endpoint, { timeoutMs: Infinity, isUrgent: true });
   }
 
   /** The workers and event readers of all processes. */
   async clientLines(): Promise<string[]> {
-    const local = this.#host?.attendees.list() ?? [];
-    return namesIn([...(await this.#relayed.attendance()), ...local, this.presence.attendance]);
+    return namesIn([...(await this.#endpoint.attendance()), this.presence.attendance]);
   }
 
   /** Waits up to `timeoutMs` for the writes in progress, whose outcome would otherwise be unknown. */
@@ -155,9 +147,7 @@ export class JobClient {
         { jobs: names, count },
         'closing while jobs are running; they will run again',
       );
-    this.#scope.abort(
-      new LogLogError('CLOSED', 'LogLog is closed; close workers and queues first'),
-    );
+    this.#scope.abort(new LogLogError('CLOSED', 'LogLog is closed'));
     this.presence.close();
   }
 
@@ -180,14 +170,12 @@ export class JobClient {
     try {
       while (answered < readings.length) {
         const calls = readings.slice(answered, answered + operationsMax).map(({ call }) => call);
-        for (const outcome of await withRetries(this.caller, holdMs, () =>
-          this.#endpoint.read(calls),
-        ))
+        for (const outcome of await this.#endpoint.read(calls))
           readings[answered++]?.resolve(outcome);
       }
     } catch (error) {
-      const failure = withOutcome(asLogLogError(error), 'none');
-      for (const { reject } of readings.slice(answered)) reject(failure);
+      for (const { call, reject } of readings.slice(answered))
+        reject(failureOf(call[0], error, 'none'));
     }
   }
 }

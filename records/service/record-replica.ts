@@ -1,15 +1,14 @@
-/** The job store on one node: its state machine, the readers that wait for it, and the upkeep of an idle log. */
-import { Scope, sleep } from '../../common/call-scope.js';
+/** Keys, locks and jobs on one node: their state machine, the readers that wait for it, and the upkeep of an idle log. */
+import { Scope, sleep, timeoutMsMax } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import type { Clock } from '../../common/clock.js';
-import type { Neighbors } from '../../machine/space/admission.js';
+import type { Host } from '../../host/host.js';
 import { NoSpace } from '../../machine/failures.js';
 import { rawOf } from '../../machine/store/key-value-store.js';
 import type { CommandTerm, HostOptions, MachineOptions } from '../../machine/machine-options.js';
 import type { OpeningLimits } from '../../machine/machine-options.js';
-import { commandTerm } from '../../machine/machine-options.js';
-import type { MachineLog } from '../../machine/machine.js';
+import { commandTerm, opening } from '../../machine/machine-options.js';
 import { Machine } from '../../machine/machine.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Applied } from '../machine.js';
@@ -24,8 +23,8 @@ import { withData } from '../jobs/state/reads.js';
 import type { Outcome } from '../core/refusal.js';
 import { Transaction } from '../core/transaction.js';
 import { jobsVersions } from '../core/versions.js';
-import type { Wait, WriteReply } from './endpoint.js';
-import { isPending, isUnknown, waitMsMax } from './endpoint.js';
+import type { Wait, WriteReply } from './protocol.js';
+import { isPending, isUnknown, waitMsMax } from './protocol.js';
 import { FullLog } from '../../host/full-log.js';
 import { LogTime } from '../../host/log-time.js';
 import type { SpaceDemand } from './space-demand.js';
@@ -64,9 +63,7 @@ const lostHistoryMessage =
   'out of each data directory, start them, and call ' +
   `client.cursor('machine/${machineName}').save((await client.end()).end)`;
 
-export interface ReplicaOptions
-  extends Pick<MachineOptions<Applied>, 'directory' | 'store' | 'logger'>, OpeningLimits {
-  readonly neighbors?: Neighbors | undefined;
+export interface ReplicaOptions extends Pick<MachineOptions<Applied>, 'directory' | 'store'> {
   /**
    * Set if only the processes of the data directory can reach the node, to the monotonic time at which it began to start.
    * A live holder would have taken the directory over, so the time before that is no outage.
@@ -83,7 +80,7 @@ interface ReplicaParts extends UpkeepParts {
   readonly leases: RunningLeases;
 }
 
-export class JobReplica {
+export class RecordReplica {
   readonly machine: Machine<Applied>;
   readonly watches: Watches;
   readonly #client: Client;
@@ -97,10 +94,10 @@ export class JobReplica {
   readonly #scope: Scope;
 
   static async open(
-    log: MachineLog,
-    client: Client,
-    { neighbors, privateSinceMs, versions = jobsVersions, ...options }: ReplicaOptions,
-  ): Promise<JobReplica> {
+    { log, client, logger, neighbors }: Host,
+    { privateSinceMs, versions = jobsVersions, ...options }: ReplicaOptions,
+    signal: AbortSignal,
+  ): Promise<RecordReplica> {
     const { clock } = client.environment;
     const topics = new Topics(clock);
     const time = new LogTime(clock);
@@ -111,7 +108,8 @@ export class JobReplica {
     };
     const remedy =
       'remove jobs with queue.clean() or queue.drain(), events with queue.trimEvents(0), and keys with keys.delete()';
-    const host: HostOptions = {
+    const hosted: HostOptions & OpeningLimits = {
+      [opening]: { signal, timeoutMs: timeoutMsMax },
       [internal]: {
         neighbors,
         remedy,
@@ -123,7 +121,8 @@ export class JobReplica {
     };
     const machine = await Machine.open<Applied>(log, {
       ...options,
-      ...host,
+      ...hosted,
+      ...(logger !== undefined && { logger }),
       name: machineName,
       version: versions.length,
       apply(given) {
@@ -142,14 +141,14 @@ export class JobReplica {
         return applied;
       },
     });
-    const replica = new JobReplica({
+    const replica = new RecordReplica({
       machine,
       client,
       versions,
       topics,
       time,
       leases,
-      logger: options.logger,
+      logger,
     });
     if (privateSinceMs !== undefined)
       await replica.#limitOutage(privateSinceMs).catch(() => undefined);
@@ -232,7 +231,7 @@ export class JobReplica {
   }
 
   async close(): Promise<void> {
-    this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the job store of this node is closed'));
+    this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the replica on this node is closed'));
     this.#upkeep.close();
     this.#topics.notifyAll();
     this.watches.close();
@@ -253,7 +252,7 @@ export class JobReplica {
   #reading(timeMs = this.#time.nowMs): Transaction {
     if (this.#scope.reason !== undefined) throw this.#scope.reason;
     if (this.machine[internal].isRebuilding())
-      throw new LogLogError('UNAVAILABLE', 'the job store of this node is being rebuilt');
+      throw new LogLogError('UNAVAILABLE', 'the store of this node is being rebuilt');
     return new Transaction(rawOf(this.machine.store), timeMs, this.machine.version);
   }
 

@@ -6,13 +6,14 @@
  * again instead. The later operations of its source wait behind it, and those of other sources continue.
  */
 import { sleep } from '../../common/call-scope.js';
-import { asLogLogError, LogLogError, withOutcome } from '../../proto/errors.js';
+import { LogLogError } from '../../proto/errors.js';
 import { operationsMax } from '../core/limits.js';
 import type { Call } from '../operations.js';
+import { featureOf } from '../operations.js';
 import type { Outcome } from '../core/refusal.js';
-import type { Caller } from '../../host/attempts.js';
-import { withRetries } from './attempts.js';
-import type { Endpoint, WriteReply } from './endpoint.js';
+import type { Endpoint } from './endpoint.js';
+import { failureOf } from './failures.js';
+import type { WriteReply } from './protocol.js';
 import type { SpaceDemand } from './space-demand.js';
 import { demandOf, SpaceRefusal, strictest } from './space-demand.js';
 
@@ -26,8 +27,6 @@ const waitingMax = 2 ** 20;
 
 /** The average time between two attempts to store a result that was refused for disk space. */
 const spaceRetryMs = 500;
-
-const resultDemand: SpaceDemand = { use: 'result', expectedBytes: 0 };
 
 export interface SendOptions {
   /** The operations of one source keep their order. */
@@ -48,6 +47,7 @@ export interface SessionOptions {
 }
 
 interface Waiting {
+  readonly name: string;
   readonly json: string;
   readonly demand: SpaceDemand | undefined;
   readonly source: object | undefined;
@@ -56,7 +56,6 @@ interface Waiting {
 }
 
 export class Session {
-  readonly #caller: Caller;
   readonly #endpoint: Endpoint;
   readonly #timeoutMs: number;
   readonly #isUrgent: boolean;
@@ -71,16 +70,14 @@ export class Session {
   #sending: Promise<void> | undefined;
 
   constructor(
-    caller: Caller,
     endpoint: Endpoint,
     { timeoutMs, isUrgent = false, onNoSpace = () => {} }: SessionOptions,
   ) {
     this.#isUrgent = isUrgent;
     this.#onNoSpace = onNoSpace;
-    this.#caller = caller;
     this.#endpoint = endpoint;
     this.#timeoutMs = timeoutMs;
-    this.#id = caller.random.bytes(12).toString('base64url');
+    this.#id = endpoint.caller.random.bytes(12).toString('base64url');
   }
 
   /** Rejects with a SpaceRefusal while disk space is too short for this kind of operation. */
@@ -92,10 +89,11 @@ export class Session {
         throw new LogLogError('INVALID_ARGUMENT', message, { limit: callBytesMax });
       }
       if ((this.#postponed.get(source) ?? this.#waiting).length >= waitingMax) {
-        const message = `${waitingMax} job operations are waiting; await some before starting more`;
+        const message = `${waitingMax} operations on ${featureOf(call[0])} are waiting; await some before starting more`;
         throw new LogLogError('RESOURCE_EXHAUSTED', message, { limit: waitingMax });
       }
-      this.#enqueue({ json, demand: demandOf(call, expectedBytes), source, resolve, reject });
+      const demand = demandOf(call, expectedBytes);
+      this.#enqueue({ name: call[0], json, demand, source, resolve, reject });
       this.#sending ??= this.#sendAll();
     });
     return (this.#last = outcome);
@@ -115,7 +113,7 @@ export class Session {
     for (;;) {
       // The callers that the last answer has woken join this batch.
       await new Promise<void>((resolve) =>
-        this.#isUrgent ? resolve() : this.#caller.clock.soon(resolve),
+        this.#isUrgent ? resolve() : this.#endpoint.caller.clock.soon(resolve),
       );
       if (this.#waiting.length === 0) break;
       const batch = this.#nextBatch();
@@ -126,10 +124,10 @@ export class Session {
         else if (demand === undefined) throw new SpaceRefusal(reply.noSpace);
         else this.#refused(batch, demand, reply.noSpace);
       } catch (error) {
-        const failure = asLogLogError(error);
-        for (const { reject } of batch) reject(failure);
+        for (const { name, reject } of batch) reject(failureOf(name, error));
         // They have been waiting for the same outage.
-        for (const { reject } of this.#waiting.splice(0)) reject(withOutcome(failure, 'none'));
+        for (const { name, reject } of this.#waiting.splice(0))
+          reject(failureOf(name, error, 'none'));
       }
     }
     this.#sending = this.#last = undefined;
@@ -151,14 +149,7 @@ export class Session {
     const command = Buffer.from(
       `{"session":"${this.#id}","sequence":${this.#sequence},"calls":[${calls}]}`,
     );
-    return withRetries(this.#caller, this.#timeoutMs, async (isUncertain) => {
-      // The batch may have been applied, so it cannot be withdrawn, and its claims must not hold back the results.
-      const isRepeatedClaim = isUncertain && demand?.use === 'claim';
-      const reply = await this.#endpoint.write(command, isRepeatedClaim ? resultDemand : demand);
-      if (isUncertain && 'noSpace' in reply)
-        throw new LogLogError('RESOURCE_EXHAUSTED', reply.noSpace);
-      return reply;
-    });
+    return this.#endpoint.write(command, demand, this.#timeoutMs);
   }
 
   /** Only the operations that are the reason for the refusal fail or wait. The others are sent again. */
@@ -182,7 +173,7 @@ export class Session {
   #postpone(operation: Waiting): void {
     const { source } = operation;
     if (this.#postponed.has(source)) return this.#enqueue(operation);
-    const { clock, random, closing } = this.#caller;
+    const { clock, random, closing } = this.#endpoint.caller;
     const operations = [operation];
     this.#postponed.set(source, operations);
     const resume = (): void => {
@@ -197,7 +188,7 @@ export class Session {
     for (const [index, { resolve }] of batch.entries()) {
       const outcome = outcomes[index];
       if (outcome === undefined)
-        throw new LogLogError('INTERNAL', 'a job operation has no outcome', { outcome: 'unknown' });
+        throw new LogLogError('INTERNAL', 'an operation has no outcome', { outcome: 'unknown' });
       resolve(outcome);
     }
   }

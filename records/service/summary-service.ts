@@ -1,8 +1,7 @@
-/** Answers `loglog status` and the node's metrics with a summary of its replica of the job store. */
+/** Answers `loglog status` and the node's metrics with a summary of its replica of keys, locks and jobs. */
 import type { Clock } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
-import { jobSummaryService } from '../../proto/job-summary.js';
-import type { RelayHost } from '../../proto/relay.js';
+import type { RelayHandler } from '../../proto/relay.js';
 import type { Transaction } from '../core/transaction.js';
 import { summarize } from './summary.js';
 
@@ -19,29 +18,22 @@ export interface SummarizedReplica {
   reading(): Transaction;
 }
 
-/** Resolves with undefined if the log has no jobs machine, and must not create one. */
-type FindReplica = () => Promise<SummarizedReplica | undefined>;
-
-/** Serves until `closing` is aborted. */
-export function serveSummaries(
-  relays: RelayHost | undefined,
+/** `findReplica` resolves with undefined if the log has no jobs machine, and must not create one. */
+export function summaryHandler(
   clock: Clock,
-  closing: AbortSignal,
-  findReplica: FindReplica,
-): void {
-  if (relays === undefined) return;
+  findReplica: (signal: AbortSignal) => Promise<SummarizedReplica | undefined>,
+): RelayHandler {
   const summaries = new Summaries(clock);
-  const unregister = relays.register(jobSummaryService, async ({ log, right }) => {
+  return async ({ log, right }, signal) => {
     // The node has checked the permission that the call names, on the log that it names.
     if (log !== undefined || right !== 'read')
       throw new LogLogError('INVALID_ARGUMENT', 'the summary of jobs is a read of the default log');
-    const replica = await findReplica();
+    const replica = await findReplica(signal);
     if (replica === undefined) return Buffer.from('null');
     // A node that is cut off must not present its old state as current.
     await replica.machine.barrier({ timeoutMs: barrierTimeoutMs });
     return Buffer.from(await summaries.jsonOf(replica));
-  });
-  closing.addEventListener('abort', unregister, { once: true });
+  };
 }
 
 /** Concurrent callers share one count. */

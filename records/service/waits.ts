@@ -14,9 +14,10 @@ import { asLogLogError } from '../../proto/errors.js';
 import { notYet } from '../core/operation.js';
 import type { Call } from '../operations.js';
 import type { Outcome } from '../core/refusal.js';
-import { holdMs, isPermanent, unavailableFor } from './attempts.js';
-import type { Endpoint, KeyedWait, WatchReply, WatchRequest } from './endpoint.js';
-import { pollMs, watchChangesMax } from './endpoint.js';
+import type { Endpoint } from './endpoint.js';
+import { holdMs, isPermanent } from './endpoint.js';
+import type { KeyedWait, WatchReply, WatchRequest } from './protocol.js';
+import { pollMs, watchChangesMax } from './protocol.js';
 
 /** One that waits, and the one that replaces it. */
 const pollsMax = 2;
@@ -50,7 +51,8 @@ export class Waits {
   #attempts: Attempts | undefined;
   #unsupportedUntilMs = -Infinity;
 
-  constructor(caller: Caller, endpoint: Endpoint) {
+  constructor(endpoint: Endpoint) {
+    const { caller } = endpoint;
     this.#caller = caller;
     this.#endpoint = endpoint;
     this.#watch = this.#newWatch();
@@ -116,7 +118,7 @@ export class Waits {
     watch.polls += 1;
     if (watch.added.size > 0) this.#schedule();
     try {
-      const reply = await this.#endpoint.watch(request, closing);
+      const reply = await this.#endpoint.watch(request);
       this.#attempts = undefined;
       this.#receive(watch, reply);
       const leftMs = nextMs - clock.monotonicMs();
@@ -144,14 +146,14 @@ export class Waits {
     this.#watch = this.#newWatch();
   }
 
-  /** All waits fail once the job store has been unavailable for `holdMs`. */
+  /** All waits fail once no replica has answered for `holdMs`. */
   async #restartAfter(cause: LogLogError): Promise<void> {
     const watch = (this.#watch = this.#newWatch());
     watch.state = 'pausing';
     try {
       if (isPermanent(cause)) throw cause;
       this.#attempts ??= new Attempts(this.#caller, holdMs);
-      await this.#attempts.pauseAfter(cause, unavailableFor(holdMs));
+      await this.#attempts.pauseAfter(cause);
     } catch (error) {
       this.#rejectAll(asLogLogError(error));
     }

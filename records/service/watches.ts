@@ -11,8 +11,8 @@ import type { NotYet } from '../core/operation.js';
 import type { Call } from '../operations.js';
 import type { Outcome } from '../core/refusal.js';
 import type { Transaction } from '../core/transaction.js';
-import type { KeyedWait, WatchReply, WatchRequest } from './endpoint.js';
-import { isPending, waitMsMax } from './endpoint.js';
+import type { KeyedWait, WatchReply, WatchRequest } from './protocol.js';
+import { isPending, waitMsMax } from './protocol.js';
 
 /** A watch that has not been polled for this long is forgotten. */
 const silenceMsMax = 3 * waitMsMax;

@@ -1,12 +1,13 @@
 /** Raises the streams to the version of this release, which stops the gateways of earlier ones. */
 import type { Client } from '../../client/client.js';
+import { hostsOf } from '../../host/router.js';
 import { versionOf } from '../../host/versions.js';
 import { LogLogError } from '../../proto/errors.js';
 import { holdMs } from '../service/gateway.js';
 import type { StreamService } from '../service/stream-service.js';
 import { streamsVersions } from '../service/versions.js';
-import { hostsOf } from '../shards/forwarder.js';
 import { RelayClient } from '../shards/relay-client.js';
+import { streamsService } from '../shards/relay-frames.js';
 import type { CreateCommand } from '../state/stream-command.js';
 import { groupsVersion, limitsVersion, sessionsVersion } from '../state/stream-command.js';
 import { hasLimits } from '../state/stream-record.js';
@@ -70,7 +71,7 @@ async function checkNodes(client: Client, signal: AbortSignal): Promise<void> {
       throw refusal(`node ${node.id} runs LogLog ${node.version}; upgrade it first`);
   }
   const relay = new RelayClient(client, signal);
-  for (const node of hostsOf(await client.logs.list({ signal }), undefined)) {
+  for (const node of hostsOf(await client.logs.list({ signal }), streamsService)) {
     try {
       await relay.send({ log: undefined, node, timeoutMs: holdMs }, 'version', {});
     } catch (error) {

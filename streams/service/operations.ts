@@ -29,6 +29,9 @@ export type Perform = <Name extends Operation>(
   origin?: Ticketed,
 ) => Promise<ResultOf<Name>>;
 
+/** Returns undefined if this thread has no replica of the log, which is the default log if undefined. */
+export type Hosted = (log: string | undefined) => Perform | undefined;
+
 const operations: {
   readonly [Name in Operation]: (
     gateway: Gateway,

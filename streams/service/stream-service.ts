@@ -5,16 +5,15 @@
 import type { CallOptions } from '../../common/call-scope.js';
 import { Scope } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
-import { internal } from '../../client/internal.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import { isPlainName } from '../../common/stream-names.js';
-import type { Neighbors } from '../../machine/space/admission.js';
+import { Host } from '../../host/host.js';
+import type { Supervisor } from '../../host/supervisor.js';
 import type { MachineLog } from '../../machine/machine.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { RelayHandler, RelayHost } from '../../proto/relay.js';
 import { Forwarder } from '../shards/forwarder.js';
-import type { ShardDisks } from '../shards/hosted-shards.js';
+import type { ShardSettings } from '../shards/hosted-shards.js';
 import { HostedShards } from '../shards/hosted-shards.js';
 import { streamsService } from '../shards/relay-frames.js';
 import { relayHandler } from '../shards/relay-server.js';
@@ -27,28 +26,30 @@ import { routesIn, routesKey } from '../state/routes.js';
 import type { AppendCommand } from '../state/stream-command.js';
 import { Followers } from './followers.js';
 import type { AtPath, Gateway } from './gateway.js';
-import type { GatewaySettings } from './open-gateway.js';
-import type { Operation, Perform } from './operations.js';
+import type { Hosted, Operation, Perform } from './operations.js';
 import { isWrite } from './operations.js';
 import type { Reducer } from './reducer.js';
 import { Reductions } from './reductions.js';
-import type { RootGateway } from './root-gateway.js';
+import type { RootOptions, RootReplica } from './root-replica.js';
+import { superviseRoot } from './root-replica.js';
 
 const drainPollMs = 5;
 
 /** A process should exit within 5 s. Applications with longer handlers close their workers first. */
 const workersCloseMs = 1000;
 
-export interface ServiceSettings extends GatewaySettings {
-  /** The gateway of the default log. Without it, every operation is forwarded. */
-  readonly root: RootGateway | undefined;
-  readonly disks?: ShardDisks | undefined;
+export interface ServiceSettings extends ShardSettings {
+  readonly logger: Logger | undefined;
+  /** The options of the default log's gateway. Without them, every operation is forwarded. */
+  readonly root: RootOptions | undefined;
   readonly reducers?: ReadonlyMap<string, Reducer | null>;
   /** See `ThreadLimits`. */
   readonly readers?: Int32Array | undefined;
 }
 
 export class StreamService {
+  /** Further built-in machines of the node join it, and are closed with the streams. */
+  readonly host: Host;
   readonly client: Client;
   readonly router: ShardRouter;
   readonly clock: Clock;
@@ -56,58 +57,64 @@ export class StreamService {
   readonly followers: Followers;
   /** Reads that continue after a signal has ended the live readers, such as those that end at the tail. */
   readonly lastingReads: Followers;
-  /** Serves the processes of the node's data directory. */
-  readonly localHandler: RelayHandler;
   readonly reductions: Reductions;
   readonly logger: Logger | undefined;
-  readonly neighbors: Neighbors | undefined;
   /** The running workers. They are closed before the stores. */
   readonly workers = new Set<{ close(options: CallOptions): Promise<void> }>();
-  readonly #log: MachineLog;
-  readonly #root: RootGateway | undefined;
   readonly #scope: Scope;
-  readonly #shards: HostedShards | undefined;
-  /** Set if a node in this process serves these streams. */
-  readonly #host: RelayHost | undefined;
-  readonly #registrations: (() => void)[] = [];
+  #root: Supervisor<RootReplica> | undefined;
+  #shards: HostedShards | undefined;
   #writes = 0;
 
-  constructor(log: MachineLog, settings: ServiceSettings) {
-    const { root, disks, hotBytes, neighbors, reducers = new Map() } = settings;
-    const client = 'client' in log ? log.client() : log;
-    this.client = client;
-    ({ clock: this.clock, random: this.random } = client.environment);
-    this.logger = settings.logger;
-    this.neighbors = neighbors;
-    this.#log = log;
-    this.#root = root;
-    this.#scope = new Scope(this.clock, 'the streams', {});
-    const { closing } = this;
-    const hosted = (name: string | undefined): Perform | undefined =>
-      name === undefined ? root?.perform : this.#shards?.get(name);
-    this.router = new ShardRouter(root?.perform, new Forwarder(client, hosted, closing));
-    this.followers = new Followers(this.router.perform, this.clock, settings.readers);
-    this.lastingReads = new Followers(this.router.perform, this.clock);
-    this.localHandler = relayHandler(hosted, true);
-    this.reductions = new Reductions(this.router.perform, this.clock, reducers);
-    if (root === undefined) return;
-    if ('client' in log && internal in log) {
-      const logger = settings.logger ?? log.logger;
-      this.#shards = new HostedShards({
-        hotBytes,
-        neighbors,
-        logger,
-        client,
-        node: log.id,
-        disks,
-        closing,
-      });
-      this.#host = log[internal] as RelayHost;
-      this.register(streamsService, relayHandler(hosted));
+  /** Leaves nothing open if it fails. */
+  static async open(log: MachineLog, settings: ServiceSettings): Promise<StreamService> {
+    const service = new StreamService(new Host(log, settings.logger), settings);
+    try {
+      if (settings.root !== undefined) await service.#replicate(settings, settings.root);
+      await service.reductions.bind();
+      return service;
+    } catch (error) {
+      await service.close().catch(() => undefined);
+      throw error;
     }
-    // A machine that stops reports that itself, and the known routes remain valid.
-    this.#followRoutes(root.gateway).catch(() => {});
   }
+
+  private constructor(host: Host, { root, readers, reducers = new Map() }: ServiceSettings) {
+    this.host = host;
+    this.client = host.client;
+    ({ clock: this.clock, random: this.random } = host.client.environment);
+    this.logger = host.logger;
+    this.#scope = new Scope(this.clock, 'the streams', {});
+    const forwarder = new Forwarder(host.client, this.#hosted, this.closing);
+    this.router = new ShardRouter(root && this.#performOnRoot, forwarder);
+    this.followers = new Followers(this.router.perform, this.clock, readers);
+    this.lastingReads = new Followers(this.router.perform, this.clock);
+    this.reductions = new Reductions(this.router.perform, this.clock, reducers);
+  }
+
+  /** The gateway of the default log, if this thread has one and it is open. */
+  get gateway(): Gateway | undefined {
+    return this.#root?.replica?.gateway;
+  }
+
+  async #replicate(settings: ShardSettings, options: RootOptions): Promise<void> {
+    const { host } = this;
+    // The known routes remain valid while the machine is stopped.
+    this.#root = await superviseRoot(host, settings.hotBytes, options, (gateway) => {
+      this.#followRoutes(gateway).catch(() => {});
+    });
+    if (host.node !== undefined) this.#shards = new HostedShards(host, settings);
+    this.#shards?.setLogs(this.router.routes.flatMap(({ logs }) => logs));
+    host.serve(streamsService, relayHandler(this.#hosted));
+  }
+
+  /** While the gateway is being replaced, calls fail with the reason. */
+  readonly #performOnRoot: Perform = (name, request, signal, origin) =>
+    this.#root?.replica?.perform(name, request, signal, origin) ??
+    Promise.reject(this.closing.reason ?? this.#root?.failure);
+
+  readonly #hosted: Hosted = (log) =>
+    log === undefined ? this.#root && this.#performOnRoot : this.#shards?.get(log);
 
   /** Refuses to change the stream of a schedule, whose own writes go to the router. */
   readonly perform: Perform = (name, request, signal) => {
@@ -119,11 +126,6 @@ export class StreamService {
     result.then(this.#onWritten, this.#onWritten);
     return result;
   };
-
-  /** Registers a service with the node of these streams, if there is one, until they are closed. */
-  register(name: string, handler: RelayHandler): void {
-    if (this.#host !== undefined) this.#registrations.push(this.#host.register(name, handler));
-  }
 
   /** Aborted when the streams are closed. */
   get closing(): AbortSignal {
@@ -149,15 +151,9 @@ export class StreamService {
   async close(): Promise<void> {
     this.followers.close();
     if (this.workers.size > 0) await this.#closeWorkers();
-    for (const unregister of this.#registrations) unregister();
     this.#scope.abort(new LogLogError('CLOSED', 'the streams are closed'));
     this.lastingReads.close();
-    await this.#shards?.closed();
-    try {
-      await this.#root?.gateway.close();
-    } finally {
-      if (this.client !== this.#log) await this.client.close();
-    }
+    await this.host.close();
   }
 
   async #followRoutes({ parts: { machine } }: Gateway): Promise<void> {

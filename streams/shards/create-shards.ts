@@ -5,6 +5,7 @@
 import type { CallOptions } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
+import { hostsOf } from '../../host/router.js';
 import { shown } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ListLogsReply } from '../../proto/logs.js';
@@ -15,7 +16,6 @@ import type { Perform } from '../service/operations.js';
 import type { Route } from '../state/stream-command.js';
 import { nameBytesMax } from '../state/stream-limits.js';
 import { enableTiering } from '../tiering/enable.js';
-import { hostsOf } from './forwarder.js';
 import { streamsService } from './relay-frames.js';
 import { anyStreamIn } from './unrouted-shard.js';
 
@@ -120,7 +120,7 @@ async function settledPlacement(client: Client): Promise<ListLogsReply> {
   for (;;) {
     const placement = await client.logs.list();
     if (
-      hostsOf(placement, undefined).length === placement.nodes.length ||
+      hostsOf(placement, streamsService).length === placement.nodes.length ||
       clock.monotonicMs() > endMs
     )
       return placement;
@@ -138,7 +138,7 @@ function checkCapacity(placement: ListLogsReply, route: Route): void {
     throw rejected(
       `log ${restored.name} has an unregistered replica; run 'loglog logs adopt' first`,
     );
-  const hosts = hostsOf(placement, undefined);
+  const hosts = hostsOf(placement, streamsService);
   const replicas = nodes.length < 3 ? 1 : 3;
   if (hosts.length < replicas) {
     throw rejected(

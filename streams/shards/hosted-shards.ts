@@ -1,14 +1,14 @@
 /** Runs a gateway for each shard that has a replica on this node, and follows the moves of their logs. */
-import { deferred, Scope, sleep, timeoutMsMax, untilAborted } from '../../common/call-scope.js';
-import type { Client } from '../../client/client.js';
+import { Scope, sleep, timeoutMsMax, untilAborted } from '../../common/call-scope.js';
 import { internal } from '../../client/internal.js';
+import type { Host } from '../../host/host.js';
+import type { Replica } from '../../host/supervisor.js';
+import { Supervisor } from '../../host/supervisor.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
 import type { StateDisk } from '../../machine/store/state-disk.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { LogInfo } from '../../proto/logs.js';
-import type { Gateway } from '../service/gateway.js';
-import type { GatewaySettings } from '../service/open-gateway.js';
 import { openGateway } from '../service/open-gateway.js';
 import type { Perform } from '../service/operations.js';
 import { performOn } from '../service/operations.js';
@@ -25,31 +25,45 @@ export interface ShardDisks {
   remove(id: string): Promise<void>;
 }
 
-export interface ShardHost extends GatewaySettings {
-  readonly client: Client;
-  readonly node: string;
+export interface ShardSettings {
+  readonly hotBytes: number;
   /** Undefined for stores in memory. */
-  readonly disks: ShardDisks | undefined;
-  readonly closing: AbortSignal;
+  readonly disks?: ShardDisks | undefined;
+}
+
+interface Shard extends Replica {
+  readonly perform: Perform;
 }
 
 export class HostedShards {
-  readonly #host: ShardHost;
-  /** By log name, once they have caught up. */
-  readonly #serving = new Map<string, Perform>();
-  /** By log id, until their stores are closed. */
-  readonly #running = new Map<string, { readonly scope: Scope; readonly ended: Promise<void> }>();
+  readonly #host: Host;
+  readonly #settings: ShardSettings;
+  readonly #scope: Scope;
+  /** By log name. */
+  readonly #shards = new Map<string, { id: string; supervisor: Supervisor<Shard> }>();
+  /** By log id, the shards that have moved away and whose stores are still open. */
+  readonly #closing = new Map<string, Promise<void>>();
   /** Ids of logs that are known to have no store here. */
   readonly #absent = new Set<string>();
   #logs: readonly string[] = [];
   #polling: Promise<void> | undefined;
 
-  constructor(host: ShardHost) {
+  /** The shards are closed with the host. */
+  constructor(host: Host, settings: ShardSettings) {
     this.#host = host;
+    this.#settings = settings;
+    this.#scope = new Scope(host.client.environment.clock, 'the shards', {});
+    host.onClose(async () => {
+      this.#scope.abort(new LogLogError('CLOSED', 'the streams are closed'));
+      await this.#polling;
+      for (const log of this.#shards.keys()) this.#stop(log);
+      await Promise.all(this.#closing.values());
+    });
   }
 
+  /** Undefined until the shard has caught up. */
   get(log: string): Perform | undefined {
-    return this.#serving.get(log);
+    return this.#shards.get(log)?.supervisor.replica?.perform;
   }
 
   /** The logs of all routes. Without any, nothing runs in the background. */
@@ -58,110 +72,98 @@ export class HostedShards {
     if (logs.length > 0) this.#polling ??= this.#poll();
   }
 
-  /** Resolves after `closing` is aborted, when all stores are closed. */
-  async closed(): Promise<void> {
-    await this.#polling;
-    await Promise.all([...this.#running.values()].map(({ ended }) => ended));
-  }
-
   async #poll(): Promise<void> {
-    const { client, closing } = this.#host;
-    while (!closing.aborted) {
+    const { client } = this.#host;
+    const { signal } = this.#scope;
+    while (!signal.aborted) {
+      let pauseMs = pollMs;
       try {
-        const { logs } = await client.logs.list({ linearizable: false, signal: closing });
+        const { logs } = await client.logs.list({ linearizable: false, signal });
         await this.#reconcile(logs.filter(({ name }) => this.#logs.includes(name)));
-        await sleep(client.environment.clock, pollMs, closing);
       } catch (error) {
-        await this.#pauseAfter(error, closing);
+        this.#warn(error);
+        pauseMs = retryMs;
       }
+      await sleep(client.environment.clock, pauseMs, signal).catch(() => {});
     }
   }
 
   async #reconcile(logs: readonly LogInfo[]): Promise<void> {
-    const { node, disks } = this.#host;
-    const local = logs.filter(({ replicas }) => replicas.some((replica) => replica.node === node));
-    for (const [id, { scope }] of this.#running) {
-      if (!local.some((log) => log.id === id))
-        scope.abort(new LogLogError('CLOSED', 'the shard has moved'));
-    }
+    const isLocal = ({ replicas }: LogInfo): boolean =>
+      replicas.some(({ node }) => node === this.#host.node);
+    const local = logs.filter(isLocal);
+    for (const [name, { id }] of this.#shards)
+      if (!local.some((log) => log.id === id)) this.#stop(name);
     for (const { name, id } of local)
-      if (id !== undefined && !this.#running.has(id)) this.#start(name, id);
-    for (const { id, state, leader } of logs) {
+      if (id !== undefined && !this.#shards.has(name) && !this.#closing.has(id))
+        this.#start(name, id);
+    for (const { id, state, leader } of logs.filter((log) => !isLocal(log))) {
       // Unless other nodes serve the shard, this store may be its last copy: a restored catalogue can predate a move.
       if (state !== 'ready' || leader === undefined) continue;
-      if (
-        id === undefined ||
-        this.#running.has(id) ||
-        this.#absent.has(id) ||
-        local.some((log) => log.id === id)
-      )
-        continue;
-      await disks?.remove(id);
+      if (id === undefined || this.#closing.has(id) || this.#absent.has(id)) continue;
+      await this.#settings.disks?.remove(id);
       this.#absent.add(id);
     }
   }
 
   #start(log: string, id: string): void {
-    const { client, closing } = this.#host;
-    const scope = new Scope(client.environment.clock, 'the shard', {}, closing);
-    const ended = this.#run(log, id, scope)
-      .catch((error: unknown) => this.#pauseAfter(error, scope.signal, log))
-      .finally(() => {
-        scope.end();
-        this.#running.delete(id);
-      });
-    this.#absent.delete(id);
-    this.#running.set(id, { scope, ended });
-  }
-
-  async #run(log: string, id: string, scope: Scope): Promise<void> {
-    const { signal } = scope;
-    const { disks, logger, hotBytes, neighbors } = this.#host;
-    const client = this.#host.client[internal].openLog(log);
-    const settings = {
-      logger,
-      neighbors,
-      cacheBytes,
-      hotBytes: Math.ceil(hotBytes / this.#logs.length),
-    };
-    try {
-      const gateway = await openGateway(client, settings, {
-        store: async (owner) =>
-          KeyValueStore.open((await disks?.open(id, owner)) ?? null, cacheBytes),
-        // Loading takes as long as the shard is large. Other replicas serve it meanwhile.
-        [opening]: { signal, timeoutMs: timeoutMsMax },
-        ...(logger !== undefined && { logger }),
-      });
-      await this.#serve(log, gateway, signal);
-      await gateway.close();
-    } finally {
-      await client.close({ timeoutMs: 0 });
-    }
-  }
-
-  /** After a move, writes in progress complete through the other replicas, so that their outcome is known. */
-  async #serve(log: string, gateway: Gateway, signal: AbortSignal): Promise<void> {
-    const perform = performOn(gateway);
-    const drained = deferred<void>();
-    let active = 0;
-    this.#serving.set(log, (name, request, cancel, origin) => {
-      active += 1;
-      return perform(name, request, cancel, origin).finally(() => {
-        active -= 1;
-        if (active === 0 && signal.aborted) drained.resolve();
-      });
+    const supervisor = new Supervisor(this.#host.client.environment.clock, {
+      open: (signal) => this.#open(log, id, signal),
+      onFailure: (error) => this.#warn(error, log),
     });
-    await untilAborted(deferred().promise, signal).catch(() => {});
-    this.#serving.delete(log);
-    gateway.parts.watchers.close();
-    if (active > 0) await untilAborted(drained.promise, this.#host.closing).catch(() => {});
+    this.#absent.delete(id);
+    this.#shards.set(log, { id, supervisor });
   }
 
-  async #pauseAfter(error: unknown, signal: AbortSignal, log?: string): Promise<void> {
-    if (signal.aborted) return;
-    const { client, logger } = this.#host;
-    const { code, message } = asLogLogError(error);
-    logger?.warn({ log, code, reason: message }, 'cannot open stream shard; retrying');
-    await sleep(client.environment.clock, retryMs, signal).catch(() => {});
+  #stop(log: string): void {
+    const shard = this.#shards.get(log);
+    if (shard === undefined) return;
+    this.#shards.delete(log);
+    const closed = shard.supervisor.close().catch((error: unknown) => this.#warn(error, log));
+    this.#closing.set(
+      shard.id,
+      closed.then(() => void this.#closing.delete(shard.id)),
+    );
+  }
+
+  async #open(log: string, id: string, signal: AbortSignal): Promise<Shard> {
+    const { logger, neighbors } = this.#host;
+    const { disks } = this.#settings;
+    const client = this.#host.client[internal].openLog(log);
+    const closeClient = (): Promise<void> => client.close({ timeoutMs: 0 });
+    const hotBytes = Math.ceil(this.#settings.hotBytes / this.#logs.length);
+    const settings = { logger, neighbors, cacheBytes, hotBytes };
+    const gateway = await openGateway(client, settings, {
+      store: async (owner) =>
+        KeyValueStore.open((await disks?.open(id, owner)) ?? null, cacheBytes),
+      // Loading takes as long as the shard is large. Other replicas serve it meanwhile.
+      [opening]: { signal, timeoutMs: timeoutMsMax },
+      ...(logger !== undefined && { logger }),
+    }).catch((error: unknown) => closeClient().then(() => Promise.reject(error)));
+    const perform = performOn(gateway);
+    let active = 0;
+    let onIdle = (): void => {};
+    return {
+      machine: gateway.parts.machine,
+      perform(name, request, cancel, origin) {
+        active += 1;
+        return perform(name, request, cancel, origin).finally(() => {
+          if ((active -= 1) === 0) onIdle();
+        });
+      },
+      // After a move, writes in progress complete through the other replicas, so that their outcome is known.
+      close: async () => {
+        gateway.parts.watchers.close();
+        const idle = new Promise<void>((resolve) => (onIdle = resolve));
+        if (active > 0) await untilAborted(idle, this.#scope.signal).catch(() => {});
+        await gateway.close().finally(closeClient);
+      },
+    };
+  }
+
+  #warn(error: unknown, log?: string): void {
+    if (this.#scope.reason !== undefined) return;
+    const { code, message: reason } = asLogLogError(error);
+    this.#host.logger?.warn({ log, code, reason }, 'cannot open stream shard; retrying');
   }
 }

@@ -1,10 +1,10 @@
 /** Sends an operation to one node, once. The small appends of one turn of the event loop share a call. */
 import { sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
-import { internal } from '../../client/internal.js';
+import type { Delivery, ServicePolicy } from '../../host/router.js';
+import { Router } from '../../host/router.js';
 import { identifyAcrossCopies } from '../../proto/copies.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
-import type { LocalRelay } from '../../proto/local-relay.js';
 import type { RelayRight } from '../../proto/relay.js';
 import type { Operation } from '../service/operations.js';
 import { isWrite } from '../service/operations.js';
@@ -26,10 +26,14 @@ import {
 
 const batchedBytesMax = 16 * 2 ** 10;
 
-/** Calls that wait for new data or work, per node. A connection may be limited to 1,024 calls, and writes need some. */
-export const waitsPerNodeMax = 768;
+/** Each node has replicas of other logs, so the leader of the default log is no better than the rest. */
+const policy: ServicePolicy = {
+  service: streamsService,
+  prefersLeader: false,
+  unservedMessage: 'none of its nodes serves streams; start them with --streams',
+};
 
-/** The interval of the readers and workers beyond that. */
+/** The interval of the readers and workers that exceed the router's budget of long polls. */
 const pollMs = 1000;
 
 /** Local calls are cheap, and with several in flight, the two threads work concurrently. */
@@ -38,16 +42,9 @@ const localFramesMax = 64;
 /** Sessions that are kept for later calls. */
 const idleSessionsMax = 64;
 
-export interface RelayTarget {
-  /** Undefined for the default log. */
-  readonly log: string | undefined;
-  /** A local relay has no timeout and no limit on waiting calls. */
-  readonly node: string | LocalRelay;
-  readonly timeoutMs: number;
+export interface RelayTarget extends Delivery {
   /** Whether a write gets a ticket, which requires version 5 of the log's streams. */
   readonly isTicketed?: boolean;
-  /** See `RelayCall`. */
-  readonly failsOver?: boolean;
 }
 
 /** A write with an unknown outcome, which revoking its ticket determines. */
@@ -78,17 +75,14 @@ interface Batch {
 }
 
 export class RelayClient {
-  readonly #client: Client;
-  readonly #signal: AbortSignal;
+  readonly router: Router;
   /** By log, the batch that further appends can join. */
   readonly #batches = new Map<string | undefined, Batch>();
-  readonly #waits = new Map<RelayTarget['node'], number>();
   /** The last ticket of each session that has no call in flight. */
   readonly #idle: Ticket[] = [];
 
   constructor(client: Client, signal: AbortSignal) {
-    this.#client = client;
-    this.#signal = signal;
+    this.router = new Router(client, policy, signal);
   }
 
   /** Only a local relay passes `signal` on. */
@@ -120,28 +114,25 @@ export class RelayClient {
   }
 
   /** Beyond the limit, the fields of `poll` make the call return at once. */
-  async #wait<Result>(
+  #wait<Result extends object>(
     target: RelayTarget,
     name: Operation,
     request: object,
     poll: object,
     isEmpty: (result: Result) => boolean,
   ): Promise<Result> {
-    const { clock } = this.#client.environment;
+    const { clock, closing } = this.router.caller;
     const nextPollMs = clock.monotonicMs() + pollMs;
-    const waits = (): number => this.#waits.get(target.node) ?? 0;
-    const slots = waits() < waitsPerNodeMax ? 1 : 0;
-    this.#waits.set(target.node, waits() + slots);
-    const result = (await this.#read(
-      target,
-      name,
-      slots > 0 ? request : { ...request, ...poll },
-    ).finally(() => this.#waits.set(target.node, waits() - slots))) as Result;
-    const leftMs = nextPollMs - clock.monotonicMs();
-    // A worker's wait can be short on purpose.
-    if (isEmpty(result) && leftMs > 0 && (slots === 0 || name === 'page'))
-      await sleep(clock, leftMs, this.#signal);
-    return result;
+    const signal = this.router.pollSignal(target.log);
+    return this.router.waitsAt(target.node as string).run(async (canWait) => {
+      const sent = canWait ? request : { ...request, ...poll };
+      const result = (await this.#read(target, name, sent, signal)) as Result;
+      const leftMs = nextPollMs - clock.monotonicMs();
+      // A worker's wait can be short on purpose.
+      if (isEmpty(result) && leftMs > 0 && (!canWait || name === 'page'))
+        await sleep(clock, leftMs, closing);
+      return result;
+    });
   }
 
   async #read(
@@ -165,7 +156,7 @@ export class RelayClient {
       batch.writes.push({ tag, value, resolve, reject });
       if (isJoining) return;
       this.#batches.set(target.log, batch);
-      if (isSmall) this.#client.environment.clock.soon(() => this.#flush(batch));
+      if (isSmall) this.router.caller.clock.soon(() => this.#flush(batch));
       else this.#flush(batch);
     });
   }
@@ -219,22 +210,16 @@ export class RelayClient {
   #nextTicket(): Ticket {
     const last = this.#idle.pop();
     if (last !== undefined) return [last[0], last[1] + 1];
-    return [this.#client.environment.random.bytes(12).toString('base64url'), 1];
+    return [this.router.caller.random.bytes(12).toString('base64url'), 1];
   }
 
   async #call(
-    { log, node, timeoutMs, failsOver = false }: RelayTarget,
+    target: RelayTarget,
     right: RelayRight,
     payload: Buffer,
     signal?: AbortSignal,
   ): Promise<Frame[]> {
-    const service = streamsService;
-    if (typeof node !== 'string')
-      return decodeFrames(await node.call({ service, log, right, payload }, signal));
-    const client = log === undefined ? this.#client : this.#client.log(log);
-    const limits = { timeoutMs, signal: this.#signal };
-    const call = { node, service, right, payload, failsOver };
-    return decodeFrames(await client[internal].relay(call, limits));
+    return decodeFrames(await this.router.send(target, right, payload, signal));
   }
 }
 

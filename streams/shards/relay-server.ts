@@ -1,11 +1,13 @@
 /** Runs the operations that other gateways forward to this node. They have authorized the original request. */
 import { shown } from '../../common/option-types.js';
+import type { ServiceHandler } from '../../host/host.js';
+import { WaitBudget } from '../../host/wait-budget.js';
 import { streamPages } from '../../proto/buffer-owners.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { RelayedCall, RelayHandler } from '../../proto/relay.js';
-import type { Operation, Perform } from '../service/operations.js';
+import type { RelayedCall } from '../../proto/relay.js';
+import type { Hosted, Operation, Perform } from '../service/operations.js';
 import { isOperation, isWrite } from '../service/operations.js';
-import type { PageRequest, StreamPage } from '../service/read-operations.js';
+import type { PageRequest } from '../service/read-operations.js';
 import { appendsIn } from '../state/append-batch.js';
 import { groupsMax } from '../state/groups.js';
 import { claimsMax } from '../state/leases.js';
@@ -25,21 +27,10 @@ import {
 /** The most calls that wait for new data. The rest of the node's limit remains for writes; further readers poll. */
 const waitingMax = 3000;
 
-/**
- * `hosted` returns undefined for a log whose streams this node does not have. Calls from the processes of the node's own
- * data directory are local: they can be cancelled, so only the gateway's limit of live readers applies to them.
- */
-export function relayHandler(
-  hosted: (log: string | undefined) => Perform | undefined,
-  isLocal = false,
-): RelayHandler {
-  let waiting = 0;
-  const wait = async (perform: Perform, request: PageRequest): Promise<StreamPage> => {
-    if (waiting >= waitingMax) return perform('page', { ...request, mode: 'now' });
-    waiting += 1;
-    return perform('page', request).finally(() => (waiting -= 1));
-  };
-  return async (call, signal) => {
+/** The gateway's own limit of live readers applies to local calls too. */
+export function relayHandler(hosted: Hosted): ServiceHandler {
+  const waits = new WaitBudget(waitingMax);
+  return async (call, signal, isLocal) => {
     const perform = hosted(call.log);
     if (perform === undefined)
       throw new LogLogError(
@@ -57,7 +48,7 @@ export function relayHandler(
         const name = checkedOperation(call, frame, frames.length);
         const request = frame.value as PageRequest;
         const value = await (name === 'page' && request.mode === 'wait' && !isLocal
-          ? wait(perform, request)
+          ? waits.run((canWait) => perform('page', canWait ? request : { ...request, mode: 'now' }))
           : perform(name, request, isLocal ? signal : undefined, ticket && { ticket, slot }));
         const reply = encodeFrame(resultFrame(value));
         if ('bytes' in value && value.bytes !== undefined) streamPages.release(value.bytes);

@@ -78,7 +78,8 @@ export class Groups {
   constructor(service: StreamService) {
     this.#service = service;
     this.#recentBacklogs = recentBacklogs(service);
-    service.register(groupSamplesService, async () => {
+    if (service.gateway === undefined) return;
+    service.host.serve(groupSamplesService, async () => {
       const samples = (await this.#recentBacklogs()).map(
         ({ group: { name }, lag }): GroupSample => ({ name, lag }),
       );

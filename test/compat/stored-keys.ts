@@ -11,7 +11,7 @@ import type { Test } from 'tap';
 import { quiet } from '../../common/logger.js';
 import type { Client, KeyEntry, LogLog } from '../../index.js';
 import { LogLogError, open } from '../../index.js';
-import { RelayedEndpoint } from '../../records/service/relay.js';
+import { Endpoint } from '../../records/service/endpoint.js';
 import * as stores from '../../records/keys/stores/index.js';
 import { KeySpace } from '../../records/keys/stores/key-space.js';
 import { Sessions } from '../../records/keys/stores/sessions.js';
@@ -127,8 +127,8 @@ async function serveAt(t: Test, directory: string, omitted: readonly string[], n
 async function checkSessions(t: Test, loglog: LogLog, stored: StoredKeys): Promise<void> {
   const { client, keys, streams } = loglog;
   const closing = new AbortController();
-  const jobs = new RelayedEndpoint(client, closing.signal);
-  const reply = await jobs.write(Buffer.from(stored.command), undefined);
+  const jobs = new Endpoint(client, closing.signal);
+  const reply = await jobs.write(Buffer.from(stored.command), undefined, 30_000);
   t.match(reply, { outcomes: [{ value: { json: '5' } }] }, 'the stored outcome of the command');
   t.equal((await keys.get('counter'))?.value, 5);
   t.equal(await textOf(streams.read('orders')), 'once');

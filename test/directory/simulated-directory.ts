@@ -9,10 +9,11 @@ import { Attachment } from '../../embed/directory/attachment.js';
 import { clientOf } from '../../embed/directory/connect.js';
 import type { DirectorySystem, OwnerParts } from '../../embed/directory/contender.js';
 import { contend } from '../../embed/directory/contender.js';
-import { host } from '../../embed/directory/hosting.js';
+import { serveMachines } from '../../embed/directory/hosting.js';
 import type { Link, LinkToOwner, LinkToProcess } from '../../embed/directory/link.js';
 import type { Plan, SharedOptions } from '../../embed/directory/plan.js';
 import { linkPair } from '../../embed/directory/port-link.js';
+import type { Host } from '../../host/host.js';
 import { Streams } from '../../index.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { ProcessClock } from '../../testing/process-clock.js';
@@ -48,6 +49,8 @@ export class SimulatedDirectory {
   neverStarts = false;
   /** If set, no owner can create its socket. */
   socketFailure: Error | undefined;
+  /** Called with the host of each owner, before it serves. */
+  onHost: (host: Host) => void = () => {};
   #count = 0;
 
   static async start(seed: number, size: number): Promise<SimulatedDirectory> {
@@ -277,14 +280,14 @@ export class SharingProcess {
         createClient({ transport: others, clock, random, seeds: [address], localNode: id }),
     };
     try {
-      await host(hosted, {
+      await serveMachines(hosted, {
         ...parts,
         clock,
         directory: undefined,
         options: { id, ...options },
         loss: () => undefined,
         onFullDisk() {},
-        onReady() {},
+        onReady: (host) => world.onHost(host),
       });
     } finally {
       await node.stop();

@@ -4,12 +4,10 @@ import { internal } from '../../client/internal.js';
 import { quiet } from '../../common/logger.js';
 import type { Client, Command, NodeOptions } from '../../index.js';
 import { Machine, Streams } from '../../index.js';
-import { JobHost } from '../../records/service/record-host.js';
+import { HostedRecords } from '../jobs/hosted-records.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
 import type { LogLogError } from '../../proto/errors.js';
-import { upgradeIfNew } from '../../streams/service/versions.js';
-import { RootGateway } from '../../streams/service/root-gateway.js';
 import { StreamService } from '../../streams/service/stream-service.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import { ProcessClock } from '../../testing/process-clock.js';
@@ -123,17 +121,15 @@ export class App {
     const log = relays ? { id: this.name, client, [internal]: relays } : client();
     const common = { store: () => opened };
     if (name === 'streams') {
-      const settings = { logger, hotBytes: Infinity };
-      const root = await RootGateway.open(log, settings, { logger, store, ...patient });
-      const service = new StreamService(log, { ...settings, root, disks: undefined });
-      await upgradeIfNew(root.gateway, service.closing).catch(() => undefined);
+      const settings = { logger, hotBytes: Infinity, root: { store, ...patient } };
+      const service = await StreamService.open(log, settings);
       const streams = Reflect.construct(Streams, [{ service }]) as Streams;
-      const machine = async () => root.gateway.parts.machine as Machine<unknown>;
+      const machine = async () => service.gateway?.parts.machine as Machine<unknown>;
       return { ...common, machine, write: (fact) => streams.create(fact) };
     }
     if (name === 'jobs') {
       const own = client();
-      const host = new JobHost({ log, client: own, relays: undefined, logger, store });
+      const host = new HostedRecords(relays ? { id: this.name, client } : log, { logger, store });
       await host.open().catch(async (error: unknown) => {
         await host.close();
         throw error;

@@ -3,11 +3,10 @@ import t from 'tap';
 import { deferred } from '../../common/call-scope.js';
 import { LogLogError } from '../../index.js';
 import type { Lock, LockOptions } from '../../records/locks/locks.js';
-import { holdMs, withRetries } from '../../records/service/attempts.js';
+import { Endpoint, holdMs } from '../../records/service/endpoint.js';
 import { sessionMs } from '../../records/machine.js';
 import { ProcessClock } from '../../testing/process-clock.js';
-import { seededRandom } from '../../testing/seeded-random.js';
-import { VirtualClock } from '../../testing/virtual-clock.js';
+import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { firstSeed } from '../harness/seeds.js';
 import type { JobProcess } from './job-cluster.js';
 import { JobCluster, queue } from './job-cluster.js';
@@ -154,15 +153,21 @@ t.test('a host reopens a replica that repeated damage has stopped', async (t) =>
 });
 
 t.test('a call is not repeated after a pause in which its session has expired', async (t) => {
-  const time = new VirtualClock();
-  const clock = new ProcessClock(time, 0);
-  const caller = { clock, random: seededRandom(firstSeed), closing: new AbortController().signal };
+  const cluster = await SimulatedCluster.start({ seed: firstSeed });
+  const clock = new ProcessClock(cluster.clock, 0);
   let attempts = 0;
-  const call = withRetries(caller, holdMs, async () => {
-    if ((attempts += 1) > 1) return;
-    clock.pause(sessionMs);
-    throw new LogLogError('UNAVAILABLE', 'the connection was lost', { outcome: 'unknown' });
+  const endpoint = new Endpoint(cluster.client('process', clock), new AbortController().signal, {
+    id: 'n1',
+    isUsable: true,
+    isOwner: false,
+    onTakeover() {},
+    async call() {
+      if ((attempts += 1) > 1) return Buffer.from('{"outcomes":[]}');
+      clock.pause(sessionMs);
+      throw new LogLogError('UNAVAILABLE', 'the connection was lost', { outcome: 'unknown' });
+    },
   });
-  await t.rejects(time.run(call), { code: 'UNAVAILABLE', outcome: 'unknown' });
+  const call = endpoint.write(Buffer.from('{}'), undefined, holdMs);
+  await t.rejects(cluster.clock.run(call), { code: 'UNAVAILABLE', outcome: 'unknown' });
   t.equal(attempts, 1);
 });

@@ -8,8 +8,8 @@ import type { NodeOptions } from '../../index.js';
 import { LogLogError, Streams } from '../../index.js';
 import { Keys } from '../../records/keys/keys.js';
 import { Locks } from '../../records/locks/locks.js';
-import { callOf, JobClient, resultOf } from '../../records/service/record-client.js';
-import { JobHost } from '../../records/service/record-host.js';
+import { callOf, RecordClient, resultOf } from '../../records/service/record-client.js';
+import { HostedRecords } from './hosted-records.js';
 import type { Session } from '../../records/service/session.js';
 import type { OperationName, RequestOf, ResultOf } from '../../records/operations.js';
 import { StoreDamaged } from '../../machine/failures.js';
@@ -24,19 +24,19 @@ export const queue = 'bull:work';
 
 export type NewJob = Partial<RequestOf<'add'>['jobs'][number]>;
 
-/** It calls the job store as BullMQ's backend does. */
+/** It calls the machine as BullMQ's backend does. */
 export class JobProcess {
   readonly name: string;
   readonly clock: ProcessClock;
-  readonly jobs: JobClient;
+  readonly jobs: RecordClient;
   readonly locks: Locks;
   readonly keys: Keys;
   isAlive = true;
 
-  constructor(name: string, clock: ProcessClock, client: Client, host?: JobHost) {
+  constructor(name: string, clock: ProcessClock, client: Client, host?: HostedRecords) {
     this.name = name;
     this.clock = clock;
-    this.jobs = new JobClient(client, host);
+    this.jobs = new RecordClient(client, undefined, host?.relay);
     this.locks = new Locks(this.jobs);
     this.keys = new Keys(this.jobs);
   }
@@ -91,7 +91,7 @@ export class JobProcess {
 
 interface Member {
   readonly process: JobProcess;
-  readonly host: JobHost;
+  readonly host: HostedRecords;
   disk: MemoryStateDisk | undefined;
   store?: KeyValueStore;
 }
@@ -239,10 +239,8 @@ export class JobCluster {
     const error = (fields: object, message: string) =>
       void this.errors.push(`${message} ${JSON.stringify(fields)}`);
     const client = this.#clientOn(id);
-    const host = new JobHost({
-      log: { id, client: () => this.#clientOn(id) },
-      client,
-      relays: { register },
+    const node = { id, client: () => this.#clientOn(id), [internal]: { register } };
+    const host = new HostedRecords(node, {
       logger: { ...quiet, error },
       // A small cache, so that the store is written and read often.
       store: async () => {

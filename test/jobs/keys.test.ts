@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
-import { JobHost } from '../../records/service/record-host.js';
+import { HostedRecords } from './hosted-records.js';
 import { listedKeysMax, nameBytesMax, valueBytesMax } from '../../records/core/limits.js';
 import { jobsVersions } from '../../records/core/versions.js';
 import { peerVersions } from '../../server/raft/types.js';
@@ -146,7 +146,7 @@ t.test('an older cluster names the upgrade step, and has keys right after it', a
     release: '99.0.0',
     peerVersion: peerVersions.max,
   });
-  const host = new JobHost({ log: client, client, relays: undefined, logger: quiet, versions });
+  const host = new HostedRecords(client, { logger: quiet, versions });
   const { keys } = new JobProcess('host', new ProcessClock(clock, 0), client, host);
   const refusal = { code: 'PROTOCOL_VERSION', message: /loglog upgrade finalize/ };
   await t.rejects(clock.run(keys.set('a', 1)), refusal);

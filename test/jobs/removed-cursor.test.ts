@@ -1,7 +1,7 @@
 /** An operator removes the cursor of the jobs, as release 0.4.0 suggests after a rollback. */
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
-import { JobHost } from '../../records/service/record-host.js';
+import { HostedRecords } from './hosted-records.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import { ProcessClock } from '../../testing/process-clock.js';
@@ -22,7 +22,7 @@ async function startWithJob() {
   const logger = { ...quiet, warn: (fields: object) => void warnings.push(JSON.stringify(fields)) };
   const startHost = (files: { disk?: MemoryStateDisk } = {}) => {
     const store = () => KeyValueStore.open((files.disk = new MemoryStateDisk(clock, files.disk)));
-    const host = new JobHost({ log: client, client, relays: undefined, logger, store });
+    const host = new HostedRecords(client, { logger, store });
     const process = new JobProcess('host', new ProcessClock(clock, 0), client, host);
     return {
       files,

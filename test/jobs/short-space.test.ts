@@ -5,7 +5,7 @@ import type { Job } from 'bullmq';
 import t from 'tap';
 import { deferred } from '../../common/call-scope.js';
 import { quiet } from '../../common/logger.js';
-import { JobHost } from '../../records/service/record-host.js';
+import { RecordReplica } from '../../records/service/record-replica.js';
 import type { SpaceDemand } from '../../records/service/space-demand.js';
 import { decodeDemand, encodeDemand } from '../../records/service/space-demand.js';
 import { until } from '../harness/embedded-cluster.js';
@@ -25,9 +25,9 @@ t.test('while space is short', async (t) => {
   let refused: readonly SpaceDemand['use'][] = [];
   const refusals: SpaceDemand[] = [];
   let renewals = 0;
-  const { write } = Object.getOwnPropertyDescriptors(JobHost.prototype);
-  t.teardown(() => void Object.defineProperty(JobHost.prototype, 'write', write));
-  JobHost.prototype.write = async function (command, demand) {
+  const { write } = Object.getOwnPropertyDescriptors(RecordReplica.prototype);
+  t.teardown(() => void Object.defineProperty(RecordReplica.prototype, 'write', write));
+  RecordReplica.prototype.write = async function (command, demand) {
     if (command.includes('"extendLocks"')) renewals += 1;
     if (demand === undefined || !refused.includes(demand.use))
       return write.value?.call(this, command, demand) ?? { outcomes: [] };
@@ -114,8 +114,8 @@ t.test('while space is short', async (t) => {
     const worker = app.worker(null, { autorun: false });
     const job = await worker.getNextJob('token');
     const overtaken = deferred<void>();
-    const unhindered = Object.getOwnPropertyDescriptors(JobHost.prototype).write;
-    JobHost.prototype.write = async function (command, demand) {
+    const unhindered = Object.getOwnPropertyDescriptors(RecordReplica.prototype).write;
+    RecordReplica.prototype.write = async function (command, demand) {
       if (command.includes('"extendLocks"')) await overtaken.promise;
       return unhindered.value?.call(this, command, demand) ?? { outcomes: [] };
     };

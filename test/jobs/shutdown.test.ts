@@ -4,7 +4,7 @@ import { internal } from '../../client/internal.js';
 import { quiet } from '../../common/logger.js';
 import { Backend } from '../../records/jobs/bullmq/backend.js';
 import { OrderedConnection } from '../../records/jobs/bullmq/ordered-connection.js';
-import { openJobs } from '../../records/open-records.js';
+import { openRecords } from '../../records/open-records.js';
 import { firstSeed } from '../harness/seeds.js';
 import { JobCluster } from './job-cluster.js';
 
@@ -12,7 +12,7 @@ async function signalledDuringJob() {
   const jobs = await JobCluster.start(firstSeed);
   const warnings: unknown[] = [];
   const logger = { ...quiet, warn: (...warning: unknown[]) => void warnings.push(warning) };
-  const opened = openJobs(jobs.cluster.client(), logger);
+  const opened = openRecords(jobs.cluster.client(), logger);
   const client = opened.locks[internal];
   const connection = new OrderedConnection(client, client.workers);
   const worker = new Backend(connection, 'work', { lockDuration: 600_000 }, true);

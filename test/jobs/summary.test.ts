@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
 import { callOf, resultOf } from '../../records/service/record-client.js';
-import { reuseFactor, serveSummaries } from '../../records/service/summary-service.js';
+import { reuseFactor, summaryHandler } from '../../records/service/summary-service.js';
 import { sliceKeysMax, summarize } from '../../records/service/summary.js';
 import { applyCommand } from '../../records/machine.js';
 import { fieldBytesMax } from '../../records/core/limits.js';
@@ -203,7 +203,10 @@ t.test('a slow count is shared and reused, and a failed one is not', async (t) =
   clock.soon = (run) => void clock.after(pauseMs, run);
   const relays = new Relays(() => {});
   const machine = { barrier: async () => {} };
-  serveSummaries(relays, clock, closing.signal, async () => ({ machine, reading }));
+  relays.register(
+    jobSummaryService,
+    summaryHandler(clock, async () => ({ machine, reading })),
+  );
   const ask = () => relays.callLocal(jobSummaryService);
   const askIn = (ms: number) => new Promise<void>((resolve) => clock.after(ms, resolve)).then(ask);
   const askAfter = (ms: number) => clock.run(askIn(ms));
@@ -222,6 +225,4 @@ t.test('a slow count is shared and reused, and a failed one is not', async (t) =
   const refusal = { code: 'INVALID_ARGUMENT' };
   await t.rejects(relays.call('other', request, closing.signal), refusal, 'another log');
   await t.rejects(relays.call(undefined, { ...request, appends: true }, closing.signal), refusal);
-  closing.abort();
-  t.equal(await ask(), undefined);
 });

@@ -1,7 +1,7 @@
 /** The jobs machine with a second version, as a later release will have. */
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
-import { JobHost } from '../../records/service/record-host.js';
+import { HostedRecords } from './hosted-records.js';
 import { operationTraits } from '../../records/operation-traits.js';
 import type { MachineVersion } from '../../host/versions.js';
 import { jobsVersions } from '../../records/core/versions.js';
@@ -18,7 +18,10 @@ async function start() {
   const { clock } = cluster;
   const client = cluster.client();
   const startHost = async (versions: readonly MachineVersion[]) => {
-    const host = new JobHost({ log: client, client, relays: undefined, logger: quiet, versions });
+    const host = new HostedRecords(client, {
+      logger: quiet,
+      versions,
+    });
     const process = new JobProcess('host', new ProcessClock(clock, 0), client, host);
     const { machine } = await clock.run(host.open());
     return { process, machine };

@@ -1,12 +1,12 @@
 /** A named log loses its replicas, and the stores of its machines are the last copy. */
 import t from 'tap';
 import type { Client } from '../../index.js';
-import { LogLogError, Machine } from '../../index.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
-import { Scope } from '../../common/call-scope.js';
+import { internal } from '../../client/internal.js';
 import { recoverNode } from '../../server/offline/lineage.js';
 import type { ReplicaRecoverOptions } from '../../server/offline/named-logs.js';
 import { recoverReplica, storedReplicas } from '../../server/offline/named-logs.js';
+import { Host } from '../../host/host.js';
 import { HostedShards } from '../../streams/shards/hosted-shards.js';
 import { offlineEnvironment } from '../../testing/disaster-recovery.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
@@ -114,16 +114,14 @@ t.test('the store of a shard is removed only while other nodes serve the shard',
   const { id } = await site.create('shard', ['n4']);
   await loseLogs(site, 'n4');
   const removed: string[] = [];
-  const scope = new Scope(site.cluster.clock, 'the test', {});
-  const shards = new HostedShards({
-    client: site.admin,
-    node: 'n1',
+  const relays = { register: () => () => {} };
+  const node = { id: 'n1', client: () => site.cluster.client('host'), [internal]: relays };
+  const host = new Host(node);
+  const shards = new HostedShards(host, {
     disks: {
       open: () => Promise.reject(new Error('n1 has no replica')),
       remove: async (log) => void removed.push(log),
     },
-    closing: scope.signal,
-    logger: undefined,
     hotBytes: Infinity,
   });
   shards.setLogs(['shard']);
@@ -132,6 +130,5 @@ t.test('the store of a shard is removed only while other nodes serve the shard',
   await adopt(site, 'n4', await recover(site, 'n4', { acceptPartial: true }));
   await site.pass(5000);
   t.same(removed, [id]);
-  scope.abort(new LogLogError('CLOSED', 'the test has ended'));
-  await site.run(shards.closed());
+  await site.run(host.close());
 });

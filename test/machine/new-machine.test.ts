@@ -2,7 +2,7 @@
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { Machine } from '../../index.js';
-import { JobHost } from '../../records/service/record-host.js';
+import { HostedRecords } from '../jobs/hosted-records.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { JobProcess } from '../jobs/job-cluster.js';
 import { churn, KiB, MiB, SmallCluster } from '../space/small-cluster.js';
@@ -33,7 +33,7 @@ t.test('the first jobs need no archive, whatever it holds, on any number of node
   const adding = [0, 1, 2, 3, 5, 8].map(async (delayMs) => {
     await cluster.sleep(delayMs);
     const client = cluster.client(`host ${delayMs}`);
-    const host = new JobHost({ log: client, client, relays: undefined, logger });
+    const host = new HostedRecords(client, { logger });
     return new JobProcess('host', new ProcessClock(cluster.clock, 0), client, host).add({});
   });
   const ids = (await small.run(Promise.all(adding))).flat();

@@ -71,7 +71,7 @@ export const jobMutations: readonly Mutation[] = [
     'a lease measures silence',
     'quiet-lease-paused',
     'writes nothing while a lease runs out',
-    ['lastMs + leaseTickMs : Infinity', 'Infinity : Infinity', 'JobReplica'],
+    ['lastMs + leaseTickMs : Infinity', 'Infinity : Infinity', 'RecordReplica'],
   ),
   breaks(
     'a lease measures silence',

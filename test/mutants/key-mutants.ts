@@ -25,7 +25,7 @@ export const keyMutations: readonly Mutation[] = [
   breaks(expiry, 'key-never-swept', 'leaves an expired key in the store of an idle log', [
     'nextSweepMs(transaction) + sweepDelayMs',
     'Infinity',
-    'JobReplica',
+    'RecordReplica',
   ]),
   breaks(versions, 'key-expect-ignored', 'sets a key whose version is not the expected one', [
     'options.expect !== actual',

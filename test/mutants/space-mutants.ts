@@ -106,9 +106,9 @@ export const progressMutations: readonly Mutation[] = [
     'if (false)',
   ]),
   breaks(progress, 'unused-jobs-not-loaded', 'lets unused jobs hold the log of a script', [
-    'if (this.#firstLookup !== undefined && !isTerminating())',
+    'if (await this.#within(lookupWaitMs, this.#firstLookup))',
     'if (false)',
-    'JobHost',
+    'RecordHost',
   ]),
   breaks(progress, 'attempts-unlimited', 'repeats a killed snapshot until the disk is full', [
     'if (copies < abandonedCopiesMin) return 0;',
@@ -172,7 +172,7 @@ export const readableMutations: readonly Mutation[] = [
   breaks(readable, 'key-read-needs-command', 'refuses to read an expired key on a full disk', [
     'estimated.trustsEstimate = true;',
     '',
-    'JobReplica',
+    'RecordReplica',
   ]),
   breaks(readable, 'files-read-oldest-first', 'prefers an older table of a closed LevelDB', [
     'b.number - a.number',

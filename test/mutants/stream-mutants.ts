@@ -38,8 +38,8 @@ export const streamMutations: readonly Mutation[] = [
     'ShardRouter',
   ]),
   breaks(shards, 'moved-shard-stays', 'keeps running a shard after its replica has moved', [
-    "scope.abort(new LogLogError('CLOSED', 'the shard has moved'))",
-    'void 0',
+    '!local.some((log) => log.id === id)',
+    'false',
     'HostedShards',
   ]),
   breaks(

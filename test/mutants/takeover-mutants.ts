@@ -10,7 +10,7 @@ export const takeoverMutations: readonly Mutation[] = [
   breaks(once, 'revoked-result-ignored', 'sends a write again although it had taken effect', [
     '[unanswered.slot]',
     '[-1]',
-    'Forwarder',
+    'StreamCall',
   ]),
   breaks(once, 'revoked-write-applied', 'applies a write that arrives after its revocation', [
     'session.number > number || session.isRevoked',

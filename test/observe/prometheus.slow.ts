@@ -12,7 +12,9 @@ import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { quiet } from '../../common/logger.js';
 import { Streams } from '../../index.js';
 import { createBackend } from '../../records/jobs/bullmq/index.js';
-import { openJobs } from '../../records/open-records.js';
+import { internal } from '../../client/internal.js';
+import { RecordHost } from '../../records/service/record-host.js';
+import { openRecords } from '../../records/open-records.js';
 import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
 import { owned } from '../harness/processes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
@@ -76,11 +78,8 @@ t.test('Prometheus accepts metrics, alerts and dashboard', { skip }, async (t) =
   t.teardown(() => streams.close());
   await (await streams.consume('billing', { prefix: 'orders/', from: 'now' }, () => {})).close();
   const jobsClient = cluster.node('n2').client();
-  const jobs = openJobs(jobsClient, quiet, {
-    node: cluster.node('n2'),
-    directory: await temporaryDirectory(t),
-    neighbors: undefined,
-  });
+  new RecordHost(streams[internal].service().host);
+  const jobs = openRecords(jobsClient, quiet);
   t.teardown(() => jobs.close());
   const backend = await createBackend(jobs);
   const queue = new Queue('emails', { connection: {} }, backend as never);

@@ -75,7 +75,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   ],
   [
     /^cli\//,
-    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|records\/open-records|embed\/(salvage|salvage\/stored-state|directory\/connect)|index)\.ts$)/,
+    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|embed\/(machines|salvage|salvage\/stored-state|directory\/connect)|index)\.ts$)/,
   ],
   [/^console\//, /^((proto|common|client|streams|console\/backend)\/|server\/index\.ts$)/],
   // Not only server/index.ts: a process or thread that runs no node must not load one.

@@ -5,12 +5,9 @@ import { internal } from '../../client/internal.js';
 import { quiet } from '../../common/logger.js';
 import type { NodeOptions } from '../../index.js';
 import { Machine, Streams } from '../../index.js';
-import { JobHost } from '../../records/service/record-host.js';
-import type { Neighbors } from '../../machine/space/admission.js';
+import { HostedRecords } from '../jobs/hosted-records.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
-import { upgradeIfNew } from '../../streams/service/versions.js';
-import { RootGateway } from '../../streams/service/root-gateway.js';
 import { StreamService } from '../../streams/service/stream-service.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import type { ClusterOptions } from '../../testing/simulated-cluster.js';
@@ -23,7 +20,6 @@ interface Running {
   readonly client: Client;
   readonly streams: Streams;
   readonly jobs: JobProcess;
-  readonly host: JobHost;
   /** By log and name. */
   readonly machines: Map<string, Machine>;
 }
@@ -83,21 +79,18 @@ export class Application {
     const logger = this.#logger;
     const { relays } = node.service;
     const log = { id, logger, client: () => this.#client(), [internal]: relays };
-    const neighbors: Neighbors = new Set();
-    const settings = { logger, neighbors, hotBytes: this.hotBytes };
-    const root = await RootGateway.open(log, settings, {
-      store: () => this.#store('streams'),
-      [opening]: { timeoutMs: 600_000 },
+    const service = await StreamService.open(log, {
+      logger,
+      hotBytes: this.hotBytes,
+      root: { store: () => this.#store('streams'), [opening]: { timeoutMs: 600_000 } },
+      disks: { open: async (shard: string) => this.#disk(shard), remove: async () => {} },
     });
-    const disks = { open: async (shard: string) => this.#disk(shard), remove: async () => {} };
-    const service = new StreamService(log, { ...settings, root, disks });
-    await upgradeIfNew(root.gateway, service.closing);
     const streams = Reflect.construct(Streams, [{ service }]) as Streams;
     const client = this.#client();
     const store = () => this.#store('jobs');
-    const host = new JobHost({ log, client, relays, logger, neighbors, store });
+    const host = new HostedRecords(service.host, { store });
     const jobs = new JobProcess('process', node.clock, client, host);
-    this.#running = { client, streams, jobs, host, machines: new Map() };
+    this.#running = { client, streams, jobs, machines: new Map() };
   }
 
   /** A command `key=value` sets a key, and `key=` deletes it. The machine is closed with the process. */
@@ -122,10 +115,9 @@ export class Application {
   }
 
   async close(): Promise<void> {
-    const { client, streams, jobs, host, machines } = this.#process;
+    const { client, streams, jobs, machines } = this.#process;
     for (const machine of machines.values()) await machine.close();
     await jobs.jobs.close(1000);
-    await host.close();
     await streams.close();
     await client.close();
     await this.cluster.node(id).stop();

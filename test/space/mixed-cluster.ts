@@ -5,7 +5,7 @@ import { internal } from '../../client/internal.js';
 import { quiet } from '../../common/logger.js';
 import type { Client, Command } from '../../index.js';
 import { Machine } from '../../index.js';
-import { JobHost } from '../../records/service/record-host.js';
+import { HostedRecords } from '../jobs/hosted-records.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
@@ -23,7 +23,7 @@ const valueBytes = 3 * KiB;
 
 interface Member {
   readonly jobs: JobProcess;
-  readonly host: JobHost;
+  readonly host: HostedRecords;
   readonly own: Machine<void>;
 }
 
@@ -131,7 +131,7 @@ export class MixedCluster {
 
   async #open(id: string): Promise<void> {
     const { clients, random } = this.small.cluster;
-    const { clock, address, service } = this.small.cluster.node(id);
+    const { clock, address } = this.small.cluster.node(id);
     const client = (): Client => {
       const transport = clients.transport(`gateway ${id}`, clock);
       return createClient({ transport, clock, random, seeds: [address], localNode: id });
@@ -143,9 +143,8 @@ export class MixedCluster {
     };
     const log = { id, client };
     const logger = this.#logger;
-    const { neighbors } = this.small.on(id)[internal].service();
-    const parts = { log, client: client(), relays: service.relays, neighbors, logger };
-    const host = new JobHost({ ...parts, store: storeOf('jobs') });
+    const shared = this.small.on(id)[internal].service().host;
+    const host = new HostedRecords(shared, { store: storeOf('jobs') });
     const limits = { [opening]: { timeoutMs: 600_000 } };
     const own = await Machine.open(log, {
       name: 'own',

@@ -4,14 +4,11 @@ import { internal } from '../../client/internal.js';
 import { quiet } from '../../common/logger.js';
 import type { Client, NodeOptions } from '../../index.js';
 import { Streams } from '../../index.js';
-import type { Neighbors } from '../../machine/space/admission.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { opening } from '../../machine/machine-options.js';
 import type { StateDisk } from '../../machine/store/state-disk.js';
 import type { Identity } from '../../server/identity/identity.js';
 import { loadIdentity, saveIdentity } from '../../server/identity/identity.js';
-import { upgradeIfNew } from '../../streams/service/versions.js';
-import { RootGateway } from '../../streams/service/root-gateway.js';
 import { StreamService } from '../../streams/service/stream-service.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import { directory, SimulatedCluster } from '../../testing/simulated-cluster.js';
@@ -170,18 +167,16 @@ export class SmallCluster {
       return disk;
     };
     const node = { id, client, [internal]: router.relays };
-    const neighbors: Neighbors = new Set();
-    const logger = this.#logger;
-    const settings = { logger, neighbors, hotBytes: this.#options.hotBytes ?? Infinity };
-    const root = await RootGateway.open(node, settings, {
-      logger,
-      // A small cache, so that reads reach the disk.
-      store: async () => KeyValueStore.open(await openDisk(''), 256 * KiB),
-      [opening]: { timeoutMs: 600_000 },
+    const service = await StreamService.open(node, {
+      logger: this.#logger,
+      hotBytes: this.#options.hotBytes ?? Infinity,
+      root: {
+        // A small cache, so that reads reach the disk.
+        store: async () => KeyValueStore.open(await openDisk(''), 256 * KiB),
+        [opening]: { timeoutMs: 600_000 },
+      },
+      disks: { open: openDisk, remove: async (log: string) => void member.disks.delete(log) },
     });
-    const disks = { open: openDisk, remove: async (log: string) => void member.disks.delete(log) };
-    const service = new StreamService(node, { ...settings, root, disks });
-    await upgradeIfNew(root.gateway, service.closing);
     member.streams = Reflect.construct(Streams, [{ service }]) as Streams;
   }
 }

@@ -44,7 +44,7 @@ t.test('a shard that lacks a group keeps the data for it', async (t) => {
     await join('jobs');
     await (await join('audit')).close();
     // What `streams.shard` leaves if it is interrupted after adding the route.
-    const service = new StreamService(sharded.admin, { ...settings, root: undefined });
+    const service = await StreamService.open(sharded.admin, { ...settings, root: undefined });
     await createShards(service.client, service.perform, 'jobs/', 1);
     await streams.create('jobs/1', json);
     await streams.append('jobs/1', [1, 2]);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
 import { LogLogError, Streams } from '../../index.js';
-import { waitsPerNodeMax } from '../../streams/shards/relay-client.js';
+import { waitsPerNodeMax } from '../../host/router.js';
 import type { Dice } from '../../testing/seeded-random.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { seeds } from '../harness/seeds.js';

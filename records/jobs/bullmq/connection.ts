@@ -4,7 +4,7 @@
  */
 import { EventEmitter, once } from 'node:events';
 import { Scope, untilAborted } from '../../../common/call-scope.js';
-import type { JobClient } from '../../service/record-client.js';
+import type { RecordClient } from '../../service/record-client.js';
 import { callOf, resultOf } from '../../service/record-client.js';
 import type { Session } from '../../service/session.js';
 import type { Call, OperationName, RequestOf, ResultOf } from '../../operations.js';
@@ -19,7 +19,7 @@ import { StandingWaits } from './standing-waits.js';
 const farewellMs = 500;
 
 export class Connection extends EventEmitter {
-  readonly client: JobClient;
+  readonly client: RecordClient;
   closing: Promise<void> | undefined;
   readonly #session: Session;
   readonly #standing = new StandingWaits((...wait) => this.#beginWait(...wait));
@@ -30,7 +30,7 @@ export class Connection extends EventEmitter {
   #waits: Scope;
   #isClosed = false;
 
-  constructor(client: JobClient, session: Session) {
+  constructor(client: RecordClient, session: Session) {
     super();
     this.client = client;
     this.#session = session;

@@ -1,0 +1,239 @@
+/**
+ * Takes a call to some replica of a built-in machine, and retries it on others until its deadline. It uses, in this order:
+ *
+ * 1. A replica in the caller's thread.
+ * 2. The node of the caller's data directory, in whichever process that runs.
+ * 3. The node that the previous call used, so that batches stay large, or the leader if the service prefers it.
+ * 4. After a failure, the next node.
+ */
+import { Scope } from '../common/call-scope.js';
+import type { Client } from '../client/client.js';
+import { internal } from '../client/internal.js';
+import { asLogLogError, LogLogError } from '../proto/errors.js';
+import type { LocalRelay } from '../proto/local-relay.js';
+import type { ListLogsReply } from '../proto/logs.js';
+import type { RelayRight } from '../proto/relay.js';
+import type { Caller } from './attempts.js';
+import { Attempts } from './attempts.js';
+import { WaitBudget } from './wait-budget.js';
+
+/** Long polls per client and node, of all services. A connection may be limited to 1,024 calls, and writes need some. */
+export const waitsPerNodeMax = 768;
+
+const lookupTimeoutMs = 5000;
+const placementAgeMsMax = 1000;
+
+/** How often a client that writes to the leader checks whether that still leads. */
+const leaderCheckMs = 5000;
+
+const waitBudgets = new WeakMap<Client, Map<string, WaitBudget>>();
+
+/** The id of a node, or the node of the data directory. Calls to the latter have no timeout. */
+export type Target = string | LocalRelay;
+
+export interface ServicePolicy {
+  /** The name under which nodes announce the service. */
+  readonly service: string;
+  /** A write to the leader needs two network hops less. Only for a service in the default log. */
+  readonly prefersLeader: boolean;
+  /** The cause of a failure while no node has the service, with its remedy. */
+  readonly unservedMessage: string;
+}
+
+export interface RoutedCall<Result> {
+  /** Undefined for the default log. */
+  readonly log?: string | undefined;
+  /** No attempt begins later. */
+  readonly timeoutMs: number;
+  readonly isWrite: boolean;
+  /** Returns undefined if this thread has no replica of the log. */
+  attemptInThread?(): Promise<Result> | undefined;
+  /** Sends the call. If `attempts.isUncertain`, it must keep a write from taking effect twice. */
+  attempt(target: Target, attempts: Attempts): Promise<Result>;
+  /** Converts what an attempt has thrown. If that is the replica's answer, it throws it to the caller instead. */
+  failureOf?(error: unknown, attempts: Attempts): LogLogError;
+  /** Returns the caller's error if the call must not be retried. `isOwn` says that there is no other node to try. */
+  finalError?(failure: LogLogError, attempts: Attempts, isOwn: boolean): LogLogError | undefined;
+}
+
+export interface Delivery {
+  readonly log?: string | undefined;
+  readonly node: Target;
+  readonly timeoutMs: number;
+  /** See `RelayCall`. */
+  readonly failsOver?: boolean | undefined;
+}
+
+/** The use of nodes for one log. */
+interface Route {
+  node?: string | undefined;
+  /** A failed leader is avoided for the rest of its term, because it may be out of this client's reach. */
+  failed?: { readonly node: string; readonly term: number };
+  /** Aborted when `node` fails, or the caller closes. */
+  polls: Scope;
+}
+
+export class Router {
+  readonly caller: Caller;
+  readonly #client: Client;
+  readonly #policy: ServicePolicy;
+  readonly #local: LocalRelay | undefined;
+  readonly #routes = new Map<string | undefined, Route>();
+  #placement: ListLogsReply | undefined;
+  #listing: Promise<ListLogsReply> | undefined;
+  #listedMs = -Infinity;
+  #leaderCheckedMs = -Infinity;
+
+  /** `closing` is the signal of a scope. */
+  constructor(
+    client: Client,
+    policy: ServicePolicy,
+    closing: AbortSignal,
+    local = client.environment.localRelay,
+  ) {
+    const { clock, random } = client.environment;
+    this.caller = { clock, random, closing };
+    this.#client = client;
+    this.#policy = policy;
+    this.#local = local;
+  }
+
+  /** The node of the data directory, unless there is none or it has stopped permanently. */
+  get localNode(): LocalRelay | undefined {
+    return this.#local?.isUsable === true ? this.#local : undefined;
+  }
+
+  async run<Result>(call: RoutedCall<Result>, caller = this.caller): Promise<Result> {
+    const { log, isWrite } = call;
+    const attempts = new Attempts(caller, call.timeoutMs, log);
+    for (attempts.checkOpen(); ;) {
+      const own = log === undefined ? this.localNode : undefined;
+      let target: Target | undefined;
+      try {
+        const direct = attempts.isFirst ? call.attemptInThread?.() : undefined;
+        if (direct !== undefined) return await direct;
+        target = own ?? (await this.#choose(log, isWrite, attempts.isFirst));
+        return await call.attempt(target, attempts);
+      } catch (error) {
+        const failure = call.failureOf?.(error, attempts) ?? asLogLogError(error);
+        attempts.isUncertain ||= isWrite && failure.outcome === 'unknown';
+        attempts.checkOpen();
+        if (target !== undefined && failure.code !== 'CANCELLED') this.#leave(log, target);
+        const final = call.finalError?.(failure, attempts, own !== undefined);
+        if (final !== undefined) throw final;
+        await attempts.pauseAfter(failure);
+      }
+    }
+  }
+
+  /** One relayed call, without retries. The payload must not be used again. */
+  send(
+    { log, node, timeoutMs, failsOver = false }: Delivery,
+    right: RelayRight,
+    payload: Buffer,
+    signal?: AbortSignal,
+  ): Promise<Buffer> {
+    const { service } = this.#policy;
+    if (typeof node !== 'string') return node.call({ service, log, right, payload }, signal);
+    const client = log === undefined ? this.#client : this.#client.log(log);
+    const limits = { timeoutMs, signal: signal ?? this.caller.closing };
+    return client[internal].relay({ node, service, right, payload, failsOver }, limits);
+  }
+
+  /** The signal for a long poll, which is silent on purpose, and so learns from other calls that its node has failed. */
+  pollSignal(log?: string): AbortSignal {
+    return this.#route(log).polls.signal;
+  }
+
+  waitsAt(node: string): WaitBudget {
+    const budgets = waitBudgets.get(this.#client) ?? new Map<string, WaitBudget>();
+    const budget = budgets.get(node) ?? new WaitBudget(waitsPerNodeMax);
+    waitBudgets.set(this.#client, budgets.set(node, budget));
+    return budget;
+  }
+
+  /** The nodes that serve the default log now. */
+  async hosts(): Promise<string[]> {
+    return hostsOf(await this.#list(), this.#policy.service);
+  }
+
+  async #choose(log: string | undefined, isWrite: boolean, isFirst: boolean): Promise<Target> {
+    const { clock, random, closing } = this.caller;
+    // The refresh runs in the background, because an outdated placement only costs an attempt.
+    if (clock.monotonicMs() - this.#listedMs >= placementAgeMsMax) this.#list().catch(() => {});
+    const placement = await (this.#placement ?? this.#list());
+    // A linearizable lookup fails at once if the permission is missing.
+    if (log !== undefined && !placement.logs.some(({ name }) => name === log))
+      await this.#client.log(log).ready({ timeoutMs: lookupTimeoutMs, signal: closing });
+    const nodes = hostsOf(placement, this.#policy.service, log);
+    const local = this.localNode;
+    if (isFirst && local !== undefined && nodes.includes(local.id)) return local;
+    const route = this.#route(log);
+    if (this.#policy.prefersLeader && (isWrite || route.node === undefined))
+      route.node = this.#leaderAmong(nodes, route) ?? route.node;
+    if (route.node !== undefined && nodes.includes(route.node)) return route.node;
+    const index =
+      route.failed === undefined
+        ? Math.floor(random.fraction() * nodes.length)
+        : nodes.indexOf(route.failed.node) + 1;
+    route.node = nodes[index % nodes.length];
+    if (route.node !== undefined) return route.node;
+    this.#placement = undefined;
+    throw new LogLogError('UNAVAILABLE', this.#policy.unservedMessage);
+  }
+
+  #leaderAmong(nodes: readonly string[], { failed }: Route): string | undefined {
+    const nowMs = this.caller.clock.monotonicMs();
+    const { view } = this.#client[internal];
+    if (nowMs - this.#leaderCheckedMs >= leaderCheckMs) {
+      this.#leaderCheckedMs = nowMs;
+      view.refresh();
+    }
+    const { id, term } = view.leader;
+    return nodes.find((node) => node === id && (id !== failed?.node || term !== failed.term));
+  }
+
+  #leave(log: string | undefined, target: Target): void {
+    const route = this.#route(log);
+    const node = typeof target === 'string' ? target : target.id;
+    if (typeof target === 'string' && route.node !== node) return;
+    route.failed = { node, term: this.#client[internal].view.leader.term };
+    if (route.node !== node) return;
+    const { polls } = route;
+    [route.node, route.polls] = [undefined, this.#newPolls()];
+    polls.abort(new LogLogError('UNAVAILABLE', `a call to node ${node} has failed`));
+  }
+
+  #route(log: string | undefined): Route {
+    const route = this.#routes.get(log) ?? { polls: this.#newPolls() };
+    this.#routes.set(log, route);
+    return route;
+  }
+
+  #newPolls(): Scope {
+    return new Scope(this.caller.clock, 'the long poll', {}, this.caller.closing);
+  }
+
+  /** Concurrent calls share a request. */
+  #list(): Promise<ListLogsReply> {
+    const { clock, closing: signal } = this.caller;
+    this.#listedMs = clock.monotonicMs();
+    return (this.#listing ??= this.#client.logs
+      .list({ linearizable: false, timeoutMs: lookupTimeoutMs, signal })
+      .then((placement) => (this.#placement = placement))
+      .finally(() => (this.#listing = undefined)));
+  }
+}
+
+/** The nodes that should have a replica of the service for a log. Those known to be running are preferred. */
+export function hostsOf({ logs, nodes }: ListLogsReply, service: string, log?: string): string[] {
+  if (log === undefined) {
+    return nodes
+      .filter(({ reachable, services }) => reachable && services.includes(service))
+      .map(({ id }) => id);
+  }
+  const info = logs.find(({ name }) => name === log);
+  if (info === undefined) throw new LogLogError('UNAVAILABLE', `log ${log} is not listed yet`);
+  const running = info.replicas.filter((replica) => replica.running);
+  return (running.length > 0 ? running : info.replicas).map(({ node }) => node);
+}
