@@ -1,13 +1,20 @@
-/** Tells an open file or directory from another one that later takes its path. */
+/** Detects whether an open file or directory is still at its path. */
 import type { BigIntStats } from 'node:fs';
-import { closeSync, fstatSync, openSync, statSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readlinkSync, statfsSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { systemCodeOf } from './system-codes.js';
 
 const absenceCodes: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ESTALE']);
 
-/** The device and inode of a descriptor, which the file system does not reuse while that is open. */
+/**
+ * The `statfs` types of ext4, XFS, Btrfs and tmpfs, which only this kernel changes. On a network, FUSE or overlay file
+ * system, a file can be replaced without a change to its link in /proc.
+ */
+const localFileSystems: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x9123683e, 0x01021994]);
+
+/** The device and inode of an open file. The file system does not reuse the inode until the file is closed. */
 export class FileIdentity {
-  /** Undefined if the file system cannot identify the file. Only the absence of a path is detected then. */
+  /** Undefined if the file system cannot identify the file. `isAt` then detects only a missing path. */
   #known: { readonly descriptor: number; readonly stats: BigIntStats } | undefined;
 
   /** `path` is where the descriptor has just been opened. */
@@ -21,7 +28,7 @@ export class FileIdentity {
     return this.#known && `${this.#known.stats.dev}-${this.#known.stats.ino}`;
   }
 
-  /** True also if the path cannot be examined, because its next use reports that failure. */
+  /** Also true if `stat` fails for a reason other than a missing file: the next use of the path reports that error. */
   isAt(path: string): boolean {
     try {
       const named = statSync(path, { bigint: true });
@@ -36,10 +43,29 @@ export class FileIdentity {
   }
 }
 
-/** A file or directory that is held open for the sake of its identity. */
+/**
+ * Returns a check that an open file is at a path, which avoids a `stat` of the file: with Linux's multigrain timestamps,
+ * a `stat` makes the next write update the inode. False is inconclusive, and calls for `FileIdentity.isAt`.
+ *
+ * The file's link in /proc changes when the file is deleted or any part of its path is renamed. A mount over part of the
+ * path leaves the link unchanged, so the parent directory is compared too. A bind mount over the file itself is not detected.
+ */
+export function fastPathCheck(descriptor: number, openedAt: string): (path: string) => boolean {
+  const link = `/proc/self/fd/${descriptor}`;
+  const target = (): string | undefined => unlessFailed(() => readlinkSync(link));
+  const isSupported =
+    process.platform === 'linux' &&
+    target() === openedAt &&
+    localFileSystems.has(unlessFailed(() => statfsSync(link).type) ?? 0);
+  if (!isSupported) return () => false;
+  const parent = statOf(dirname(openedAt));
+  return (path) => target() === path && isSame(parent, statOf(dirname(path)));
+}
+
+/** A file or directory that is held open, so that its inode cannot be reused. */
 export class HeldPath {
   readonly path: string;
-  /** On Linux, a path that leads to the held directory wherever that is moved. Elsewhere it equals `path`. */
+  /** On Linux, a path that leads to the held directory even after a move. Elsewhere it equals `path`. */
   readonly location: string;
   /** Undefined if the path is absent or unreadable, or the platform cannot open a directory. */
   #descriptor: number | undefined;

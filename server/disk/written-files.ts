@@ -1,16 +1,16 @@
 /**
- * The files of a data directory that are open for writing. A write to one that another program has deleted, moved or
- * replaced would succeed, and be missing at the next start, so it must not be acknowledged.
+ * Tracks the files of a data directory that are open for writing. If another program deletes, moves or replaces one,
+ * writes to it still succeed but are missing at the next start, so they must not be acknowledged.
  */
 import { sep } from 'node:path';
 import type { DirectoryGuard } from '../../common/directory-guard.js';
-import { FileIdentity } from '../../common/held-path.js';
+import { fastPathCheck, FileIdentity } from '../../common/held-path.js';
 import { LogLogError } from '../../proto/errors.js';
 
 export interface WrittenFile {
-  /** Call it after each write. Throws DISK_FAILED. It costs one `stat`. */
+  /** Must follow each write. Throws DISK_FAILED if the file is no longer at its path. */
   check(): void;
-  /** Call it before closing the descriptor. */
+  /** Must be called before the descriptor is closed. */
   forget(): void;
 }
 
@@ -30,12 +30,13 @@ export class WrittenFiles {
   add(given: string, descriptor: number): WrittenFile {
     const guard = this.#guard;
     const entry: Entry = { path: guard.realPathOf(given) };
+    const isSurelyAt = fastPathCheck(descriptor, entry.path ?? given);
     const identity = new FileIdentity(descriptor, entry.path ?? given);
+    const isAt = (path: string): boolean => isSurelyAt(path) || identity.isAt(path);
     this.#entries.add(entry);
     return {
       check() {
-        if (guard.loss === undefined && entry.path !== undefined && identity.isAt(entry.path))
-          return;
+        if (guard.loss === undefined && entry.path !== undefined && isAt(entry.path)) return;
         guard.check();
         if (entry.path === undefined) return;
         const message = `${given} was deleted, moved or replaced while in use; put it back, or restore the data, and restart`;
@@ -46,7 +47,7 @@ export class WrittenFiles {
     };
   }
 
-  /** Runs the node's own removal of a file or directory, or its renaming to `to`. */
+  /** Runs a rename, or a removal if `to` is undefined, that the node itself makes, and updates the tracked paths. */
   async change(
     from: string,
     to: string | undefined,
@@ -69,7 +70,7 @@ export class WrittenFiles {
       await operation();
       for (const { entry, next } of affected) entry.path = next;
     } catch (error) {
-      // A rename that has failed has changed nothing, but a removal may have begun.
+      // A failed rename changes nothing, but a failed removal may have deleted some files.
       if (to !== undefined) for (const { entry, path } of affected) entry.path = path;
       throw error;
     }

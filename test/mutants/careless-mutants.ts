@@ -56,7 +56,7 @@ export const carelessMutations: readonly Mutation[] = [
 
 export const directoryMutations: readonly Mutation[] = [
   breaks(belongs, 'write-unchecked', 'acknowledges writes until the next periodic check', [
-    'guard.loss === undefined && entry.path !== undefined && identity.isAt(entry.path)',
+    'guard.loss === undefined && entry.path !== undefined && isAt(entry.path)',
     'true',
     'WrittenFiles',
   ]),
