@@ -7,7 +7,7 @@ import type { BatchHeader } from '../proto/batch.js';
 import { pointAfter } from '../proto/batch.js';
 import type { Entry } from '../proto/entries.js';
 import type { ErrorCode } from '../proto/errors.js';
-import { asLogLogError, LogLogError } from '../proto/errors.js';
+import { asLogLogError, assert, LogLogError } from '../proto/errors.js';
 import type { EndReply } from '../proto/service.js';
 import { lineagesDiffer } from '../proto/service.js';
 import type { Barrier } from './barrier.js';
@@ -41,22 +41,32 @@ import type {
 import { borrowsEntries, fromPoint, onBatch, withoutGaps } from '../client/read/reader.js';
 import { ownedCopy } from '../proto/owned-bytes.js';
 
-/** Commands are applied for so long before other work of the process gets its turn. */
+/** The longest time that the apply loop runs before it yields to the event loop. */
 const turnMsMax = 2;
 
 /** A change is written to the store's disk after at most this long. */
 const flushDelayMs = 1000;
 
-/** After these, the store is compared with the log again. Without a leader, calls end with DEADLINE. */
+/** Errors after which the store is verified again and following resumes. DEADLINE occurs while there is no leader. */
 const retriedCodes: ReadonlySet<ErrorCode> = new Set([
   'DEADLINE',
   'HISTORY_CHANGED',
   'OFFSET_BEYOND_END',
 ]);
 
-/** A disk that damages a store this often is not worth another rebuild. */
+/** The machine stops rebuilding a store that is damaged more than `damagesMax` times within the window. */
 const damagesMax = 3;
 const damageWindowMs = 600_000;
+
+/**
+ * usable → outdated: the store is not a prefix of the log, or the log was trimmed past it. An empty store starts here.
+ * usable → otherLineage: the store predates a restore or recovery; the option `acceptLineage` would have kept it.
+ * any state → damaged: the store has reported damage, possibly during a rebuild.
+ * outdated, otherLineage, damaged → usable: the store has been rebuilt from the log.
+ */
+type StoreState =
+  | { readonly name: 'usable' | 'outdated' | 'otherLineage' }
+  | { readonly name: 'damaged'; readonly reason: LogLogError };
 
 export interface ApplierParts<Result, State> {
   readonly options: MachineOptions<Result, State> & HostOptions;
@@ -88,30 +98,25 @@ export class Applier<Result, State> {
   readonly #parts: ApplierParts<Result, State>;
   readonly #backoff: Backoff;
   #metadata: StateMetadata;
-  /** The store is unusable until it has been rebuilt from the log. */
-  #mustRebuild: boolean;
+  #storeState: StoreState;
+  /** starting → following, on first reaching the end of the log; either → stopped, when `run` ends. */
+  #phase: 'starting' | 'following' | 'stopped' = 'starting';
   /** Offsets of commands that were already skipped when the store was opened or rebuilt. */
   #skipped: ReadonlySet<number> | undefined;
-  /** Where the last transient failure was reported, so that its retries are not. */
+  /** Offset of the last transient failure that was reported. Retries at that offset are not reported again. */
   #warnedOffset = -1;
-  #hasCaughtUp = false;
-  #isRunning = true;
   #flushTimer: Timer | undefined;
-  /** The last flush has found the disk full. It is repeated without further warnings. */
+  /** Whether the last flush failed on a full disk. Its retries emit no further warnings. */
   #isFlushDelayed = false;
   /** Aborted to interrupt the reading of the log. */
   #following: Scope | undefined;
-  /** The damage that the store is to be rebuilt for. */
-  #damage: LogLogError | undefined;
   #damagedAtMs: number[] = [];
-  /** Whether the option `acceptLineage` would keep the store that is to be rebuilt. */
-  #isAcceptable = false;
 
   constructor(parts: ApplierParts<Result, State>) {
     this.#parts = parts;
     this.#backoff = new Backoff(parts.client.environment.random);
     this.#metadata = parts.store.metadata ?? initialMetadata;
-    this.#mustRebuild = parts.store.applied === 0;
+    this.#storeState = { name: parts.store.applied === 0 ? 'outdated' : 'usable' };
     parts.provenance.onChange = () => this.#saveDoubt();
   }
 
@@ -119,9 +124,9 @@ export class Applier<Result, State> {
     return this.#metadata.version;
   }
 
-  /** While it is, the store is outdated, incomplete or damaged. */
+  /** True while the store is outdated, incomplete or damaged, and must not be read. */
   get isRebuilding(): boolean {
-    return this.#mustRebuild;
+    return this.#storeState.name !== 'usable';
   }
 
   /** Resolves when the machine is closed, or has stopped permanently. */
@@ -135,10 +140,18 @@ export class Applier<Result, State> {
       // Closing the client before the machine is a shutdown, not a failure.
       if (!signal.aborted && reason.code !== 'CLOSED') onStopped(reason);
     } finally {
-      this.#isRunning = false;
+      assert(this.#phase !== 'stopped', 'an applier runs once');
+      this.#phase = 'stopped';
       this.#following?.end();
       this.#stopBackgroundWork();
     }
+  }
+
+  #setStoreState(next: StoreState): void {
+    const { name } = this.#storeState;
+    const isAllowed = next.name === 'damaged' || (name === 'usable') !== (next.name === 'usable');
+    assert(isAllowed, `a store that is ${name} can become ${next.name}`);
+    this.#storeState = next;
   }
 
   /** May be called from within any read of the store. */
@@ -149,8 +162,7 @@ export class Applier<Result, State> {
       ...this.#damagedAtMs.filter((atMs) => nowMs - atMs < damageWindowMs),
       nowMs,
     ];
-    this.#damage = reason;
-    this.#mustRebuild = true;
+    this.#setStoreState({ name: 'damaged', reason });
     barrier.reset(0, this.#metadata.lineage);
     watches.setRebuilding(true);
     this.#following?.abort(new LogLogError('CLOSED', 'the store is damaged'));
@@ -164,9 +176,9 @@ export class Applier<Result, State> {
     this.#following = new Scope(clock, 'following the log', {}, signal);
     await this.#synchronize();
     const onCaughtUp = (end: number): void => {
-      if (this.#mustRebuild) return;
+      if (this.isRebuilding) return;
       this.#advance(end)?.catch(() => undefined); // the store fails again with the next command
-      this.#hasCaughtUp = true;
+      if (this.#phase === 'starting') this.#phase = 'following';
       this.#backoff.reset();
       snapshots.caughtUp(end);
       comparison.start();
@@ -177,7 +189,7 @@ export class Applier<Result, State> {
     });
     let turnEndMs = clock.monotonicMs() + turnMsMax;
     for await (const entry of entries) {
-      if (this.#mustRebuild) return;
+      if (this.isRebuilding) return;
       const written = this.#apply(entry);
       if (written !== undefined) await written;
       if (clock.monotonicMs() < turnEndMs) continue;
@@ -191,12 +203,12 @@ export class Applier<Result, State> {
     const { client, store, barrier, snapshots, signal, onResumed } = this.#parts;
     const log = await client.end({ signal });
     const { lineage } = log;
-    if (!this.#mustRebuild) await this.#verify(log);
-    if (this.#mustRebuild) await this.#rebuild(lineage);
+    if (!this.isRebuilding) await this.#verify(log);
+    if (this.isRebuilding) await this.#rebuild(lineage);
     // A store of version 0.1.0 has no lineage, and adopts the current one.
     else this.#metadata = { ...this.#metadata, lineage: lineage ?? this.#metadata.lineage };
     this.#skipped ??= await snapshots.skippedSince(store.applied, { signal, lineage });
-    if (this.#mustRebuild) return;
+    if (this.isRebuilding) return;
     this.#checkVersion(this.version);
     barrier.reset(store.applied, this.#metadata.lineage);
     onResumed();
@@ -214,18 +226,20 @@ export class Applier<Result, State> {
       if (provenance.doubt === 'ahead') provenance.doubt = undefined;
       return;
     }
-    // The mark outlasts the process, because the log will grow past the store's offset.
+    // Persist the doubt: once the log has grown past the store's offset, a restart could not detect it.
     if (provenance.doubt === 'ahead' || (verdict.name === 'ahead' && !isOtherLineage)) {
       provenance.doubt = 'ahead';
       await this.#flush();
       throw aheadError(options, applied);
     }
-    this.#isAcceptable = isOtherLineage && verdict.name === 'differs';
-    if (this.#isAcceptable && lineage === options.acceptLineage) {
+    const isAcceptable = isOtherLineage && verdict.name === 'differs';
+    if (isAcceptable && lineage === options.acceptLineage) {
       provenance.point = await pointAt(log, applied);
       return;
     }
-    this.#mustRebuild = true;
+    // Damage that was found during the comparison takes precedence.
+    if (this.#storeState.name !== 'damaged')
+      this.#setStoreState({ name: isAcceptable ? 'otherLineage' : 'outdated' });
     if (verdict.name === 'behind' && !isOtherLineage) return;
     const event = isOtherLineage ? 'restored or recovered' : 'reverted';
     const message = `the cluster was ${event} after this store reached offset ${applied}; rebuilding the store from the log`;
@@ -247,27 +261,26 @@ export class Applier<Result, State> {
     this.#metadata = { lineage, version, point, snapshot: snapshots.policy.last };
     provenance.point = point;
     provenance.doubt = undefined;
-    this.#isAcceptable = false;
-    this.#damage = undefined;
     this.#skipped = skipped;
-    this.#mustRebuild = false;
+    this.#setStoreState({ name: 'usable' });
     watches.setRebuilding(false);
     onRebuilt();
   }
 
-  /** After a trim past the machine's cursor, a store of the old lineage may be the only copy of the state. */
+  /** Adds a remedy to an OFFSET_TRIMMED error from a rebuild: the existing store may be the only copy of the state. */
   #explained(error: unknown, lineage: number | undefined): unknown {
     if (!(error instanceof LogLogError) || error.code !== 'OFFSET_TRIMMED') return error;
-    if (this.#damage !== undefined) {
+    const state = this.#storeState;
+    if (state.name === 'damaged') {
       const message =
-        `the state store is damaged (${String(this.#damage.cause)}) and cannot be rebuilt: ${error.message}; ` +
+        `the state store is damaged (${String(state.reason.cause)}) and cannot be rebuilt: ${error.message}; ` +
         'its files are unchanged; call snapshot() on an intact replica, or restore a backup';
       return new LogLogError('DATA_CORRUPT', message, { cause: error });
     }
     const { lostHistoryMessage } = this.#parts.options[internal] ?? {};
     if (lostHistoryMessage !== undefined)
       return new LogLogError('OFFSET_TRIMMED', lostHistoryMessage, error);
-    if (!this.#isAcceptable) return error;
+    if (state.name !== 'otherLineage') return error;
     const message =
       `the store predates a restore or recovery and cannot be rebuilt: ${error.message}; ` +
       `if no command was lost, open it with the option acceptLineage: ${lineage}`;
@@ -278,24 +291,24 @@ export class Applier<Result, State> {
   async #recover(error: unknown): Promise<void> {
     const { client, store, signal, onWarning } = this.#parts;
     const failure = isLocalFailure(error) ? asStoreFailure(error) : asLogLogError(error);
-    if (failure instanceof StoreDamaged && this.#mustRebuild) return;
+    if (failure instanceof StoreDamaged && this.isRebuilding) return;
     if (failure instanceof FailedCommand) {
       return this.#untilSkipped(failure).catch((later: unknown) => this.#recover(later));
     }
     if (failure instanceof StoreFailure && failure.isTransient) {
       if (this.#warnedOffset !== store.applied) onWarning(failure);
       this.#warnedOffset = store.applied;
-    } else if (failure.code === 'OFFSET_TRIMMED' && !this.#mustRebuild) {
-      this.#mustRebuild = true;
+    } else if (failure.code === 'OFFSET_TRIMMED' && !this.isRebuilding) {
+      this.#setStoreState({ name: 'outdated' });
     } else if (!retriedCodes.has(failure.code) && !this.#isJoining(failure)) {
       throw failure;
     }
     await sleep(client.environment.clock, this.#backoff.next(), signal);
   }
 
-  /** A new node serves before it is a member, and before its own client has heard of that. */
+  /** UNKNOWN_NODE is transient at startup: a new node serves before its client has learned that it is a member. */
   #isJoining({ code }: LogLogError): boolean {
-    return code === 'UNKNOWN_NODE' && !this.#hasCaughtUp;
+    return code === 'UNKNOWN_NODE' && this.#phase === 'starting';
   }
 
   /** Looks for a `skip` in the rest of the log, and stops the machine while there is none. */
@@ -361,7 +374,7 @@ export class Applier<Result, State> {
       case undefined:
         snapshots.policy.passed(entry);
         break;
-      case 'skip': // a replica that needs it reads ahead
+      case 'skip': // handled by `#untilSkipped`, which reads ahead
     }
     return this.#advance(entry.end);
   }
@@ -369,7 +382,7 @@ export class Applier<Result, State> {
   #applyCommand({ session, number, data }: Sent, entry: Entry): Promise<void> | undefined {
     const { options, store, onResult } = this.#parts;
     const { offset } = entry;
-    // `apply` may keep or modify them, and the originals are shared with the rest of the page.
+    // Copy the bytes: `apply` may keep or modify them, and `data` shares its buffer with other entries.
     const command = options[internal]?.borrowsCommands ? data : ownedCopy(data);
     const time = new Date(entry.time);
     const { version, term } = this;
@@ -455,11 +468,11 @@ export class Applier<Result, State> {
     return written;
   }
 
-  /** A restart must not make a replica count as verified again. A store that fails here fails the next command too. */
+  /** Persists the doubt, so that a restart does not clear it. A failure is ignored: the next command reports it. */
   #saveDoubt(): void {
     const { store, provenance, snapshots, signal } = this.#parts;
-    if (this.#mustRebuild || signal.aborted) return;
-    // The answer starts a snapshot that has been due meanwhile.
+    if (this.isRebuilding || signal.aborted) return;
+    // Refreshing starts any snapshot that became due while the replica was unverified.
     if (provenance.isVerified) void snapshots.reports.refresh();
     this.#metadata = { ...this.#metadata, doubt: provenance.doubt };
     const save = async (): Promise<void> => store.advance(store.applied, this.#metadata);
@@ -483,7 +496,7 @@ export class Applier<Result, State> {
       const failure = asStoreFailure(transientIfFull(error));
       if (!this.#isFlushDelayed) this.#parts.onWarning(failure);
       this.#isFlushDelayed = isTransientFailure(failure);
-      if (this.#isFlushDelayed && this.#isRunning) this.#flushSoon();
+      if (this.#isFlushDelayed && this.#phase !== 'stopped') this.#flushSoon();
     }
   }
 
