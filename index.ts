@@ -9,7 +9,8 @@ export type { LogLog } from './embed/open.js';
 export { open } from './embed/open.js';
 export type { KeyEntry, KeyOptions, Keys } from './records/keys/keys.js';
 export type { Lock, LockOptions, Locks } from './records/locks/locks.js';
-export type { Entries, KeyValues, Value } from './machine/store/key-value-store.js';
+export type { Entries, KeyValues } from './machine/store/key-values.js';
+export type { Value } from './machine/store/store-values.js';
 export type { Divergence } from './machine/comparison.js';
 export type {
   Command,

@@ -4,7 +4,7 @@ import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { optionTypes } from '../common/option-types.js';
 import { LogLogError } from '../proto/errors.js';
-import type { KeyValues } from './store/key-value-store.js';
+import type { KeyValues } from './store/key-values.js';
 import { KeyValueStore } from './store/key-value-store.js';
 import { LevelDisk } from './level/level-disk.js';
 import type { StateStore } from './store/state-store.js';

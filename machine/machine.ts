@@ -18,7 +18,7 @@ import type { Sent } from './command.js';
 import { CommandCodec, sessionBytes } from './command.js';
 import type { Divergence } from './comparison.js';
 import { Comparison } from './comparison.js';
-import type { KeyValues } from './store/key-value-store.js';
+import type { KeyValues } from './store/key-values.js';
 import type { MachineOptions, OpeningLimits } from './machine-options.js';
 import { machineOptionTypes, opening, openStore } from './machine-options.js';
 import type { Treatment } from './pending-commands.js';

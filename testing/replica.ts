@@ -1,6 +1,6 @@
 /** A machine in a simulated process, which can end and begin again with an empty memory. */
 import { quiet } from '../common/logger.js';
-import type { Value } from '../machine/store/key-value-store.js';
+import type { Value } from '../machine/store/store-values.js';
 import { KeyValueStore } from '../machine/store/key-value-store.js';
 import { Machine } from '../machine/machine.js';
 import type { MachineOptions } from '../machine/machine-options.js';

@@ -4,7 +4,7 @@
  * backup or recovered from a lagging node. Time is virtual, so an hour takes a minute, and a run follows from
  * its seed.
  */
-import type { KeyValues } from '../machine/store/key-value-store.js';
+import type { KeyValues } from '../machine/store/key-values.js';
 import type { MachineOptions } from '../machine/machine-options.js';
 import type { RandomSource } from '../common/clock.js';
 import { BadDisk } from './bad-disk.js';

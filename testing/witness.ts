@@ -4,8 +4,9 @@
  */
 import type { CachedValue, DecodedJson } from '../machine/store/decoded-values.js';
 import { encoded } from '../machine/store/decoded-values.js';
-import type { Entries, KeyValues, RawKeyValues, Value } from '../machine/store/key-value-store.js';
-import { rawOf } from '../machine/store/key-value-store.js';
+import type { Entries, KeyValues, RawKeyValues } from '../machine/store/key-values.js';
+import type { Value } from '../machine/store/store-values.js';
+import { rawOf } from '../machine/store/key-values.js';
 import type { MachineOptions, VersionedCommand } from '../machine/machine-options.js';
 
 /** Before each command: which one it is, since two may have the same bytes. */

@@ -1,88 +1,31 @@
 /**
- * The state of a machine as keys and values. All keys are in memory, in order. Without a directory, the values are as
- * well. With one, they are on the disk, and in memory while they are new or in use.
+ * The key-value state of a machine. All keys are in memory, sorted. Without a directory, so are all values. With one,
+ * values are on disk, and cached while they are unwritten or recently used.
  */
 import { createHash } from 'node:crypto';
-import { assert, LogLogError } from '../../proto/errors.js';
+import { LogLogError } from '../../proto/errors.js';
 import type { CachedValue } from './decoded-values.js';
 import { DecodedJson, encoded } from './decoded-values.js';
 import type { StoreFailure } from '../failures.js';
 import { asStoreFailure, isTransientFailure, StoreDamaged, transientIfFull } from '../failures.js';
 import type { DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
-import type { KeyRange } from './sorted-keys.js';
-import { lesser, SortedKeys } from './sorted-keys.js';
+import type { Entries, KeyValues, RawKeyValues } from './key-values.js';
+import { SortedKeys } from './sorted-keys.js';
 import { StateCopy } from './state-copy.js';
 import { decodeRecords } from './state-records.js';
 import type { StateMetadata, StateStore } from './state-store.js';
 import { initialMetadata } from './state-store.js';
 import type { Value } from './store-values.js';
-import { canonicalKey, checkedKey, storedOf, valueOf } from './store-values.js';
-import { costOf, ValueCache } from './value-cache.js';
+import { boundsOf, canonicalKey, checkedKey, storedOf, valueOf } from './store-values.js';
+import { ValueCache } from './value-cache.js';
+import { WriteBuffer } from './write-buffer.js';
 import { storeRecords } from '../../proto/buffer-owners.js';
 
-export type { Value };
+export type { KeyValues, RawKeyValues };
+export { rawOf } from './key-values.js';
 
-export interface Entries extends KeyRange {
-  /** Only keys that begin like this. */
-  readonly prefix?: string | undefined;
-  /** From the last key to the first. */
-  readonly reverse?: boolean | undefined;
-  readonly limit?: number | undefined;
-}
-
-/** What `apply` can do with the state. Only `apply` can change it. */
-export interface KeyValues {
-  /** Undefined if there is no such key. A value of JSON has the type that it was set with. */
-  get<Kind extends Value = Value>(key: string): Kind | undefined;
-  has(key: string): boolean;
-  /** How many keys there are. */
-  readonly size: number;
-  set(key: string, value: Value): void;
-  delete(key: string): void;
-  /** In the order of the keys, which is that of JavaScript's `<`. The loop may change the store. */
-  entries<Kind extends Value = Value>(range?: Entries): IterableIterator<[string, Kind]>;
-}
-
-/** Access without copies and key checks, for the state machines of this package. Keys must be well-formed text. */
-export interface RawKeyValues extends KeyValues {
-  firstKey(prefix: string): string | undefined;
-  keyBefore(key: string): string | undefined;
-  /** The stored bytes themselves. The caller must not modify them. */
-  borrow(key: string): Buffer | undefined;
-  /** The value in the form that it has in memory. */
-  cached(key: string): CachedValue | undefined;
-  /** A JSON object that is parsed once and then shared. The caller must not modify it. */
-  shared<Kind extends object>(key: string): DecodedJson<Kind> | undefined;
-  /** Stores the value itself. The caller must not modify it afterwards. */
-  adopt(key: string, value: CachedValue): void;
-  /** Like `adopt`, but returns the previous value. Undefined deletes the key. */
-  swap(key: string, value: CachedValue | undefined): CachedValue | undefined;
-  /** The keys, without their values. */
-  readonly index: Pick<SortedKeys, 'next' | 'previous' | 'count' | 'slice'>;
-}
-
-export function rawOf(store: KeyValues): RawKeyValues {
-  assert('adopt' in store, 'the store offers raw access');
-  return store as RawKeyValues;
-}
-
-/** Written and not read for long, beyond this: the next read comes from the disk. */
+/** Above this size, the cache evicts values that are on disk and were not read recently. */
 const cacheBytesMax = 32 * 2 ** 20;
-
-/**
- * After a command that has added this much, batches are a quarter of their usual size. Bulk data is rarely overwritten,
- * so it gains nothing from waiting, and LevelDB keeps several copies of each batch in memory.
- */
-const bulkBytesMin = 256 * 2 ** 10;
-
-/**
- * On a full disk, changes wait in memory: two batches of up to twice their size, and this much more. It covers what the
- * log can still accept in its preallocated space, so that a restart can apply every command.
- */
-const shortageBytesMax = 16 * 2 ** 20;
-
-/** A batch is prepared synchronously, and deletions are so small that its size alone would allow tens of thousands. */
-const batchDeletionsMax = 4096;
 
 /**
  * The largest binary value that is kept on the JavaScript heap. Without a disk, no cache bounds their total, so a value
@@ -96,35 +39,22 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   metadata: StateMetadata;
   readonly #disk: StateDisk | null;
   #keys: SortedKeys;
-  /** Has at least the values that are not on disk. */
+  /** Holds every value that is not on disk, and caches others. */
   readonly #values: ValueCache<CachedValue>;
-  /** Changed since the last write began. */
-  #dirty = new Set<string>();
-  /** Dirty keys that the disk does not have. One that is deleted again needs no write. */
-  readonly #added = new Set<string>();
-  #dirtyBytes = 0;
-  /** Deletions from the disk since the last write began. */
-  #deletions = 0;
-  /** So much is written at a time, and twice as much makes the machine wait for the disk. */
-  readonly #dirtyBytesMax: number;
-  /** How much the last transaction has enlarged the state. Extending many values a little is not bulk data. */
-  #growthBytes = 0;
-  /** How much the changes that the disk does not have yet enlarge the state. */
-  #unwrittenBytes = 0;
-  /** Being written. */
-  #leaving: ReadonlySet<string> = new Set();
+  /** Stays empty without a disk. */
+  readonly #buffer: WriteBuffer;
   #writing: Promise<void> | null = null;
-  /** A read or write has failed: nothing may be applied or written after it. */
+  /** The first permanent read or write failure. Nothing may be applied or written after it. */
   #failure: LogLogError | null = null;
-  /** The last write has found the disk full, so its changes are dirty again. */
+  /** Set if the last write failed on a full disk. Its changes are dirty again. */
   #shortage: StoreFailure | undefined;
-  /** Values before the change that is being made; null while there is none. */
+  /** Previous values of the keys that the current transaction has changed; null outside a transaction. */
   #undo: Map<string, CachedValue | undefined> | null = null;
   #lastUndo: ReadonlyMap<string, unknown> = new Map();
-  /** At most a snapshot and a digest. */
+  /** Copies in progress: at most one for a snapshot and one for a digest. */
   readonly #copies = new Set<StateCopy>();
   #onDamage: (reason: LogLogError) => void = () => {};
-  /** Set from the discovery of damage until the store is rebuilt. Reading it would miss keys meanwhile. */
+  /** Set from the discovery of damage until the store is rebuilt. Reads throw it, because keys may be missing. */
   #damage: StoreDamaged | undefined;
 
   static async open(disk: StateDisk | null, cacheBytes = cacheBytesMax): Promise<KeyValueStore> {
@@ -134,13 +64,12 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   }
 
   private constructor(disk: StateDisk | null, keys: SortedKeys, cacheBytes: number) {
-    this.#dirtyBytesMax = cacheBytes / 8;
     this.#disk = disk;
     this.#keys = keys;
-    this.#values = new ValueCache(
-      disk === null ? Infinity : cacheBytes,
-      (key) => this.#dirty.has(key) || this.#leaving.has(key),
+    this.#values = new ValueCache(disk === null ? Infinity : cacheBytes, (key) =>
+      this.#buffer.isUnwritten(key),
     );
+    this.#buffer = new WriteBuffer(this.#values, cacheBytes / 8);
     this.applied = disk?.applied ?? 0;
     this.metadata = disk?.metadata ?? initialMetadata;
     if (disk?.damage !== undefined) this.#fail(disk.damage);
@@ -152,7 +81,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
 
   /** The growth that `bytes` will show when the changes so far have been written. */
   get unwrittenBytes(): number {
-    return Math.max(0, this.#unwrittenBytes);
+    return Math.max(0, this.#buffer.unwrittenBytes);
   }
 
   /**
@@ -161,9 +90,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
    */
   get blockedBy(): StoreFailure | undefined {
     if (this.#shortage === undefined) return undefined;
-    const isBlocked =
-      this.#disk?.outage !== undefined ||
-      this.#dirtyBytes >= 4 * this.#dirtyBytesMax + shortageBytesMax;
+    const isBlocked = this.#disk?.outage !== undefined || this.#buffer.isExhausted;
     return isBlocked ? this.#shortage : undefined;
   }
 
@@ -193,7 +120,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     try {
       return stored === undefined ? undefined : (valueOf(stored) as Kind);
     } catch (cause) {
-      // Only valid JSON was written.
+      // Only valid JSON is ever written, so a syntax error means damage.
       throw cause instanceof SyntaxError
         ? this.#fail(new StoreDamaged('a value is not valid JSON'))
         : cause;
@@ -213,10 +140,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   *entries<Kind extends Value = Value>(range: Entries = {}): IterableIterator<[string, Kind]> {
     const { reverse = false, limit = Infinity } = range;
     this.#checkIntact();
-    const prefix = checkedKey(range.prefix ?? '');
-    const first = checkedKey(range.from ?? '');
-    const from = first > prefix ? first : prefix;
-    const to = lesser(endOf(prefix), range.to === undefined ? undefined : checkedKey(range.to));
+    const { from, to } = boundsOf(range, range.prefix);
     const isInside = (key: string) => key >= from && (to === undefined || key < to);
     let key = reverse ? this.#keys.previous(to) : this.#keys.next(from);
     for (let count = 0; count < limit && key !== undefined && isInside(key); count += 1) {
@@ -273,7 +197,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     if (obstacle !== undefined) throw obstacle;
     const undo = new Map<string, CachedValue | undefined>();
     this.#undo = undo;
-    this.#growthBytes = 0;
+    this.#buffer.growthBytes = 0;
     try {
       const result = change();
       // `apply` may have caught the error of a read, and taken a path that other replicas do not take.
@@ -297,15 +221,14 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     if (this.#failure !== null) throw this.#failure;
     this.applied = offset;
     this.metadata = metadata;
-    const batchBytes =
-      this.#growthBytes >= bulkBytesMin ? this.#dirtyBytesMax / 4 : this.#dirtyBytesMax;
-    const batches = Math.max(this.#dirtyBytes / batchBytes, this.#deletions / batchDeletionsMax);
+    const { batches } = this.#buffer;
     if (this.#disk === null || batches < 1) return undefined;
-    // While the disk is full, only `flush` tries it.
+    // While the disk is full, only `flush` retries the write.
     if (this.#shortage !== undefined && this.#writing === null) return undefined;
     const isLate = this.#writing !== null;
     const written = this.#write();
     written.catch(() => undefined); // the next call throws it
+    // Backpressure: the machine waits once two more batches have accumulated behind a write.
     return isLate && batches >= 2 ? written : undefined;
   }
 
@@ -314,7 +237,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     const copy = new StateCopy({
       keys: this.#keys,
       snapshot: this.#disk?.snapshot(),
-      unwritten: new Set([...this.#dirty, ...this.#leaving]),
+      unwritten: this.#buffer.unwrittenKeys(),
       current: (key) => this.#stored(key),
       peek: (key) => this.#values.peek(key),
       read: (key, snapshot) => this.#read(key, snapshot),
@@ -364,19 +287,20 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     this.applied = 0;
     this.#keys = new SortedKeys();
     this.#values.clear();
-    this.#forgetChanges();
+    this.#buffer.clear();
+    this.#shortage = undefined;
     for (const copy of this.#copies) copy.close();
     this.#copies.clear();
     await this.#writing?.catch(() => undefined);
     // A write that has failed meanwhile has made its keys dirty again.
-    this.#forgetChanges();
-    this.#leaving = new Set();
+    this.#buffer.clear();
+    this.#shortage = undefined;
     if (this.#failure === this.#damage) this.#failure = null;
     await this.#disk?.clear().catch((error: unknown) => Promise.reject(transientIfFull(error)));
     for await (const [key, value] of decodeRecords(pieces)) {
       this.#put(key, value);
-      // Not yet as the state of any offset: a restart in the middle begins again.
-      if (this.#dirtyBytes >= this.#dirtyBytesMax) await this.#write();
+      // These batches are written with offset 0, so a restart begins the restore again.
+      if (this.#buffer.hasFullBatch) await this.#write();
     }
     this.applied = applied;
     this.metadata = metadata;
@@ -387,13 +311,6 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
       throw error;
     }
     this.#damage = undefined;
-  }
-
-  #forgetChanges(): void {
-    this.#dirty.clear();
-    this.#added.clear();
-    this.#dirtyBytes = this.#deletions = this.#unwrittenBytes = 0;
-    this.#shortage = undefined;
   }
 
   async flush(): Promise<void> {
@@ -408,7 +325,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     try {
       if (this.#damage === undefined) await this.flush();
     } catch (error) {
-      // With an older offset, a restart only reads more of the log.
+      // A full disk loses nothing: a restart replays the log from the last saved offset.
       if (!isTransientFailure(error)) throw error;
     } finally {
       await this.#disk?.close();
@@ -430,22 +347,15 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
 
   #put(key: string, value: CachedValue | undefined): void {
     for (const copy of this.#copies) copy.preserve(key);
-    // First, so that the cache cannot evict the new value.
-    const wasDirty = this.#dirty.has(key);
-    if (!wasDirty && this.#disk !== null) this.#dirty.add(key);
+    // Mark the key first, so that the cache cannot evict the new value.
+    const wasDirty = this.#disk !== null && this.#buffer.markDirty(key);
     const before = this.#values.set(key, value);
     const { size } = this.#keys;
     if (value === undefined) this.#keys.delete(key);
     else if (before === undefined) this.#keys.add(key);
     if (this.#disk === null) return;
-    const grownBytes = costOf(value) - costOf(before);
-    this.#growthBytes += grownBytes;
-    this.#unwrittenBytes += grownBytes;
-    if (wasDirty) this.#dirtyBytes -= costOf(before);
-    else if (this.#keys.size > size) this.#added.add(key);
-    if (value === undefined && this.#added.delete(key)) return void this.#dirty.delete(key);
-    this.#dirtyBytes += costOf(value);
-    if (value === undefined) this.#deletions += 1;
+    if (!wasDirty && this.#keys.size > size) this.#buffer.markAdded(key);
+    this.#buffer.account(key, before, value, wasDirty);
   }
 
   #stored(key: string): CachedValue | undefined {
@@ -484,7 +394,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     return failure;
   }
 
-  /** One write at a time; what changes meanwhile is for the next. */
+  /** Starts a write, or returns the one in progress. Changes made during a write go into the next one. */
   #write(): Promise<void> {
     this.#writing ??= this.#writeDirty().finally(() => (this.#writing = null));
     return this.#writing;
@@ -493,44 +403,16 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   async #writeDirty(): Promise<void> {
     // A later write would record an offset whose changes the failed one has lost.
     if (this.#failure !== null) throw this.#failure;
-    const changes = [...this.#dirty].map((key) => {
-      const value = this.#values.peek(key);
-      return [key, value === undefined ? undefined : encoded(value)] as const;
-    });
-    this.#leaving = this.#dirty;
-    this.#dirty = new Set();
-    this.#added.clear();
-    this.#dirtyBytes = this.#deletions = 0;
-    const leavingBytes = this.#unwrittenBytes;
+    const changes = this.#buffer.beginWrite();
     try {
       await this.#disk?.write(changes, this.applied, this.metadata);
     } catch (cause) {
       const failure = transientIfFull(cause);
       if (!isTransientFailure(failure)) throw this.#fail(cause);
-      this.#takeBack();
+      this.#buffer.abortWrite();
       throw (this.#shortage = failure);
     }
-    this.#leaving = new Set();
-    this.#unwrittenBytes -= leavingBytes;
+    this.#buffer.endWrite();
     this.#shortage = undefined;
   }
-
-  /** Makes the keys of a failed write dirty again. The disk may have any of them. */
-  #takeBack(): void {
-    for (const key of this.#leaving) {
-      this.#added.delete(key);
-      if (!this.#dirty.has(key)) this.#dirtyBytes += costOf(this.#values.peek(key));
-      this.#dirty.add(key);
-    }
-    this.#leaving = new Set();
-  }
-}
-
-/** The least string after all that begin with the prefix; undefined if there is none. */
-function endOf(prefix: string): string | undefined {
-  for (let last = prefix.length - 1; last >= 0; last -= 1) {
-    const unit = prefix.charCodeAt(last);
-    if (unit < 0xffff) return prefix.slice(0, last) + String.fromCharCode(unit + 1);
-  }
-  return undefined;
 }

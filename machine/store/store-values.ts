@@ -5,8 +5,10 @@ import { LogLogError } from '../../proto/errors.js';
 import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { CachedValue } from './decoded-values.js';
 import { encoded, HeapBytes } from './decoded-values.js';
+import type { KeyRange } from './sorted-keys.js';
+import { lesser } from './sorted-keys.js';
 
-/** A value of JSON, or bytes. Changing one does not change the store. */
+/** A JSON value, or bytes. Values are copied, so modifying one does not change the store. */
 export type Value = string | number | boolean | null | Uint8Array | readonly unknown[] | object;
 
 /**
@@ -24,6 +26,27 @@ export function checkedKey(key: unknown): string {
   const canonical = canonicalKey(key);
   if (canonical !== undefined) return canonical;
   throw new LogLogError('INVALID_ARGUMENT', `a key must be a string, got ${shown(key)}`);
+}
+
+/** Intersects a range with the keys that have a prefix. `from` is inclusive; `to` is exclusive, or undefined for no limit. */
+export function boundsOf(
+  range: KeyRange,
+  givenPrefix?: string,
+): { from: string; to: string | undefined } {
+  const prefix = checkedKey(givenPrefix ?? '');
+  const first = checkedKey(range.from ?? '');
+  const from = first > prefix ? first : prefix;
+  const to = lesser(endOf(prefix), range.to === undefined ? undefined : checkedKey(range.to));
+  return { from, to };
+}
+
+/** The smallest string that sorts after every key with the prefix; undefined if there is none. */
+function endOf(prefix: string): string | undefined {
+  for (let last = prefix.length - 1; last >= 0; last -= 1) {
+    const unit = prefix.charCodeAt(last);
+    if (unit < 0xffff) return prefix.slice(0, last) + String.fromCharCode(unit + 1);
+  }
+  return undefined;
 }
 
 /** Copies a value: JSON as text, and bytes to the JavaScript heap if there are at most `heapBytesMax`. */

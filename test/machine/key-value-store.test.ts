@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import t from 'tap';
-import type { Value } from '../../machine/store/key-value-store.js';
+import type { Value } from '../../machine/store/store-values.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import type { StateDisk } from '../../machine/store/state-disk.js';
 import { LevelDisk } from '../../machine/level/level-disk.js';

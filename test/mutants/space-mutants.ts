@@ -77,7 +77,7 @@ export const spaceMutations: readonly Mutation[] = [
     '#neededBytes',
   ]),
   breaks(admitted, 'full-store-forgets', 'drops the changes of a write that found the disk full', [
-    'this.#takeBack(); throw',
+    'this.#buffer.abortWrite(); throw',
     'throw',
     '#writeDirty',
   ]),
