@@ -1,5 +1,5 @@
 /** What every replica does with a command. A function of the store and the command: no clock, no randomness, no waiting. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import type { Command, CommandTerm } from '../../machine/machine-options.js';
 import { commandTerm } from '../../machine/machine-options.js';
 import { appendsIn } from './append-batch.js';

@@ -1,5 +1,5 @@
 /** The prefixes that have a reducer. A group must not trim under them. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import type { GroupSettings } from './groups.js';
 import { trimsUnder } from './groups.js';
 import { Rejected } from './rejected.js';

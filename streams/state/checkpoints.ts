@@ -2,7 +2,7 @@
  * The replicated part of reducers: which prefixes have one, and each stream's state at its last trim. Reducers never
  * run in `apply`, so replicas stay equal whatever code their gateways have.
  */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { bindingsKey, boundPrefixes } from './bindings.js';
 import { groupsIn, trimsUnder } from './groups.js';
 import { Rejected } from './rejected.js';

@@ -7,8 +7,8 @@
  * | 4 · n | where each of them ends, counted from the beginning of the chunk       |
  * | rest  | the bytes                                                              |
  */
-import type { KeyValues, RawKeyValues } from '../../machine/store/key-value-store.js';
-import { rawOf } from '../../machine/store/key-value-store.js';
+import type { KeyValues, RawKeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import { assert } from '../../proto/errors.js';
 import type { Extent } from './extents.js';
 import { ColdData, extentIn } from './extents.js';

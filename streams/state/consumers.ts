@@ -1,5 +1,5 @@
 /** The saved positions of a stream's named consumers. They are removed with the stream's data. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { Rejected } from './rejected.js';
 import type { ConsumerCommand } from './stream-command.js';
 import { dataPrefix } from './stream-record.js';

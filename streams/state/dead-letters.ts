@@ -1,6 +1,6 @@
 /** A dead letter is a parked work item with a copy of one append, so its stream can continue, and be trimmed or deleted. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
-import { rawOf } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { WorkItem } from './work-items.js';
 import { addToTally, keyOf, replaceItem, tallyOf } from './work-items.js';

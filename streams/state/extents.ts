@@ -12,8 +12,8 @@
  * | 4     | its CRC-32                                            |
  */
 import { identifyAcrossCopies } from '../../proto/copies.js';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
-import { rawOf } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import { padded } from './stream-record.js';
 
 const marker = 0xffff_ffff;

@@ -1,5 +1,5 @@
 /** Creates and deletes consumer groups, scans the streams that existed before, and retries or discards failures. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { boundPrefixes, checkNoReducer } from './bindings.js';
 import { removeLetter } from './dead-letters.js';
 import { itemAt, makeExclusive, newItem, replaceItem, retried, skipped } from './work-items.js';

@@ -14,8 +14,8 @@
  * GROUP is an id like that of a stream, so the keys of a deleted group are removed like a stream's data.
  */
 import { canonicalName, isPlainName } from '../../common/stream-names.js';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
-import { rawOf } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import { Rejected } from './rejected.js';
 import { padded } from './stream-record.js';
 

@@ -1,5 +1,5 @@
 /** Tells a gateway which leases a command has started, prolonged or ended. Nothing here changes the state. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { existingGroup } from './groups.js';
 import type { WorkCommand, WorkResult } from './leases.js';
 import { leaseEndMs } from './leases.js';

@@ -2,7 +2,7 @@
  * The `work` command: a worker settles or renews its leases, and claims the work items that are due. A leased work item is due
  * again when its lease ends, so expiry needs no command.
  */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { addLetter, removeLetter } from './dead-letters.js';
 import type { GroupStep } from './group-commands.js';
 import { scan } from './group-commands.js';

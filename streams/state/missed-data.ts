@@ -1,5 +1,5 @@
 /** Counts the data that is removed before a group has acknowledged it. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import type { WorkItem } from './work-items.js';
 import { addToTally, itemAt, replaceItem } from './work-items.js';
 import type { Group } from './groups.js';

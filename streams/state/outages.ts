@@ -6,8 +6,8 @@
  * In an idle log this would overestimate. The sweeper therefore submits a command when a term begins, about every second
  * while a lease is running, and when its node stops. A log that has never had a lease records nothing.
  */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
-import { rawOf } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 
 const outagesKey = 'outages';
 

@@ -3,8 +3,8 @@
  * races with appends, trims, deletes and other packs are harmless.
  */
 import { crc32 } from 'node:zlib';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
-import { rawOf } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import { chunkKey, chunkStartFrom, streamBytesIn } from './chunks.js';
 import { addExtent, removeData } from './extents.js';
 import type { PackCommand, PackItem } from './stream-command.js';

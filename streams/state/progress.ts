@@ -1,5 +1,5 @@
 /** Moves a group's position in a stream, and trims what every group has acknowledged. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { assert } from '../../proto/errors.js';
 import type { WorkItem } from './work-items.js';
 import { itemAt, replaceItem } from './work-items.js';

@@ -1,6 +1,6 @@
 /** How streams end: deleted, expired or trimmed. This releases their keys under `old/`, and sweep.ts removes them. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
-import { rawOf } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import { chunkEnd, chunkKey, chunkPrefix } from './chunks.js';
 import { removeData } from './extents.js';
 import { noteRemoval } from './missed-data.js';

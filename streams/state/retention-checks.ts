@@ -1,6 +1,6 @@
 /** Which streams may have size and age limits (retention.ts), and which appends those accept. */
 import { canonicalName } from '../../common/stream-names.js';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { boundPrefixes } from './bindings.js';
 import { Rejected } from './rejected.js';
 import { marksUpTo } from './retention.js';

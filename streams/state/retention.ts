@@ -6,7 +6,7 @@
  * drops a mark's appends together, when the last of them is due. The size limit finds the exact end of an append in the
  * data, and uses a mark only where that is tiered.
  */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { endInChunk } from './chunks.js';
 import { ColdData } from './extents.js';
 import { appendEndFrom } from './stream-page.js';

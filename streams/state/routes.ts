@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { canonicalName } from '../../common/stream-names.js';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { Rejected } from './rejected.js';
 import type { Route } from './stream-command.js';
 import { streamKey } from './stream-record.js';

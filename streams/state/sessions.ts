@@ -5,7 +5,7 @@
  * that call. A caller that gets no reply revokes the ticket, which returns those results and rejects whatever else of the
  * call still arrives. The writes without a result then certainly had no effect, and are sent again with a new ticket.
  */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import type { WorkResult } from './leases.js';
 import type { Reply, Written } from './rejected.js';
 import { briefOf, isAccepted } from './rejected.js';

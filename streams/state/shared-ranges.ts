@@ -2,7 +2,7 @@
  * The part of its source that each fork reads, from machine version 4 on. What the source has trimmed outside these
  * ranges can be removed, so one fork does not make its source grow for ever.
  */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import type { StreamRecord } from './stream-record.js';
 import { dataPrefix, padded } from './stream-record.js';
 

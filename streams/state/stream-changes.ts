@@ -2,7 +2,7 @@
  * Creates, appends to and deletes one stream. Nothing changes before every reason to reject has been checked. Their
  * order matters to clients: the retry of a request that succeeded must learn that, and not what has happened since.
  */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { LogLogError } from '../../proto/errors.js';
 import { inheritCheckpoint } from './checkpoints.js';
 import { appendBytes } from './chunks.js';

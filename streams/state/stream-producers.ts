@@ -1,5 +1,5 @@
 /** Producers number their appends, so that a retry is recognized. The store has the last sequence of each. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { Rejected } from './rejected.js';
 import type { ProducerRequest, StreamRecord } from './stream-record.js';
 import { dataPrefix } from './stream-record.js';

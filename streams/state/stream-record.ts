@@ -19,8 +19,8 @@
  * | `tiering`                  | true once tiering is enabled                              |
  */
 import { DecodedJson } from '../../machine/store/decoded-values.js';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
-import { rawOf } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 
 export interface ProducerRequest {
   readonly id: string;

@@ -3,8 +3,8 @@
  * keys that removal.ts has released. Each does a bounded part, because removing a long stream at once would keep all
  * others waiting. In an idle log, service/sweeper.ts submits commands for this alone.
  */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
-import { rawOf } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import { chunkEnd, chunkKey, chunkPrefix, chunkStartBefore } from './chunks.js';
 import { removeData } from './extents.js';
 import type { WorkItem } from './work-items.js';

@@ -32,8 +32,8 @@
  *   when its worker ends the lease or a claim finds it expired.
  */
 import { DecodedJson } from '../../machine/store/decoded-values.js';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
-import { rawOf } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import type { Group } from './groups.js';
 import { groupChange, groupsCovering, hasScanned, schedulesPrefix } from './groups.js';
 import { noAttempts } from './retry-policy.js';

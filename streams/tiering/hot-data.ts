@@ -1,7 +1,7 @@
 /** Tracks how much stream data is in the store, and holds appends back when packing cannot keep up. */
 import { sleep } from '../../common/call-scope.js';
 import type { Clock } from '../../common/clock.js';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { firstHotChunk, hotStart } from '../state/packing.js';
 import { Rejected } from '../state/rejected.js';
 import type { StreamRecord } from '../state/stream-record.js';

@@ -1,6 +1,6 @@
 /** Builds the items of packs: from the hot chunks of a stream, or from the live extents of an old pack. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
-import { rawOf } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import {
   chunkKey,
   chunkStartBefore,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
 import { Streams } from '../../index.js';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { applyCommand } from '../../streams/state/apply.js';
 import { keyOf, queuePrefix, tallyOf } from '../../streams/state/work-items.js';
 import type { Group } from '../../streams/state/groups.js';

@@ -1,7 +1,8 @@
 /** A small pooled buffer keeps its whole slab in memory, so no retained value may be one. */
 import t from 'tap';
 import { HeapBytes } from '../../machine/store/decoded-values.js';
-import { KeyValueStore, rawOf } from '../../machine/store/key-value-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import { decodeRecords, encodeRecord } from '../../machine/store/state-records.js';
 import { appendBytes, chunkKey } from '../../streams/state/chunks.js';
 import { addLetter } from '../../streams/state/dead-letters.js';

@@ -1,6 +1,6 @@
 /** What every command must preserve in the state of a consumer group, from version 4 on. */
 import assert from 'node:assert/strict';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import type { Applied } from '../../streams/state/apply.js';
 import type { WorkItem, Tally } from '../../streams/state/work-items.js';
 import { keyOf, tallyOf } from '../../streams/state/work-items.js';

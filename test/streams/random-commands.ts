@@ -1,5 +1,5 @@
 /** Random commands that often succeed: forks, trims, producers and expiry, on text and JSON, and the work of groups. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import type { WorkItem } from '../../streams/state/work-items.js';
 import { itemPrefix, keyOf } from '../../streams/state/work-items.js';
 import type { Group } from '../../streams/state/groups.js';

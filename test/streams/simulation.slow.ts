@@ -1,6 +1,6 @@
 /** Random commands on simulated nodes that crash: every node has the same streams, and nothing is left over. */
 import t from 'tap';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import type { StreamCommand } from '../../streams/state/stream-command.js';
 import { encodeCommand } from '../../streams/state/stream-command.js';
 import { applyCommand } from '../../streams/state/apply.js';
