@@ -22,7 +22,7 @@ import type { DeprecatedNodeOptions, Monitoring, NodeEvent, NodeOptions } from '
 import { isolated, isolatedLogger } from '../server/node/application-callbacks.js';
 import type { Attachment } from './directory/attachment.js';
 import { clientOf } from './directory/connect.js';
-import type { NodeFacts } from './directory/link.js';
+import type { NodeFacts } from './link/link.js';
 import { grow } from './grow.js';
 import { processWarnings } from './process-warnings.js';
 import { startNodeThread } from './thread/node-thread.js';

@@ -12,10 +12,10 @@ import type { Contender } from './attachment-parts.js';
 import { Attachment } from './attachment.js';
 import { linkTo } from './connect.js';
 import { SystemHold } from './directory-hold.js';
-import type { FromOwner, ToOwner } from './link.js';
+import type { FromOwner, ToOwner } from '../link/link.js';
 import type { Plan, SharedOptions } from './plan.js';
 import { nodeOptionsOf } from './plan.js';
-import { linkPair, portLink } from './port-link.js';
+import { linkPair, portLink } from '../link/port-link.js';
 
 export interface DirectorySettings {
   readonly directory: string;

@@ -2,7 +2,7 @@
 import type { Clock } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import type { LogLogError } from '../../proto/errors.js';
-import type { LinkToOwner, Ready } from './link.js';
+import type { LinkToOwner, Ready } from '../link/link.js';
 import type { Plan, SharedOptions } from './plan.js';
 
 export interface Contender {

@@ -16,14 +16,14 @@ import { asLogLogError, assert, LogLogError } from '../../proto/errors.js';
 import type { LocalCall, LocalRelay } from '../../proto/local-relay.js';
 import type { NodeEvent } from '../../server/index.js';
 import type { AttachmentParts, Contender } from './attachment-parts.js';
-import type { Greeting, LinkToOwner, NodeFacts, Ready } from './link.js';
-import { beatMs, errorIn, linkVersion } from './link.js';
+import type { Greeting, LinkToOwner, NodeFacts, Ready } from '../link/link.js';
+import { beatMs, errorIn, linkVersion } from '../link/link.js';
 import type { OwnerNews } from './owner-link.js';
 import { OwnerLink } from './owner-link.js';
 import { blamingOwner, OwnerReview } from './owner-review.js';
 import { OwnerWatch } from './owner-watch.js';
 import type { Plan, SharedOptions } from './plan.js';
-import { Route } from './route.js';
+import { Route } from '../link/route.js';
 
 /** How long takeovers may fail before the process gives up, as if its own node had failed. */
 const takeoverMsMax = 30_000;

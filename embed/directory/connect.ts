@@ -20,9 +20,9 @@ import type { LocalRelay } from '../../proto/local-relay.js';
 import { Attachment } from './attachment.js';
 import { SystemHold } from './directory-hold.js';
 import { connectToOwner, socketName } from './directory-socket.js';
-import type { LinkToOwner, NodeFacts } from './link.js';
+import type { LinkToOwner, NodeFacts } from '../link/link.js';
 import type { SharedOptions } from './plan.js';
-import { socketLink } from './socket-link.js';
+import { socketLink } from '../link/socket-link.js';
 
 /** Undefined if no owner listens. A contender finds out why. */
 export function linkTo(directory: string): Promise<LinkToOwner | undefined> {

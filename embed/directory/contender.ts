@@ -8,8 +8,8 @@ import type { ElectionParts } from './election.js';
 import { runElection } from './election.js';
 import type { HostingParts } from './hosting.js';
 import { LinkServer } from './link-server.js';
-import type { Greeting, LinkToProcess } from './link.js';
-import { beatMs } from './link.js';
+import type { Greeting, LinkToProcess } from '../link/link.js';
+import { beatMs } from '../link/link.js';
 import type { Plan } from './plan.js';
 
 export interface ContenderParts {

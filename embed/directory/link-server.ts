@@ -6,8 +6,8 @@ import type { LossKind } from '../../common/directory-guard.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { FromNode, Port, ToNode } from '../../proto/port.js';
 import type { NodeEvent } from '../../server/index.js';
-import type { Greeting, LinkToProcess, NodeFacts, OwnerControl, ToOwner } from './link.js';
-import { beatMs, compareReleases, linkVersion, plainError } from './link.js';
+import type { Greeting, LinkToProcess, NodeFacts, OwnerControl, ToOwner } from '../link/link.js';
+import { beatMs, compareReleases, linkVersion, plainError } from '../link/link.js';
 import type { SharedOptions } from './plan.js';
 
 /** How long an owner that closes keeps serving while a successor loads its code. */

@@ -9,7 +9,7 @@ import type { NodeApi } from '../../proto/methods.js';
 import type { RelayHandler } from '../../proto/relay.js';
 import { servePort } from '../../server/api/port-server.js';
 import type { Service } from './link-server.js';
-import type { NodeFacts } from './link.js';
+import type { NodeFacts } from '../link/link.js';
 import type { SharedOptions } from './plan.js';
 
 export interface ServedNode {

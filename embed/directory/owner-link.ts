@@ -1,7 +1,7 @@
 /** A process's link to one owner, from the greeting to its end. */
 import { assert, LogLogError } from '../../proto/errors.js';
-import type { FromOwner, Greeting, LinkToOwner, OwnerControl } from './link.js';
-import type { Route } from './route.js';
+import type { FromOwner, Greeting, LinkToOwner, OwnerControl } from '../link/link.js';
+import type { Route } from '../link/route.js';
 
 /**
  * connecting → greeted → serving → leaving → closed. `serving` is skipped if the owner fails to start, or is refused or

@@ -5,8 +5,8 @@
 import { isTerminating } from '../../common/termination.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { AttachmentParts } from './attachment-parts.js';
-import type { Greeting, NodeFacts, Ready } from './link.js';
-import { compareReleases } from './link.js';
+import type { Greeting, NodeFacts, Ready } from '../link/link.js';
+import { compareReleases } from '../link/link.js';
 import type { OwnerLink } from './owner-link.js';
 import { checkSameNode, finite, KnownOptions } from './shared-options.js';
 

@@ -9,7 +9,7 @@ import { systemDisk } from '../../server/disk/system-disk.js';
 import type { DirectorySystem } from './contender.js';
 import { connectToOwner, listenInDirectory } from './directory-socket.js';
 import type { Plan } from './plan.js';
-import { socketLink } from './socket-link.js';
+import { socketLink } from '../link/socket-link.js';
 
 export function systemDirectory(plan: Plan): DirectorySystem {
   const { directory, contentsId, kind } = plan;

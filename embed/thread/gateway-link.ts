@@ -13,10 +13,10 @@ import { threadLimits } from '../../streams/service/thread-limits.js';
 import type { StreamsOptions } from '../../streams/streams-options.js';
 import { Streams } from '../../streams/streams.js';
 import { clientOf } from '../directory/connect.js';
-import type { NodeFacts } from '../directory/link.js';
+import type { NodeFacts } from '../link/link.js';
 import { LocalServices } from '../directory/local-services.js';
-import { portLink } from '../directory/port-link.js';
-import { Route } from '../directory/route.js';
+import { portLink } from '../link/port-link.js';
+import { Route } from '../link/route.js';
 
 export type { NodeFacts, ThreadLimits };
 export { createThreadLimits } from '../../streams/service/thread-limits.js';

@@ -11,8 +11,8 @@ import type { NodeEvent, NodeOptions } from '../../server/index.js';
 import { isolated, isolatedLogger } from '../../server/node/application-callbacks.js';
 import { PortRelays } from '../../server/node/relay-port.js';
 import { resolveOptions } from '../../server/settings/options.js';
-import type { NodeFacts } from '../directory/link.js';
-import { errorIn } from '../directory/link.js';
+import type { NodeFacts } from '../link/link.js';
+import { errorIn } from '../link/link.js';
 import { WorkerThread } from './worker-thread.js';
 
 export interface NodeThread extends NodeFacts {

@@ -4,8 +4,8 @@ import { Scope, untilAborted } from '../../common/call-scope.js';
 import { systemClock } from '../../common/system.js';
 import { noteTermination } from '../../common/termination.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
-import { plainError } from '../directory/link.js';
-import { portLink } from '../directory/port-link.js';
+import { plainError } from '../link/link.js';
+import { portLink } from '../link/port-link.js';
 import { explainMissingModule } from './incomplete-package.js';
 import { threadLogger } from './thread-logger.js';
 import type {

@@ -1,7 +1,7 @@
 /** What a node's worker thread and the application's thread tell each other, besides calls. */
 import type { MessagePort } from 'node:worker_threads';
 import type { NodeEvent, NodeOptions } from '../../server/index.js';
-import type { NodeFacts, PlainError } from '../directory/link.js';
+import type { NodeFacts, PlainError } from '../link/link.js';
 import type { Plan } from '../directory/plan.js';
 import type { LogRecord } from './thread-logger.js';
 

@@ -7,7 +7,7 @@ import { Worker, workerData } from 'node:worker_threads';
 import type { Logger } from '../../common/logger.js';
 import { isTerminating } from '../../common/termination.js';
 import { LogLogError } from '../../proto/errors.js';
-import { errorIn } from '../directory/link.js';
+import { errorIn } from '../link/link.js';
 import { explainMissingModule, isMissingModule, missingEntryPoint } from './incomplete-package.js';
 import type { FromThread, StopRequest, ThreadData } from './thread-messages.js';
 

@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream';
 import type { Socket } from 'node:net';
 import t from 'tap';
 import { presents } from '../../embed/directory/named-pipe.js';
-import { frameOf, FrameReader, socketLink } from '../../embed/directory/socket-link.js';
+import { frameOf, FrameReader, socketLink } from '../../embed/link/socket-link.js';
 import { fc } from '../harness/seeds.js';
 
 t.test('messages arrive whole, however the bytes are split', async (t) => {

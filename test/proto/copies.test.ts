@@ -1,7 +1,7 @@
 /** Objects pass between two copies of the package in one process. `interop/tsx` runs whole programs that way. */
 import t from 'tap';
 import { OutgoingBatch } from '../../client/write/outgoing-batch.js';
-import { plainError } from '../../embed/directory/link.js';
+import { plainError } from '../../embed/link/link.js';
 import { identifyAcrossCopies, sharedAcrossCopies } from '../../proto/copies.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { DiskError } from '../../server/disk/disk.js';

@@ -10,7 +10,7 @@ import type { LossKind } from '../../common/directory-guard.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { FromNode, ToNode } from '../../proto/port.js';
 import type { NodeEvent } from '../../server/index.js';
-import type { SharedOptions } from './plan.js';
+import type { SharedOptions } from '../directory/plan.js';
 
 /** Raised when a release can no longer serve the processes of earlier ones. */
 export const linkVersion = 1;
