@@ -25,7 +25,6 @@ import { clientOf } from './directory/connect.js';
 import type { NodeFacts } from './link/link.js';
 import { grow } from './grow.js';
 import { processWarnings } from './process-warnings.js';
-import { startNodeThread } from './thread/node-thread.js';
 import { checkNotInNodeThread } from './thread/worker-thread.js';
 
 /** A node in this thread, in a worker thread, or in the process that owns its data directory. */
@@ -142,6 +141,7 @@ export class Node extends EventEmitter<NodeEvents> {
   static async #start(options: NodeOptions): Promise<Node> {
     await loadTracing();
     const { ServerNode } = await import('../server/index.js');
+    const { startNodeThread } = await import('./thread/node-thread.js');
     let node: Node | undefined;
     // No listener can be attached before the node has been returned.
     const onEvent = (event: NodeEvent) => {

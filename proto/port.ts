@@ -4,7 +4,7 @@
  */
 import type { LocalCall } from './local-relay.js';
 
-/** Which the client sends. `call` is a number that it has not used before. */
+/** Sent by the caller. `call` identifies a call, and is never reused. The number 0 is reserved for control messages. */
 export type ToNode = { readonly call: number } &
   /** With `address`, the node passes the call on to that member of its cluster. */
   (
@@ -25,7 +25,7 @@ export type ToNode = { readonly call: number } &
     | { readonly type: 'cancel' }
   );
 
-/** The node posts them in arrays, because each post may wake the other thread. */
+/** Sent by the side that serves the call. */
 export type FromNode = { readonly call: number } & (
   | { readonly type: 'message'; readonly message: Uint8Array }
   /** The node has handled this many more messages of the client; those in `open` do not count. */
@@ -40,10 +40,17 @@ export interface PortStatus {
   readonly trailers: Readonly<Record<string, unknown>>;
 }
 
-/** The part of a MessagePort that is used. */
-export interface Port<Sent, Received> {
-  postMessage(message: Sent, transferred?: readonly ArrayBuffer[]): void;
-  on(event: 'message', listener: (message: Received) => void): unknown;
+/** The sending half of a link (embed/link/link.ts). The link batches messages, so callers send them one by one. */
+export interface Sender<Message> {
+  /** `transferred` is the memory of the message's payload, which the caller must not use again. */
+  send(message: Message, transferred?: ArrayBuffer): void;
+}
+
+/** Serves the calls that arrive on one link. */
+export interface CallServer {
+  readonly receive: (message: ToNode) => void;
+  /** Cancels all calls, after the link has closed. */
+  readonly close: () => void;
 }
 
 /**

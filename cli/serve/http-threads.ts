@@ -7,9 +7,7 @@
  */
 import { createServer } from 'node:net';
 import { setFlagsFromString } from 'node:v8';
-import type { MessagePort } from 'node:worker_threads';
-import { MessageChannel, Worker } from 'node:worker_threads';
-import type { Deferred } from '../../common/call-scope.js';
+import { Worker } from 'node:worker_threads';
 import { deferred } from '../../common/call-scope.js';
 import { shareTlsSessions } from '../../common/http-server.js';
 import type { ListenAddress } from '../../common/listen.js';
@@ -17,16 +15,33 @@ import { listen } from '../../common/listen.js';
 import type { Logger } from '../../common/logger.js';
 import { splitAddress } from '../../common/parse/address.js';
 import { systemRandom } from '../../common/system.js';
-import type { NodeFacts } from '../../embed/thread/gateway-link.js';
-import { createThreadLimits, serveGateway } from '../../embed/thread/gateway-link.js';
-import type { Streams } from '../../index.js';
+import type { NodeFacts } from '../../embed/link/link.js';
+import { factsOf } from '../../embed/link/link.js';
+import type { ThreadLimits } from '../../embed/thread/gateway-link.js';
+import { createThreadLimits, gatewayServices } from '../../embed/thread/gateway-link.js';
+import { maxYoungGenerationSizeMb, WorkerThread } from '../../embed/thread/worker-thread.js';
+import type { NodeOptions, Streams } from '../../index.js';
 import { assert, LogLogError } from '../../proto/errors.js';
+import type { CallServer, ToNode } from '../../proto/port.js';
 import { createUsageMemory } from '../../server/index.js';
-import type { FromHttpThread, HttpSettings } from './http-thread-messages.js';
-import type { HttpThreadCommand, HttpThreadData } from './http-thread-messages.js';
+
+export interface HttpSettings {
+  /** The value of `--streams`. */
+  readonly address: string;
+  readonly security: Pick<NodeOptions, 'tls' | 'access' | 'insecure' | 'clusterName'>;
+  readonly origins: readonly string[] | undefined;
+  readonly longPollMs: number | undefined;
+}
+
+export interface HttpTask extends HttpSettings {
+  readonly limits: ThreadLimits;
+  readonly usageMemory: SharedArrayBuffer;
+  /** A shared counter of the requests that the threads have denied. */
+  readonly denials: BigUint64Array;
+}
 
 /** The young generation of a thread, which is three semi-spaces, has a fixed size. */
-const semiSpaceMib = 8;
+const semiSpaceMib = maxYoungGenerationSizeMb / 3;
 
 const ticketSecretBytes = 32;
 
@@ -38,33 +53,25 @@ export function canShareAPort(platform: string, nodeVersion: string): boolean {
 }
 
 export class HttpThreads {
+  /** Resolves if a thread has failed. */
+  readonly failed: Promise<LogLogError>;
   readonly #threads: readonly HttpThread[];
   readonly #logger: Logger;
-  readonly #failed = deferred<LogLogError>();
   readonly #denials = new BigUint64Array(new SharedArrayBuffer(BigUint64Array.BYTES_PER_ELEMENT));
-  #unlinks: (() => void)[] = [];
 
   constructor(count: number, settings: HttpSettings, logger: Logger) {
     this.#logger = logger;
     const unwrittenRecords = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
-    const data = {
-      ...settings,
-      usageMemory: createUsageMemory(),
-      denials: this.#denials,
-      unwrittenRecords,
-    };
+    const shared = { usageMemory: createUsageMemory(), denials: this.#denials, unwrittenRecords };
     shareTlsSessions(systemRandom.bytes(ticketSecretBytes));
     // The flag with which garbage.ts stops the growth of the node's young generation applies to all threads.
     setFlagsFromString(`--min-semi-space-size=${semiSpaceMib}`);
     this.#threads = createThreadLimits(count).map(
-      (limits) =>
-        new HttpThread({ ...data, limits }, logger, (error) => this.#failed.resolve(error)),
+      (limits) => new HttpThread({ ...settings, ...shared, limits }, logger),
     );
-  }
-
-  /** Resolves if a thread has crashed. */
-  get failed(): Promise<LogLogError> {
-    return this.#failed.promise;
+    this.failed = Promise.race(this.#threads.map(({ ended }) => ended)).then(
+      (problem) => problem ?? new LogLogError('INTERNAL', 'an HTTP thread has exited'),
+    );
   }
 
   /** The number of requests that the threads have denied. */
@@ -74,80 +81,61 @@ export class HttpThreads {
 
   /** Resolves with the bound address. Requests wait until `open`. */
   async listen(wanted: ListenAddress): Promise<string> {
-    await Promise.all(this.#threads.map((thread) => thread.started));
+    await this.#stepDone();
     // An exclusive bind chooses the port, and fails if another node shares it among its own threads.
     const probe = createServer((socket) => socket.destroy());
     const bound = await listen(probe, wanted, this.#logger);
     await new Promise((resolve) => probe.close(resolve));
-    const at = splitAddress(bound);
-    assert(at !== undefined, 'a bound address is valid');
-    await this.#all({ type: 'listen', at: { ...at, reusePort: this.#threads.length > 1 } });
+    const address = splitAddress(bound);
+    assert(address !== undefined, 'a bound address is valid');
+    const at = { ...address, reusePort: this.#threads.length > 1 };
+    for (const { link } of this.#threads) link.send({ call: 0, type: 'listen', at });
+    await this.#stepDone();
     return bound;
   }
 
   async open(facts: NodeFacts, streams: Streams): Promise<void> {
-    const { id, clusterId, address, peerAddress, httpAddress } = facts;
-    const node = { id, clusterId, address, peerAddress, httpAddress };
-    this.#unlinks = this.#threads.map(({ port }) =>
-      serveGateway(port, node, streams, this.#logger),
-    );
-    await this.#all({ type: 'open', node });
+    const services = gatewayServices(factsOf(facts), streams, this.#logger);
+    for (const thread of this.#threads) {
+      thread.calls = services.serve(thread.link);
+      thread.link.send({ call: 0, type: 'ready', node: services.node });
+    }
+    await this.#stepDone();
   }
 
   /** Ends live readers, and waits for the writes in progress. Until the process ends, requests get status 503. */
   async close(): Promise<void> {
-    await this.#all({ type: 'close' });
-    for (const unlink of this.#unlinks) unlink();
+    for (const thread of this.#threads) thread.stop();
+    await this.#stepDone();
+    for (const { link } of this.#threads) link.close();
   }
 
-  async #all(command: HttpThreadCommand): Promise<void> {
-    await Promise.all(this.#threads.map((thread) => thread.run(command)));
+  /** Resolves when every thread has completed its current step. Rejects if a thread has failed. */
+  async #stepDone(): Promise<void> {
+    const done = Promise.all(this.#threads.map(({ step }) => step.promise));
+    await Promise.race([done, this.failed.then((error) => Promise.reject(error))]);
+    for (const thread of this.#threads) thread.step = deferred();
   }
 }
 
-class HttpThread {
-  readonly port: MessagePort;
-  readonly started: Promise<void>;
-  readonly #worker: Worker;
-  /** For the one command in progress. */
-  #answer: Deferred<void> = deferred();
+class HttpThread extends WorkerThread {
+  /** Resolved by the thread's next `done`. */
+  step = deferred<void>();
+  /** Set once the node's streams are open. */
+  calls: CallServer | undefined;
 
-  constructor(
-    data: Omit<HttpThreadData, 'port'>,
-    logger: Logger,
-    onCrash: (error: LogLogError) => void,
-  ) {
-    const number = data.limits.thread + 1;
-    const { port1, port2 } = new MessageChannel();
-    this.port = port1;
-    this.started = this.#answer.promise;
-    this.#worker = new Worker(new URL('http-thread-main.js', import.meta.url), {
-      name: `loglog http ${number}`,
-      workerData: { ...data, port: port2 } satisfies HttpThreadData,
-      transferList: [port2],
-      resourceLimits: { maxYoungGenerationSizeMb: 3 * semiSpaceMib },
-    });
-    this.#worker.on('message', (message: FromHttpThread) => {
-      if (message.type === 'done') return this.#answer.resolve();
-      if (message.type === 'failed')
-        return this.#answer.reject(new LogLogError(message.code, message.message));
-      Atomics.sub(data.unwrittenRecords, 0, 1);
-      logger[message.level](message.fields, message.message);
-    });
-    const crashed = (cause: unknown): void => {
-      const error = new LogLogError(
-        'INTERNAL',
-        `HTTP thread ${number} has exited: ${String(cause)}`,
-      );
-      this.#answer.reject(error);
-      onCrash(error);
-    };
-    this.#worker.on('error', crashed).on('exit', (status) => crashed(`status ${status}`));
-  }
-
-  run(command: HttpThreadCommand): Promise<void> {
-    this.#answer = deferred();
-    this.#worker.postMessage(command);
-    return this.#answer.promise;
+  constructor(task: HttpTask, logger: Logger) {
+    const program = new URL('http-thread-main.js', import.meta.url);
+    super(
+      `http ${task.limits.thread + 1}`,
+      task,
+      logger,
+      (options) => new Worker(program, options),
+    );
+    this.link.listen(
+      (message) =>
+        message.type === 'done' ? this.step.resolve() : this.calls?.receive(message as ToNode),
+      () => this.calls?.close(),
+    );
   }
 }

@@ -4,7 +4,7 @@ import type { Logger, Node, NodeOptions, Streams } from '../../index.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { asLogLogError } from '../../proto/errors.js';
 import { openStreamsSecurity } from '../../server/index.js';
-import type { HttpSettings } from './http-thread-messages.js';
+import type { HttpSettings } from './http-threads.js';
 import { HttpThreads } from './http-threads.js';
 import type { ProcessOptions } from './serve-options.js';
 import type { ServedStreams } from './serve-streams.js';

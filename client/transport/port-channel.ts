@@ -1,17 +1,15 @@
-/** Calls a node in another thread, or in the process that owns the data directory. */
+/** Makes calls over a link to another thread, or to the process that owns the data directory. See port-server.ts. */
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { Metadata } from '@grpc/grpc-js/build/src/metadata.js';
 import type { LogLogError, Outcome } from '../../proto/errors.js';
 import { withOutcome } from '../../proto/errors.js';
 import { errorFromGrpc } from '../../proto/grpc.js';
 import type { LocalCall } from '../../proto/local-relay.js';
-import type { FromNode, Port, PortStatus, ToNode } from '../../proto/port.js';
+import type { FromNode, PortStatus, Sender, ToNode } from '../../proto/port.js';
 import { asBuffer, transferable } from '../../proto/port.js';
 import { reasonOf } from '../../common/call-scope.js';
 import type { Channel, MessageStream, StreamHandlers } from './remote-service.js';
 import { portReplies } from '../../proto/buffer-owners.js';
-
-type PortToNode = Port<ToNode, readonly FromNode[]>;
 
 interface Call {
   received(message: FromNode): void;
@@ -22,20 +20,24 @@ interface Call {
 }
 
 export class PortChannel implements Channel {
-  readonly #port: PortToNode;
+  readonly #link: Sender<ToNode>;
   readonly #calls = new Map<number, Call>();
+  readonly #step: 1 | -1;
   #lastCall = 0;
-  /** Why there is no node any more. */
+  /** The error of all further calls, once the other side has ended. */
   #gone: LogLogError | null = null;
 
-  constructor(port: PortToNode) {
-    this.#port = port;
-    port.on('message', (messages) => {
-      for (const message of messages) this.#calls.get(message.call)?.received(message);
-    });
+  /** If both sides of a link make calls, one of them passes a `step` of -1, so that their call numbers differ. */
+  constructor(link: Sender<ToNode>, step: 1 | -1 = 1) {
+    this.#link = link;
+    this.#step = step;
   }
 
-  /** The other side has ended: so do all calls. */
+  receive(message: FromNode): void {
+    this.#calls.get(message.call)?.received(message);
+  }
+
+  /** Fails the calls in flight and all later ones, because the other side has ended. */
   abandon(reason: LogLogError, wereSent = true): void {
     this.#gone = reason;
     for (const call of this.#calls.values())
@@ -52,8 +54,8 @@ export class PortChannel implements Channel {
   /** See `LocalRelay.call`. */
   relay({ service, log, right, payload }: LocalCall, signal?: AbortSignal): Promise<Buffer> {
     if (this.#gone !== null) return Promise.reject(this.#gone);
-    const call = (this.#lastCall += 1);
-    const cancel = (): void => this.#port.postMessage({ call, type: 'cancel' });
+    const call = (this.#lastCall += this.#step);
+    const cancel = (): void => this.#link.send({ call, type: 'cancel' });
     return new Promise((resolve, reject) => {
       const forget = (): void => {
         this.#calls.delete(call);
@@ -71,15 +73,7 @@ export class PortChannel implements Channel {
       };
       this.#calls.set(call, { outcome, isRelayed: true, end, received });
       const canCancel = signal !== undefined;
-      this.#port.postMessage({
-        call,
-        type: 'relay',
-        service,
-        log,
-        right,
-        canCancel,
-        message: payload,
-      });
+      this.#link.send({ call, type: 'relay', service, log, right, canCancel, message: payload });
       if (signal?.aborted === true) cancel();
       else signal?.addEventListener('abort', cancel, { once: true });
     });
@@ -112,9 +106,8 @@ export class PortChannel implements Channel {
     handlers: StreamHandlers,
     address?: string,
   ): MessageStream<Request, Reply> {
-    this.#lastCall += 1;
-    const call = this.#lastCall;
-    const stream = new PortStream(this.#port, call, { method, address }, outcome, (error) => {
+    const call = (this.#lastCall += this.#step);
+    const stream = new PortStream(this.#link, call, { method, address }, outcome, (error) => {
       this.#calls.delete(call);
       handlers.onClose(error);
     });
@@ -126,26 +119,26 @@ export class PortChannel implements Channel {
 }
 
 class PortStream<Request, Reply> implements MessageStream<Request, Reply>, Call {
-  readonly #port: PortToNode;
+  readonly #link: Sender<ToNode>;
   readonly #call: number;
   readonly #method: MethodDefinition<Request, Reply>;
   readonly #address: string | undefined;
   readonly outcome: Outcome;
   readonly #onClose: (error?: LogLogError) => void;
   #onMessage: (reply: Reply) => void = () => undefined;
-  /** For messages that the node has not reported as handled yet. */
+  /** The `onSent` callbacks of the messages that the node has not yet reported as handled. */
   readonly #untaken: (() => void)[] = [];
   #isOpen = false;
   isClosed = false;
 
   constructor(
-    port: PortToNode,
+    link: Sender<ToNode>,
     call: number,
     { method, address }: { method: MethodDefinition<Request, Reply>; address: string | undefined },
     outcome: Outcome,
     onClose: (error?: LogLogError) => void,
   ) {
-    this.#port = port;
+    this.#link = link;
     this.#call = call;
     this.#method = method;
     this.#address = address;
@@ -164,22 +157,23 @@ class PortStream<Request, Reply> implements MessageStream<Request, Reply>, Call 
     const call = this.#call;
     if (this.#isOpen) {
       this.#untaken.push(onSent);
-      this.#port.postMessage({ call, type: 'message', message }, [message.buffer]);
+      this.#link.send({ call, type: 'message', message }, message.buffer);
     } else {
       this.#isOpen = true;
-      this.#port.postMessage({ call, type: 'open', path, address: this.#address, message }, [
+      this.#link.send(
+        { call, type: 'open', path, address: this.#address, message },
         message.buffer,
-      ]);
+      );
     }
   }
 
   finish(): void {
-    if (!this.isClosed) this.#port.postMessage({ call: this.#call, type: 'finish' });
+    if (!this.isClosed) this.#link.send({ call: this.#call, type: 'finish' });
   }
 
   close(): void {
     if (this.isClosed) return;
-    this.#port.postMessage({ call: this.#call, type: 'cancel' });
+    this.#link.send({ call: this.#call, type: 'cancel' });
     queueMicrotask(() => this.end());
   }
 

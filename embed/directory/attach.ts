@@ -1,6 +1,5 @@
 /** Attaches `open` to a data directory, with the real socket, lock and thread. */
 import { existsSync } from 'node:fs';
-import { MessageChannel } from 'node:worker_threads';
 import { deferred, Scope } from '../../common/call-scope.js';
 import type { Logger } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';
@@ -15,7 +14,7 @@ import { SystemHold } from './directory-hold.js';
 import type { FromOwner, ToOwner } from '../link/link.js';
 import type { Plan, SharedOptions } from './plan.js';
 import { nodeOptionsOf } from './plan.js';
-import { linkPair, portLink } from '../link/port-link.js';
+import { linkPair } from '../link/port-link.js';
 
 export interface DirectorySettings {
   readonly directory: string;
@@ -70,16 +69,7 @@ function canStartWorker(logger: Logger): boolean {
 }
 
 function inWorker(plan: Plan, logger: Logger): Contender {
-  const { port1, port2 } = new MessageChannel();
-  const prepared = deferred<void>();
-  const { id } = nodeOptionsOf(plan);
-  const thread = new WorkerThread(id, { plan, port: port2 }, logger, () => prepared.resolve());
-  return {
-    link: portLink(port1),
-    prepared: prepared.promise,
-    ended: thread.ended,
-    stop: () => thread.stop(),
-  };
+  return new WorkerThread<ToOwner, FromOwner>(nodeOptionsOf(plan).id, { plan }, logger);
 }
 
 async function loadNodeCode(): Promise<void> {

@@ -16,9 +16,8 @@ import { asLogLogError, assert, LogLogError } from '../../proto/errors.js';
 import type { LocalCall, LocalRelay } from '../../proto/local-relay.js';
 import type { NodeEvent } from '../../server/index.js';
 import type { AttachmentParts, Contender } from './attachment-parts.js';
-import type { Greeting, LinkToOwner, NodeFacts, Ready } from '../link/link.js';
+import type { Greeting, LinkToOwner, NodeFacts, OwnerControl, Ready } from '../link/link.js';
 import { beatMs, errorIn, linkVersion } from '../link/link.js';
-import type { OwnerNews } from './owner-link.js';
 import { OwnerLink } from './owner-link.js';
 import { blamingOwner, OwnerReview } from './owner-review.js';
 import { OwnerWatch } from './owner-watch.js';
@@ -53,7 +52,7 @@ export class Attachment implements LocalRelay {
   #owner: { readonly node: NodeFacts; readonly options: SharedOptions } | undefined;
   /** Takes the calls of this process. It is replaced when its owner leaves. */
   #route = new Route();
-  #contender: (Contender & Pick<Plan, 'kind'>) | undefined;
+  #contender: Contender | undefined;
   /** Set while a link is open. */
   #current: OwnerLink | undefined;
   #isWatching = false;
@@ -168,7 +167,8 @@ export class Attachment implements LocalRelay {
         if (route !== undefined) failingSinceMs = undefined;
         continue;
       }
-      const isSuccessor = this.#contender?.kind === 'successor';
+      // Only `#prepare` starts a contender in advance.
+      const isSuccessor = this.#contender !== undefined;
       const { owner, problem } = await this.#runContender();
       waitMs = owner?.departure?.hasSuccessor === true ? successorMs : 0;
       if (owner?.route !== undefined) {
@@ -240,10 +240,7 @@ export class Attachment implements LocalRelay {
     const loss = hold.loss();
     if (loss !== undefined) throw loss;
     const [options, { contentsId }] = [this.#review.options.forTakeover, hold];
-    this.#contender = {
-      ...contend({ directory, options, contentsId, canYield: true, kind }),
-      kind,
-    };
+    this.#contender = contend({ directory, options, contentsId, canYield: true, kind });
     return this.#contender;
   }
 
@@ -254,7 +251,7 @@ export class Attachment implements LocalRelay {
     if (!this.isUsable && !isOwn) link.close();
     return new Promise((resolve) =>
       owner.listen(
-        (news) => this.#received(owner, news),
+        (message) => this.#received(owner, message),
         () => {
           this.#current = undefined;
           this.#parts.hold.sharers = undefined;
@@ -266,19 +263,22 @@ export class Attachment implements LocalRelay {
     );
   }
 
-  #received(owner: OwnerLink, news: OwnerNews): void {
-    switch (news.type) {
+  #received(owner: OwnerLink, message: OwnerControl): void {
+    switch (message.type) {
+      case 'beat':
+      case 'answered':
+        return;
       case 'greeting':
-        return this.#greet(owner, news);
+        return this.#greet(owner, message);
       case 'ready':
-        return void this.#admit(owner, news).catch((error: unknown) =>
+        return void this.#admit(owner, message).catch((error: unknown) =>
           this.#fail(asLogLogError(error)),
         );
       case 'event':
-        return this.#tell(owner.link, news.event);
+        return this.#tell(owner.link, message.event);
       case 'attached':
-        if (owner.isOwn) this.#parts.hold.sharers = news.count;
-        if (news.hasEarlier) this.#reserve();
+        if (owner.isOwn) this.#parts.hold.sharers = message.count;
+        if (message.hasEarlier) this.#reserve();
         return;
       case 'prepare':
         return void this.#prepare(owner.link);
@@ -287,8 +287,9 @@ export class Attachment implements LocalRelay {
         return void this.#watch();
       case 'failed':
         // Only the owner's own path may be gone, as when its container unmounts the volume.
-        if (news.loss === 'path' && !owner.isOwn && this.#parts.hold.loss() === undefined) return;
-        return this.#fail(errorIn(news.error), news.loss !== undefined);
+        if (message.loss === 'path' && !owner.isOwn && this.#parts.hold.loss() === undefined)
+          return;
+        return this.#fail(errorIn(message.error), message.loss !== undefined);
     }
   }
 
@@ -316,13 +317,13 @@ export class Attachment implements LocalRelay {
     hold.watch('directory');
     if (isOwn && !isExclusive) hold.sharers = 0;
     if (yields !== true && !isOwn) this.#reserve();
-    link.send([{ call: 0, type: 'hello', version: linkVersion, release: this.#parts.release }]);
+    link.send({ call: 0, type: 'hello', version: linkVersion, release: this.#parts.release });
   }
 
   async #admit(owner: OwnerLink, ready: Ready): Promise<void> {
     const decision = await this.#review.decide(owner, ready, this.#owner?.node);
     if (owner.state !== 'greeted' || !this.isUsable) return;
-    if (decision === 'replace') return owner.link.send([{ call: 0, type: 'yield' }]);
+    if (decision === 'replace') return owner.link.send({ call: 0, type: 'yield' });
     this.#owner = { node: ready.node, options: ready.options };
     owner.serve(this.#route);
     this.#opened.resolve();
@@ -336,7 +337,7 @@ export class Attachment implements LocalRelay {
     try {
       const contender = isTerminating() ? undefined : this.#contend('successor');
       if (contender !== undefined) {
-        link.send([{ call: 0, type: 'preparing' }]);
+        link.send({ call: 0, type: 'preparing' });
         isPrepared = await Promise.race([
           contender.prepared.then(() => true),
           contender.ended.then(() => false),
@@ -345,7 +346,7 @@ export class Attachment implements LocalRelay {
     } catch {
       // If no other process takes over, the next attempt reports the reason.
     }
-    link.send([{ call: 0, type: isPrepared ? 'prepared' : 'declined' }]);
+    link.send({ call: 0, type: isPrepared ? 'prepared' : 'declined' });
   }
 
   /** Runs while this process is not the owner, whose node watches the directory itself. */

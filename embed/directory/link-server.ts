@@ -4,25 +4,17 @@ import { deferred, Scope, sleep, untilAborted } from '../../common/call-scope.js
 import type { Clock } from '../../common/clock.js';
 import type { LossKind } from '../../common/directory-guard.js';
 import { assert, LogLogError } from '../../proto/errors.js';
-import type { FromNode, Port, ToNode } from '../../proto/port.js';
+import type { CallServer } from '../../proto/port.js';
 import type { NodeEvent } from '../../server/index.js';
-import type { Greeting, LinkToProcess, NodeFacts, OwnerControl, ToOwner } from '../link/link.js';
+import type { Greeting, LinkToProcess, OwnerControl, ToOwner } from '../link/link.js';
 import { beatMs, compareReleases, linkVersion, plainError } from '../link/link.js';
-import type { SharedOptions } from './plan.js';
+import type { LocalServices } from './local-services.js';
 
 /** How long an owner that closes keeps serving while a successor loads its code. */
 const prepareMsMax = 3000;
 
 /** A process that is blocked or stopped does not answer `prepare`. After this long, another is asked as well. */
 const nextCandidateMs = 500;
-
-export interface Service {
-  readonly node: NodeFacts;
-  readonly options: SharedOptions;
-  readonly hasWrites: boolean;
-  /** Serves the calls of one process. Returns a function that cancels them. */
-  serve(port: Port<readonly FromNode[], ToNode>): () => void;
-}
 
 interface Attached {
   readonly link: LinkToProcess;
@@ -33,7 +25,7 @@ interface Attached {
   isClaiming?: true;
   isPreparing?: true;
   /** Set once it is served. */
-  calls?: { readonly deliver: (message: ToNode) => void; readonly cancel: () => void };
+  calls?: CallServer;
   /** Resolves when it has declined to take over, or has left. */
   readonly declined: Deferred<void>;
 }
@@ -41,7 +33,7 @@ interface Attached {
 /** starting → serving → leaving → closed. A node that fails to start goes from `starting` to `closed`. */
 type State =
   | { readonly name: 'starting' }
-  | { readonly name: 'serving' | 'leaving'; readonly service: Service }
+  | { readonly name: 'serving' | 'leaving'; readonly service: LocalServices }
   | { readonly name: 'closed' };
 
 export class LinkServer {
@@ -78,15 +70,15 @@ export class LinkServer {
     if (this.closed.aborted) return link.close();
     const attached: Attached = { link, isOwn, hasSaidHello: false, declined: deferred() };
     this.#attached.add(attached);
-    // The own application may be blocked, and needs no round trip to agree on a version.
+    // The owner's own application may be blocked, so it is served without a version handshake.
     if (isOwn) attached.hasSaidHello = true;
     else if (!this.#isBeating) void this.#beat();
-    link.send([this.#greeting, ...this.#events.values()]);
+    for (const message of [this.#greeting, ...this.#events.values()]) link.send(message);
     link.listen(
       (message) => this.#received(attached, message),
       () => {
         this.#attached.delete(attached);
-        attached.calls?.cancel();
+        attached.calls?.close();
         attached.declined.resolve();
         if (attached.hasSaidHello) this.#tellAttached();
       },
@@ -94,7 +86,7 @@ export class LinkServer {
   }
 
   /** Tells the processes that the node is ready, and serves their calls from now on. */
-  serve(service: Service): void {
+  serve(service: LocalServices): void {
     assert(this.#state.name === 'starting', 'an owner starts to serve once');
     this.#state = { name: 'serving', service };
     for (const attached of this.#attached) this.#admit(attached);
@@ -103,14 +95,14 @@ export class LinkServer {
   tell(event: NodeEvent): void {
     const message = { call: 0, type: 'event', event } as const;
     this.#events.set(event.type === 'leader', message);
-    for (const { link } of this.#attached) link.send([message]);
+    for (const { link } of this.#attached) link.send(message);
   }
 
   /** The other processes take over, unless the directory is lost. */
   tellFailure(error: LogLogError, loss: LossKind | undefined): void {
     const message = { call: 0, type: 'failed', error: plainError(error), loss } as const;
     for (const { link, isOwn } of this.#attached)
-      if (isOwn || loss !== undefined) link.send([message]);
+      if (isOwn || loss !== undefined) link.send(message);
   }
 
   /** Lets another process get ready, and tells all to hold their further calls. After a yield, the own process attaches. */
@@ -120,7 +112,7 @@ export class LinkServer {
     this.#state = { ...this.#state, name: 'leaving' };
     const leaving = { call: 0, type: 'leaving', hasSuccessor: this.hasSuccessor } as const;
     for (const { link, isOwn } of this.#attached)
-      if (!isOwn || reason === 'yielding') link.send([leaving]);
+      if (!isOwn || reason === 'yielding') link.send(leaving);
   }
 
   async close(): Promise<void> {
@@ -130,7 +122,7 @@ export class LinkServer {
     // The last replies are sent at the end of this turn.
     await new Promise<void>((resolve) => this.#clock.soon(resolve));
     for (const { link, isOwn } of this.#attached) {
-      if (isOwn && isAnswered) link.send([{ call: 0, type: 'answered' }]);
+      if (isOwn && isAnswered) link.send({ call: 0, type: 'answered' });
       link.close();
     }
   }
@@ -147,28 +139,22 @@ export class LinkServer {
       attached.release = typeof message.release === 'string' ? message.release : undefined;
       this.#tellAttached();
       this.#admit(attached);
-    } else attached.calls?.deliver(message);
+    } else attached.calls?.receive(message);
   }
 
   #tellAttached(): void {
     const others = [...this.#attached].filter(({ isOwn, hasSaidHello }) => !isOwn && hasSaidHello);
     const hasEarlier = others.some(({ release }) => release === undefined);
     const message = { call: 0, type: 'attached', count: others.length, hasEarlier } as const;
-    for (const { link, isOwn } of this.#attached) if (isOwn || hasEarlier) link.send([message]);
+    for (const { link, isOwn } of this.#attached) if (isOwn || hasEarlier) link.send(message);
   }
 
   #admit(attached: Attached): void {
     const state = this.#state;
     if (state.name !== 'serving' || !attached.hasSaidHello || attached.calls !== undefined) return;
     const [{ service }, { link }] = [state, attached];
-    let deliver: (message: ToNode) => void = () => undefined;
-    const port: Port<readonly FromNode[], ToNode> = {
-      postMessage: (messages, transferred) => link.send(messages, transferred),
-      on: (_event, listener) => (deliver = listener),
-    };
-    const cancel = service.serve(port);
-    attached.calls = { deliver, cancel };
-    link.send([{ call: 0, type: 'ready', node: service.node, options: service.options }]);
+    attached.calls = service.serve(link);
+    link.send({ call: 0, type: 'ready', node: service.node, options: service.options });
   }
 
   /** Prefers a process that has asked, then the latest release, then the newest process, which a deployment replaces last. */
@@ -185,9 +171,9 @@ export class LinkServer {
     const askAll = async (): Promise<false> => {
       for (const candidate of candidates) {
         const { link, declined } = candidate;
-        link.send([{ call: 0, type: 'prepare' }]);
+        link.send({ call: 0, type: 'prepare' });
         await Promise.race([declined.promise, sleep(this.#clock, nextCandidateMs, scope.signal)]);
-        // A second one would take CPU time from it.
+        // Preparing a second candidate would take CPU time from this one.
         if (candidate.isPreparing) await declined.promise;
       }
       await Promise.all(candidates.map(({ declined }) => declined.promise));
@@ -208,7 +194,7 @@ export class LinkServer {
     while (!this.closed.aborted && [...this.#attached].some(({ isOwn }) => !isOwn)) {
       await sleep(this.#clock, beatMs, this.closed).catch(() => undefined);
       for (const { link, isOwn } of this.#attached)
-        if (!isOwn) link.send([{ call: 0, type: 'beat' }]);
+        if (!isOwn) link.send({ call: 0, type: 'beat' });
     }
     this.#isBeating = false;
   }

@@ -6,9 +6,9 @@ import type { Logger } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LocalCall } from '../../proto/local-relay.js';
 import type { NodeApi } from '../../proto/methods.js';
+import type { CallServer, FromNode, Sender } from '../../proto/port.js';
 import type { RelayHandler } from '../../proto/relay.js';
 import { servePort } from '../../server/api/port-server.js';
-import type { Service } from './link-server.js';
 import type { NodeFacts } from '../link/link.js';
 import type { SharedOptions } from './plan.js';
 
@@ -19,7 +19,7 @@ export interface ServedNode {
   readonly others: Transport;
 }
 
-export class LocalServices implements Service {
+export class LocalServices {
   readonly node: NodeFacts;
   readonly options: SharedOptions;
   readonly #hosted: ServedNode;
@@ -46,25 +46,27 @@ export class LocalServices implements Service {
     return this.#writes > 0;
   }
 
-  serve(port: Parameters<Service['serve']>[0]): () => void {
+  /** Serves the calls of one process or thread. */
+  serve(link: Sender<FromNode>): CallServer {
     const { service, others } = this.#hosted;
     const connections = new Map<string, Connection>();
-    const cancel = servePort(port, service, this.#logger, {
-      relay: (call, signal) => this.#relay(call, signal),
-      serviceAt: (address) => {
-        if (address === this.node.address) return service;
-        const connection = connections.get(address) ?? others.open(address);
-        connections.set(address, connection);
-        return connection.service;
+    const serviceAt = (address = this.node.address): NodeApi => {
+      if (address === this.node.address) return service;
+      const connection = connections.get(address) ?? others.open(address);
+      connections.set(address, connection);
+      return connection.service;
+    };
+    const calls = servePort(link, { serviceAt, relay: this.#relay.bind(this) }, this.#logger);
+    return {
+      ...calls,
+      close() {
+        calls.close();
+        for (const connection of connections.values()) connection.close();
       },
-    });
-    return () => {
-      cancel();
-      for (const connection of connections.values()) connection.close();
     };
   }
 
-  /** Refuses further calls, and waits for the writes in progress. Before version 5 of the streams, none can be repeated. */
+  /** Refuses further calls, and waits for the writes in progress. Before version 5 of the streams, none can be retried. */
   async drain(clock: Clock, timeoutMs: number): Promise<void> {
     const drained = deferred<void>();
     this.#drained = () => drained.resolve();

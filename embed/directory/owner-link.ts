@@ -1,5 +1,6 @@
 /** A process's link to one owner, from the greeting to its end. */
 import { assert, LogLogError } from '../../proto/errors.js';
+import type { FromNode } from '../../proto/port.js';
 import type { FromOwner, Greeting, LinkToOwner, OwnerControl } from '../link/link.js';
 import type { Route } from '../link/route.js';
 
@@ -9,9 +10,6 @@ import type { Route } from '../link/route.js';
  */
 type State = 'connecting' | 'greeted' | 'serving' | 'leaving' | 'closed';
 
-/** The messages that concern more than this link. */
-export type OwnerNews = Exclude<OwnerControl, { type: 'beat' | 'answered' }>;
-
 export class OwnerLink {
   readonly link: LinkToOwner;
   /** Whether the owner is a contender of this process. */
@@ -20,7 +18,7 @@ export class OwnerLink {
   greeting: Greeting | undefined;
   /** Set once calls are sent to this owner. */
   route: Route | undefined;
-  /** The owner's last word, if it has handed over. */
+  /** The owner's `leaving` message, if it has handed over. */
   departure: { readonly hasSuccessor: boolean } | undefined;
   /** Beats without a message. Counting them ignores pauses of this process. */
   silentBeats = 0;
@@ -31,9 +29,9 @@ export class OwnerLink {
   }
 
   /** `onClose` is called before the calls in flight fail, so that their retries go to the next owner. */
-  listen(onNews: (news: OwnerNews) => void, onClose: () => void): void {
+  listen(onControl: (message: OwnerControl) => void, onClose: () => void): void {
     this.link.listen(
-      (message) => this.#received(message, onNews),
+      (message) => this.#received(message, onControl),
       () => {
         this.state = 'closed';
         onClose();
@@ -49,29 +47,15 @@ export class OwnerLink {
     route.bind(this.link);
   }
 
-  #received(message: FromOwner, onNews: (news: OwnerNews) => void): void {
+  #received(message: FromOwner, onControl: (message: OwnerControl) => void): void {
     this.silentBeats = 0;
-    switch (message.type) {
-      case 'greeting':
-        assert(this.state === 'connecting', 'an owner greets once');
-        [this.state, this.greeting] = ['greeted', message];
-        return onNews(message);
-      case 'leaving':
-        [this.state, this.departure] = ['leaving', message];
-        return onNews(message);
-      case 'answered':
-        return this.route?.channel.withdrawRelays(this.#endReason());
-      case 'ready':
-      case 'event':
-      case 'prepare':
-      case 'attached':
-      case 'failed':
-        return onNews(message);
-      case 'beat':
-        return;
-      default:
-        this.route?.deliver(message);
-    }
+    if (message.call !== 0) return this.route?.channel.receive(message as FromNode);
+    if (message.type === 'greeting') {
+      assert(this.state === 'connecting', 'an owner greets once');
+      [this.state, this.greeting] = ['greeted', message];
+    } else if (message.type === 'leaving') [this.state, this.departure] = ['leaving', message];
+    else if (message.type === 'answered') this.route?.channel.withdrawRelays(this.#endReason());
+    onControl(message as OwnerControl);
   }
 
   #endReason(): LogLogError {

@@ -89,7 +89,7 @@ function isTakeover({ kind }: Plan): boolean {
 /** gRPC takes long to load, and a cluster of one has no other nodes. */
 async function transportToOthers(options: NodeOptions): Promise<Transport> {
   if (resolveOptions(options).peerListen === undefined) {
-    const channel = new PortChannel({ postMessage() {}, on() {} });
+    const channel = new PortChannel({ send() {} });
     channel.abandon(new LogLogError('UNAVAILABLE', 'this cluster has no other node'), false);
     return { open: () => ({ service: remoteService(channel), close() {} }) };
   }

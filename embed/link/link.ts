@@ -1,14 +1,15 @@
 /**
- * The connection between the owner of a data directory and a process that uses it. It carries the calls of proto/port.ts,
- * and the control messages below, which have the call number 0. Either side ignores a message type that it does not know.
+ * A link connects two threads, or two processes of a data directory. It carries the calls of proto/port.ts, and the
+ * control messages below, which have the call number 0. Either side ignores a message type that it does not know.
  *
- * The owner sends `greeting` at once, the process answers `hello`, and calls begin after `ready`. An owner that closes
+ * A directory's owner sends `greeting` at once, the process answers `hello`, and calls begin after `ready`. A closing owner
  * sends `prepare` to one process after another until one has `prepared`, then `leaving` to all, and closes the links once
  * it has released the lock. A process that answers `ready` with `yield` starts the same handover, and is asked first.
  */
 import type { LossKind } from '../../common/directory-guard.js';
+import type { ListenAddress } from '../../common/listen.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { FromNode, ToNode } from '../../proto/port.js';
+import type { FromNode, Sender, ToNode } from '../../proto/port.js';
 import type { NodeEvent } from '../../server/index.js';
 import type { SharedOptions } from '../directory/plan.js';
 
@@ -18,7 +19,7 @@ export const linkVersion = 1;
 /** The interval of `beat`, and of the checks for it. */
 export const beatMs = 1000;
 
-/** Who the node is, once it serves. */
+/** The identity and addresses of a running node. */
 export interface NodeFacts {
   readonly id: string;
   readonly clusterId: string;
@@ -44,7 +45,7 @@ export type OwnerControl = { readonly call: 0 } & (
   | { readonly type: 'beat' }
   | { readonly type: 'event'; readonly event: NodeEvent }
   | { readonly type: 'prepare' }
-  /** The calls in flight are still answered. Later ones belong to the next owner. The own process gets it only in a yield. */
+  /** The calls in flight are still answered. Later ones belong to the next owner. Sent to the owner's process only in a yield. */
   | { readonly type: 'leaving'; readonly hasSuccessor: boolean }
   /** The last message. A relayed call that has no reply by now was not executed. */
   | { readonly type: 'answered' }
@@ -64,6 +65,18 @@ export type ProcessControl = { readonly call: 0 } &
     | { readonly type: 'declined' }
   );
 
+/** Between a worker thread and its parent, for `Node.start` and the HTTP threads of `serve`. */
+export type ThreadControl = { readonly call: 0 } & (
+  | Extract<OwnerControl, { type: 'event' | 'failed' }>
+  | { readonly type: 'ready'; readonly node: NodeFacts }
+  /** The application has added or removed its handler of relayed calls to a service. */
+  | { readonly type: 'register' | 'unregister'; readonly service: string }
+  /** The address that an HTTP thread must bind. */
+  | { readonly type: 'listen'; readonly at: ListenAddress }
+  /** An HTTP thread has completed a step. */
+  | { readonly type: 'done' }
+);
+
 export type Greeting = Extract<OwnerControl, { type: 'greeting' }>;
 export type Ready = Extract<OwnerControl, { type: 'ready' }>;
 
@@ -71,8 +84,7 @@ export type FromOwner = FromNode | OwnerControl;
 export type ToOwner = ToNode | ProcessControl;
 
 /** Delivers messages in order. Those that were sent before `close` arrive. */
-export interface Link<Sent, Received> {
-  send(messages: readonly Sent[], transferred?: readonly ArrayBuffer[]): void;
+export interface Link<Sent, Received> extends Sender<Sent> {
   /** Starts the delivery. `onClose` is called once, whichever side has closed the link. */
   listen(onMessage: (message: Received) => void, onClose: () => void): void;
   close(): void;
@@ -80,6 +92,16 @@ export interface Link<Sent, Received> {
 
 export type LinkToOwner = Link<ToOwner, FromOwner>;
 export type LinkToProcess = Link<FromOwner, ToOwner>;
+
+/** Calls that the thread of `Node.start` relays to the application have negative numbers. */
+export type ThreadMessage = ToNode | FromNode | ThreadControl;
+export type ThreadLink = Link<ThreadMessage, ThreadMessage>;
+
+/** Copies the facts of a node into an object that can be sent. */
+export function factsOf(node: NodeFacts): NodeFacts {
+  const { id, clusterId, address, peerAddress, httpAddress } = node;
+  return { id, clusterId, address, peerAddress, httpAddress };
+}
 
 /** Positive if `one` is the later release. An unknown release precedes all others. */
 export function compareReleases(one = '', other = ''): number {

@@ -7,15 +7,19 @@ import type { Link } from './link.js';
 /** A shorter payload crosses threads as a string, which costs a fraction of transferring a buffer. */
 const textBytesMax = 16 * 2 ** 10;
 
-/** The other thread then begins with these while this one produces more. */
-const postedMax = 8;
+/** New calls are posted in batches of this size, so that the other thread works on them while this one produces more. */
+const callsPerPost = 8;
 
 interface Carrier {
+  type?: string;
   message?: unknown;
 }
 
-/** To another thread. The messages of one event and its promises are posted together, so concurrent reads share a barrier. */
-export function portLink<Sent extends object, Received extends object>(
+/**
+ * A link to another thread. Each post may wake that thread, so the messages of one event and its promises are posted
+ * together. Concurrent reads then also share a read barrier.
+ */
+export function portLink<Sent extends Carrier, Received extends object>(
   port: MessagePort,
 ): Link<Sent, Received> {
   let onClosed: (() => void) | undefined;
@@ -30,12 +34,13 @@ export function portLink<Sent extends object, Received extends object>(
     onClosed?.();
   });
   return {
-    send(messages, transferred = []) {
+    send(message, transferred) {
       if (pending === undefined) afterEvent(post);
       pending ??= { messages: [], buffers: [] };
-      for (const message of messages) pending.messages.push(packed(message, pending.buffers));
-      for (const buffer of transferred) pending.buffers.push(buffer);
-      if (pending.messages.length >= postedMax) post();
+      pending.messages.push(packed(message, pending.buffers));
+      if (transferred !== undefined) pending.buffers.push(transferred);
+      const isNewCall = message.type === 'relay' || message.type === 'open';
+      if (isNewCall && pending.messages.length >= callsPerPost) post();
     },
     listen(onMessage, onClose) {
       if (isClosed) return onClose();
@@ -54,7 +59,7 @@ export function portLink<Sent extends object, Received extends object>(
   };
 }
 
-/** Only the payload of a relayed call or its reply is a Buffer, and its sender has given it up. */
+/** Prepares the payload of a relayed call or of its reply. Only those are Buffers, and their sender does not use them again. */
 function packed(carrier: Carrier, buffers: ArrayBuffer[]): Carrier {
   const { message } = carrier;
   if (!Buffer.isBuffer(message)) return carrier;
@@ -70,7 +75,7 @@ export function linkPair<One, Other>(
 ): [Link<One, Other>, Link<Other, One>] {
   const [ones, others] = [new Inbox<One>(defer), new Inbox<Other>(defer)];
   const end = <Sent, Received>(to: Inbox<Sent>, own: Inbox<Received>): Link<Sent, Received> => ({
-    send: (messages) => to.add(messages),
+    send: (message) => to.add(message),
     listen: (onMessage, onClose) => own.listen(onMessage, onClose),
     close: () => [to, own].forEach((inbox) => inbox.close()),
   });
@@ -87,10 +92,8 @@ class Inbox<Message> {
     this.#defer = defer;
   }
 
-  add(messages: readonly Message[]): void {
-    if (this.#isClosed) return;
-    if (this.#messages.length === 0) this.#defer(this.#deliver);
-    for (const message of messages) this.#messages.push(message);
+  add(message: Message): void {
+    if (!this.#isClosed && this.#messages.push(message) === 1) this.#defer(this.#deliver);
   }
 
   listen(onMessage: (message: Message) => void, onClose: () => void): void {

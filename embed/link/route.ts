@@ -1,52 +1,35 @@
 /** The calls of a process to one owner. They are held until that owner is known and ready. */
 import { PortChannel } from '../../client/transport/port-channel.js';
 import type { LogLogError } from '../../proto/errors.js';
-import type { FromNode, ToNode } from '../../proto/port.js';
-import type { Link } from './link.js';
+import type { Sender, ToNode } from '../../proto/port.js';
 
-type Sender = Pick<Link<ToNode, unknown>, 'send'>;
-
-export class Route {
-  readonly channel: PortChannel;
-  #deliver: (messages: readonly FromNode[]) => void = () => undefined;
-  #link: Sender | undefined;
-  /** By call. Each caller limits what it has in flight. */
+export class Route implements Sender<ToNode> {
+  readonly channel = new PortChannel(this);
+  #link: Sender<ToNode> | undefined;
+  /** Unsent messages, by call number. The callers bound their number by limiting their calls in flight. */
   readonly #held = new Map<number, ToNode[]>();
-
-  constructor() {
-    this.channel = new PortChannel({
-      postMessage: (message, transferred) => {
-        if (this.#link === undefined) this.#hold(message);
-        else this.#link.send([message], transferred);
-      },
-      on: (_event, listener) => (this.#deliver = listener),
-    });
-  }
 
   get isBound(): boolean {
     return this.#link !== undefined;
   }
 
-  bind(link: Sender): void {
+  bind(link: Sender<ToNode>): void {
     this.#link = link;
-    link.send([...this.#held.values()].flat());
+    for (const message of [...this.#held.values()].flat()) link.send(message);
     this.#held.clear();
   }
 
-  deliver(message: FromNode): void {
-    this.#deliver([message]);
+  send(message: ToNode, transferred?: ArrayBuffer): void {
+    if (this.#link !== undefined) return this.#link.send(message, transferred);
+    const earlier = this.#held.get(message.call) ?? [];
+    // A cancelled call is dropped, unless it is a relayed call, whose caller still waits for the reply.
+    if (message.type === 'cancel' && earlier[0]?.type !== 'relay') this.#held.delete(message.call);
+    else if (earlier.push(message) === 1) this.#held.set(message.call, earlier);
   }
 
   /** Fails the calls in flight, and all later ones. */
   abandon(reason: LogLogError): void {
     this.#held.clear();
     this.channel.abandon(reason, this.isBound);
-  }
-
-  #hold(message: ToNode): void {
-    const earlier = this.#held.get(message.call) ?? [];
-    // The caller of a relayed call still waits for its reply.
-    if (message.type === 'cancel' && earlier[0]?.type !== 'relay') this.#held.delete(message.call);
-    else if (earlier.push(message) === 1) this.#held.set(message.call, earlier);
   }
 }

@@ -22,13 +22,13 @@ const messageBytesMax = batchBytesMax + 2 ** 20;
 export function socketLink<Sent extends object, Received>(socket: Duplex): Link<Sent, Received> {
   socket.on('error', () => socket.destroy());
   return {
-    send(messages) {
+    send(message) {
       if (!socket.writable) return;
       if (socket.writableCorked === 0) {
         socket.cork();
         afterEvent(() => socket.uncork());
       }
-      for (const message of messages) for (const part of frameOf(message)) socket.write(part);
+      for (const part of frameOf(message)) socket.write(part);
     },
     listen(onMessage, onClose) {
       if (socket.closed) return onClose();
@@ -44,7 +44,7 @@ export function socketLink<Sent extends object, Received>(socket: Duplex): Link<
     },
     close() {
       socket.end();
-      // A process that is blocked would never read the rest. It repeats the calls whose replies are dropped.
+      // A process that is blocked would never read the rest. It retries the calls whose replies are dropped.
       systemClock.soon(() => socket.destroy());
     },
   };

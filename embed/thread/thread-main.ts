@@ -1,67 +1,64 @@
 /** The program of a node's worker thread. It loads the rest on demand, because a contender that loses needs little. */
-import { parentPort, workerData } from 'node:worker_threads';
-import { Scope, untilAborted } from '../../common/call-scope.js';
-import { systemClock } from '../../common/system.js';
+import { untilAborted } from '../../common/call-scope.js';
 import { noteTermination } from '../../common/termination.js';
-import { asLogLogError, LogLogError } from '../../proto/errors.js';
-import { plainError } from '../link/link.js';
-import { portLink } from '../link/port-link.js';
-import { explainMissingModule } from './incomplete-package.js';
-import { threadLogger } from './thread-logger.js';
-import type {
-  FromThread,
-  NodeTask,
-  OwnerTask,
-  StopRequest,
-  ThreadData,
-} from './thread-messages.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { FromNode, ToNode } from '../../proto/port.js';
+import type { NodeOptions } from '../../server/index.js';
+import type { Plan } from '../directory/plan.js';
+import type { LinkToProcess, ThreadLink, ThreadMessage } from '../link/link.js';
+import { factsOf, plainError } from '../link/link.js';
+import { logger, report, runThread, stopping } from './parent-thread.js';
 
-const logger = threadLogger(tell);
-
-function tell(message: FromThread): void {
-  parentPort?.postMessage(message);
-}
-
-const running = new Scope(systemClock, 'the thread', {});
-
-parentPort?.on('message', ({ isTerminating }: StopRequest) => {
-  if (isTerminating) noteTermination();
-  running.abort(new LogLogError('SHUTTING_DOWN', 'the node has stopped'));
-});
-
-async function runNode({ options, port, relayPort }: NodeTask): Promise<void> {
+/** The thread of `Node.start`; see node-thread.ts. */
+async function runNode(options: NodeOptions, link: ThreadLink): Promise<void> {
   const { ServerNode } = await import('../../server/node/node.js');
-  const { forwardRelays } = await import('../../server/node/relay-port.js');
+  const { PortChannel } = await import('../../client/transport/port-channel.js');
   const { servePort } = await import('../../server/api/port-server.js');
   const node = await ServerNode.start({ ...options, logger }, (event) =>
-    tell({ type: 'event', event }),
+    link.send({ call: 0, type: 'event', event }),
   );
-  servePort(port, node.service, logger);
-  forwardRelays(relayPort, node.service.relays);
-  const { id, clusterId, address, peerAddress, httpAddress } = node;
-  tell({ type: 'serving', facts: { id, clusterId, address, peerAddress, httpAddress } });
-  const failed = node.failed.then((error) => tell({ type: 'failed', error: plainError(error) }));
-  await untilAborted(failed, running.signal).catch(() => undefined);
+  const calls = servePort(link, { serviceAt: () => node.service }, logger);
+  const application = new PortChannel(link, -1);
+  const unregister = new Map<string, () => void>();
+  const register = (service: string): (() => void) =>
+    // The link takes over the payload's memory, which belongs to the request, so it gets a copy.
+    node.service.relays.register(service, ({ log, right, payload }, signal) =>
+      application.relay({ service, log, right, payload: Buffer.from(payload) }, signal),
+    );
+  const receive = (message: ThreadMessage): void => {
+    if (message.call > 0) calls.receive(message as ToNode);
+    else if (message.call < 0) application.receive(message as FromNode);
+    else if (message.type === 'register')
+      unregister.set(message.service, register(message.service));
+    else if (message.type === 'unregister') unregister.get(message.service)?.();
+  };
+  link.listen(receive, calls.close);
+  link.send({ call: 0, type: 'ready', node: factsOf(node) });
+  const failed = node.failed.then((error) =>
+    link.send({ call: 0, type: 'failed', error: plainError(error) }),
+  );
+  await untilAborted(failed, stopping).catch(() => undefined);
   await node.stop();
 }
 
-async function runOwner({ plan, port }: OwnerTask): Promise<void> {
+/** The thread of `open`, which competes for the directory. */
+async function runOwner(plan: Plan, link: LinkToProcess): Promise<void> {
   const { contend } = await import('../directory/contender.js');
   const { systemDirectory } = await import('../directory/system-directory.js');
   await contend(plan, systemDirectory(plan), {
     logger,
-    link: portLink(port),
-    stopping: running.signal,
-    onPrepared: () => tell({ type: 'prepared' }),
+    link,
+    stopping,
+    onPrepared: () => report({ type: 'prepared' }),
     // Only this thread is affected, and it ends.
     onHandover: noteTermination,
   });
 }
 
-const task = (workerData as ThreadData).loglogTask;
-
-('plan' in task ? runOwner(task) : runNode(task)).then(
-  () => tell({ type: 'stopped' }),
-  (error: unknown) =>
-    tell({ type: 'stopped', error: plainError(explainMissingModule(asLogLogError(error))) }),
-);
+runThread(async (task: { plan: Plan } | { options: NodeOptions }, link) => {
+  // `Node.start` of a release before 0.10.0 passes this port, and would wait forever for a message of its own protocol.
+  if ('relayPort' in task)
+    throw new LogLogError('PROTOCOL_VERSION', 'the package was upgraded; restart this process');
+  await ('plan' in task ? runOwner(task.plan, link) : runNode(task.options, link));
+  report({ type: 'stopped' });
+});

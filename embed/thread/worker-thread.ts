@@ -1,27 +1,54 @@
-/** Starts and stops the worker thread of a node, in which an application that computes does not delay it. */
+/**
+ * Starts and stops a worker thread: that of a node, which a busy application then cannot delay, or an HTTP thread of
+ * `serve`. The thread's side is parent-thread.ts.
+ *
+ * Each thread has one link to its parent, for calls and control messages. Only its lifecycle uses the worker's built-in
+ * port, because the link can close before the thread has ended. After a reinstallation, a takeover starts the thread of
+ * another release, so `ThreadData`, `ThreadReport` and `StopRequest` must stay compatible.
+ */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { WorkerOptions } from 'node:worker_threads';
-import { Worker, workerData } from 'node:worker_threads';
+import type { MessagePort, WorkerOptions } from 'node:worker_threads';
+import { MessageChannel, Worker, workerData } from 'node:worker_threads';
+import { deferred } from '../../common/call-scope.js';
 import type { Logger } from '../../common/logger.js';
 import { isTerminating } from '../../common/termination.js';
 import { LogLogError } from '../../proto/errors.js';
+import type { Link, PlainError, ThreadMessage } from '../link/link.js';
 import { errorIn } from '../link/link.js';
+import { portLink } from '../link/port-link.js';
 import { explainMissingModule, isMissingModule, missingEntryPoint } from './incomplete-package.js';
-import type { FromThread, StopRequest, ThreadData } from './thread-messages.js';
+
+export interface ThreadData {
+  /** `unwrittenRecords` is a shared counter of log records that the parent has yet to write. Without it, none is dropped. */
+  readonly loglogTask: { readonly port: MessagePort; readonly unwrittenRecords?: Int32Array };
+}
+
+export type ThreadReport =
+  | { type: 'log'; level: keyof Logger; fields: object; message: string }
+  /** A successor has loaded the code of an owner. */
+  | { type: 'prepared' }
+  /** The last report. It has an error if the thread could not start, or could not close everything. */
+  | { type: 'stopped'; error?: PlainError };
+
+export interface StopRequest {
+  /** See termination.ts. */
+  readonly isTerminating: boolean;
+}
 
 /** Under load, V8 would let the young generation grow to several times this size, and keep dead buffers for as long. */
-const maxYoungGenerationSizeMb = 24;
+export const maxYoungGenerationSizeMb = 24;
 
-/** The program of the thread is next to this file. A bundler does not see that it is needed. */
-function startWorker(options: WorkerOptions): Worker {
+/** The program of a node's thread is next to this file. A bundler does not see that it is needed. */
+function startNodeWorker(options: WorkerOptions): Worker {
   // In a CommonJS bundle `import.meta` is empty.
   const here = import.meta.url === undefined ? __filename : fileURLToPath(import.meta.url);
   const program = join(dirname(here), 'thread-main.js');
   let cause: unknown;
   try {
-    if (existsSync(program)) return new Worker(program, options);
+    // A loader or a debugger of the application is not meant for the node.
+    if (existsSync(program)) return new Worker(program, { ...options, execArgv: [] });
   } catch (error) {
     // Turbopack replaces the constructor with a lookup in its bundle.
     if (!isMissingModule(error)) throw error;
@@ -30,37 +57,45 @@ function startWorker(options: WorkerOptions): Worker {
   throw missingEntryPoint(program, cause);
 }
 
-export type ThreadNews = Exclude<FromThread, { type: 'log' | 'stopped' }>;
-
-export class WorkerThread {
+export class WorkerThread<
+  Sent extends object = ThreadMessage,
+  Received extends object = ThreadMessage,
+> {
+  /** Closes at the latest when the thread ends. */
+  readonly link: Link<Sent, Received>;
+  /** Resolves when a successor has loaded its code. */
+  readonly prepared: Promise<void>;
   /** Resolves when the thread is gone, with the reason if it has crashed, could not start, or could not close everything. */
   readonly ended: Promise<LogLogError | undefined>;
   readonly #worker: Worker;
 
-  constructor(
-    name: string,
-    task: ThreadData['loglogTask'],
-    logger: Logger,
-    onNews: (news: ThreadNews) => void,
-  ) {
-    const worker = (this.#worker = startWorker({
+  constructor(name: string, task: object, logger: Logger, start = startNodeWorker) {
+    const { port1, port2 } = new MessageChannel();
+    const loglogTask: ThreadData['loglogTask'] = { ...task, port: port2 };
+    const { unwrittenRecords } = loglogTask;
+    const worker = (this.#worker = start({
       name: `loglog ${name}`,
-      workerData: { loglogTask: task } satisfies ThreadData,
-      transferList: 'relayPort' in task ? [task.port, task.relayPort] : [task.port],
-      // A loader or a debugger of the application is not meant for the node.
-      execArgv: [],
+      workerData: { loglogTask },
+      transferList: [port2],
       resourceLimits: { maxYoungGenerationSizeMb },
     }));
+    const prepared = deferred<void>();
     let problem: LogLogError | undefined;
+    this.link = portLink(port1);
+    this.prepared = prepared.promise;
     this.ended = new Promise((resolve) => worker.once('exit', () => resolve(problem)));
-    worker.on('message', (message: FromThread) => {
-      if (message.type === 'log') return logger[message.level](message.fields, message.message);
-      if (message.type !== 'stopped') return onNews(message);
-      problem = message.error && errorIn(message.error);
-      void worker.terminate();
+    worker.on('message', (report: ThreadReport) => {
+      if (report.type === 'log') {
+        if (unwrittenRecords !== undefined) Atomics.sub(unwrittenRecords, 0, 1);
+        logger[report.level](report.fields, report.message);
+      } else if (report.type === 'prepared') prepared.resolve();
+      else if (report.type === 'stopped') {
+        problem = report.error && errorIn(report.error);
+        void worker.terminate();
+      }
     });
     worker.on('error', (cause) => {
-      const reason = `the node's worker thread has exited: ${String(cause)}`;
+      const reason = `the worker thread "loglog ${name}" has exited: ${String(cause)}`;
       problem = explainMissingModule(
         new LogLogError('INTERNAL', reason, { outcome: 'unknown', cause }),
       );

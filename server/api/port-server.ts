@@ -1,10 +1,9 @@
-/** Serves a NodeApi to another thread, or to another process of the data directory. */
+/** Serves the calls of a `PortChannel` in another thread, or in another process of the data directory. */
 import type { Logger } from '../../common/logger.js';
-import { afterEvent } from '../../common/system.js';
 import { assert, grpcStatus } from '../../proto/errors.js';
 import { statusFromError } from '../../proto/grpc.js';
 import type { LocalCall } from '../../proto/local-relay.js';
-import type { FromNode, Port, PortStatus, ToNode } from '../../proto/port.js';
+import type { CallServer, FromNode, PortStatus, Sender, ToNode } from '../../proto/port.js';
 import { asBuffer, transferable } from '../../proto/port.js';
 import { handlerFailure } from '../../proto/relay.js';
 import type { NodeApi } from '../../proto/methods.js';
@@ -12,107 +11,71 @@ import type { CallHandlers, CallStatus, ServerCall } from './server-call.js';
 import { methodsOf } from './methods.js';
 import { portRequests } from '../../proto/buffer-owners.js';
 
-type PortToClient = Port<readonly FromNode[], ToNode>;
-
 /** Handled messages are reported at either limit. The client stops sending only when many more bytes are unreported. */
 const unreportedBytesMax = 64 * 2 ** 10;
 const unreportedMessagesMax = 256;
 
-/** What a port reaches besides the node itself. */
+/** The targets of the calls. The application of `Node.start` serves only relayed calls, and its node only the others. */
 export interface PortRoutes {
-  /** The node, or another member of its cluster. */
-  serviceAt(address: string): NodeApi;
-  relay(call: LocalCall, signal: AbortSignal): Promise<Buffer>;
+  /** Returns the cluster member at `address`, or the local node if there is no address. */
+  serviceAt?(address: string | undefined): NodeApi;
+  relay?(call: LocalCall, signal: AbortSignal): Promise<Buffer>;
 }
 
 const neverAborted = new AbortController().signal;
 
-/** Returns a function that cancels all calls, for when the other side is gone. */
-export function servePort(
-  port: PortToClient,
-  service: NodeApi,
-  logger: Logger,
-  routes?: PortRoutes,
-): () => void {
+export function servePort(link: Sender<FromNode>, routes: PortRoutes, logger: Logger): CallServer {
   const methods = methodsOf(logger);
   const calls = new Map<number, Pick<PortCall, 'received'>>();
-  const replies = new Replies(port);
   const relay = async (request: Extract<ToNode, { type: 'relay' }>): Promise<void> => {
-    const { call, log, right, canCancel, message } = request;
+    const { call, service, log, right, canCancel, message } = request;
     const controller = canCancel ? new AbortController() : undefined;
     if (controller !== undefined) calls.set(call, { received: () => controller.abort() });
     try {
-      assert(routes !== undefined, 'only the port of a data directory gets relayed calls');
-      const local = { service: request.service, log, right, payload: asBuffer(message) };
+      assert(routes.relay !== undefined, 'a relayed call is sent to the side that has handlers');
+      const local = { service, log, right, payload: asBuffer(message) };
       const reply = await routes.relay(local, controller?.signal ?? neverAborted);
-      replies.add({ call, type: 'message', message: reply });
+      link.send({ call, type: 'message', message: reply });
     } catch (error) {
-      replies.add({
-        call,
-        type: 'end',
-        status: portStatus(statusFromError(handlerFailure(error))),
-      });
+      link.send({ call, type: 'end', status: portStatus(statusFromError(handlerFailure(error))) });
     }
     calls.delete(call);
   };
-  port.on('message', (message) => {
-    if (message.type === 'relay') return void relay(message);
-    if (message.type !== 'open') return calls.get(message.call)?.received(message);
-    const call = new PortCall(replies, message.call, () => calls.delete(message.call));
-    calls.set(message.call, call);
-    const serve = methods.get(message.path);
-    const { address } = message;
-    if (serve === undefined) call.end({ code: grpcStatus.UNIMPLEMENTED, details: message.path });
-    else serve(call, (address === undefined ? undefined : routes?.serviceAt(address)) ?? service);
-    call.received(message);
-  });
-  return () => calls.forEach((each, call) => each.received({ call, type: 'cancel' }));
+  return {
+    receive(message) {
+      if (message.type === 'relay') return void relay(message);
+      if (message.type !== 'open') return calls.get(message.call)?.received(message);
+      const call = new PortCall(link, message.call, () => calls.delete(message.call));
+      calls.set(message.call, call);
+      const serve = methods.get(message.path);
+      if (serve === undefined || routes.serviceAt === undefined)
+        return call.end({ code: grpcStatus.UNIMPLEMENTED, details: message.path });
+      serve(call, routes.serviceAt(message.address));
+      call.received(message);
+    },
+    close: () => calls.forEach((each, call) => each.received({ call, type: 'cancel' })),
+  };
 }
 
 function portStatus({ code, details, metadata }: CallStatus): PortStatus {
   return { code, details, trailers: metadata?.toHttp2Headers() ?? {} };
 }
 
-/** Posts together what one event and its promises produce, such as an acknowledgement and the pages of all readers. */
-class Replies {
-  readonly #port: PortToClient;
-  #messages: FromNode[] = [];
-  #buffers: ArrayBuffer[] = [];
-
-  constructor(port: PortToClient) {
-    this.#port = port;
-  }
-
-  add(message: FromNode, transferred?: ArrayBuffer): void {
-    if (transferred !== undefined) this.#buffers.push(transferred);
-    if (this.#messages.push(message) === 1) afterEvent(this.#post);
-  }
-
-  readonly #post = (): void => {
-    const [messages, buffers] = [this.#messages, this.#buffers];
-    [this.#messages, this.#buffers] = [[], []];
-    this.#port.postMessage(messages, buffers);
-  };
-}
-
-/**
- * Memory needs no budget here. The application can take what it wants anyway, and its client limits what it sends
- * and asks for.
- */
+/** Unlike a gRPC call, it has no memory budget: the caller is trusted, and its client limits the bytes in flight. */
 class PortCall implements ServerCall {
   readonly queuedMessages = 0;
-  readonly #replies: Replies;
+  readonly #link: Sender<FromNode>;
   readonly #call: number;
   readonly #onEnd: () => void;
   #handlers: CallHandlers | undefined;
-  /** What came while the call was paused. */
+  /** Messages that arrived while the call was paused. */
   readonly #waiting: ToNode[] = [];
   #isPaused = false;
   #isEnded = false;
   #unreported = { count: 0, bytes: 0 };
 
-  constructor(replies: Replies, call: number, onEnd: () => void) {
-    this.#replies = replies;
+  constructor(link: Sender<FromNode>, call: number, onEnd: () => void) {
+    this.#link = link;
     this.#call = call;
     this.#onEnd = onEnd;
   }
@@ -147,7 +110,7 @@ class PortCall implements ServerCall {
   send(message: Buffer, onSent?: () => void): void {
     if (this.#isEnded) return;
     const bytes = transferable(message);
-    this.#replies.add({ call: this.#call, type: 'message', message: bytes }, bytes.buffer);
+    this.#link.send({ call: this.#call, type: 'message', message: bytes }, bytes.buffer);
     if (onSent !== undefined) void Promise.resolve().then(onSent);
   }
 
@@ -155,7 +118,7 @@ class PortCall implements ServerCall {
     if (this.#isEnded) return;
     this.#isEnded = true;
     this.#onEnd();
-    this.#replies.add({ call: this.#call, type: 'end', status: portStatus(status) });
+    this.#link.send({ call: this.#call, type: 'end', status: portStatus(status) });
   }
 
   #handle(message: ToNode): void {
@@ -171,7 +134,7 @@ class PortCall implements ServerCall {
     unreported.count += 1;
     unreported.bytes += bytes;
     if (unreported.count < unreportedMessagesMax && unreported.bytes < unreportedBytesMax) return;
-    this.#replies.add({ call: this.#call, type: 'taken', count: unreported.count });
+    this.#link.send({ call: this.#call, type: 'taken', count: unreported.count });
     this.#unreported = { count: 0, bytes: 0 };
   }
 

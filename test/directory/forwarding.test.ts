@@ -4,9 +4,11 @@ import t from 'tap';
 import { PortChannel } from '../../client/transport/port-channel.js';
 import { deferred, reasonOf } from '../../common/call-scope.js';
 import { quiet } from '../../common/logger.js';
+import { portLink } from '../../embed/link/port-link.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { NodeApi } from '../../proto/methods.js';
 import { forwardUnary, unaryMethods } from '../../proto/methods.js';
+import type { FromNode, ToNode } from '../../proto/port.js';
 import { servePort } from '../../server/api/port-server.js';
 
 for (const how of ['cancels it', 'is gone']) {
@@ -18,19 +20,25 @@ for (const how of ['cancels it', 'is gone']) {
       forwarded.resolve(signal);
       return new Promise(() => undefined);
     }) as NodeApi;
-    const cancelAll = servePort(port2, {} as NodeApi, quiet, {
-      serviceAt: () => other,
-      relay: () => Promise.reject(new Error('not called')),
-    });
+    const [near, far] = [portLink<ToNode, FromNode>(port1), portLink<FromNode, ToNode>(port2)];
+    const calls = servePort(
+      far,
+      { serviceAt: (at) => (at === 'n2:1' ? other : ({} as NodeApi)) },
+      quiet,
+    );
+    far.listen(
+      (message) => calls.receive(message),
+      () => calls.close(),
+    );
     const caller = new AbortController();
     const request = { appends: [] };
     const method = unaryMethods.appendMany;
-    new PortChannel(port1)
+    new PortChannel(near)
       .call(method, request, 'unknown', caller.signal, 'n2:1')
       .catch(() => undefined);
     const signal = await forwarded.promise;
     const aborted = new Promise((resolve) => signal.addEventListener('abort', resolve));
-    if (how === 'is gone') cancelAll();
+    if (how === 'is gone') near.close();
     else caller.abort(new LogLogError('CANCELLED', 'by the test'));
     await aborted;
     t.equal(reasonOf(signal).code, 'CANCELLED');

@@ -305,7 +305,7 @@ function onThread<Sent, Received>(
   clock: ProcessClock,
 ): Link<Sent, Received> {
   return {
-    send: (messages) => void clock.after(sendMs, () => link.send(messages as never[])),
+    send: (message) => void clock.after(sendMs, () => link.send(message as never)),
     listen: (onMessage, onClose) =>
       link.listen(
         (message) => clock.deliver(() => onMessage(message)),

@@ -22,10 +22,12 @@ for (const thread of [false, true]) {
         'the announcement',
         async () => (await client.logs.list()).nodes[0]?.services.join() === services,
       );
+    const cached = Buffer.alloc(2 ** 16, 'c');
     const waiting = deferred<AbortSignal>();
     const unregister = node[internal].register('echo', async ({ log, right, payload }, signal) => {
       if (right === 'append') return payload;
       if (String(payload) === 'reject') throw new LogLogError('CONDITION_FAILED', 'no', { end: 7 });
+      if (String(payload) === 'cached') return cached;
       if (String(payload) === 'crash') throw new TypeError('defect');
       if (String(payload) === 'wait') {
         waiting.resolve(signal);
@@ -43,6 +45,11 @@ for (const thread of [false, true]) {
     await t.rejects(send('crash'), { code: 'INTERNAL', outcome: 'unknown' });
     const payload = Buffer.alloc(relayBytesMax, 'abc');
     t.ok(payload.equals(await client[internal].relay({ ...call, right: 'append', payload })));
+    const replies = [await send('cached'), await send('cached')];
+    t.ok(
+      replies.every((reply) => reply === 'c'.repeat(2 ** 16)),
+      'a handler can reuse its reply',
+    );
     await t.rejects(send('x'.repeat(relayBytesMax + 1)), {
       code: 'BATCH_TOO_LARGE',
       outcome: 'none',

@@ -174,14 +174,13 @@ t.test('every logged warning and error is documented', async (t) => {
     forwarding.toSorted(),
     [
       'cli/serve/serve.ts', // configuration warnings
-      'cli/serve/http-threads.ts', // messages from the HTTP threads
       'embed/running-instance.ts', // configuration warnings
       'embed/directory/owner.ts', // logger wrapper: info
       'embed/directory/owner.ts', // logger wrapper: warn
       'server/node/application-callbacks.ts', // logger wrapper
       'server/node/logs/running-replica.ts', // logger wrapper: warn
       'server/node/logs/running-replica.ts', // logger wrapper: error
-      'embed/thread/worker-thread.ts', // messages from the worker thread
+      'embed/thread/worker-thread.ts', // messages from worker threads
       'server/replica/opening.ts', // malformed peer messages
       'server/replica/replica.ts', // malformed peer messages
     ].toSorted(),

@@ -71,7 +71,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   // Not server/index.ts: an HTTP thread runs no node, and must not load one.
   [
     /^cli\/serve\/http-thread/,
-    /^((cli|client|proto|common|embed\/thread)\/|(server\/(index|node\/streams-security)|index)\.ts$)/,
+    /^((cli|client|proto|common|embed\/(link|thread))\/|(server\/(index|node\/streams-security)|index)\.ts$)/,
   ],
   [
     /^cli\//,

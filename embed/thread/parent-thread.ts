@@ -1,0 +1,66 @@
+/** A worker thread's side of worker-thread.ts. Only the program of such a thread may import this module. */
+import { parentPort, workerData } from 'node:worker_threads';
+import { Scope } from '../../common/call-scope.js';
+import type { Logger } from '../../common/logger.js';
+import { systemClock } from '../../common/system.js';
+import { noteTermination } from '../../common/termination.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import type { Link } from '../link/link.js';
+import { plainError } from '../link/link.js';
+import { portLink } from '../link/port-link.js';
+import { explainMissingModule } from './incomplete-package.js';
+import type { StopRequest, ThreadData, ThreadReport } from './worker-thread.js';
+
+/** Further log records are dropped, like those that a blocked stderr cannot take. */
+const unwrittenRecordsMax = 10_000;
+
+const task = (workerData as ThreadData).loglogTask;
+
+export const logger: Logger = {
+  debug: logAt('debug'),
+  info: logAt('info'),
+  warn: logAt('warn'),
+  error: logAt('error'),
+};
+
+const running = new Scope(systemClock, 'the thread', {});
+
+/** Aborts when the parent calls `stop`. */
+export const stopping = running.signal;
+
+parentPort?.on('message', ({ isTerminating }: StopRequest) => {
+  if (isTerminating) noteTermination();
+  running.abort(new LogLogError('SHUTTING_DOWN', 'the node has stopped'));
+});
+
+/** Runs the thread's program with the task and the link of `WorkerThread`. A failure makes the parent terminate the thread. */
+export function runThread(
+  program: (task: never, link: Link<object, never>) => Promise<void>,
+): void {
+  program(task as never, portLink(task.port)).catch((error: unknown) =>
+    report({ type: 'stopped', error: plainError(explainMissingModule(asLogLogError(error))) }),
+  );
+}
+
+export function report(message: ThreadReport): void {
+  parentPort?.postMessage(message);
+}
+
+function logAt(level: keyof Logger): Logger['info'] {
+  const { unwrittenRecords } = task;
+  return (fields, message) => {
+    if (unwrittenRecords !== undefined) {
+      if (Atomics.load(unwrittenRecords, 0) >= unwrittenRecordsMax) return;
+      Atomics.add(unwrittenRecords, 0, 1);
+    }
+    const plain = Object.entries(fields).map(([name, value]) => [name, withoutCause(value)]);
+    report({ type: 'log', level, fields: Object.fromEntries(plain), message });
+  };
+}
+
+/** The cause of an error may hold functions, which cannot be sent to another thread. */
+function withoutCause(value: unknown): unknown {
+  if (!(value instanceof Error)) return value;
+  const { message, stack } = value;
+  return Object.assign(new Error(message), { stack });
+}
