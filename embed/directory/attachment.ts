@@ -7,7 +7,7 @@
  * that has yielded to another process (owner-review.ts) attaches to it in the same way.
  *
  * Calls are held while there is no owner. Those in flight when an owner dies fail here with an unknown outcome, and the
- * layer above repeats them exactly once: the log client by its producer, jobs and streams by their sessions.
+ * layer above retries them without duplicates: the log client by its producer, jobs and streams by their sessions.
  */
 import { deferred, Scope, sleep } from '../../common/call-scope.js';
 import type { Channel } from '../../client/transport/remote-service.js';
@@ -35,6 +35,15 @@ const connectPollMs = 20;
 /** How long a successor that could not start waits for the previous owner to return. */
 const returnMs = 3000;
 
+/**
+ * - opening → served: the first owner is ready, and `opened` resolves.
+ * - served → waiting: the owner has left, died or stopped responding. Calls are held.
+ * - waiting → served: the next owner is ready, and gets the held calls.
+ * - opening, served or waiting → closing: `close` was called, or the attachment has failed.
+ * - closing → closed: the contender has ended, and the remaining calls have failed.
+ */
+type State = 'opening' | 'served' | 'waiting' | 'closing' | 'closed';
+
 export class Attachment implements LocalRelay {
   /** Resolves with the reason if the node of this process fails, or no process can take over. */
   readonly failed: Promise<LogLogError>;
@@ -48,6 +57,7 @@ export class Attachment implements LocalRelay {
   readonly #review: OwnerReview;
   readonly #takeoverListeners: (() => void)[] = [];
   readonly #eventListeners = new Set<(event: NodeEvent) => void>();
+  #state: State = 'opening';
   /** Undefined until `opened` has resolved. */
   #owner: { readonly node: NodeFacts; readonly options: SharedOptions } | undefined;
   /** Takes the calls of this process. It is replaced when its owner leaves. */
@@ -81,7 +91,7 @@ export class Attachment implements LocalRelay {
   }
 
   get isUsable(): boolean {
-    return this.#scope.reason === undefined;
+    return this.#state !== 'closing' && this.#state !== 'closed';
   }
 
   get isOwner(): boolean {
@@ -100,7 +110,7 @@ export class Attachment implements LocalRelay {
     return reply.catch((error: unknown) => Promise.reject(blamingOwner(error, greeting)));
   }
 
-  /** To the node, or through it to the member of its cluster at `address`. */
+  /** Returns a channel to the node, or through it to the member of its cluster at `address`. */
   channel(address?: string): Channel {
     return {
       call: (...call) => this.#route.channel.call(...call, address),
@@ -123,9 +133,15 @@ export class Attachment implements LocalRelay {
     if (problem !== undefined) throw problem;
   }
 
+  #enter(next: State, ...from: State[]): void {
+    assert(from.includes(this.#state), `an attachment cannot go from ${this.#state} to ${next}`);
+    this.#state = next;
+  }
+
   #end(reason: LogLogError): void {
+    if (this.isUsable) this.#enter('closing', 'opening', 'served', 'waiting');
     this.#scope.abort(reason);
-    // The successor may be of an earlier release.
+    // Ending the reservation lets a process of an earlier release take over.
     void this.#parts.hold.cancelReservation();
     this.#contender?.stop();
     if (this.#current?.isOwn === false) this.#current.link.close();
@@ -140,7 +156,7 @@ export class Attachment implements LocalRelay {
     if (this.#owner !== undefined) this.#failed.resolve(loss ?? cause);
   }
 
-  /** Resolves when this process holds nothing any more. */
+  /** Resolves when this process has released the link, the lock and the directory. */
   async #run(): Promise<LogLogError | undefined> {
     let problem: LogLogError | undefined;
     try {
@@ -151,11 +167,12 @@ export class Attachment implements LocalRelay {
     await this.#contender?.ended;
     await this.#parts.hold.close();
     this.#route.abandon(new LogLogError('SHUTTING_DOWN', 'the node has stopped'));
+    this.#enter('closed', 'closing');
     if (this.#scope.reason !== undefined) this.#opened.reject(this.#scope.reason);
     return problem;
   }
 
-  /** Uses one owner after another. Resolves with what the node of this process could not close. */
+  /** Uses one owner after another. Resolves with the error if the node of this process could not close everything. */
   async #follow(): Promise<LogLogError | undefined> {
     const { isExclusive } = this.#parts;
     let failingSinceMs: number | undefined;
@@ -179,16 +196,16 @@ export class Attachment implements LocalRelay {
       }
       if (problem === undefined || !this.isUsable) continue;
       this.#review.noteFailedStart();
-      if (this.#owner !== undefined)
+      if (this.#state !== 'opening')
         failingSinceMs = await this.#pauseAfter(problem, failingSinceMs);
-      // This process only had the later release, so the previous owner can serve it.
+      // This process took over only because of its later release, so the previous owner can still serve it.
       else if (isSuccessor && this.#review.options.missing.length === 0) waitMs = returnMs;
       else throw problem;
     }
     return undefined;
   }
 
-  /** Follows a failed takeover. Returns since when takeovers have failed, or throws the problem if that is too long. */
+  /** Waits after a failed takeover. Returns the time of the first failure, or throws `problem` after `takeoverMsMax`. */
   async #pauseAfter(problem: LogLogError, sinceMs: number | undefined): Promise<number> {
     const { clock, logger, hold } = this.#parts;
     if (hold.loss() !== undefined) throw problem;
@@ -209,7 +226,7 @@ export class Attachment implements LocalRelay {
     const first = this.#parts.isExclusive ? 'exclusive' : 'first';
     let contender: Contender | undefined;
     try {
-      contender = this.#contend(this.#owner === undefined ? first : 'takeover');
+      contender = this.#contend(this.#state === 'opening' ? first : 'takeover');
     } catch (error) {
       // A thread cannot start while a deployment is reinstalling the package.
       return { problem: asLogLogError(error) };
@@ -256,7 +273,7 @@ export class Attachment implements LocalRelay {
           this.#current = undefined;
           this.#parts.hold.sharers = undefined;
           // Calls to a node that has stopped fail, instead of being held.
-          if (!isOwn) this.#detach(owner);
+          if (!isOwn) this.#detach(owner.route);
           resolve(owner);
         },
       ),
@@ -275,7 +292,7 @@ export class Attachment implements LocalRelay {
           this.#fail(asLogLogError(error)),
         );
       case 'event':
-        return this.#tell(owner.link, message.event);
+        return this.#emit(owner.link, message.event);
       case 'attached':
         if (owner.isOwn) this.#parts.hold.sharers = message.count;
         if (message.hasEarlier) this.#reserve();
@@ -283,7 +300,7 @@ export class Attachment implements LocalRelay {
       case 'prepare':
         return void this.#prepare(owner.link);
       case 'leaving':
-        this.#detach(owner);
+        this.#detach(owner.route);
         return void this.#watch();
       case 'failed':
         // Only the owner's own path may be gone, as when its container unmounts the volume.
@@ -293,16 +310,18 @@ export class Attachment implements LocalRelay {
     }
   }
 
-  /** Holds further calls for the next owner. */
-  #detach({ route }: OwnerLink): void {
-    if (this.#route === route) this.#route = new Route();
+  /** Holds further calls for the next owner, unless `route` has already been replaced. */
+  #detach(route: Route | undefined): void {
+    if (this.#route !== route) return;
+    this.#route = new Route();
+    if (route.isBound && this.isUsable) this.#enter('waiting', 'served');
   }
 
   #reserve(): void {
     if (this.isUsable && this.#parts.contend !== undefined) this.#parts.hold.reserve();
   }
 
-  #tell(link: LinkToOwner, event: NodeEvent): void {
+  #emit(link: LinkToOwner, event: NodeEvent): void {
     if (event.type === 'recovered' && this.#degradedBy === undefined) return;
     if (event.type !== 'leader') this.#degradedBy = event.type === 'degraded' ? link : undefined;
     for (const listener of this.#eventListeners) listener(event);
@@ -324,14 +343,15 @@ export class Attachment implements LocalRelay {
     const decision = await this.#review.decide(owner, ready, this.#owner?.node);
     if (owner.state !== 'greeted' || !this.isUsable) return;
     if (decision === 'replace') return owner.link.send({ call: 0, type: 'yield' });
+    this.#enter('served', 'opening', 'waiting');
     this.#owner = { node: ready.node, options: ready.options };
     owner.serve(this.#route);
     this.#opened.resolve();
-    if (this.#degradedBy !== owner.link) this.#tell(owner.link, { type: 'recovered' });
+    if (this.#degradedBy !== owner.link) this.#emit(owner.link, { type: 'recovered' });
     for (const listener of this.#takeoverListeners) listener();
   }
 
-  /** A process that is about to exit would only pass the directory on again. */
+  /** Starts a successor. A process that is about to exit declines, because it would only hand the directory over again. */
   async #prepare(link: LinkToOwner): Promise<void> {
     let isPrepared = false;
     try {
@@ -356,14 +376,14 @@ export class Attachment implements LocalRelay {
     const watch = new OwnerWatch(this.#parts);
     for (await this.#pause(beatMs); this.isUsable && !this.isOwner; await this.#pause(beatMs)) {
       const owner = this.#current;
-      const isOpen = this.#owner !== undefined;
+      const isOpen = this.#state !== 'opening';
       const fatal = this.#parts.hold.loss() ?? (isOpen ? undefined : watch.whileOpening(owner));
       if (fatal !== undefined) this.#fail(fatal);
       if (watch.isVacant(owner)) void this.#parts.hold.cancelReservation();
       const reason = isOpen ? watch.whileOpen(owner) : undefined;
       if (reason === undefined) continue;
       const route = this.#route;
-      this.#route = new Route();
+      this.#detach(route);
       route.abandon(reason);
       if (owner?.state === 'serving') owner.link.close();
     }
