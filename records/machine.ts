@@ -3,7 +3,7 @@
  * outcomes are stored, so a batch that is sent again after an unknown outcome takes effect once. Nothing in a command
  * can make `apply` throw. Read core/versions.ts before you change what it does.
  */
-import type { RawKeyValues } from '../machine/store/key-value-store.js';
+import type { RawKeyValues } from '../machine/store/key-values.js';
 import { integer, list, name, optional, shape } from './core/checks.js';
 import type { Expiring } from './core/expiry.js';
 import { putExpiring, sweep } from './core/expiry.js';

@@ -21,9 +21,6 @@ import { ValueCache } from './value-cache.js';
 import { WriteBuffer } from './write-buffer.js';
 import { storeRecords } from '../../proto/buffer-owners.js';
 
-export type { KeyValues, RawKeyValues };
-export { rawOf } from './key-values.js';
-
 /** Above this size, the cache evicts values that are on disk and were not read recently. */
 const cacheBytesMax = 32 * 2 ** 20;
 

@@ -4,7 +4,7 @@
  */
 import type { CachedValue } from '../../machine/store/decoded-values.js';
 import { DecodedJson, encoded } from '../../machine/store/decoded-values.js';
-import type { RawKeyValues } from '../../machine/store/key-value-store.js';
+import type { RawKeyValues } from '../../machine/store/key-values.js';
 import { endOf, rootKey, textHash } from './store-keys.js';
 import { commandBytesMax, readBytesMax, readStepsMax, stepsMax } from './limits.js';
 import { Refusal } from './refusal.js';

@@ -5,7 +5,7 @@ import { internal } from '../../client/internal.js';
 import type { Clock } from '../../common/clock.js';
 import type { Host } from '../../host/host.js';
 import { NoSpace } from '../../machine/failures.js';
-import { rawOf } from '../../machine/store/key-value-store.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import type { CommandTerm, HostOptions, MachineOptions } from '../../machine/machine-options.js';
 import type { OpeningLimits } from '../../machine/machine-options.js';
 import { commandTerm, opening } from '../../machine/machine-options.js';

@@ -1,5 +1,5 @@
 /** Which commands of the streams are accepted when disk space is short. All others are admitted against free space. */
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { consumerPosition } from '../state/consumers.js';
 import { groupNamed } from '../state/groups.js';
 import type { AnyCommand, AppendCommand } from '../state/stream-command.js';

@@ -3,7 +3,7 @@ import type { Client } from '../../client/client.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import { isTerminating } from '../../common/termination.js';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import type { Machine } from '../../machine/machine.js';
 import { LogLogError } from '../../proto/errors.js';

@@ -3,7 +3,7 @@
  * `authorize` callbacks and nodes of earlier releases compare.
  */
 import { normalizedName, spellingsByPart } from '../../common/stream-names.js';
-import type { KeyValues } from '../../machine/store/key-value-store.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import { streamKey } from '../state/stream-record.js';
 
 /** Spellings of one prefix that a lookup follows. The spelling of the request is always tried as well. */

@@ -12,7 +12,7 @@ import {
 import type { QueueRecord } from '../../records/jobs/state/queue.js';
 import type { Scheduler } from '../../records/jobs/state/scheduler-record.js';
 import { encoded } from '../../machine/store/decoded-values.js';
-import type { RawKeyValues } from '../../machine/store/key-value-store.js';
+import type { RawKeyValues } from '../../machine/store/key-values.js';
 
 export function keysOf({ index, size }: RawKeyValues, prefix = ''): string[] {
   return index.slice(prefix, 0, size).filter((key) => key.startsWith(prefix));
