@@ -16,7 +16,7 @@ import { upgradeIfNew } from './versions.js';
 const openMsUsual = 10_000;
 
 /** The option of `Streams.open` that carries a `StartPolicy`. Without it, the first failure rejects the call. */
-export const startPolicy = Symbol('start policy');
+export const startPolicy: unique symbol = Symbol.for('@loglog/loglog start policy');
 
 export interface StartPolicy {
   /** Whether a failure ends the wait for the first gateway. */

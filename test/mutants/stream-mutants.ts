@@ -23,9 +23,9 @@ export const streamMutations: readonly Mutation[] = [
     ],
   ),
   breaks(shards, 'relay-repeats-append', 'forwards an append with an unknown outcome again', [
-    'request.command.producer !== undefined',
+    'this.#request.command.producer !== undefined',
     'true',
-    'isRepeatable',
+    'StreamCall',
   ]),
   breaks(shards, 'relay-writes-for-reader', 'runs a write for a caller that may only read', [
     'right !== required',

@@ -43,9 +43,9 @@ export const takeoverMutations: readonly Mutation[] = [
     ],
   ),
   breaks(carriesOn, 'departure-is-final', 'fails a stream call whose owner has left', [
-    "code === 'SHUTTING_DOWN' || code === 'CLOSED'",
-    'false',
-    'isDeparture',
+    "failure.code !== 'SHUTTING_DOWN' && failure.code !== 'CLOSED'",
+    'true',
+    'StreamCall',
   ]),
   breaks(carriesOn, 'successor-not-awaited', 'stops serving before a successor has loaded', [
     'await this.#findSuccessor()',

@@ -45,14 +45,14 @@ t.test('setup builds after any change of a source, and only then', async (t) => 
     'proto/a.proto',
     'docs/operations/upgrades.md',
   ];
-  t.ok(compiled.includes('jobs/part/file.ts'));
+  t.ok(compiled.includes('records/part/file.ts'));
   for (const path of [...compiled, ...others]) {
     write(path);
     t.ok(builds(), `a new ${path}`);
   }
-  write('jobs/part/file.ts');
+  write('records/part/file.ts');
   t.ok(builds(), 'a changed file');
-  rmSync(join(root, 'jobs/part/file.ts'));
+  rmSync(join(root, 'records/part/file.ts'));
   t.ok(builds(), 'a deleted file');
 
   write('loglog-data/identity');
