@@ -1,6 +1,5 @@
 /** Keys, locks and jobs on one node: their state machine, the readers that wait for it, and the upkeep of an idle log. */
 import { Scope, sleep, timeoutMsMax } from '../../common/call-scope.js';
-import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import type { Clock } from '../../common/clock.js';
 import type { Host } from '../../host/host.js';
@@ -83,12 +82,8 @@ interface ReplicaParts extends UpkeepParts {
 export class RecordReplica {
   readonly machine: Machine<Applied>;
   readonly watches: Watches;
-  readonly #client: Client;
-  readonly #versions: readonly MachineVersion[];
+  readonly #parts: ReplicaParts;
   readonly #clock: Clock;
-  readonly #topics: Topics;
-  readonly #time: LogTime;
-  readonly #leases: RunningLeases;
   readonly #fullLog: FullLog;
   readonly #upkeep: Upkeep;
   readonly #scope: Scope;
@@ -158,21 +153,17 @@ export class RecordReplica {
   }
 
   private constructor(parts: ReplicaParts) {
-    const { machine, client, versions, topics, time, leases } = parts;
+    const { machine, client, topics } = parts;
     const { clock } = client.environment;
     this.machine = machine;
-    this.#client = client;
-    this.#versions = versions;
+    this.#parts = parts;
     this.#clock = clock;
-    this.#topics = topics;
-    this.#time = time;
-    this.#leases = leases;
     this.#fullLog = new FullLog(client);
     this.watches = new Watches({
       clock,
       topics,
       isRebuilding: () => machine[internal].isRebuilding(),
-      reading: () => this.#reading(),
+      reading: () => this.reading(),
       barrier: () => machine.barrier(attempt),
     });
     this.#scope = new Scope(clock, 'the replica', {});
@@ -182,7 +173,7 @@ export class RecordReplica {
   async write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply> {
     try {
       const { outcomes } = await this.#submit(command, demand);
-      this.#time.synchronize();
+      this.#parts.time.synchronize();
       return { outcomes: this.#withClaimedJobs(outcomes) };
     } catch (error) {
       if (error instanceof NoSpace) return { noSpace: error.message };
@@ -192,18 +183,18 @@ export class RecordReplica {
 
   async read(calls: readonly Call[]): Promise<Outcome[]> {
     await this.machine.barrier(attempt);
-    const outcomes = performAll(this.#reading(), calls);
+    const outcomes = performAll(this.reading(), calls);
     // An application may use a new operation right after it has finalized the upgrade.
     if (outcomes.some(isUnknown) && (await this.#tryUpgrade())) return this.read(calls);
     // A key has expired, but the log does not say so yet (keys/operations.ts), or a slow clock may hide that it has.
     const needsTime = ({ refused }: Outcome, index: number): boolean =>
-      (refused === undefined ? !this.#time.isSynchronized : refused === 'needsWrite') &&
+      (refused === undefined ? !this.#parts.time.isSynchronized : refused === 'needsWrite') &&
       keyReads.has(calls[index]?.[0]);
     if (!outcomes.some(needsTime)) return outcomes;
     const written = await this.#fullLog.unlessFull(() => this.write(sweepCommand, undefined));
-    if (written !== undefined) return performAll(this.#reading(0), calls);
+    if (written !== undefined) return performAll(this.reading(0), calls);
     // Nothing can be written, so the estimate decides.
-    const estimated = this.#reading();
+    const estimated = this.reading();
     estimated.trustsEstimate = true;
     return performAll(estimated, calls);
   }
@@ -213,7 +204,7 @@ export class RecordReplica {
     const endMs = this.#clock.monotonicMs() + Math.min(timeoutMs, waitMsMax);
     for (;;) {
       if (this.machine[internal].isRebuilding()) await this.machine.barrier(attempt);
-      const outcome = perform(this.#reading(), call);
+      const outcome = perform(this.reading(), call);
       if (!isPending(outcome) || signal?.aborted) return outcome;
       const leftMs = endMs - this.#clock.monotonicMs();
       if (leftMs <= 0) {
@@ -221,19 +212,14 @@ export class RecordReplica {
         return outcome;
       }
       const { recheckMs = Infinity } = (outcome as { value: NotYet }).value;
-      await this.#topics.wait(topic, Math.ceil(Math.min(leftMs, recheckMs)), signal);
+      await this.#parts.topics.wait(topic, Math.ceil(Math.min(leftMs, recheckMs)), signal);
     }
-  }
-
-  /** For the summary, which reads the store in many slices. */
-  reading(): Transaction {
-    return this.#reading();
   }
 
   async close(): Promise<void> {
     this.#scope.abort(new LogLogError('SHUTTING_DOWN', 'the replica on this node is closed'));
     this.#upkeep.close();
-    this.#topics.notifyAll();
+    this.#parts.topics.notifyAll();
     this.watches.close();
     await this.machine.close();
   }
@@ -248,8 +234,8 @@ export class RecordReplica {
     return machine.submitWithAllowance(command, allowance, attempt);
   }
 
-  /** With 0, it has the time of the last command. */
-  #reading(timeMs = this.#time.nowMs): Transaction {
+  /** The state as a read sees it at a time of the log. With 0, that is the time of the last command. */
+  reading(timeMs = this.#parts.time.nowMs): Transaction {
     if (this.#scope.reason !== undefined) throw this.#scope.reason;
     if (this.machine[internal].isRebuilding())
       throw new LogLogError('UNAVAILABLE', 'the store of this node is being rebuilt');
@@ -263,7 +249,7 @@ export class RecordReplica {
       const claim =
         outcome.refused === undefined ? (outcome.value as Claim | undefined) : undefined;
       if (claim?.claimed === undefined) return outcome;
-      queues ??= new Queues(this.#reading());
+      queues ??= new Queues(this.reading());
       if (queues.transaction.isSpent) return outcome;
       const { queue, id } = claim.claimed;
       return { value: { claimed: claim.claimed, found: withData(queues.get(queue), id) } };
@@ -273,7 +259,7 @@ export class RecordReplica {
   /** Resolves after the first attempt, so that a new cluster has its version before its first command. */
   async #upgrade(): Promise<void> {
     await this.#tryUpgrade();
-    if (this.machine.version >= this.#versions.length) return;
+    if (this.machine.version >= this.#parts.versions.length) return;
     sleep(this.#clock, upgradeCheckMs, this.#scope.signal)
       .then(() => this.#upgrade())
       .catch(() => undefined);
@@ -283,10 +269,10 @@ export class RecordReplica {
   async #tryUpgrade(): Promise<boolean> {
     const { machine } = this;
     const before = machine.version;
-    if (before >= this.#versions.length) return false;
+    if (before >= this.#parts.versions.length) return false;
     const { signal } = this.#scope;
     try {
-      const version = await allowedVersion(this.#versions, this.#client, signal);
+      const version = await allowedVersion(this.#parts.versions, this.#parts.client, signal);
       if (version > machine.version) await machine.upgrade({ version, signal });
     } catch {
       // `#upgrade` tries again.
@@ -296,7 +282,7 @@ export class RecordReplica {
 
   /** Only the first command of a term can limit the outage. Version 1 ignores the field. */
   async #limitOutage(sinceMs: number): Promise<void> {
-    if (!this.#leases.existIn(this.#reading(0))) return;
+    if (!this.#parts.leases.existIn(this.reading(0))) return;
     const outageMsMax = Math.ceil(this.#clock.monotonicMs() - sinceMs);
     const command = Buffer.from(JSON.stringify({ outageMsMax }));
     await this.#fullLog.unlessFull(() => this.write(command, undefined));
@@ -304,15 +290,15 @@ export class RecordReplica {
 
   /** When a sweep or the tick of a lease is due. Leases stand still until the first command of a term, so that is due at once. */
   get #dueMs(): number {
-    const transaction = this.#reading(0);
+    const transaction = this.reading(0);
     const { term, lastMs } = transaction.root;
     if (lastMs > 0 && term < this.machine[internal].term()) return 0;
-    const tickMs = this.#leases.existIn(transaction) ? lastMs + leaseTickMs : Infinity;
+    const tickMs = this.#parts.leases.existIn(transaction) ? lastMs + leaseTickMs : Infinity;
     return Math.min(tickMs, nextSweepMs(transaction) + sweepDelayMs);
   }
 
   async #sweep(): Promise<boolean> {
-    while (this.#dueMs <= this.#time.nowMs) await this.write(sweepCommand, undefined);
+    while (this.#dueMs <= this.#parts.time.nowMs) await this.write(sweepCommand, undefined);
     return true;
   }
 }
