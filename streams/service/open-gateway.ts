@@ -67,6 +67,7 @@ export async function openGateway(
     },
   });
   turns.isAfterReplay = true;
+  machine.once('stopped', (reason) => watchers.close(reason));
   const cold = new ColdReads(machine, client, settings.cacheBytes);
   packer = new Packer({ machine, client, cold, hotBytes: settings.hotBytes, logger });
   sweeper = new Sweeper({ machine, client, time, logger });

@@ -17,26 +17,26 @@ export function shuttingDown(): Rejected {
 }
 
 export class Watchers extends Topics {
-  #isClosed = false;
+  #closedBy: Error | undefined;
 
   get isClosed(): boolean {
-    return this.#isClosed;
+    return this.#closedBy !== undefined;
   }
 
   override subscribe(path: string, onChange: () => void): () => void {
-    if (this.#isClosed) throw shuttingDown();
+    if (this.#closedBy !== undefined) throw this.#closedBy;
     if (this.size >= watchersMax) throw tooManyReaders();
     return super.subscribe(path, onChange);
   }
 
   override async wait(path: string, timeoutMs: number, signal?: AbortSignal): Promise<void> {
     await super.wait(path, timeoutMs, signal);
-    if (this.#isClosed) throw shuttingDown();
+    if (this.#closedBy !== undefined) throw this.#closedBy;
   }
 
-  /** Ends all waits, and rejects new ones. */
-  close(): void {
-    this.#isClosed = true;
+  /** Rejects all waits, and later ones, with the first reason. */
+  close(reason: Error = shuttingDown()): void {
+    this.#closedBy ??= reason;
     this.notifyAll();
   }
 }

@@ -3,6 +3,7 @@ import { accessMutations } from './access-mutants.js';
 import { clientMutations } from './client-mutants.js';
 import { embeddingMutations } from './embedding-mutants.js';
 import { groupMutations } from './group-mutants.js';
+import { hostMutations } from './host-mutants.js';
 import { incarnationMutations } from './incarnations-mutants.js';
 import { jobMutations } from './job-mutants.js';
 import { keyMutations } from './key-mutants.js';
@@ -279,6 +280,12 @@ export const areas: readonly Area[] = [
       'streams/calendar.test.js',
       'streams/schedule-deployments.test.js',
     ],
+  },
+  {
+    name: 'host',
+    mutations: hostMutations,
+    isCore: false,
+    tests: ['host/supervisor.test.js', 'host/outages.test.js'],
   },
   {
     name: 'jobs',

@@ -1,0 +1,68 @@
+/** Streams, keys, locks and jobs behave alike in an outage. */
+import t from 'tap';
+import type { LogLogError, Streams } from '../../index.js';
+import { firstSeed } from '../harness/seeds.js';
+import { JobCluster } from '../jobs/job-cluster.js';
+import { isIntact, KiB, put, SmallCluster } from '../space/small-cluster.js';
+
+/** The newest store fails its next write. The one that replaces it works. */
+function breakStore(small: SmallCluster): void {
+  const error = Object.assign(new Error('EIO: i/o error'), { code: 'EIO', syscall: 'write' });
+  Object.assign(small.stores('n1').at(-1) ?? {}, { write: () => Promise.reject(error) });
+}
+
+async function follow(streams: Streams): Promise<void> {
+  for await (const _ of streams.read('s/kept', { follow: true }));
+}
+
+for (const isSharded of [false, true]) {
+  t.test(`a failed stream store is reopened${isSharded ? ' in a shard' : ''}`, async (t) => {
+    const small = await SmallCluster.start({ seed: firstSeed });
+    const [streams, { clock }] = [small.on(), small.cluster];
+    if (isSharded) await small.run(streams.shard('s/', { logs: 1 }));
+    await small.run(put(streams, 's/kept', 10 * KiB));
+    await small.run(streams.create('s/work/1', { contentType: 'application/json' }));
+    const seen: unknown[] = [];
+    const worker = await small.run(
+      streams.consume('group', { prefix: 's/work/' }, ({ messages }) => seen.push(...messages)),
+    );
+    const following = follow(streams);
+    const ended = following.catch(({ code }: LogLogError) => code);
+    breakStore(small);
+    await small.run(streams.append('s/work/1', [1]));
+    await clock.pass(3000);
+    // The machine stops at its first command after the failed write.
+    await small.run(streams.create('s/other').catch(() => undefined));
+    await clock.pass(5000);
+    t.match(small.logged.join(), /state machine stopped.*DISK_FAILED/);
+    t.equal(await Promise.race([ended, 'following']), isSharded ? 'following' : 'DISK_FAILED');
+    t.ok(await small.run(isIntact(streams, 's/kept', 10 * KiB)));
+    await small.run(streams.append('s/work/1', [2]));
+    await clock.pass(5000);
+    t.same(seen, [1, 2], 'the worker continues');
+    await small.run(worker.close());
+    await small.run(streams.close());
+  });
+}
+
+t.test('errors name what the caller has used', async (t) => {
+  const jobs = await JobCluster.start(firstSeed);
+  const process = jobs.outside();
+  const { keys, locks } = process;
+  const calls = [
+    ['keys', () => keys.set('a', 1), /await calls of keys/],
+    ['keys', () => keys.get('a'), /await calls of keys/],
+    ['locks', () => locks.request('a', () => {}), /^LogLog is closed$/],
+    ['jobs', () => process.add({}), /close workers and queues/],
+    ['jobs', () => process.claim('token', 1000), /close workers and queues/],
+  ] as const;
+  for (const [, call] of calls) await jobs.run<unknown>(call());
+  for (const id of jobs.ids) jobs.crash(id);
+  for (const [feature, call] of calls) {
+    const message = new RegExp(`^${feature} are unavailable: no replica of the default log`);
+    await t.rejects(jobs.run<unknown>(call()), { code: 'UNAVAILABLE', message });
+  }
+  await jobs.run(process.jobs.close(0));
+  for (const [, call, message] of calls)
+    await t.rejects(jobs.run<unknown>(call()), { code: 'CLOSED', message });
+});
