@@ -8,7 +8,7 @@ import type { NodeApi } from '../proto/methods.js';
 import type { EndReply, InLineage, NodeStatus } from '../proto/service.js';
 import { withProtocolVersion } from '../proto/service.js';
 import type { ClusterView, KnownLeader, Member } from './cluster-view.js';
-import { Backoff, explained, reasonOf, Scope, sleep, untilAborted } from '../common/call-scope.js';
+import { Backoff, explained, reasonOf, Scope, sleep, withinLimits } from '../common/call-scope.js';
 
 /** Which node must answer: the leader if it can be found, any node, or one specific node. */
 export type Route =
@@ -61,7 +61,7 @@ export async function ask<Answer>(
   }
 }
 
-async function attempt<Answer>(
+function attempt<Answer>(
   cluster: ClusterView,
   id: string,
   spec: CallSpec<Answer>,
@@ -70,12 +70,8 @@ async function attempt<Answer>(
   const service = cluster.service(id);
   const { clock } = cluster.environment;
   const limits = { timeoutMs: spec.attemptTimeoutMs };
-  const scope = new Scope(clock, `${spec.what} at node ${id}`, limits, signal);
-  try {
-    return await untilAborted(spec.ask(service, scope.signal), scope.signal);
-  } finally {
-    scope.end();
-  }
+  const work = (attemptSignal: AbortSignal) => spec.ask(service, attemptSignal);
+  return withinLimits(clock, `${spec.what} at node ${id}`, limits, work, signal);
 }
 
 /** Faults of one node. The others may be intact, so each is asked once. */

@@ -149,6 +149,22 @@ export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promi
   });
 }
 
+/** Runs `work` in a scope of its own. Rejects as soon as that is aborted, even if `work` ignores the signal. */
+export async function withinLimits<T>(
+  clock: Pick<Clock, 'after'>,
+  what: string,
+  limits: Limits,
+  work: (signal: AbortSignal) => Promise<T>,
+  parent?: AbortSignal,
+): Promise<T> {
+  const scope = new Scope(clock, what, limits, parent);
+  try {
+    return await untilAborted(work(scope.signal), scope.signal);
+  } finally {
+    scope.end();
+  }
+}
+
 /** Resolves after the delay; rejects with the signal's reason. */
 export async function sleep(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void> {
   const elapsed = deferred<void>();

@@ -5,7 +5,7 @@
 import { EventEmitter } from 'node:events';
 import type { Client } from '../client/client.js';
 import type { CallOptions } from '../common/call-scope.js';
-import { callOptionTypes, deferred, Scope, untilAborted } from '../common/call-scope.js';
+import { callOptionTypes, deferred, Scope, withinLimits } from '../common/call-scope.js';
 import type { Deferred } from '../common/call-scope.js';
 import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
@@ -564,18 +564,13 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     if (reason !== undefined) throw reason;
   }
 
-  async #within(
+  #within(
     what: string,
     options: CallOptions,
     work: (signal: AbortSignal) => Promise<void>,
   ): Promise<void> {
     const { timeoutMs = submitTimeoutMsDefault, signal } = options;
     const { clock } = this.#client.environment;
-    const scope = new Scope(clock, what, { timeoutMs, signal }, this.#scope.signal);
-    try {
-      await untilAborted(work(scope.signal), scope.signal);
-    } finally {
-      scope.end();
-    }
+    return withinLimits(clock, what, { timeoutMs, signal }, work, this.#scope.signal);
   }
 }

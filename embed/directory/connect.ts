@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Scope, untilAborted } from '../../common/call-scope.js';
+import { withinLimits } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import type { Environment } from '../../client/cluster-view.js';
 import { createTracedClient } from '../../client/traced-client.js';
@@ -116,9 +116,8 @@ export async function connectToDirectory(
     hold: new SystemHold(realPathOf(directory)),
     connect: () => linkTo(directory),
   });
-  const scope = new Scope(systemClock, 'attaching', { timeoutMs });
   try {
-    await untilAborted(attachment.opened, scope.signal);
+    await withinLimits(systemClock, 'attaching', { timeoutMs }, () => attachment.opened);
     const { options } = attachment.owner;
     return { client: clientOf(attachment), options, detach: () => attachment.close() };
   } catch (error) {
@@ -126,7 +125,5 @@ export async function connectToDirectory(
     if (asLogLogError(error).code !== 'DEADLINE') throw error;
     const message = `no process has served data directory ${directory} within ${timeoutMs} ms; its application is not running, is stopped, or is waiting for a quorum or for disk space`;
     throw new LogLogError('UNAVAILABLE', message);
-  } finally {
-    scope.end();
   }
 }

@@ -1,6 +1,6 @@
 /** What `loglog status` reports about sharded streams: routes without a log, and shards that serve no streams. */
 import { internal } from '../../../client/internal.js';
-import { Scope, untilAborted } from '../../../common/call-scope.js';
+import { withinLimits } from '../../../common/call-scope.js';
 import type { Client, ClusterStatus, LogInfo, Streams } from '../../../index.js';
 import { asLogLogError } from '../../../proto/errors.js';
 import type { LogsCheck, ShardsCheck } from './cluster-check.js';
@@ -24,10 +24,8 @@ export async function checkShards(
   if (!listed?.nodes.some(({ reachable, services }) => reachable && services.includes('streams')))
     return nothing;
   const { Streams } = await import('../../../index.js');
-  const within = async <Value>(work: Promise<Value>): Promise<Value> => {
-    const scope = new Scope(client.environment.clock, 'the request', { timeoutMs });
-    return untilAborted(work, scope.signal).finally(() => scope.end());
-  };
+  const within = <Value>(work: Promise<Value>): Promise<Value> =>
+    withinLimits(client.environment.clock, 'the request', { timeoutMs }, () => work);
   try {
     await using streams = await Streams.open(client, { replica: false });
     const routes = await within(streams[internal].routes());
