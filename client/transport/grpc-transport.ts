@@ -1,5 +1,5 @@
 /** Reaches nodes over gRPC. It is loaded on demand, because a process that attaches to a directory needs none of it. */
-import type { ChannelOptions, ClientDuplexStream, MethodDefinition } from '@grpc/grpc-js';
+import type { ChannelOptions, ClientDuplexStream } from '@grpc/grpc-js';
 import { Client, Metadata } from '@grpc/grpc-js';
 import { isLoopback, splitAddress } from '../../common/parse/address.js';
 import { systemClock } from '../../common/system.js';
@@ -8,6 +8,7 @@ import { errorFromGrpc } from '../../proto/grpc.js';
 import type { Outcome } from '../../proto/errors.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
+import type { NodeMethod } from '../../proto/methods.js';
 import { AbandonedCalls } from './abandoned-calls.js';
 import { reasonOf } from '../../common/call-scope.js';
 import type { ClientTls } from './channel-credentials.js';
@@ -91,8 +92,7 @@ class GrpcChannel implements Channel {
   }
 
   open<Request, Reply>(
-    { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Reply>,
-    outcome: Outcome,
+    { path, requestSerialize, responseDeserialize, outcome }: NodeMethod<Request, Reply>,
     handlers: StreamHandlers,
   ): MessageStream<Request, Reply> {
     let metadata: Metadata;
@@ -112,14 +112,13 @@ class GrpcChannel implements Channel {
   }
 
   call<Request, Reply>(
-    method: MethodDefinition<Request, Reply>,
+    method: NodeMethod<Request, Reply>,
     request: Request,
-    outcome: Outcome,
     signal: AbortSignal,
   ): Promise<Reply> {
     return new Promise((resolve, reject) => {
       if (signal.aborted) return reject(reasonOf(signal));
-      const { path, requestSerialize, responseDeserialize } = method;
+      const { path, requestSerialize, responseDeserialize, outcome } = method;
       const call = this.#client.makeUnaryRequest(
         path,
         requestSerialize,

@@ -1,10 +1,10 @@
 /** Makes calls over a link to another thread, or to the process that owns the data directory. See port-server.ts. */
-import type { MethodDefinition } from '@grpc/grpc-js';
 import { Metadata } from '@grpc/grpc-js/build/src/metadata.js';
 import type { LogLogError, Outcome } from '../../proto/errors.js';
 import { withOutcome } from '../../proto/errors.js';
 import { errorFromGrpc } from '../../proto/grpc.js';
 import type { LocalCall } from '../../proto/local-relay.js';
+import type { NodeMethod } from '../../proto/methods.js';
 import type { FromNode, PortStatus, Sender, ToNode } from '../../proto/port.js';
 import { asBuffer, transferable } from '../../proto/port.js';
 import { reasonOf } from '../../common/call-scope.js';
@@ -80,9 +80,8 @@ export class PortChannel implements Channel {
   }
 
   call<Request, Reply>(
-    method: MethodDefinition<Request, Reply>,
+    method: NodeMethod<Request, Reply>,
     request: Request,
-    outcome: Outcome,
     signal: AbortSignal,
     address?: string,
   ): Promise<Reply> {
@@ -93,7 +92,7 @@ export class PortChannel implements Channel {
         signal.removeEventListener('abort', cancel);
         reject(signal.aborted ? reasonOf(signal) : error);
       };
-      const stream = this.open(method, outcome, { onClose }, address);
+      const stream = this.open(method, { onClose }, address);
       stream.onMessage(resolve);
       stream.write(request);
       signal.addEventListener('abort', cancel, { once: true });
@@ -101,13 +100,12 @@ export class PortChannel implements Channel {
   }
 
   open<Request, Reply>(
-    method: MethodDefinition<Request, Reply>,
-    outcome: Outcome,
+    method: NodeMethod<Request, Reply>,
     handlers: StreamHandlers,
     address?: string,
   ): MessageStream<Request, Reply> {
     const call = (this.#lastCall += this.#step);
-    const stream = new PortStream(this.#link, call, { method, address }, outcome, (error) => {
+    const stream = new PortStream(this.#link, call, method, address, (error) => {
       this.#calls.delete(call);
       handlers.onClose(error);
     });
@@ -121,7 +119,7 @@ export class PortChannel implements Channel {
 class PortStream<Request, Reply> implements MessageStream<Request, Reply>, Call {
   readonly #link: Sender<ToNode>;
   readonly #call: number;
-  readonly #method: MethodDefinition<Request, Reply>;
+  readonly #method: NodeMethod<Request, Reply>;
   readonly #address: string | undefined;
   readonly outcome: Outcome;
   readonly #onClose: (error?: LogLogError) => void;
@@ -134,15 +132,15 @@ class PortStream<Request, Reply> implements MessageStream<Request, Reply>, Call 
   constructor(
     link: Sender<ToNode>,
     call: number,
-    { method, address }: { method: MethodDefinition<Request, Reply>; address: string | undefined },
-    outcome: Outcome,
+    method: NodeMethod<Request, Reply>,
+    address: string | undefined,
     onClose: (error?: LogLogError) => void,
   ) {
     this.#link = link;
     this.#call = call;
     this.#method = method;
     this.#address = address;
-    this.outcome = outcome;
+    this.outcome = method.outcome;
     this.#onClose = onClose;
   }
 

@@ -1,7 +1,6 @@
 /** A node that is reached by messages: the calls of NodeApi as messages of loglog.proto. */
-import type { MethodDefinition } from '@grpc/grpc-js';
 import type { UploadRequest } from '../../proto/client-codec.js';
-import type { LogLogError, Outcome } from '../../proto/errors.js';
+import type { LogLogError } from '../../proto/errors.js';
 import type { NodeApi, NodeMethod } from '../../proto/methods.js';
 import { forwardUnary, loglogMethods, unaryMethods } from '../../proto/methods.js';
 import type {
@@ -31,27 +30,23 @@ export interface StreamHandlers {
   onClose(error?: LogLogError): void;
 }
 
-/** Carries messages to a node. `outcome` is that of a request that gets no reply. */
+/** Carries messages to a node. */
 export interface Channel {
   /** One request, one reply. */
   call<Request, Reply>(
-    method: MethodDefinition<Request, Reply>,
+    method: NodeMethod<Request, Reply>,
     request: Request,
-    outcome: Outcome,
     signal: AbortSignal,
   ): Promise<Reply>;
   open<Request, Reply>(
-    method: MethodDefinition<Request, Reply>,
-    outcome: Outcome,
+    method: NodeMethod<Request, Reply>,
     handlers: StreamHandlers,
   ): MessageStream<Request, Reply>;
 }
 
 export function remoteService(channel: Channel): NodeApi {
   return {
-    ...forwardUnary((name, request, signal) =>
-      channel.call(unaryMethods[name], request, unaryMethods[name].outcome, signal),
-    ),
+    ...forwardUnary((name, request, signal) => channel.call(unaryMethods[name], request, signal)),
     write: (hello, handlers) => upload(channel, loglogMethods.write, hello, handlers),
     stage: (hello, handlers) => upload(channel, loglogMethods.stage, hello, handlers),
     tail: (request, handlers) => tail(channel, request, handlers),
@@ -59,7 +54,7 @@ export function remoteService(channel: Channel): NodeApi {
 }
 
 function tail(channel: Channel, request: TailRequest, handlers: TailHandlers): TailStream {
-  const stream = channel.open(loglogMethods.tail, loglogMethods.tail.outcome, handlers);
+  const stream = channel.open(loglogMethods.tail, handlers);
   stream.onMessage((page) => handlers.onPage(page));
   stream.write({ type: 'start', request });
   return {
@@ -75,7 +70,7 @@ function upload<Hello, Message extends { readonly body: Buffer }, Reply>(
   hello: Hello,
   handlers: UploadHandlers<Reply>,
 ): UploadStream<Message> {
-  const stream = channel.open(method, method.outcome, handlers);
+  const stream = channel.open(method, handlers);
   stream.onMessage((reply) => handlers.onReply(reply));
   stream.write({ type: 'hello', hello });
   let bytesUnsent = 0;

@@ -33,9 +33,7 @@ for (const how of ['cancels it', 'is gone']) {
     const caller = new AbortController();
     const request = { appends: [] };
     const method = unaryMethods.appendMany;
-    new PortChannel(near)
-      .call(method, request, 'unknown', caller.signal, 'n2:1')
-      .catch(() => undefined);
+    new PortChannel(near).call(method, request, caller.signal, 'n2:1').catch(() => undefined);
     const signal = await forwarded.promise;
     const aborted = new Promise((resolve) => signal.addEventListener('abort', resolve));
     if (how === 'is gone') near.close();
