@@ -7,11 +7,8 @@ import type { Client } from '../client/client.js';
 import { consoleHost, internal, streamsDirectory } from '../client/internal.js';
 import { remoteService } from '../client/transport/remote-service.js';
 import { createTracedClient } from '../client/traced-client.js';
-import type { Transport } from '../client/transport/transport.js';
-import { withLocalNode } from '../client/transport/transport.js';
 import type { Logger } from '../common/logger.js';
 import { checkOptions } from '../common/option-types.js';
-import { systemClock, systemRandom } from '../common/system.js';
 import { loadTracing } from '../common/tracing.js';
 import type { LogLogError } from '../proto/errors.js';
 import type { NodeApi } from '../proto/methods.js';
@@ -24,6 +21,7 @@ import type { Attachment } from './directory/attachment.js';
 import { clientOf } from './directory/connect.js';
 import type { NodeFacts } from './link/link.js';
 import { grow } from './grow.js';
+import { localClientOptions, transportAs } from './local-client.js';
 import { processWarnings } from './process-warnings.js';
 import { checkNotInNodeThread } from './thread/worker-thread.js';
 
@@ -150,7 +148,7 @@ export class Node extends EventEmitter<NodeEvents> {
     const server = await (options?.thread === false
       ? ServerNode.start(options, onEvent)
       : startNodeThread(options, onEvent));
-    const { id, clusterId, address, service, failed } = server;
+    const { service, failed } = server;
     const { tls, directory, peers } = options;
     const logger = options.logger && isolatedLogger(options.logger);
     const others = await transportAs(tls);
@@ -164,15 +162,7 @@ export class Node extends EventEmitter<NodeEvents> {
       streamsDirectory: join(resolve(directory), 'streams'),
       monitoring: server instanceof ServerNode ? server.monitoring : undefined,
       client: () =>
-        createTracedClient({
-          transport: withLocalNode(address, service, others),
-          seeds: [address],
-          clock: systemClock,
-          random: systemRandom,
-          clusterId,
-          localNode: id,
-          localLogger: logger,
-        }),
+        createTracedClient({ ...localClientOptions(server, service, others), localLogger: logger }),
       stop: () => server.stop(),
     }));
   }
@@ -311,10 +301,4 @@ export class Node extends EventEmitter<NodeEvents> {
     else if (event.type === 'degraded') this.emit('degraded', event.reason);
     else this.emit('recovered');
   }
-}
-
-/** To the other nodes, with this node's certificate. Like the server, it is loaded only by the processes that need it. */
-async function transportAs(tls: NodeOptions['tls']): Promise<Transport> {
-  const { grpcTransportAs } = await import('../client/transport/grpc-transport.js');
-  return grpcTransportAs(tls === undefined ? {} : { tls });
 }

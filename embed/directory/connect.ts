@@ -9,18 +9,19 @@ import type { Environment } from '../../client/cluster-view.js';
 import { createTracedClient } from '../../client/traced-client.js';
 import { remoteService } from '../../client/transport/remote-service.js';
 import type { Transport } from '../../client/transport/transport.js';
-import { withLocalNode } from '../../client/transport/transport.js';
 import { realPathOf } from '../../common/directories.js';
 import { quiet } from '../../common/logger.js';
 import { systemCodeOf } from '../../common/system-codes.js';
-import { systemClock, systemRandom } from '../../common/system.js';
+import { systemClock } from '../../common/system.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { packageVersion } from '../../proto/generated.js';
 import type { LocalRelay } from '../../proto/local-relay.js';
 import { Attachment } from './attachment.js';
 import { SystemHold } from './directory-hold.js';
 import { connectToOwner, socketName } from './directory-socket.js';
-import type { LinkToOwner, NodeFacts } from '../link/link.js';
+import type { LinkToOwner } from '../link/link.js';
+import type { LocalNode } from '../local-client.js';
+import { localClientOptions } from '../local-client.js';
 import type { SharedOptions } from './plan.js';
 import { socketLink } from '../link/socket-link.js';
 
@@ -31,7 +32,7 @@ export function linkTo(directory: string): Promise<LinkToOwner | undefined> {
 
 /** An attachment, or the link of a thread to the node of its own process. */
 export interface NodeAccess extends LocalRelay, Pick<Attachment, 'channel'> {
-  readonly owner: { readonly node: Pick<NodeFacts, 'id' | 'address' | 'clusterId'> };
+  readonly owner: { readonly node: LocalNode };
 }
 
 /**
@@ -43,20 +44,15 @@ export function clientOf(
   environment: Partial<Pick<Environment, 'clock' | 'random' | 'localLogger'>> = {},
   others?: Transport,
 ): Client {
-  const { id, address, clusterId } = attachment.owner.node;
   const throughOwner: Transport = {
     open: (member) => ({
       service: remoteService(attachment.channel(member)),
       close: () => undefined,
     }),
   };
+  const service = remoteService(attachment.channel());
   return createTracedClient({
-    transport: withLocalNode(address, remoteService(attachment.channel()), others ?? throughOwner),
-    seeds: [address],
-    clock: systemClock,
-    random: systemRandom,
-    clusterId,
-    localNode: id,
+    ...localClientOptions(attachment.owner.node, service, others ?? throughOwner),
     localRelay: attachment,
     ...environment,
   });

@@ -5,9 +5,8 @@ import { createClient } from '../../client/client.js';
 import { PortChannel } from '../../client/transport/port-channel.js';
 import { remoteService } from '../../client/transport/remote-service.js';
 import type { Transport } from '../../client/transport/transport.js';
-import { withLocalNode } from '../../client/transport/transport.js';
 import type { Logger } from '../../common/logger.js';
-import { systemClock, systemRandom } from '../../common/system.js';
+import { systemClock } from '../../common/system.js';
 import { Volume } from '../../common/volume.js';
 import { LogLogError } from '../../proto/errors.js';
 import { systemDisk } from '../../server/disk/system-disk.js';
@@ -18,6 +17,8 @@ import type { NodeOptions } from '../../server/settings/options.js';
 import { resolveOptions } from '../../server/settings/options.js';
 import { DiskWait } from '../disk-wait.js';
 import { growFromOne } from '../grow.js';
+import { factsOf } from '../link/link.js';
+import { localClientOptions, transportAs } from '../local-client.js';
 import type { OwnerParts } from './contender.js';
 import type { HostedNode } from './hosting.js';
 import { serveMachines } from './hosting.js';
@@ -93,24 +94,14 @@ async function transportToOthers(options: NodeOptions): Promise<Transport> {
     channel.abandon(new LogLogError('UNAVAILABLE', 'this cluster has no other node'), false);
     return { open: () => ({ service: remoteService(channel), close() {} }) };
   }
-  const { grpcTransportAs } = await import('../../client/transport/grpc-transport.js');
-  return grpcTransportAs(options.tls === undefined ? {} : { tls: options.tls });
+  return transportAs(options.tls);
 }
 
 function hostedNode(server: ServerNode, others: Transport, logger: Logger): HostedNode {
-  const { id, clusterId, address, peerAddress, httpAddress, service, failed } = server;
+  const { service, failed } = server;
   const client = (): Client =>
-    createClient({
-      transport: withLocalNode(address, service, others),
-      seeds: [address],
-      clock: systemClock,
-      random: systemRandom,
-      clusterId,
-      localNode: id,
-      localLogger: logger,
-    });
-  const facts = { id, clusterId, address, peerAddress, httpAddress };
-  return { facts, service, relays: service.relays, others, failed, client };
+    createClient({ ...localClientOptions(server, service, others), localLogger: logger });
+  return { facts: factsOf(server), service, relays: service.relays, others, failed, client };
 }
 
 /** Adapts the messages of a node to an application. */

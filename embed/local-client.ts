@@ -1,0 +1,32 @@
+/** What every client on a node of this process or data directory needs. */
+import type { ClientOptions } from '../client/client.js';
+import type { Transport } from '../client/transport/transport.js';
+import { withLocalNode } from '../client/transport/transport.js';
+import { systemClock, systemRandom } from '../common/system.js';
+import type { NodeApi } from '../proto/methods.js';
+import type { NodeOptions } from '../server/index.js';
+import type { NodeFacts } from './link/link.js';
+
+export type LocalNode = Pick<NodeFacts, 'id' | 'address' | 'clusterId'>;
+
+/** The client calls `service` for this node, and reaches the rest of the cluster through `others`. */
+export function localClientOptions(
+  { id, address, clusterId }: LocalNode,
+  service: NodeApi,
+  others: Transport,
+): ClientOptions {
+  return {
+    transport: withLocalNode(address, service, others),
+    seeds: [address],
+    clock: systemClock,
+    random: systemRandom,
+    clusterId,
+    localNode: id,
+  };
+}
+
+/** To the other nodes, with this node's certificate. Like the server, it is loaded only by the processes that need it. */
+export async function transportAs(tls: NodeOptions['tls']): Promise<Transport> {
+  const { grpcTransportAs } = await import('../client/transport/grpc-transport.js');
+  return grpcTransportAs(tls === undefined ? {} : { tls });
+}
