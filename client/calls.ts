@@ -16,7 +16,7 @@ export type Route =
   | { readonly type: 'any' }
   | { readonly type: 'node'; readonly id: string };
 
-interface CallSpec<Answer> {
+export interface CallSpec<Answer> {
   /** The subject of error messages. */
   readonly what: string;
   readonly route: Route;

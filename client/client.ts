@@ -14,15 +14,8 @@ import type {
 } from '../proto/service.js';
 import type { Bytes } from './arguments.js';
 import { checkName, checkToken } from './arguments.js';
-import {
-  changeMembers,
-  enableReclaiming,
-  reportState,
-  transferLeadership,
-  trimLog,
-} from './operations.js';
-import type { ClusterStatus } from './calls.js';
-import { clusterStatus, LogBounds, routeTo } from './calls.js';
+import type { CallSpec, ClusterStatus } from './calls.js';
+import { ask, clusterStatus, LogBounds, routeTo } from './calls.js';
 import type { Environment } from './cluster-view.js';
 import { ClusterView } from './cluster-view.js';
 import type { LogCreation } from './catalogue.js';
@@ -62,6 +55,14 @@ const connectTimeoutMsDefault = 10_000;
 const statusTimeoutMsDefault = 2000;
 const transferTimeoutMsDefault = 10_000;
 const changeTimeoutMsDefault = 30_000;
+
+/** The timeout of one attempt. It is long because the leader reads the segments that it trims. */
+const trimAttemptMs = 60_000;
+
+/** Longer than the leader waits for an unreachable member before it rejects the upgrade. */
+const reclaimAttemptMs = 15_000;
+
+const reportAttemptMs = 2000;
 
 export interface StatusOptions extends CallOptions {
   readonly node?: string;
@@ -159,9 +160,14 @@ export class Client {
       relay: (call, limits = {}) =>
         this.#within('relaying a call', limits, (signal) => relay(root, cluster, call, signal)),
       reportState: (request, limits) =>
-        this.#within('reporting the size of the state', limits, (signal) =>
-          reportState(cluster, request, signal),
-        ),
+        this.#askLeader(cluster, limits, {
+          what: 'reporting the size of the state',
+          attemptTimeoutMs: reportAttemptMs,
+          // Neither says anything about the node or the cluster: the leader is older, or the client is read-only.
+          finalCodes: ['PROTOCOL_VERSION', 'PERMISSION_DENIED'],
+          ask: (service, attempt) =>
+            service.reportState({ ...request, ...cluster.identity() }, attempt),
+        }),
     };
   }
 
@@ -380,9 +386,20 @@ export class Client {
   async transfer(to?: string, options: CallOptions = {}): Promise<TransferReply> {
     checkOptions('transfer', options, callOptionTypes);
     const timeoutMs = options.timeoutMs ?? transferTimeoutMsDefault;
-    return this.#within('transferring leadership', { ...options, timeoutMs }, (signal) =>
-      transferLeadership(this.#cluster, to, timeoutMs, signal),
-    );
+    const cluster = this.#cluster;
+    const what = 'transferring leadership';
+    return this.#within(what, { ...options, timeoutMs }, async (signal) => {
+      await cluster.ready(signal);
+      if (to !== undefined) cluster.checkMember(to);
+      return ask(cluster, signal, {
+        what,
+        route: { type: 'leader' },
+        attemptTimeoutMs: timeoutMs,
+        finalCodes: ['TRANSFER_FAILED'],
+        ask: (service, attempt) =>
+          service.transfer({ ...(to !== undefined && { to }), ...cluster.identity() }, attempt),
+      });
+    });
   }
 
   /**
@@ -397,9 +414,12 @@ export class Client {
    */
   async trim(before: number, options: CallOptions = {}): Promise<TrimReply> {
     checkOptions('trim', options, callOptionTypes);
-    return this.#within('trimming the log', options, (signal) =>
-      trimLog(this.#cluster, before, signal),
-    );
+    return this.#askLeader(this.#cluster, options, {
+      what: 'trimming the log',
+      attemptTimeoutMs: trimAttemptMs,
+      finalCodes: ['OFFSET_BEYOND_END'],
+      ask: (service, attempt) => service.trim({ before, ...this.#cluster.identity() }, attempt),
+    });
   }
 
   /**
@@ -413,9 +433,12 @@ export class Client {
    */
   async reclaim(options: CallOptions = {}): Promise<void> {
     checkOptions('reclaim', options, callOptionTypes);
-    await this.#within('turning reclaiming on', options, (signal) =>
-      enableReclaiming(this.#named.root, signal),
-    );
+    const { root } = this.#named;
+    await this.#askLeader(root, options, {
+      what: 'turning reclaiming on',
+      attemptTimeoutMs: reclaimAttemptMs,
+      ask: (service, attempt) => service.reclaim(root.identity(), attempt),
+    });
   }
 
   /**
@@ -430,9 +453,14 @@ export class Client {
   async changeMembers(change: MemberChange, options: CallOptions = {}): Promise<void> {
     checkOptions('changeMembers', options, callOptionTypes);
     const timeoutMs = options.timeoutMs ?? changeTimeoutMsDefault;
-    return this.#within('changing the membership', { ...options, timeoutMs }, (signal) =>
-      changeMembers(this.#cluster, change, timeoutMs, signal),
-    );
+    const cluster = this.#cluster;
+    const limits = { ...options, timeoutMs };
+    const members = await this.#askLeader(cluster, limits, {
+      what: 'changing the membership',
+      attemptTimeoutMs: timeoutMs,
+      ask: (service, attempt) => service.changeMembers({ change, ...cluster.identity() }, attempt),
+    });
+    cluster.noteMembers(members);
   }
 
   /**
@@ -482,6 +510,16 @@ export class Client {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #askLeader<Answer>(
+    cluster: ClusterView,
+    limits: Limits,
+    spec: Omit<CallSpec<Answer>, 'route'>,
+  ): Promise<Answer> {
+    return this.#within(spec.what, limits, (signal) =>
+      ask(cluster, signal, { ...spec, route: { type: 'leader' } }),
+    );
   }
 
   /** Runs a call that ends at its deadline, at its caller's signal, or with the client. */
