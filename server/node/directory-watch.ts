@@ -22,8 +22,8 @@ export function checkHeld(lock: DirectoryLock): void {
   }
 }
 
-/** Closing the result stops the logs. */
-export function whileInDirectory(host: LogHost, lock: DirectoryLock): { close(): Promise<void> } {
+/** Returns the function that stops the logs. */
+export function whileInDirectory(host: LogHost, lock: DirectoryLock): () => Promise<void> {
   const check = (): void => {
     try {
       checkHeld(lock);
@@ -33,14 +33,12 @@ export function whileInDirectory(host: LogHost, lock: DirectoryLock): { close():
     }
   };
   let timer = systemClock.after(checkIntervalMs, check);
-  return {
-    async close() {
-      timer.cancel();
-      const isReported = lock.guard?.loss !== undefined;
-      // The other logs cannot write their checkpoints either.
-      await host.stop().catch((error: unknown) => {
-        if (!isReported) throw error;
-      });
-    },
+  return async () => {
+    timer.cancel();
+    const isReported = lock.guard?.loss !== undefined;
+    // The other logs cannot write their checkpoints either.
+    await host.stop().catch((error: unknown) => {
+      if (!isReported) throw error;
+    });
   };
 }

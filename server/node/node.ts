@@ -5,6 +5,7 @@ import type { LogLogError } from '../../proto/errors.js';
 import { asLogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import { checksumLibrary } from '../../proto/checksum.js';
+import { Cleanup } from '../../common/cleanup.js';
 import type { DirectoryGuard } from '../../common/directory-guard.js';
 import { systemClock, systemRandom } from '../../common/system.js';
 import { Volume } from '../../common/volume.js';
@@ -58,10 +59,6 @@ const noPeers: PeerTransport = {
   close: async () => undefined,
 };
 
-interface Closable {
-  close(): Promise<void>;
-}
-
 export class ServerNode {
   readonly id: string;
   readonly clusterId: string;
@@ -75,8 +72,7 @@ export class ServerNode {
   readonly monitoring: Monitoring;
   /** Resolves with the reason if the node had to stop by itself, for example because its disk failed. */
   readonly failed: Promise<LogLogError>;
-  readonly #open: readonly Closable[];
-  #stopping: Promise<void> | null = null;
+  readonly #cleanup: Cleanup;
 
   /** Starts a node. Throws a LogLogError, and leaves nothing open then. The caller releases a `lock` that it passes. */
   static async start(
@@ -89,21 +85,22 @@ export class ServerNode {
     const { logger, isExposed } = settings;
     if (isExposed)
       logger.warn({}, 'insecure mode: this node accepts connections without TLS or authentication');
-    const open: Closable[] = [];
+    const cleanup = new Cleanup();
     try {
       await checkArchiveSupport(settings);
-      const held = lock ?? (await lockData(settings, open));
+      const held = lock ?? (await lockData(settings, cleanup));
       const { limitation } = held;
       if (limitation !== undefined) logger.warn({ reason: limitation }, noFileLock);
       const node = await startNode(
         settings,
-        { open, lock: held },
+        cleanup,
+        held,
         onEvent && isolated('an event listener', onEvent),
       );
       logServing(settings, node);
       return node;
     } catch (error) {
-      await closeAll(open);
+      await cleanup.run();
       throw asLogLogError(error);
     }
   }
@@ -115,7 +112,7 @@ export class ServerNode {
     address: string;
     peerAddress: string | undefined;
     monitoring: Monitoring;
-    open: readonly Closable[];
+    cleanup: Cleanup;
   }) {
     this.id = parts.settings.id;
     this.clusterId = parts.host.defaultLog.identity.clusterId;
@@ -125,7 +122,7 @@ export class ServerNode {
     this.monitoring = parts.monitoring;
     this.service = parts.service;
     this.failed = parts.host.failed;
-    this.#open = parts.open;
+    this.#cleanup = parts.cleanup;
     const { logger } = parts.settings;
     this.failed
       .then(() => this.stop())
@@ -136,8 +133,7 @@ export class ServerNode {
 
   /** Hands leadership over, syncs and closes. Safe to call again. */
   stop(): Promise<void> {
-    this.#stopping ??= closeAll(this.#open);
-    return this.#stopping;
+    return this.#cleanup.run();
   }
 }
 
@@ -175,16 +171,17 @@ function existingPart(path: string): string {
 
 async function startNode(
   settings: NodeSettings,
-  { open, lock }: { readonly open: Closable[]; readonly lock: DirectoryLock },
+  cleanup: Cleanup,
+  lock: DirectoryLock,
   onEvent: OnNodeEvent = () => undefined,
 ): Promise<ServerNode> {
   await checkUnclaimed(systemDisk, settings);
   const security = await openSecurity(settings);
   const { nodeCertificates } = security;
-  open.push({ close: async () => security.access.close() });
+  cleanup.add(() => security.access.close());
   const monitoring = await startMonitoring(settings, security);
   const { observer } = monitoring;
-  open.push(monitoring);
+  cleanup.add(() => monitoring.close());
   // Peers tell it to clients. It is known once the node listens.
   let address = '';
   const claims = new ClaimWatch(settings, patientDiscovery(nodeCertificates));
@@ -195,14 +192,14 @@ async function startNode(
     onForeignCaller: (hello) => void claims.onForeignCaller(hello),
     metrics: observer.metrics,
   });
-  open.push(peers ?? noPeers);
+  cleanup.add(() => peers?.close());
   const disk = fencedDisk(nodeDisk(settings, lock.guard));
-  open.push({ close: () => disk.fence() });
+  cleanup.add(() => disk.fence());
   const directory = await openOwnDirectory(disk, settings, onEvent, {
     announce: (answer) => claims.announce(answer),
     ask: clusterDiscovery(settings, peers, nodeCertificates),
   });
-  open.push(directory.hardState);
+  cleanup.add(() => directory.hardState.close());
   lock.guard?.watchContents();
   checkHeld(lock);
   const replicas = await recoverReplicas(disk, settings.directory);
@@ -217,15 +214,14 @@ async function startNode(
     processStatus: () => monitoring.processStatus(peers?.bytesSent),
     resourcesFor: (link) => logResources(link, peers, monitoring),
   });
-  open.push(whileInDirectory(host, lock));
+  let server: GrpcServer | undefined = undefined;
+  // The logs are closed first: they tell their clients why their streams end.
+  cleanup.add(() => server?.close(closeGraceMs));
+  cleanup.add(whileInDirectory(host, lock));
   await claims.start(host.defaultLog, disk, nodeCertificates);
   const service = createRouter(host);
-  const server = await serveClients(settings, security, service);
-  if (server !== undefined) {
-    // The logs are closed first: they tell their clients why their streams end.
-    open.splice(-1, 0, { close: () => server.close(closeGraceMs) });
-    address = advertised(settings, server.address);
-  }
+  server = await serveClients(settings, security, service);
+  if (server !== undefined) address = advertised(settings, server.address);
   const clientAddress = address === '' ? `local:${settings.id}` : address;
   host.start(clientAddress, replicas);
   observer.opened(service);
@@ -233,7 +229,7 @@ async function startNode(
     settings,
     host,
     service,
-    open,
+    cleanup,
     address: clientAddress,
     peerAddress: peers?.address,
     monitoring,
@@ -284,10 +280,10 @@ function logServing({ logger }: NodeSettings, node: ServerNode): void {
   logger.info({ id, clusterId, address, peerAddress, httpAddress, checksums }, 'serving');
 }
 
-async function lockData({ directory }: NodeSettings, open: Closable[]): Promise<DirectoryLock> {
+async function lockData({ directory }: NodeSettings, cleanup: Cleanup): Promise<DirectoryLock> {
   await systemDisk.makeDirectory(directory);
   const lock = await systemDisk.lock(directory);
-  open.push({ close: () => lock.release() });
+  cleanup.add(() => lock.release());
   return lock;
 }
 
@@ -354,15 +350,4 @@ async function listenToPeers(
     inflightBytesMax: settings.peerInflightBytesMax,
     messageBytesMax: peerMessageBytesMax,
   });
-}
-
-/** In reverse order, and all of them even if one fails. */
-async function closeAll(open: readonly Closable[]): Promise<void> {
-  const last = open.at(-1);
-  if (last === undefined) return;
-  try {
-    await last.close();
-  } finally {
-    await closeAll(open.slice(0, -1));
-  }
 }
