@@ -9,7 +9,7 @@ import { sameDirectoryIn } from './data-directory.js';
 import type { Node } from './embedded-node.js';
 import type { OpenOptions, OpenSettings } from './open-settings.js';
 import { settingsOf } from './open-settings.js';
-import { RunningInstance } from './running-instance.js';
+import { startInstance } from './running-instance.js';
 import { ShutdownSignals } from './shutdown-signals.js';
 
 /** What `open` resolves with. */
@@ -95,7 +95,7 @@ async function start(
   onClosed: () => void,
 ): Promise<Shared> {
   const { temporary = false, handleSignals = !temporary } = options;
-  const running = await RunningInstance.start(settings, temporary);
+  const running = await startInstance(settings, temporary);
   const { node, client, streams, records, logger } = running;
   const close = (): Promise<void> => {
     // The host's own signal handler may call this, and must not cut the jobs short.

@@ -28,86 +28,79 @@ const drainMs = 1000;
 const clusterWaitMsMax = 300_000;
 const clusterWaitMsUsual = 5000;
 
-export class RunningInstance {
+export interface RunningInstance {
   readonly node: Node | undefined;
   readonly client: Client;
   readonly streams: Streams;
   readonly records: Records;
   readonly logger: Logger;
   /** Set if the instance has closed itself. */
-  failure: LogLogError | undefined;
-  readonly #cleanup: Cleanup;
+  failure?: LogLogError;
+  close(): Promise<void>;
+}
 
-  /** Leaves nothing open if it fails. */
-  static async start(settings: OpenSettings, isTemporary: boolean): Promise<RunningInstance> {
-    const { backend } = settings;
-    const given = settings.streams.logger;
-    const fallback = processWarnings();
-    const logger = given === undefined ? fallback : isolatedLogger(given);
-    for (const warning of settings.warnings) logger.warn({}, warning);
-    const cleanup = new Cleanup();
-    try {
-      let node: Node | undefined;
-      let attached: { directory: string; attachment: Attachment } | undefined;
-      if ('directory' in backend) {
-        const temporary = isTemporary ? await createTemporary() : undefined;
-        cleanup.add(() => temporary?.remove());
-        // A deployment may remove or redirect a symbolic link while the process runs.
-        const directory = realPathOf(temporary?.directory ?? backend.directory);
-        await loadTracing();
-        const attachment = await attach({ ...backend, directory }, logger);
-        cleanup.add(() => node?.stop() ?? attachment.close());
-        attached = { directory, attachment };
-        node = await Node[internal](attachment, logger);
-      }
-      const client =
-        'cluster' in backend
-          ? await awaitCluster(backend.cluster, backend.identity, logger)
-          : (node as Node).client();
-      cleanup.add(() => client.close({ timeoutMs: drainMs }));
-      fallback.started();
-      const streams = await Streams.open(client, { ...settings.streams, replica: false, logger });
-      cleanup.add(() => streams.close());
-      cleanup.add(() => streams[internal].drain(drainMs));
-      const records = openRecords(client, logger);
-      cleanup.add(() => records.close());
-      const instance = new RunningInstance({ node, client, streams, records, logger }, cleanup);
-      if (attached !== undefined)
-        void instance.#closeIfLost(attached.directory, attached.attachment);
-      return instance;
-    } catch (error) {
-      fallback.started();
-      await cleanup.run().catch(() => undefined);
-      throw error;
+/** Leaves nothing open if it fails. */
+export async function startInstance(
+  settings: OpenSettings,
+  isTemporary: boolean,
+): Promise<RunningInstance> {
+  const { backend } = settings;
+  const given = settings.streams.logger;
+  const fallback = processWarnings();
+  const logger = given === undefined ? fallback : isolatedLogger(given);
+  for (const warning of settings.warnings) logger.warn({}, warning);
+  const cleanup = new Cleanup();
+  try {
+    let node: Node | undefined;
+    let attached: { directory: string; attachment: Attachment } | undefined;
+    if ('directory' in backend) {
+      const temporary = isTemporary ? await createTemporary() : undefined;
+      cleanup.add(() => temporary?.remove());
+      // A deployment may remove or redirect a symbolic link while the process runs.
+      const directory = realPathOf(temporary?.directory ?? backend.directory);
+      await loadTracing();
+      const attachment = await attach({ ...backend, directory }, logger);
+      cleanup.add(() => node?.stop() ?? attachment.close());
+      attached = { directory, attachment };
+      node = await Node[internal](attachment, logger);
     }
+    const client =
+      'cluster' in backend
+        ? await awaitCluster(backend.cluster, backend.identity, logger)
+        : (node as Node).client();
+    cleanup.add(() => client.close({ timeoutMs: drainMs }));
+    fallback.started();
+    const streams = await Streams.open(client, { ...settings.streams, replica: false, logger });
+    cleanup.add(() => streams.close());
+    cleanup.add(() => streams[internal].drain(drainMs));
+    const records = openRecords(client, logger);
+    cleanup.add(() => records.close());
+    const close = (): Promise<void> => {
+      const closing = cleanup.run();
+      // Nothing can be saved to a deleted directory.
+      return instance.failure === undefined ? closing : closing.catch(() => undefined);
+    };
+    const instance: RunningInstance = { node, client, streams, records, logger, close };
+    if (attached !== undefined) void closeIfLost(instance, attached.directory, attached.attachment);
+    return instance;
+  } catch (error) {
+    fallback.started();
+    await cleanup.run().catch(() => undefined);
+    throw error;
   }
+}
 
-  private constructor(
-    parts: Pick<RunningInstance, 'node' | 'client' | 'streams' | 'records' | 'logger'>,
-    cleanup: Cleanup,
-  ) {
-    this.node = parts.node;
-    this.client = parts.client;
-    this.streams = parts.streams;
-    this.records = parts.records;
-    this.logger = parts.logger;
-    this.#cleanup = cleanup;
-  }
-
-  close(): Promise<void> {
-    const closing = this.#cleanup.run();
-    // Nothing can be saved to a deleted directory.
-    return this.failure === undefined ? closing : closing.catch(() => undefined);
-  }
-
-  /** After any other failure of the node, the client still reaches the rest of its cluster. */
-  async #closeIfLost(directory: string, attachment: Attachment): Promise<void> {
-    const failure = await attachment.failed;
-    if (!attachment.isLost) return;
-    this.failure = failure;
-    this.logger.error({ directory }, 'the data directory was deleted or moved; closing');
-    await this.close();
-  }
+/** After any other failure of the node, the client still reaches the rest of its cluster. */
+async function closeIfLost(
+  instance: RunningInstance,
+  directory: string,
+  attachment: Attachment,
+): Promise<void> {
+  const failure = await attachment.failed;
+  if (!attachment.isLost) return;
+  instance.failure = failure;
+  instance.logger.error({ directory }, 'the data directory was deleted or moved; closing');
+  await instance.close();
 }
 
 /** Containers start in any order. */
