@@ -71,8 +71,6 @@ function proxyOptions(address: string): ChannelOptions {
   return target !== undefined && isLoopback(target) ? { 'grpc.enable_http_proxy': 0 } : {};
 }
 
-export const grpcTransport = grpcTransportAs({});
-
 /** What is sent with a call, besides these headers. */
 type MetadataWith = (headers?: Readonly<Record<string, string>>) => Metadata;
 

@@ -12,8 +12,6 @@ import { Relays } from './relays.js';
 
 export interface LogRouter extends NodeApi, LogNames {
   readonly relays: RelayHost & LocalRelays;
-  /** Announces the application services that run on this node. */
-  setServices(names: readonly string[]): void;
 }
 
 export function createRouter(host: LogHost): LogRouter {
@@ -34,7 +32,6 @@ export function createRouter(host: LogHost): LogRouter {
     relays,
     relay: async (request, signal, waitForCapacity) =>
       relays.call(relayedLog(host, request.clusterId), request, signal, waitForCapacity),
-    setServices: (names) => host.setServices(names),
     async status(request, signal) {
       const status = withZones(await unary.status(request, signal), host);
       const joiningReplicas = isNamed(host, request.clusterId) ? 0 : host.joiningReplicas;

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { Test } from 'tap';
 import t from 'tap';
-import { grpcTransport } from '../../client/transport/grpc-transport.js';
+import { grpcTransportAs } from '../../client/transport/grpc-transport.js';
 import { connect } from '../../index.js';
 import { batchEnd, decodeHeader } from '../../proto/batch.js';
 import { headerBytes } from '../../proto/limits.js';
@@ -108,7 +108,7 @@ function withFlag(page: Page): Page {
 /** The address of a node whose pages are changed on the way. */
 async function serveFlagged(t: Test): Promise<string> {
   const cluster = await EmbeddedCluster.start(t, 1);
-  const node = grpcTransport.open(cluster.node('n1').address);
+  const node = grpcTransportAs({}).open(cluster.node('n1').address);
   const changed: typeof node.service = {
     ...node.service,
     read: async (...call) => withFlag(await node.service.read(...call)),

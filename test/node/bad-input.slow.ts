@@ -8,7 +8,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import t from 'tap';
 import { clientPorts, freeBasePort } from '../../cli/serve/local-cluster.js';
-import { grpcTransport } from '../../client/transport/grpc-transport.js';
+import { grpcTransportAs } from '../../client/transport/grpc-transport.js';
 import type { ErrorCode, NodeOptions } from '../../index.js';
 import { connect, LogLogError, Node } from '../../index.js';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
@@ -102,7 +102,7 @@ t.test('one node, every kind of bad input', async (t) => {
   });
 
   t.test('another cluster', async (t) => {
-    const connection = grpcTransport.open(address);
+    const connection = grpcTransportAs({}).open(address);
     const call = connection.service.status({ clusterId: 'ab'.repeat(32) }, signal);
     t.equal(await codeOf(call), 'WRONG_CLUSTER');
     connection.close();
@@ -110,7 +110,7 @@ t.test('one node, every kind of bad input', async (t) => {
   });
 
   t.test('a unary append of nothing, and one too large', async (t) => {
-    const connection = grpcTransport.open(address);
+    const connection = grpcTransportAs({}).open(address);
     t.teardown(() => connection.close());
     const append = (...entries: Buffer[]) => codeOf(connection.service.append({ entries }, signal));
     t.equal(await append(), 'EMPTY_APPEND');

@@ -2,7 +2,7 @@
 import { crc32 } from 'node:zlib';
 import type { Test } from 'tap';
 import t from 'tap';
-import { grpcTransport } from '../../client/transport/grpc-transport.js';
+import { grpcTransportAs } from '../../client/transport/grpc-transport.js';
 import { LogLogError } from '../../index.js';
 import type { WriteBatch } from '../../proto/service.js';
 import { everything, EmbeddedCluster } from '../harness/embedded-cluster.js';
@@ -85,7 +85,7 @@ t.test('a leader that no quorum confirms rejects nothing for the sake of its sta
   const client = await cluster.client();
   await client.append('something');
   const leader = await cluster.leader();
-  const connection = grpcTransport.open(leader.address);
+  const connection = grpcTransportAs({}).open(leader.address);
   t.teardown(() => connection.close());
   const append = () =>
     connection.service

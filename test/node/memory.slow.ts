@@ -1,6 +1,6 @@
 /** Memory stays within its budgets, however much is appended, and with readers that stand still. */
 import t from 'tap';
-import { grpcTransport } from '../../client/transport/grpc-transport.js';
+import { grpcTransportAs } from '../../client/transport/grpc-transport.js';
 import { connect } from '../../index.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 import { sized } from '../harness/sizes.js';
@@ -17,7 +17,7 @@ t.test(
     const client = await connect(cluster.addresses);
     t.teardown(() => client.close({ timeoutMs: 1000 }));
     const tails = cluster.addresses.map((address) => {
-      const connection = grpcTransport.open(address);
+      const connection = grpcTransportAs({}).open(address);
       // It takes its first pages and gives no credit for more.
       const handlers = { onPage: () => undefined, onClose: () => undefined };
       connection.service.tail({ offset: 0, limit: 2 ** 20 }, handlers).credit(4);

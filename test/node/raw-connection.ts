@@ -1,5 +1,5 @@
 /** Raw streams over a real connection, closed at the end of the test. */
-import { grpcTransport } from '../../client/transport/grpc-transport.js';
+import { grpcTransportAs } from '../../client/transport/grpc-transport.js';
 import type { LogLogService, StageHello, WriteHello } from '../../proto/service.js';
 import { until } from '../harness/embedded-cluster.js';
 import { RawStager, RawWriter } from '../harness/raw-streams.js';
@@ -13,7 +13,7 @@ export class RawConnection {
   readonly #streams: { close(): void }[] = [];
 
   constructor(t: Teardown, address: string) {
-    const connection = grpcTransport.open(address);
+    const connection = grpcTransportAs({}).open(address);
     this.service = connection.service;
     t.teardown(() => {
       for (const stream of this.#streams) stream.close();

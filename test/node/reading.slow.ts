@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import t from 'tap';
-import { grpcTransport } from '../../client/transport/grpc-transport.js';
+import { grpcTransportAs } from '../../client/transport/grpc-transport.js';
 import type { Connection } from '../../client/transport/transport.js';
 import { LogLogError } from '../../index.js';
 import type { Page } from '../../proto/service.js';
@@ -45,7 +45,8 @@ t.test('thousands of waiters come and go, and wake once there is more', async (t
   const { end } = await client.append('before');
   const { signal: staying } = new AbortController();
   // HTTP/2 in Node.js takes a thousand calls cancelled at once on one connection for an attack.
-  const connect = () => Array.from({ length: runs(2, 20) }, () => grpcTransport.open(node.address));
+  const connect = () =>
+    Array.from({ length: runs(2, 20) }, () => grpcTransportAs({}).open(node.address));
   const wait = async (connections: Connection[], signal: AbortSignal) => {
     setMaxListeners(0, signal);
     const request = { offset: end, limit: 1000, waitMs: 300_000 };
@@ -106,7 +107,7 @@ t.test('a tail sends no more pages than it was given credits for', async (t) => 
   const node = await cluster.leader();
   const client = await cluster.client();
   for (let i = 0; i < 20; i += 1) await client.append(`entry ${i}`);
-  const connection = grpcTransport.open(node.address);
+  const connection = grpcTransportAs({}).open(node.address);
   t.teardown(() => connection.close());
   const pages: Page[] = [];
   const tail = connection.service.tail(
@@ -126,7 +127,7 @@ t.test('the first page of a tail comes at once, and says how far the log goes', 
   const cluster = await EmbeddedCluster.start(t, 1);
   const client = await cluster.client();
   const { end } = await client.append('before');
-  const connection = grpcTransport.open((await cluster.leader()).address);
+  const connection = grpcTransportAs({}).open((await cluster.leader()).address);
   t.teardown(() => connection.close());
   const pages: Page[] = [];
   const onPage = (page: Page) => void pages.push(page);
@@ -146,7 +147,7 @@ t.test('a linearizable end includes every append that was acknowledged before', 
   const cluster = await EmbeddedCluster.start(t, 3);
   const client = await cluster.client();
   const signal = new AbortController().signal;
-  const connections = cluster.addresses.map((address) => grpcTransport.open(address));
+  const connections = cluster.addresses.map((address) => grpcTransportAs({}).open(address));
   t.teardown(() => connections.forEach((one) => one.close()));
   for (let i = 0; i < 100; i += 1) {
     const { end } = await client.append(`entry ${i}`);
