@@ -21,7 +21,7 @@ import type {
   StreamState,
 } from './api/call-arguments.js';
 import { invalid } from './api/call-arguments.js';
-import { callError } from './api/call-errors.js';
+import { callError, throwCallError } from './api/call-errors.js';
 import * as calls from './api/direct-calls.js';
 import { list, read } from './api/direct-reads.js';
 import type { StreamSource } from './api/pipe-source.js';
@@ -95,9 +95,7 @@ export class Streams {
     }: Pick<StreamsOptions, 'authorize' | 'reducers'>): Promise<void> => {
       if (authorize !== undefined) this.#http.authorize = authorize;
       if (reducers === undefined) return;
-      await this.#service.reductions.replace(checkedReducers(reducers)).catch((error: unknown) => {
-        throw callError(error);
-      });
+      await this.#service.reductions.replace(checkedReducers(reducers)).catch(throwCallError);
     },
   };
   /** Lists, repairs and deletes consumer groups. */
@@ -443,9 +441,7 @@ export class Streams {
    * ```
    */
   async upgrade(): Promise<void> {
-    await upgradeStreams(this.#service).catch((error: unknown) => {
-      throw callError(error);
-    });
+    await upgradeStreams(this.#service).catch(throwCallError);
   }
 
   /**

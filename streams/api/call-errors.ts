@@ -14,6 +14,11 @@ export function callError(error: unknown, path?: string): unknown {
   );
 }
 
+/** For `catch`, in a call that is not about one stream. */
+export function throwCallError(error: unknown): never {
+  throw callError(error);
+}
+
 /** For `catch`: returns undefined if the stream does not exist. */
 export function unlessMissing(error: unknown): undefined {
   if (error instanceof LogLogError && error.code === 'STREAM_NOT_FOUND') return undefined;

@@ -7,7 +7,7 @@ import { assert } from '../../proto/errors.js';
 import type { GroupSample } from '../../proto/relay.js';
 import { groupSamplesService } from '../../proto/relay.js';
 import { checkedPath, readTypes } from '../api/call-arguments.js';
-import { callError } from '../api/call-errors.js';
+import { callError, throwCallError } from '../api/call-errors.js';
 import { chunkOf } from '../api/direct-reads.js';
 import { checkUpgraded } from '../api/upgrade.js';
 import type { GroupLag } from '../../common/group-lag.js';
@@ -62,9 +62,7 @@ export class Groups {
   /** For the command line, the console and metrics. */
   readonly [internal] = {
     checkUpgraded: (): Promise<void> =>
-      checkUpgraded(this.#service, 'a consumer group or schedule').catch((error: unknown) => {
-        throw callError(error);
-      }),
+      checkUpgraded(this.#service, 'a consumer group or schedule').catch(throwCallError),
     find: (name: string): Promise<Registered> => this.#find(name),
     backlog: (name: string): Promise<Backlog> => this.#backlog(name),
     recentBacklogs: (): Promise<readonly Backlog[]> => this.#recentBacklogs(),
@@ -149,9 +147,7 @@ export class Groups {
    */
   async delete(name: string): Promise<boolean> {
     checkGroupName(name);
-    return deleteGroup(this.#service, name).catch((error: unknown) => {
-      throw callError(error);
-    });
+    return deleteGroup(this.#service, name).catch(throwCallError);
   }
 
   async #find(name: string): Promise<Registered> {
@@ -230,9 +226,7 @@ export class Groups {
       if (cursors.length === 0 || action === 'count') continue;
       await this.#service.router
         .on(log)('changeGroup', { action, ...group, cursors })
-        .catch((error: unknown) => {
-          throw callError(error);
-        });
+        .catch(throwCallError);
     }
     return count;
   }

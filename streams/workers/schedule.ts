@@ -2,7 +2,7 @@
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { invalid } from '../api/call-arguments.js';
-import { callError } from '../api/call-errors.js';
+import { callError, throwCallError } from '../api/call-errors.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { StreamService } from '../service/stream-service.js';
 import { schedulesPrefix, ticksPath } from '../state/groups.js';
@@ -82,11 +82,7 @@ export async function schedule(
 }
 
 async function isInUse(service: StreamService, name: string, calendar: Calendar): Promise<boolean> {
-  const { stream } = await service
-    .perform('find', { path: ticksPath(name) })
-    .catch((error: unknown) => {
-      throw callError(error);
-    });
+  const { stream } = await service.perform('find', { path: ticksPath(name) }).catch(throwCallError);
   const record = readRecord(stream?.sequence, calendar);
   return (
     record?.digest === calendar.digest ||
