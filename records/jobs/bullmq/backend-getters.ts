@@ -46,8 +46,7 @@ export class BackendGetters extends BackendBase {
   }
 
   async getState(jobId: string): Promise<JobState | 'unknown'> {
-    const request = { queue: this.qualifiedName, id: String(jobId) };
-    return (await this.connection.read('stateOf', request)) ?? 'unknown';
+    return (await this.connection.read('stateOf', this.inQueue(jobId))) ?? 'unknown';
   }
 
   async isJobInState(state: string, jobId: string): Promise<boolean> {
@@ -71,7 +70,7 @@ export class BackendGetters extends BackendBase {
   }
 
   getDeduplicationJobId(id: string): Promise<string | null> {
-    return this.connection.read('deduplicatedJob', { queue: this.qualifiedName, id: String(id) });
+    return this.connection.read('deduplicatedJob', this.inQueue(id));
   }
 
   /** -2 is what BullMQ's documentation promises when no window is open. */
@@ -193,10 +192,7 @@ export class BackendGetters extends BackendBase {
   }
 
   async getJobScheduler(id: string): Promise<[string[] | null, string | null]> {
-    const found = await this.connection.read('scheduler', {
-      queue: this.qualifiedName,
-      id: String(id),
-    });
+    const found = await this.connection.read('scheduler', this.inQueue(id));
     if (found === null) return [null, null];
     return [Object.entries(schedulerFieldsOf(found)).flat(), String(found.nextMs)];
   }
@@ -236,6 +232,10 @@ export class BackendGetters extends BackendBase {
 
   async hasQueueMetaField(field: string): Promise<boolean> {
     return (await this.getQueueMetaField(field)) !== null;
+  }
+
+  protected inQueue(id: string): { queue: string; id: string } {
+    return { queue: this.qualifiedName, id: String(id) };
   }
 
   protected find(id: string, queue = this.qualifiedName): Promise<JobWithData | null> {

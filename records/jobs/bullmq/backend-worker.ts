@@ -1,7 +1,7 @@
 /** The part of a BullMQ backend that workers use: claiming, waiting, locks, and the end of an attempt. */
 import type { KeepJobs, MinimalJob, MoveToDelayedOpts, MoveToWaitingChildrenOpts } from 'bullmq';
 import type { RetryJobOpts } from 'bullmq';
-import { sleep } from '../../../common/call-scope.js';
+import { sleep, timeoutMsMax } from '../../../common/call-scope.js';
 import type { RunningWorker } from '../../service/running-work.js';
 import { SpaceRefusal } from '../../service/space-demand.js';
 import type { Claim } from '../state/claiming.js';
@@ -26,9 +26,6 @@ const spacePauseMs = 1000;
 
 /** The size of a large result is forgotten gradually: this part of it remains after each smaller one. */
 const resultSizeDecay = 7 / 8;
-
-/** The longest delay of a timer. */
-const timerMsMax = 2 ** 31 - 1;
 
 /** A shorter wait may end before the replica has looked at the queue. */
 const conclusiveWaitMsMin = 1000;
@@ -99,7 +96,7 @@ export class BackendWorker extends BackendGetters {
     const roundedMs = idleTimeoutMs(this.connection.client.caller.clock, givenMs);
     const isJobDue =
       this.#knownDueMs > 0 && this.#knownDueMs <= Date.now() + Math.max(givenMs, roundedMs);
-    const timeoutMs = Math.min(isJobDue ? givenMs : roundedMs, timerMsMax);
+    const timeoutMs = Math.min(isJobDue ? givenMs : roundedMs, timeoutMsMax);
     // During a shutdown, a queue without jobs stands in for this one.
     const queue = this.connection.client.running.isStopping ? '' : this.qualifiedName;
     const request = { queue, knownDueMs: this.#knownDueMs };

@@ -97,26 +97,26 @@ export class Backend extends BackendWorker implements IQueueBackend {
 
   /** BullMQ expects 0 for success. */
   async removeJobScheduler(id: string): Promise<number> {
-    return (await this.connection.write('removeScheduler', this.#job(id))) ? 0 : 1;
+    return (await this.connection.write('removeScheduler', this.inQueue(id))) ? 0 : 1;
   }
 
   async updateData({ id: jobId = '' }: Pick<MinimalJob, 'id'>, data: unknown): Promise<void> {
-    const request = { ...this.#job(jobId), data: JSON.stringify(data) ?? '{}' };
+    const request = { ...this.inQueue(jobId), data: JSON.stringify(data) ?? '{}' };
     await this.connection.write('updateData', request, { command: 'updateData', jobId });
   }
 
   async updateProgress(jobId: string, progress: JobProgress): Promise<void> {
-    const request = { ...this.#job(jobId), progress: JSON.stringify(progress) ?? '0' };
+    const request = { ...this.inQueue(jobId), progress: JSON.stringify(progress) ?? '0' };
     await this.connection.write('updateProgress', request, { command: 'updateProgress', jobId });
   }
 
   addLog(jobId: string, logRow: string, keepLogs?: number): Promise<number> {
-    const request = { ...this.#job(jobId), row: logRowOf(logRow), keep: positive(keepLogs) };
+    const request = { ...this.inQueue(jobId), row: logRowOf(logRow), keep: positive(keepLogs) };
     return this.connection.write('addLog', request, { command: 'addLog', jobId });
   }
 
   async clearLogs(jobId: string, keepLogs?: number): Promise<void> {
-    const request = { ...this.#job(jobId), keep: positive(keepLogs) ?? 0 };
+    const request = { ...this.inQueue(jobId), keep: positive(keepLogs) ?? 0 };
     await untilDone(() => this.connection.write('clearLogs', request));
   }
 
@@ -130,13 +130,13 @@ export class Backend extends BackendWorker implements IQueueBackend {
   }
 
   async changePriority(jobId: string, priority = 0, lifo = false): Promise<void> {
-    const request = { ...this.#job(jobId), priority: Number(priority), lifo: Boolean(lifo) };
+    const request = { ...this.inQueue(jobId), priority: Number(priority), lifo: Boolean(lifo) };
     await this.connection.write('changePriority', request, { command: 'changePriority', jobId });
   }
 
   async promote(jobId: string): Promise<void> {
     const context = { command: 'promote', jobId, state: 'delayed' };
-    await this.connection.write('promoteOne', this.#job(jobId), context);
+    await this.connection.write('promoteOne', this.inQueue(jobId), context);
   }
 
   /** BullMQ repeats the call until it returns 0. */
@@ -152,7 +152,7 @@ export class Backend extends BackendWorker implements IQueueBackend {
     { resetAttemptsMade, resetAttemptsStarted }: RetryOptions = {},
   ): Promise<void> {
     const request = {
-      ...this.#job(jobId),
+      ...this.inQueue(jobId),
       state,
       lifo: Boolean(opts.lifo),
       resetsMade: Boolean(resetAttemptsMade),
@@ -177,7 +177,7 @@ export class Backend extends BackendWorker implements IQueueBackend {
   }
 
   async remove(jobId: string, withChildren: boolean): Promise<number> {
-    const request = { ...this.#job(jobId), withChildren: Boolean(withChildren) };
+    const request = { ...this.inQueue(jobId), withChildren: Boolean(withChildren) };
     const context = { command: 'removeJob', jobId };
     return (await untilDone(() => this.connection.write('remove', request, context))).isLocked
       ? 0
@@ -185,16 +185,18 @@ export class Backend extends BackendWorker implements IQueueBackend {
   }
 
   async removeUnprocessedChildren(jobId: string): Promise<void> {
-    await untilDone(() => this.connection.write('removeUnprocessedChildren', this.#job(jobId)));
+    await untilDone(() => this.connection.write('removeUnprocessedChildren', this.inQueue(jobId)));
   }
 
   removeChildDependency(jobId: string, parentKey: string): Promise<boolean> {
     const context = { command: 'removeChildDependency', jobId, parentKey };
-    return this.connection.write('removeDependency', this.#job(jobId), context);
+    return this.connection.write('removeDependency', this.inQueue(jobId), context);
   }
 
   async removeDeduplicationKey(id: string, jobId?: string): Promise<number> {
-    return Number(await this.connection.write('removeDeduplication', { ...this.#job(id), jobId }));
+    return Number(
+      await this.connection.write('removeDeduplication', { ...this.inQueue(id), jobId }),
+    );
   }
 
   deleteDeduplicationKey(id: string): Promise<number> {
@@ -273,12 +275,8 @@ export class Backend extends BackendWorker implements IQueueBackend {
     return 0;
   }
 
-  #job(id: string): { queue: string; id: string } {
-    return { queue: this.qualifiedName, id: String(id) };
-  }
-
   #now(id: string): { queue: string; id: string; nowMs: number } {
-    return { ...this.#job(id), nowMs: Date.now() };
+    return { ...this.inQueue(id), nowMs: Date.now() };
   }
 
   #queued({ job, jobId, parentKeyOpts }: BulkEntry): QueuedJob {
