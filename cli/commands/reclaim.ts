@@ -8,7 +8,7 @@ import {
   timeoutOption,
   withClient,
 } from '../shared/command-options.js';
-import { printLines } from '../shared/output.js';
+import { printResult } from '../shared/output.js';
 
 const timeoutMsDefault = 30_000;
 
@@ -27,7 +27,7 @@ export function reclaimCommand(): Command {
     .action((options: ClusterOptions & JsonOption) =>
       withClient(options, async (client) => {
         await client.reclaim({ timeoutMs: options.timeout ?? timeoutMsDefault });
-        await printLines(options.json ? JSON.stringify({ reclaims: true }) : 'reclaiming is on');
+        await printResult(options, { reclaims: true }, 'reclaiming is on');
       }),
     );
 }

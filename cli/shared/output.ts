@@ -5,6 +5,7 @@ import { styleText } from 'node:util';
 import { printable } from '../../common/printable.js';
 import type { ErrorExtras, ExitKind, Retry } from '../../proto/errors.js';
 import { errorCodes, LogLogError } from '../../proto/errors.js';
+import type { JsonOption } from './command-options.js';
 
 /** Scripts rely on these numbers: docs/reference/command-line.md. */
 export const exitCodes = {
@@ -154,6 +155,15 @@ export async function printLines(...lines: readonly string[]): Promise<void> {
   const output = (lineOutput ??= new Output());
   for (const line of lines) await output.line(line);
   await output.flush();
+}
+
+/** Prints `result` with `--json`, and otherwise the lines. Escapes control characters in both. */
+export function printResult(
+  { json }: JsonOption,
+  result: object,
+  ...lines: readonly string[]
+): Promise<void> {
+  return printLines(...(json ? [JSON.stringify(result)] : lines).map(printable));
 }
 
 /** Aligns columns: the first `leftCount` to the left, the others to the right. */

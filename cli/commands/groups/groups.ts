@@ -1,14 +1,13 @@
 /** `loglog groups`: the backlogs and failures of consumer groups and schedules. */
 import { Command, Option } from 'commander';
 import { internal } from '../../../client/internal.js';
-import { printable } from '../../../common/printable.js';
 import type { Streams } from '../../../index.js';
 import { LogLogError } from '../../../index.js';
 import { examples, parseLimit } from '../../shared/command-options.js';
 import type { YesOption } from '../../shared/confirmation.js';
 import { confirmDeletion, confirmLoss, yesOption } from '../../shared/confirmation.js';
 import { failureJson, failureLines, groupJson, groupLines, groupTable } from './group-report.js';
-import { Output, printLines } from '../../shared/output.js';
+import { Output, printLines, printResult } from '../../shared/output.js';
 import type { StreamsCommandOptions } from '../streams/stream-data.js';
 import { streamsSubcommand, withStreams } from '../streams/stream-data.js';
 
@@ -105,9 +104,7 @@ function retryCommand(): Command {
       withGroups(options, async (groups) => {
         const count = await groups.retry(name, { path, offset: options.offset });
         if (count === 0 && (path ?? options.offset) !== undefined) throw noMatch(name);
-        await printLines(
-          options.json ? JSON.stringify({ retried: count }) : `queued ${appends(count)} again`,
-        );
+        await printResult(options, { retried: count }, `queued ${appends(count)} again`);
       }),
     );
 }
@@ -130,9 +127,7 @@ function discardCommand(): Command {
         if (selected === 0) throw noMatch(name);
         await confirmLoss(`discarding ${appends(selected)} of stream`, path, options);
         const count = await groups.discard(name, filter);
-        await printLines(
-          options.json ? JSON.stringify({ discarded: count }) : `discarded ${appends(count)}`,
-        );
+        await printResult(options, { discarded: count }, `discarded ${appends(count)}`);
       }),
     );
 }
@@ -152,9 +147,7 @@ function deleteCommand(): Command {
         if (!options.yes) await groups[internal].find(name);
         await confirmDeletion('group', name, options);
         if (!(await groups.delete(name))) await groups[internal].find(name);
-        await printLines(
-          printable(options.json ? JSON.stringify({ deleted: name }) : `deleted group ${name}`),
-        );
+        await printResult(options, { deleted: name }, `deleted group ${name}`);
       }),
     );
 }

@@ -7,9 +7,9 @@ import type { Client, ListLogsReply, LogInfo } from '../../../index.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { examples, orDeadline, timeoutOption, withClient } from '../../shared/command-options.js';
 import { listEvenWithoutQuorum } from '../../shared/log-selection.js';
-import { describeError, formatTable, warn } from '../../shared/output.js';
+import { describeError, formatTable, printResult, warn } from '../../shared/output.js';
 import type { LogsOptions } from './subcommand.js';
-import { printResult, subcommand } from './subcommand.js';
+import { subcommand } from './subcommand.js';
 
 /** The routes require a quorum of the default log, and the list must work without one. */
 const routesTimeoutMs = 3000;

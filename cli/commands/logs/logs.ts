@@ -15,11 +15,12 @@ import {
 } from '../../shared/command-options.js';
 import type { YesOption } from '../../shared/confirmation.js';
 import { confirmDeletion, yesOption } from '../../shared/confirmation.js';
+import { printResult } from '../../shared/output.js';
 import { warnOfPlacement } from '../../shared/zone-warnings.js';
 import { listSubcommand } from './list.js';
 import { adoptSubcommand, drainSubcommand, moveSubcommand, rebalanceSubcommand } from './moves.js';
 import type { LogsOptions } from './subcommand.js';
-import { limitOf, parseNodeIds, printPlacement, printResult, subcommand } from './subcommand.js';
+import { limitOf, parseNodeIds, printPlacement, subcommand } from './subcommand.js';
 
 type Limit = number | 'off';
 

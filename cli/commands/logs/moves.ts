@@ -8,12 +8,12 @@ import type { Client, ListLogsReply, LogInfo, MoveLogOptions } from '../../../in
 import { LogLogError } from '../../../proto/errors.js';
 import type { UnregisteredReplica } from '../../../proto/logs.js';
 import { examples, parseLogName, timeoutOption, withClient } from '../../shared/command-options.js';
-import { warn, withProgress } from '../../shared/output.js';
+import { printResult, warn, withProgress } from '../../shared/output.js';
 import { listWithZones, warnOfPlacement, warnOfPlan } from '../../shared/zone-warnings.js';
 import type { Move, Plan } from './plan.js';
 import { planDrain, planRebalance } from './plan.js';
 import type { LogsOptions } from './subcommand.js';
-import { limitOf, parseNodeIds, printPlacement, printResult, subcommand } from './subcommand.js';
+import { limitOf, parseNodeIds, printPlacement, subcommand } from './subcommand.js';
 
 /** How often a move that is waiting says why. */
 const waitingReportMs = 10_000;

@@ -2,12 +2,11 @@
 import { Command } from 'commander';
 import type { CallOptions } from '../../../common/call-scope.js';
 import { splitList } from '../../../common/parse/address.js';
-import { printable } from '../../../common/printable.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { LogInfo } from '../../../proto/logs.js';
 import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
 import { clusterOption, jsonOption, timeoutOption } from '../../shared/command-options.js';
-import { printLines } from '../../shared/output.js';
+import { printResult } from '../../shared/output.js';
 
 export type LogsOptions = ClusterOptions & JsonOption;
 
@@ -25,14 +24,6 @@ export function subcommand(
 
 export function limitOf({ timeout }: LogsOptions): CallOptions {
   return timeout === undefined ? {} : { timeoutMs: timeout };
-}
-
-export function printResult(
-  { json }: JsonOption,
-  result: object,
-  ...lines: readonly string[]
-): Promise<void> {
-  return printLines(...(json ? [JSON.stringify(result)] : lines).map(printable));
 }
 
 export function printPlacement(options: JsonOption, log: LogInfo): Promise<void> {

@@ -18,7 +18,7 @@ import {
 import type { YesOption } from '../../shared/confirmation.js';
 import { confirmDeletion, yesOption } from '../../shared/confirmation.js';
 import { entriesOf } from '../../shared/frames.js';
-import { formatTable, Output, printLines, warn } from '../../shared/output.js';
+import { formatTable, Output, printResult, warn } from '../../shared/output.js';
 import { messagesOf } from './stream-messages.js';
 
 export type StreamsCommandOptions = ClusterOptions & JsonOption;
@@ -82,9 +82,7 @@ export function showSubcommand(): Command {
     .action((path: string, options: StreamsCommandOptions) =>
       withStreams(options, async (streams) => {
         const stream = await existing(streams, path, "see 'loglog streams list'");
-        await printLines(
-          ...(options.json ? [printable(JSON.stringify(stream))] : streamLines(stream)),
-        );
+        await printResult(options, stream, ...streamLines(stream));
       }),
     );
 }
@@ -182,8 +180,7 @@ export function deleteSubcommand(): Command {
         await existing(streams, path, "see 'loglog streams list'");
         await confirmDeletion('stream', path, options);
         await streams.delete(path);
-        const result = options.json ? JSON.stringify({ deleted: path }) : `deleted stream ${path}`;
-        await printLines(printable(result));
+        await printResult(options, { deleted: path }, `deleted stream ${path}`);
       }),
     );
 }
@@ -239,7 +236,7 @@ async function append(
     ? messagesOf(given ?? entriesOf(process.stdin, { type: 'text' }))
     : (given ?? process.stdin);
   const { nextOffset } = await streams.pipe(path, source, { expect, close });
-  await printLines(options.json ? JSON.stringify({ nextOffset }) : nextOffset);
+  await printResult(options, { nextOffset }, nextOffset);
 }
 
 async function tail(streams: Streams, path: string, options: TailOptions): Promise<void> {

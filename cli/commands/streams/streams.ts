@@ -3,7 +3,7 @@ import { Command, Option } from 'commander';
 import { Streams } from '../../../index.js';
 import { logsMax } from '../../../proto/logs.js';
 import { examples, parseCount, withClient } from '../../shared/command-options.js';
-import { printLines } from '../../shared/output.js';
+import { printLines, printResult } from '../../shared/output.js';
 import type { StreamsCommandOptions } from './stream-data.js';
 import {
   appendSubcommand,
@@ -67,9 +67,7 @@ function upgradeCommand(): Command {
     .action((options: StreamsCommandOptions) =>
       withStreams(options, async (streams) => {
         await streams.upgrade();
-        await printLines(
-          options.json ? JSON.stringify({ upgraded: true }) : 'the streams are upgraded',
-        );
+        await printResult(options, { upgraded: true }, 'the streams are upgraded');
       }),
     );
 }
@@ -84,9 +82,7 @@ function tieringCommand(): Command {
     .action((options: StreamsCommandOptions) =>
       withClient(options, async (client) => {
         await Streams.enableTiering(client);
-        await printLines(
-          options.json ? JSON.stringify({ tiering: true }) : 'stream tiering is enabled',
-        );
+        await printResult(options, { tiering: true }, 'stream tiering is enabled');
       }),
     );
 }
