@@ -1,5 +1,6 @@
 /** `loglog health`: whether nodes are ready, for scripts. */
-import { Command, Option } from 'commander';
+import type { Command } from 'commander';
+import { Option } from 'commander';
 import { printable } from '../../common/printable.js';
 import type { Client, ClusterStatus } from '../../index.js';
 import { readinessOf } from '../../common/node-checks.js';
@@ -16,9 +17,8 @@ import {
 } from './status/cluster-check.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
-  clusterOption,
+  commandOnCluster,
   examples,
-  jsonOption,
   logOption,
   timeoutOption,
   withClient,
@@ -40,14 +40,11 @@ interface NodeHealth {
 }
 
 export function healthCommand(): Command {
-  return new Command('health')
-    .summary('check whether nodes are ready')
+  return commandOnCluster('health', 'check whether nodes are ready')
     .description(
       'Check whether each node and each named log is ready for clients. Exits with status 3 if one ' +
         "is not. Archive, retention, space and zone problems are warnings; 'loglog status' fails for those too.",
     )
-    .addOption(jsonOption())
-    .addOption(clusterOption())
     .addOption(logOption())
     .addOption(new Option('--node <id>', 'check this node only'))
     .addOption(timeoutOption('each node', '3s'))

@@ -1,13 +1,12 @@
 /** `loglog members`: shows and changes who is in the cluster. */
-import { Command } from 'commander';
+import type { Command } from 'commander';
 import { defaultLogRisks } from '../../console/backend/checks/zone-checks.js';
 import { splitList } from '../../common/parse/address.js';
 import type { Client, ClusterStatus, MemberChange } from '../../index.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
-  clusterOption,
+  commandOnCluster,
   examples,
-  jsonOption,
   parsePeers,
   timeoutOption,
   withClient,
@@ -21,8 +20,7 @@ const changeTimeoutMs = 30_000;
 type MembersOptions = ClusterOptions & JsonOption;
 
 export function membersCommand(): Command {
-  const command = withOptions(new Command('members'))
-    .summary('list or change cluster membership')
+  const command = memberCommand('members', 'list or change cluster membership')
     .description('List or change cluster membership. Changes are idempotent and safe to retry.')
     .addHelpText(
       'after',
@@ -36,26 +34,26 @@ export function membersCommand(): Command {
       withClient(options, async (client) => void (await show(client, options))),
     );
   const changes = [
-    change('add', 'add a node as a non-voting learner')
+    memberCommand('add', 'add a node as a non-voting learner')
       .addHelpText('after', examples('loglog members add n4=db4.example.com:7601'))
       .argument('<id=host:port>', 'node id and peer address', parsePeers)
       .action((nodes: Record<string, string>, _options: unknown, self: Command) =>
         run(self, ...Object.entries(nodes).map(([id, address]) => added(id, address))),
       ),
-    change('replace', 'replace a voter with a learner')
+    memberCommand('replace', 'replace a voter with a learner')
       .addHelpText('after', examples('loglog members replace n3 n4'))
       .argument('<id>', 'voter to remove; it may be offline')
       .argument('<by>', 'learner to promote')
       .action((id: string, by: string, _options: unknown, self: Command) =>
         run(self, { type: 'replace', id, by }),
       ),
-    change('voters', 'set the voters; current voters not listed are removed')
+    memberCommand('voters', 'set the voters; current voters not listed are removed')
       .addHelpText('after', examples('loglog members voters n1,n2,n3,n4,n5'))
       .argument('<ids>', '1, 3, 5 or 7 nodes, such as n1,n2,n3')
       .action((ids: string, _options: unknown, self: Command) =>
         run(self, { type: 'voters', voters: splitList(ids) }),
       ),
-    change('remove', 'remove a learner')
+    memberCommand('remove', 'remove a learner')
       .addHelpText('after', examples('loglog members remove n4'))
       .argument('<id>', 'node id')
       .action((id: string, _options: unknown, self: Command) => run(self, { type: 'remove', id })),
@@ -68,15 +66,8 @@ function added(id: string, address: string): MemberChange {
   return { type: 'add', id, address };
 }
 
-function change(name: string, summary: string): Command {
-  return withOptions(new Command(name)).summary(summary);
-}
-
-function withOptions(command: Command): Command {
-  return command
-    .addOption(jsonOption())
-    .addOption(clusterOption())
-    .addOption(timeoutOption('the change', '30s'));
+function memberCommand(name: string, summary: string): Command {
+  return commandOnCluster(name, summary).addOption(timeoutOption('the change', '30s'));
 }
 
 /** With the options of the command itself and of `members` before it. */

@@ -1,10 +1,9 @@
 /** `loglog reclaim`: turns reclaiming on in a cluster that predates it, or that has kept its history. */
-import { Command } from 'commander';
+import type { Command } from 'commander';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
-  clusterOption,
+  commandOnCluster,
   examples,
-  jsonOption,
   timeoutOption,
   withClient,
 } from '../shared/command-options.js';
@@ -13,15 +12,15 @@ import { printResult } from '../shared/output.js';
 const timeoutMsDefault = 30_000;
 
 export function reclaimCommand(): Command {
-  return new Command('reclaim')
-    .summary('reclaim the space of deleted streams and old machine commands')
+  return commandOnCluster(
+    'reclaim',
+    'reclaim the space of deleted streams and old machine commands',
+  )
     .description(
       'From now on, let all logs delete the entries of streams and state machines that snapshots have ' +
         'superseded. Your own entries are kept. New clusters do this from the start. The command finalizes ' +
         'the upgrade to this release, which rules out a rollback.',
     )
-    .addOption(jsonOption())
-    .addOption(clusterOption())
     .addOption(timeoutOption('the request', '30s'))
     .addHelpText('after', examples('loglog reclaim'))
     .action((options: ClusterOptions & JsonOption) =>

@@ -1,6 +1,6 @@
 /** What commands share: their options, and a client for the time of one command. */
 import { resolve } from 'node:path';
-import { Option } from 'commander';
+import { Command, Option } from 'commander';
 import { lacksUnit } from '../../common/parse/duration.js';
 import {
   parseAddresses,
@@ -76,6 +76,11 @@ export const timeoutOption = (limits: string, byDefault = 'none') =>
     '--timeout <duration>',
     `timeout for ${limits}, such as 500ms or 2m (default: ${byDefault})`,
   ).argParser(parseDuration);
+
+/** A command that connects to a cluster, and can print its result as JSON. */
+export function commandOnCluster(name: string, summary: string): Command {
+  return new Command(name).summary(summary).addOption(jsonOption()).addOption(clusterOption());
+}
 
 export const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];

@@ -1,11 +1,11 @@
 /** What the subcommands of `loglog logs` share. */
-import { Command } from 'commander';
+import type { Command } from 'commander';
 import type { CallOptions } from '../../../common/call-scope.js';
 import { splitList } from '../../../common/parse/address.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { LogInfo } from '../../../proto/logs.js';
 import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
-import { clusterOption, jsonOption, timeoutOption } from '../../shared/command-options.js';
+import { commandOnCluster, timeoutOption } from '../../shared/command-options.js';
 import { printResult } from '../../shared/output.js';
 
 export type LogsOptions = ClusterOptions & JsonOption;
@@ -15,11 +15,7 @@ export function subcommand(
   summary: string,
   timeout = timeoutOption('the request', '30s'),
 ): Command {
-  return new Command(name)
-    .summary(summary)
-    .addOption(jsonOption())
-    .addOption(clusterOption())
-    .addOption(timeout);
+  return commandOnCluster(name, summary).addOption(timeout);
 }
 
 export function limitOf({ timeout }: LogsOptions): CallOptions {

@@ -9,9 +9,8 @@ import { checkLogs, checkSelectedLog } from './cluster-check.js';
 import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
 import {
   callTimeoutMs,
-  clusterOption,
+  commandOnCluster,
   examples,
-  jsonOption,
   logOption,
   parsePosition,
   timeoutOption,
@@ -153,7 +152,7 @@ export function cursorsCommand(): Command {
 }
 
 export function upgradeCommand(): Command {
-  const finalize = clientCommand('finalize', 'enable features that require the new release')
+  const finalize = commandOnCluster('finalize', 'enable features that require the new release')
     .description(
       'Enable features that require the new release on all nodes. Downgrading is not possible ' +
         'afterwards. Fails without changes if a node is unreachable or still runs the old ' +
@@ -183,12 +182,8 @@ export function upgradeCommand(): Command {
     .addHelpText('after', examples('loglog upgrade finalize'));
 }
 
-function clientCommand(name: string, summary: string): Command {
-  return new Command(name).summary(summary).addOption(jsonOption()).addOption(clusterOption());
-}
-
 function logClientCommand(name: string, summary: string): Command {
-  return clientCommand(name, summary).addOption(logOption());
+  return commandOnCluster(name, summary).addOption(logOption());
 }
 
 function ask(
