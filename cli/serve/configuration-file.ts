@@ -5,6 +5,7 @@ import { isMap, isScalar, isSeq } from 'yaml';
 import type { YamlFile } from '../../common/parse/yaml-file.js';
 import { parseYamlFile } from '../../common/parse/yaml-file.js';
 import { LogLogError } from '../../proto/errors.js';
+import { invalid } from '../shared/command-options.js';
 import { similarNames } from '../shared/variables.js';
 
 /** A value in the syntax of its flag, and where it was set. */
@@ -110,8 +111,4 @@ function suggestion(name: string, options: readonly Option[]): string {
   );
   if (similar.length > 0) return `; did you mean ${similar.join(' or ')}?`;
   return "; see 'loglog serve --help' for valid keys";
-}
-
-function invalid(message: string): LogLogError {
-  return new LogLogError('CONFIG_INVALID', message);
 }

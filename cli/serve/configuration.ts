@@ -8,7 +8,7 @@ import { stringify } from 'yaml';
 import { parseBoolean } from '../../common/parse/boolean.js';
 import { lacksUnit } from '../../common/parse/duration.js';
 import { LogLogError } from '../../proto/errors.js';
-import { missingUnitWarning } from '../shared/command-options.js';
+import { invalid, missingUnitWarning } from '../shared/command-options.js';
 import type { Setting } from './configuration-file.js';
 import { readConfigurationFile } from './configuration-file.js';
 import { parsePath } from '../../common/paths.js';
@@ -163,8 +163,4 @@ function parsed(option: Option, { text, from }: Setting): unknown {
     const reason = error instanceof Error ? error.message : String(error);
     throw new LogLogError('CONFIG_INVALID', `${from}: ${reason}`, { cause: error });
   }
-}
-
-function invalid(message: string): LogLogError {
-  return new LogLogError('CONFIG_INVALID', message);
 }

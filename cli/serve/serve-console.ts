@@ -6,14 +6,13 @@ import { pipeline } from 'node:stream';
 import { consoleHost } from '../../client/internal.js';
 import { listen } from '../../common/listen.js';
 import { quiet } from '../../common/logger.js';
-import { splitList } from '../../common/parse/address.js';
-import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
 import type { Sources } from '../../console/backend/console-queries.js';
 import type { ConsoleOptions } from '../../console/backend/web-console.js';
 import type { Node, NodeOptions } from '../../index.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { ConsoleHandler } from '../../server/index.js';
 import { consolePath, isConsoleRequest, openSecurity, routeUpgrades } from '../../server/index.js';
+import { parseOrigins } from '../shared/command-options.js';
 import { localHost } from './local-cluster.js';
 
 export interface ConsoleFlags {
@@ -28,17 +27,8 @@ export function consoleOptions(): Option[] {
     new Option(
       '--console-origins <origin,...>',
       'further origins of the console, such as a reverse proxy',
-    ).argParser(parseOrigins),
+    ).argParser((list) => parseOrigins(list, { allowsAny: false })),
   ].map((option) => option.helpGroup('Console:'));
-}
-
-function parseOrigins(list: string): string[] {
-  return splitList(list).map((text) => {
-    const origin = parseOrigin(text);
-    if (origin === undefined || origin === '*')
-      throw new LogLogError('CONFIG_INVALID', invalidOrigin(text));
-    return origin;
-  });
 }
 
 /** Throws CONFIG_INVALID. */

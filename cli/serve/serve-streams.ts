@@ -3,13 +3,12 @@ import { Option } from 'commander';
 import type { ListenAddress } from '../../common/listen.js';
 import { listen } from '../../common/listen.js';
 import type { Logger } from '../../common/logger.js';
-import { invalidAddress, splitAddress, splitList } from '../../common/parse/address.js';
-import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
+import { invalidAddress, splitAddress } from '../../common/parse/address.js';
 import { openMachines } from '../../embed/machines.js';
 import type { Client, Node, Streams, StreamsOptions } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { StreamsSecurity } from '../../server/index.js';
-import { parseBytes, parseCount, parseDuration } from '../shared/command-options.js';
+import { parseBytes, parseCount, parseDuration, parseOrigins } from '../shared/command-options.js';
 import { deferredHandler } from './deferred-handler.js';
 import { canShareAPort } from './http-threads.js';
 
@@ -63,16 +62,8 @@ function parseThreads(text: string): number {
 
 export function streamsOriginsOption(): Option {
   return new Option('--streams-origins <origin,...>', 'web origins allowed to use --streams (CORS)')
-    .argParser(parseOrigins)
+    .argParser((list) => parseOrigins(list, { allowsAny: true }))
     .helpGroup('Streams:');
-}
-
-function parseOrigins(list: string): string[] {
-  return splitList(list).map((text) => {
-    const origin = parseOrigin(text);
-    if (origin === undefined) throw new LogLogError('CONFIG_INVALID', invalidOrigin(text));
-    return origin;
-  });
 }
 
 /** The server ends with the process. Closing the streams before saves reading the log again. */

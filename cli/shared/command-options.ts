@@ -1,7 +1,9 @@
 /** What commands share: their options, and a client for the time of one command. */
 import { resolve } from 'node:path';
 import { Command, Option } from 'commander';
+import { splitList } from '../../common/parse/address.js';
 import { lacksUnit } from '../../common/parse/duration.js';
+import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
 import {
   parseAddresses,
   parseAge,
@@ -236,6 +238,14 @@ export function parseLogName(text: string): string {
   return text;
 }
 
+export function parseOrigins(list: string, { allowsAny }: { allowsAny: boolean }): string[] {
+  return splitList(list).map((text) => {
+    const origin = parseOrigin(text);
+    if (origin === undefined || (origin === '*' && !allowsAny)) throw invalid(invalidOrigin(text));
+    return origin;
+  });
+}
+
 export function parsePort(text: string): number {
   return parseCount('port', text, 65_535);
 }
@@ -292,6 +302,6 @@ export function parseLimit(text: string): number {
   throw new LogLogError('LIMIT_INVALID', `limit must be a positive integer, got '${text}'`);
 }
 
-function invalid(message: string): LogLogError {
+export function invalid(message: string): LogLogError {
   return new LogLogError('CONFIG_INVALID', message);
 }

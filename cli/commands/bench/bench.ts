@@ -12,6 +12,7 @@ import {
   callTimeoutMs,
   clusterOption,
   examples,
+  invalid,
   jsonOption,
   logOption,
   parseBytes,
@@ -296,8 +297,4 @@ function parseEntryBytes(text: string): number {
 
 function parseConcurrency(text: string): number | 'max' {
   return text === 'max' ? text : parseCount('concurrency', text, inFlightMax);
-}
-
-function invalid(message: string): LogLogError {
-  return new LogLogError('CONFIG_INVALID', message);
 }
