@@ -1,5 +1,5 @@
 /** Gives an application its keys and locks, and the client that the BullMQ backend shares with them. */
-import { Scope, untilAborted } from '../common/call-scope.js';
+import { withinLimits } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
 import type { Logger } from '../common/logger.js';
 import { Keys } from './keys/keys.js';
@@ -29,10 +29,11 @@ export function openRecords(client: Client, logger: Logger): Records {
     keys: new Keys(records),
     async finish(signal) {
       const { running, caller } = records;
+      const limits = { timeoutMs: finishMs, signal };
       do {
-        const scope = new Scope(caller.clock, 'finishing jobs', { timeoutMs: finishMs, signal });
-        await untilAborted(running.stop(), scope.signal).catch(() => undefined);
-        scope.end();
+        await withinLimits(caller.clock, 'finishing jobs', limits, () => running.stop()).catch(
+          () => undefined,
+        );
       } while (running.hasAwaitedJobs && !signal.aborted);
     },
     close: () => records.close(drainMs),

@@ -9,7 +9,7 @@ import { LevelDisk } from '../machine/level/level-disk.js';
 import { opening } from '../machine/machine-options.js';
 import type { MachineLog } from '../machine/machine.js';
 import { asLogLogError } from '../proto/errors.js';
-import { callError } from './api/call-errors.js';
+import { throwCallError } from './api/call-errors.js';
 import type { HttpContext } from './http/http-context.js';
 import { HttpMemory } from './http/http-memory.js';
 import { checkedReducers } from './service/reducer.js';
@@ -87,7 +87,7 @@ async function openWith(log: MachineLog, options: InternalOptions): Promise<Http
     disks: directory === undefined ? undefined : shardDisks(directory),
     reducers: checkedReducers(options.reducers ?? {}),
     readers: shared?.readers,
-  }).catch((error: unknown) => Promise.reject(callError(error)));
+  }).catch(throwCallError);
   return {
     service,
     memory: new HttpMemory(service.clock, shared),

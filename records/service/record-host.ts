@@ -3,7 +3,7 @@
  * second machine. Once the log has one, every host opens it: only a running replica writes the snapshots that let the log
  * shrink.
  */
-import { Scope, untilAborted } from '../../common/call-scope.js';
+import { withinLimits } from '../../common/call-scope.js';
 import { isTerminating } from '../../common/termination.js';
 import type { Host } from '../../host/host.js';
 import type { Supervisor } from '../../host/supervisor.js';
@@ -111,8 +111,8 @@ export class RecordHost {
 
   #within<Result>(timeoutMs: number, work: Promise<Result>): Promise<Result> {
     const { clock } = this.#host.client.environment;
-    const scope = new Scope(clock, 'loading the store of keys, locks and jobs', { timeoutMs });
-    return untilAborted(work, scope.signal).finally(() => scope.end());
+    const what = 'loading the store of keys, locks and jobs';
+    return withinLimits(clock, what, { timeoutMs }, () => work);
   }
 
   /** After its cursor was removed, a replica must write a snapshot before the log is reclaimed, or report the loss once. */

@@ -3,7 +3,7 @@
  * order in which they were made, also if they are not awaited, and it can be closed alone.
  */
 import { EventEmitter, once } from 'node:events';
-import { Scope, untilAborted } from '../../../common/call-scope.js';
+import { Scope, untilAborted, withinLimits } from '../../../common/call-scope.js';
 import type { RecordClient } from '../../service/record-client.js';
 import { callOf, resultOf } from '../../service/record-client.js';
 import type { Session } from '../../service/session.js';
@@ -155,11 +155,10 @@ export class Connection extends EventEmitter {
     if (!force) await this.#lastWrite?.catch(() => undefined);
     this.#isClosed = true;
     const announced = this.client.presence.set(this, undefined);
-    const scope = new Scope(this.client.caller.clock, 'closing', {
-      timeoutMs: force ? 0 : farewellMs,
-    });
-    await untilAborted(announced, scope.signal).catch(() => undefined);
-    scope.end();
+    const limits = { timeoutMs: force ? 0 : farewellMs };
+    await withinLimits(this.client.caller.clock, 'closing', limits, () => announced).catch(
+      () => undefined,
+    );
     this.emit('close');
   }
 }
