@@ -156,7 +156,11 @@ export class HostedShards {
         gateway.parts.watchers.close();
         const idle = new Promise<void>((resolve) => (onIdle = resolve));
         if (active > 0) await untilAborted(idle, this.#scope.signal).catch(() => {});
-        await gateway.close().finally(closeClient);
+        try {
+          await gateway.close();
+        } finally {
+          await closeClient();
+        }
       },
     };
   }

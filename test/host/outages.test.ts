@@ -35,7 +35,10 @@ for (const isSharded of [false, true]) {
     await small.run(streams.create('s/other').catch(() => undefined));
     await clock.pass(5000);
     t.match(small.logged.join(), /state machine stopped.*DISK_FAILED/);
-    t.equal(await Promise.race([ended, 'following']), isSharded ? 'following' : 'DISK_FAILED');
+    t.equal(
+      await Promise.race([ended, Promise.resolve('following')]),
+      isSharded ? 'following' : 'DISK_FAILED',
+    );
     t.ok(await small.run(isIntact(streams, 's/kept', 10 * KiB)));
     await small.run(streams.append('s/work/1', [2]));
     await clock.pass(5000);
