@@ -39,6 +39,17 @@ const reads =
     }, concurrency);
   };
 
+/** Each call sets or gets one of as many keys as there are streams. */
+const keyCalls =
+  (method: 'set' | 'get', concurrency: number): Row =>
+  async ({ keys }) => {
+    let next = 0;
+    const set = (): Promise<unknown> => keys.set(`k${next++ % streamCount}`, body);
+    const get = (): Promise<unknown> => keys.get(`k${next++ % streamCount}`);
+    await repeat(streamCount, 10, async () => void (await set()));
+    return calls(method === 'set' ? set : get, concurrency);
+  };
+
 /** Each call adds a job, and ends when a worker has begun it. */
 const jobs: Row = async (loglog, checkout) => {
   const { createBackend } = (await importFrom(checkout, '@loglog/loglog/bullmq')) as typeof Backend;
@@ -66,6 +77,10 @@ const rows: Readonly<Record<string, Row>> = {
   'read-1': reads(1, 1000),
   'read-16': reads(16, 1000),
   'read-bulk': reads(1, 2 ** 20),
+  'set-1': keyCalls('set', 1),
+  'set-64': keyCalls('set', 64),
+  'get-1': keyCalls('get', 1),
+  'get-64': keyCalls('get', 64),
   jobs,
 };
 
