@@ -8,6 +8,7 @@ import { Cleanup } from '../common/cleanup.js';
 import type { Logger } from '../common/logger.js';
 import type { MachineLog } from '../machine/machine.js';
 import type { Neighbors } from '../machine/space/admission.js';
+import type { LogLogError } from '../proto/errors.js';
 import type { RelayedCall, RelayHandler, RelayHost } from '../proto/relay.js';
 import type { Replica, ReplicaSource } from './supervisor.js';
 import { Supervisor } from './supervisor.js';
@@ -33,6 +34,7 @@ export class Host {
   readonly #relays: RelayHost | undefined;
   readonly #registrations: (() => void)[] = [];
   readonly #cleanup = new Cleanup();
+  #nodeFailure: LogLogError | undefined;
 
   constructor(log: MachineLog, logger?: Logger) {
     this.log = log;
@@ -41,6 +43,13 @@ export class Host {
     if (this.client !== log) this.onClose(() => this.client.close());
     if ('client' in log && internal in log)
       [this.node, this.#relays] = [log.id, log[internal] as RelayHost];
+    if ('failed' in log)
+      void (log.failed as Promise<LogLogError>).then((error) => (this.#nodeFailure = error));
+  }
+
+  /** Call it before reopening a store. A failed node may have lost its directory, whose path then belongs to other data. */
+  checkNode(): void {
+    if (this.#nodeFailure !== undefined) throw this.#nodeFailure;
   }
 
   /** The replica is closed with the host. */

@@ -42,7 +42,7 @@ export async function superviseRoot(
   onOpened: (gateway: Gateway) => void,
 ): Promise<Supervisor<RootReplica>> {
   const { log, logger, neighbors, client } = host;
-  let timeoutMs = limits?.timeoutMs;
+  let hasOpened = false;
   const slow = client.environment.clock.after(openMsUsual, () => {
     if (host.node === undefined) return;
     const message =
@@ -51,6 +51,9 @@ export async function superviseRoot(
   });
   const supervisor = host.supervise<RootReplica>({
     async open(signal) {
+      if (hasOpened) host.checkNode();
+      // No caller waits for a later gateway, which may have to load the whole state.
+      const timeoutMs = hasOpened ? timeoutMsMax : limits?.timeoutMs;
       const gateway = await openGateway(
         log,
         { logger, neighbors, hotBytes },
@@ -64,8 +67,7 @@ export async function superviseRoot(
       await upgradeIfNew(gateway, signal).catch((error: unknown) =>
         close().then(() => Promise.reject(error)),
       );
-      // No caller waits for a later gateway, which may have to load the whole state.
-      timeoutMs = timeoutMsMax;
+      hasOpened = true;
       onOpened(gateway);
       return { gateway, machine: gateway.parts.machine, perform: performOn(gateway), close };
     },

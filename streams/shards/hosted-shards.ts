@@ -127,6 +127,7 @@ export class HostedShards {
   }
 
   async #open(log: string, id: string, signal: AbortSignal): Promise<Shard> {
+    this.#host.checkNode();
     const { logger, neighbors } = this.#host;
     const { disks } = this.#settings;
     const client = this.#host.client[internal].openLog(log);

@@ -1,6 +1,12 @@
 /** Streams, keys, locks and jobs behave alike in an outage. */
 import t from 'tap';
-import type { LogLogError, Streams } from '../../index.js';
+import { deferred } from '../../common/call-scope.js';
+import { quiet } from '../../common/logger.js';
+import type { Streams } from '../../index.js';
+import { LogLogError } from '../../index.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
+import { StreamService } from '../../streams/service/stream-service.js';
+import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { firstSeed } from '../harness/seeds.js';
 import { JobCluster } from '../jobs/job-cluster.js';
 import { isIntact, KiB, put, SmallCluster } from '../space/small-cluster.js';
@@ -47,6 +53,25 @@ for (const isSharded of [false, true]) {
     await small.run(streams.close());
   });
 }
+
+t.test('a store is not reopened after its node has failed', async (t) => {
+  const cluster = await SimulatedCluster.start({ seed: firstSeed });
+  const [{ clock }, failed] = [cluster, deferred<LogLogError>()];
+  const node = { id: 'n1', client: () => cluster.client(), failed: failed.promise };
+  let openings = 0;
+  const store = () => ((openings += 1), KeyValueStore.open(null));
+  const settings = { logger: quiet, hotBytes: Infinity, root: { store } };
+  const service = await clock.run(StreamService.open(node, settings));
+  const lost = new LogLogError('DISK_FAILED', 'the data directory was deleted or moved');
+  service.gateway?.parts.machine.emit('stopped', new LogLogError('DISK_FAILED', 'EIO'));
+  // The node notices the loss up to half a second later.
+  await clock.pass(500);
+  failed.resolve(lost);
+  await clock.pass(120_000);
+  t.equal(openings, 1);
+  await t.rejects(service.perform('find', { path: 'a' }), lost);
+  await clock.run(service.close());
+});
 
 t.test('errors name what the caller has used', async (t) => {
   const jobs = await JobCluster.start(firstSeed);

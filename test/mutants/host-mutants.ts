@@ -15,6 +15,11 @@ export const hostMutations: readonly Mutation[] = [
     'Promise.allSettled([pause])',
     'Supervisor',
   ]),
+  breaks(reopens, 'lost-directory-reopened', 'reopens a store in the replacement of a directory', [
+    'if (hasOpened) host.checkNode();',
+    '',
+    'superviseRoot',
+  ]),
   breaks(reopens, 'later-failure-fatal', 'gives up when a replacement fails to open', [
     '!this.#hasStarted &&',
     '',
