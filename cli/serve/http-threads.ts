@@ -21,7 +21,7 @@ import type { ThreadLimits } from '../../embed/thread/gateway-link.js';
 import { createThreadLimits, gatewayServices } from '../../embed/thread/gateway-link.js';
 import { maxYoungGenerationSizeMb, WorkerThread } from '../../embed/thread/worker-thread.js';
 import type { NodeOptions, Streams } from '../../index.js';
-import { assert, LogLogError } from '../../proto/errors.js';
+import { assert, LogLogError, withOutcome } from '../../proto/errors.js';
 import type { CallServer, ToNode } from '../../proto/port.js';
 import { createUsageMemory } from '../../server/index.js';
 
@@ -70,7 +70,9 @@ export class HttpThreads {
       (limits) => new HttpThread({ ...settings, ...shared, limits }, logger),
     );
     this.failed = Promise.race(this.#threads.map(({ ended }) => ended)).then(
-      (problem) => problem ?? new LogLogError('INTERNAL', 'an HTTP thread has exited'),
+      // The outcome concerns the thread's requests, and must not set the exit status of `serve`.
+      (problem) =>
+        withOutcome(problem ?? new LogLogError('INTERNAL', 'an HTTP thread has exited'), 'none'),
     );
   }
 

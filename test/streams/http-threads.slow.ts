@@ -140,6 +140,16 @@ t.test('a second node cannot use the same port', async (t) => {
   t.not(status, 0);
 });
 
+t.test('a thread that crashes ends the node with the status of a failure', async (t) => {
+  const preload = join(await temporaryDirectory(t), 'crash.cjs');
+  await writeFile(preload, `if (!require('node:worker_threads').isMainThread) throw Error('boom')`);
+  const args = [...serveArguments, '--streams=127.0.0.1:0', '--streams-threads=2'];
+  const child = await runExample(t, mainFile, { args, env: { NODE_OPTIONS: `-r ${preload}` } });
+  const [errors, [status]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
+  t.match(errors, /worker thread "loglog http 1" has exited: Error: boom/);
+  t.equal(status, 1);
+});
+
 t.test('the port of the streams is open before the node can report that it is ready', async (t) => {
   const port = await freeBasePort(1);
   const flags = [`--streams=127.0.0.1:${port}`, `--streams-threads=${severalThreads}`];
