@@ -115,10 +115,13 @@ export class Router {
         target = own ?? (await this.#choose(log, isWrite, attempts.isFirst));
         return await call.attempt(target, attempts);
       } catch (error) {
-        const failure = call.failureOf?.(error, attempts) ?? asLogLogError(error);
-        attempts.isUncertain ||= isWrite && failure.outcome === 'unknown';
+        const thrown = call.failureOf?.(error, attempts) ?? asLogLogError(error);
+        const isCancelled = thrown.code === 'CANCELLED';
+        // The reason of `pollSignal` says why a long poll was cancelled.
+        const failure = isCancelled && thrown.cause instanceof LogLogError ? thrown.cause : thrown;
+        attempts.isUncertain ||= isWrite && thrown.outcome === 'unknown';
         attempts.checkOpen();
-        if (target !== undefined && failure.code !== 'CANCELLED') this.#leave(log, target);
+        if (target !== undefined && !isCancelled) this.#leave(log, target, failure);
         const final = call.finalError?.(failure, attempts, own !== undefined);
         if (final !== undefined) throw final;
         await attempts.pauseAfter(failure);
@@ -193,7 +196,7 @@ export class Router {
     return nodes.find((node) => node === id && (id !== failed?.node || term !== failed.term));
   }
 
-  #leave(log: string | undefined, target: Target): void {
+  #leave(log: string | undefined, target: Target, { message }: LogLogError): void {
     const route = this.#route(log);
     const node = typeof target === 'string' ? target : target.id;
     if (typeof target === 'string' && route.node !== node) return;
@@ -201,7 +204,7 @@ export class Router {
     if (route.node !== node) return;
     const { polls } = route;
     [route.node, route.polls] = [undefined, this.#newPolls()];
-    polls.abort(new LogLogError('UNAVAILABLE', `a call to node ${node} has failed`));
+    polls.abort(new LogLogError('UNAVAILABLE', `a call to node ${node} has failed: ${message}`));
   }
 
   #route(log: string | undefined): Route {

@@ -30,7 +30,8 @@ const batchedBytesMax = 16 * 2 ** 10;
 const policy: ServicePolicy = {
   service: streamsService,
   prefersLeader: false,
-  unservedMessage: 'none of its nodes serves streams; start them with --streams',
+  unservedMessage:
+    'none of its nodes serves streams; check that a quorum is running, with --streams',
 };
 
 /** The interval of the readers and workers that exceed the router's budget of long polls. */

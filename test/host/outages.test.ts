@@ -5,10 +5,12 @@ import { quiet } from '../../common/logger.js';
 import type { Streams } from '../../index.js';
 import { LogLogError } from '../../index.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
+import { Endpoint } from '../../records/service/endpoint.js';
+import { callOf } from '../../records/service/record-client.js';
 import { StreamService } from '../../streams/service/stream-service.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { firstSeed } from '../harness/seeds.js';
-import { JobCluster } from '../jobs/job-cluster.js';
+import { JobCluster, queue } from '../jobs/job-cluster.js';
 import { isIntact, KiB, put, SmallCluster } from '../space/small-cluster.js';
 
 /** The newest store fails its next write. The one that replaces it works. */
@@ -71,6 +73,20 @@ t.test('a store is not reopened after its node has failed', async (t) => {
   t.equal(openings, 1);
   await t.rejects(service.perform('find', { path: 'a' }), lost);
   await clock.run(service.close());
+});
+
+t.test('a wait that another call has interrupted reports the failure of that call', async (t) => {
+  const jobs = await JobCluster.start(firstSeed);
+  const [client, closing] = [jobs.cluster.client('process'), new AbortController().signal];
+  const endpoint = new Endpoint(client, closing);
+  await jobs.run(endpoint.read([]));
+  const add = [{ key: 1, call: callOf('awaitJob', { queue, knownDueMs: 0 }), topic: queue }];
+  const watching = endpoint.watch({ id: 'watch', isNew: true, add, drop: [], canWait: true });
+  const message = /^a call to node n\d has failed: the connection was lost$/;
+  const rejected = t.rejects(watching, { code: 'UNAVAILABLE', message });
+  jobs.losesReply = () => true;
+  await jobs.run(endpoint.announce({ process: 'a', version: 1, names: [] }).catch(() => {}));
+  await jobs.run(rejected);
 });
 
 t.test('errors name what the caller has used', async (t) => {
