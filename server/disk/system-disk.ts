@@ -217,7 +217,20 @@ class SystemFile implements UnsyncedFile {
     return this.#memory.withCopyOf(parts, (pieces) => this.#write(pieces, position));
   }
 
+  /**
+   * The check runs while the drive is busy, where it adds no latency. It catches every loss of the file that precedes the
+   * write. A later loss cannot be told from one right after the acknowledgement.
+   */
   async #write(parts: readonly Buffer[], position: number): Promise<void> {
+    const writing = this.#writeAndSync(parts, position);
+    try {
+      this.#written?.check();
+    } finally {
+      await writing;
+    }
+  }
+
+  async #writeAndSync(parts: readonly Buffer[], position: number): Promise<void> {
     // Every call waits for the drive, so a copy costs less than a second call.
     const buffers = parts.length > writeBuffersMax ? [Buffer.concat(parts)] : parts;
     let rest = withoutFirst(buffers, 0);
@@ -229,7 +242,6 @@ class SystemFile implements UnsyncedFile {
       rest = withoutFirst(rest, bytesWritten);
     }
     if (durableWrites === 0) await this.sync();
-    this.#written?.check();
   }
 
   sync(): Promise<void> {

@@ -8,7 +8,7 @@ import { fastPathCheck, FileIdentity } from '../../common/held-path.js';
 import { LogLogError } from '../../proto/errors.js';
 
 export interface WrittenFile {
-  /** Must follow each write. Throws DISK_FAILED if the file is no longer at its path. */
+  /** Must be called for each write, after that has begun. Throws DISK_FAILED if the file is no longer at its path. */
   check(): void;
   /** Must be called before the descriptor is closed. */
   forget(): void;
