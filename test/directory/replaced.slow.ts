@@ -40,8 +40,16 @@ async function site(t: Test) {
   await first.client.logs.create('named');
   await first.close();
   await cp(directory, copy, { recursive: true });
-  const replace = (how: keyof typeof replacements) =>
-    promisify(execFile)('sh', ['-c', replacements[how]], { cwd: root });
+  let repetitions = 0;
+  const replace = async (how: keyof typeof replacements): Promise<void> => {
+    try {
+      await promisify(execFile)('sh', ['-c', replacements[how]], { cwd: root });
+    } catch (error) {
+      // A running store has changed its files during the deletion. The manual says to repeat the command.
+      if (!/^find: /m.test(String(error)) || (repetitions += 1) > 3) throw error;
+      await replace(how);
+    }
+  };
   return { root, directory, copy, replace };
 }
 
