@@ -8,8 +8,9 @@ import { keyOptionTypes, wholeTtlMs } from './key-arguments.js';
 import { isUnknown } from '../service/protocol.js';
 import type { RecordClient } from '../service/record-client.js';
 import { callOf, resultOf } from '../service/record-client.js';
-import type { OperationName, RequestOf, ResultOf } from '../operations.js';
-import { keyReads } from '../operations.js';
+import type { Call, OperationName, RequestOf, ResultOf } from '../operations.js';
+import type { Derivation } from '../service/record-order.js';
+import { RecordOrder } from '../service/record-order.js';
 import type { Outcome } from '../core/refusal.js';
 import type { FoundKey, Mismatch } from './operations.js';
 
@@ -30,7 +31,7 @@ const upgradeAdvice =
 
 /**
  * Every write is synced on a quorum before it resolves, and takes effect once. The writes of one process take effect in
- * the order of the calls.
+ * the order of the calls, and so do all of its calls on one key, whether or not they are awaited.
  *
  * ```js
  * import { open } from '@loglog/loglog';
@@ -46,18 +47,20 @@ const upgradeAdvice =
  */
 export class Keys {
   readonly #client: RecordClient;
+  readonly #order: RecordOrder;
   #isEnabled = false;
   #checking: Promise<unknown> | undefined;
 
   /** Use the property `keys` of `open`. */
   constructor(client: RecordClient) {
     this.#client = client;
+    this.#order = new RecordOrder(client.keys, (call) => client.read(call));
   }
 
   /** Resolves with undefined if the key is absent or has expired. */
   async get<Kind = Value>(key: string): Promise<KeyEntry<Kind> | undefined> {
     checkKey(key);
-    const found = await this.#call('getKey', { key });
+    const found = await this.#call('getKey', { key }, (call) => this.#order.read(key, call));
     return found === null ? undefined : entryOf(key, found);
   }
 
@@ -71,7 +74,9 @@ export class Keys {
     checkOptions('keys.set', options, keyOptionTypes.set);
     const [ttlMs, expect] = [wholeTtlMs(options), expectedVersion(options)];
     const { json, base64 } = encodeValue(value);
-    return matched(await this.#call('setKey', { key, json, base64, ttlMs, expect }), expect);
+    const stored = ({ version }: FoundKey): FoundKey => ({ version, ttlMs, json, base64 });
+    const request = { key, json, base64, ttlMs, expect };
+    return matched(await this.#write('setKey', request, stored), expect);
   }
 
   /** Adds to an integer. An absent key counts as 0. `ttlMs` applies only if the key has no expiry yet. */
@@ -82,7 +87,7 @@ export class Keys {
     checkKey(key);
     checkOptions('keys.increment', options, keyOptionTypes.increment);
     const request = { key, by: options.by ?? 1, ttlMs: wholeTtlMs(options) };
-    return entryOf(key, await this.#call('incrementKey', request));
+    return entryOf(key, await this.#write('incrementKey', request, (found) => found));
   }
 
   /** Resolves with whether the key existed. Rejects with CONDITION_FAILED if `expect` does not hold. */
@@ -90,15 +95,18 @@ export class Keys {
     checkKey(key);
     checkOptions('keys.delete', options, keyOptionTypes.delete);
     const expect = expectedVersion(options);
-    return matched(await this.#call('deleteKey', { key, expect }), expect).existed;
+    return matched(await this.#write('deleteKey', { key, expect }, () => null), expect).existed;
   }
 
-  /** Yields the keys with the prefix in order. It reads them in pages, so it may or may not see a concurrent write. */
+  /** Yields the keys with the prefix in order. It reads them in pages, so it may or may not see a later write. */
   async *list<Kind = Value>(prefix = ''): AsyncGenerator<KeyEntry<Kind>, void> {
     checkKey(prefix, 'a prefix', 0);
     let after: string | undefined;
     do {
-      const page = await this.#call('listKeys', { prefix, after });
+      const page = await this.#call('listKeys', { prefix, after }, async (call) => {
+        if (after === undefined) await this.#order.afterWrites(prefix);
+        return this.#client.read(call);
+      });
       const { clock } = this.#client.caller;
       const readMs = clock.monotonicMs();
       for (const [key, found] of page.items) {
@@ -110,19 +118,29 @@ export class Keys {
     } while (after !== undefined);
   }
 
+  /** `derive` gives the state of the key after the write. It is unknown after a write whose `expect` does not hold. */
+  #write<Name extends 'setKey' | 'incrementKey' | 'deleteKey'>(
+    name: Name,
+    request: RequestOf<Name> & { readonly key: string; readonly expect?: unknown },
+    derive: Derivation,
+  ): Promise<ResultOf<Name>> {
+    const known = request.expect === undefined ? derive : undefined;
+    return this.#call(name, request, (call) =>
+      this.#order.write(request.key, call, undefined, known),
+    );
+  }
+
   async #call<Name extends OperationName>(
     name: Name,
     request: RequestOf<Name>,
+    send: (call: Call) => Promise<Outcome>,
   ): Promise<ResultOf<Name>> {
     if (!this.#isEnabled) {
       await (this.#checking ??= this.#check());
       // Only now, so that no later call overtakes those that have waited.
       this.#isEnabled = true;
     }
-    const call = callOf(name, request);
-    const isRead = keyReads.has(name);
-    const outcome = await (isRead ? this.#client.read(call) : this.#client.keys.send(call));
-    return resultOf<Name>(this.#known(outcome));
+    return resultOf<Name>(this.#known(await send(callOf(name, request))));
   }
 
   /** Waits for the store to load, and writes nothing if it lacks keys. */

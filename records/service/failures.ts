@@ -15,9 +15,10 @@ export function failureOf(operation: string, error: unknown, outcome?: Outcome):
   const failure = withOutcome(cause, outcome ?? cause.outcome);
   const [feature, { code }] = [featureOf(operation), failure];
   if (code !== 'UNAVAILABLE' && code !== 'CLOSED') return failure;
+  const prefix = `${feature} are unavailable: `;
+  // The call has failed with an earlier one.
+  if (failure.message.startsWith(prefix)) return failure;
   const message =
-    code === 'CLOSED'
-      ? `${failure.message}; ${closingAdvice[feature]}`
-      : `${feature} are unavailable: ${failure.message}`;
+    code === 'CLOSED' ? `${failure.message}; ${closingAdvice[feature]}` : prefix + failure.message;
   return new LogLogError(code, message, { outcome: failure.outcome, cause: failure.cause });
 }

@@ -6,6 +6,7 @@
  * again instead. The later operations of its source wait behind it, and those of other sources continue.
  */
 import { sleep } from '../../common/call-scope.js';
+import type { Turn } from '../../host/call-order.js';
 import { LogLogError } from '../../proto/errors.js';
 import { operationsMax } from '../core/limits.js';
 import type { Call } from '../operations.js';
@@ -28,11 +29,15 @@ const waitingMax = 2 ** 20;
 /** The average time between two attempts to store a result that was refused for disk space. */
 const spaceRetryMs = 500;
 
+type PendingTurn = Pick<Turn, 'hasStarted' | 'onStart' | 'failure'>;
+
 export interface SendOptions {
   /** The operations of one source keep their order. */
   readonly source?: object;
   /** See `SpaceDemand`. */
   readonly expectedBytes?: number | undefined;
+  /** Neither the operation nor a later one is sent before this turn has started. */
+  readonly turn?: PendingTurn;
 }
 
 export interface SessionOptions {
@@ -51,6 +56,7 @@ interface Waiting {
   readonly json: string;
   readonly demand: SpaceDemand | undefined;
   readonly source: object | undefined;
+  readonly turn: PendingTurn | undefined;
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: LogLogError) => void;
 }
@@ -80,8 +86,13 @@ export class Session {
     this.#id = endpoint.caller.random.bytes(12).toString('base64url');
   }
 
+  /** The number of batches that have been sent or are in flight. */
+  get batches(): number {
+    return this.#sequence;
+  }
+
   /** Rejects with a SpaceRefusal while disk space is too short for this kind of operation. */
-  send(call: Call, { source, expectedBytes }: SendOptions = {}): Promise<Outcome> {
+  send(call: Call, { source, expectedBytes, turn }: SendOptions = {}): Promise<Outcome> {
     const outcome = new Promise<Outcome>((resolve, reject) => {
       const json = JSON.stringify(call);
       if (3 * json.length > callBytesMax && Buffer.byteLength(json) > callBytesMax) {
@@ -93,7 +104,7 @@ export class Session {
         throw new LogLogError('RESOURCE_EXHAUSTED', message, { limit: waitingMax });
       }
       const demand = demandOf(call, expectedBytes);
-      this.#enqueue({ name: call[0], json, demand, source, resolve, reject });
+      this.#enqueue({ name: call[0], json, demand, source, turn, resolve, reject });
       this.#sending ??= this.#sendAll();
     });
     return (this.#last = outcome);
@@ -118,6 +129,10 @@ export class Session {
       if (this.#waiting.length === 0) break;
       const batch = this.#nextBatch();
       try {
+        if (batch.length === 0) {
+          await this.#awaitTurn();
+          continue;
+        }
         const demand = strictest(batch.map((each) => each.demand));
         const reply = await this.#write(batch, demand);
         if ('outcomes' in reply) this.#settle(batch, reply.outcomes);
@@ -135,12 +150,26 @@ export class Session {
 
   #nextBatch(): Waiting[] {
     let [count, length] = [0, 0];
-    for (const { json } of this.#waiting) {
+    for (const { json, turn } of this.#waiting) {
+      if (turn !== undefined && (!turn.hasStarted || this.#failsWith(turn) !== undefined)) break;
       length += json.length;
       if (count === operationsMax || (count > 0 && length > batchLengthMax)) break;
       count += 1;
     }
     return this.#waiting.splice(0, count);
+  }
+
+  /** Waits for the turn of the first operation. Throws if the calls before that have failed in an outage. */
+  async #awaitTurn(): Promise<void> {
+    const turn = this.#waiting[0]?.turn;
+    if (turn === undefined) return;
+    await new Promise<void>((resolve) => turn.onStart(resolve));
+    const failure = this.#failsWith(turn);
+    if (failure !== undefined) throw failure;
+  }
+
+  #failsWith({ failure }: PendingTurn): LogLogError | undefined {
+    return this.#timeoutMs === Infinity ? undefined : failure;
   }
 
   #write(batch: readonly Waiting[], demand: SpaceDemand | undefined): Promise<WriteReply> {

@@ -36,6 +36,38 @@ t.test('writes take effect in the order of the calls, also the first ones', asyn
   t.match(results, [{ value: 11 }, true, { value: -2 }]);
 });
 
+t.test('a read is ordered among the writes of its key that are not awaited', async (t) => {
+  const valueOf = async (key: string) => (await keys.get(key))?.value;
+  const { version } = await keys.set('turns/a', 1);
+  const calls = [
+    valueOf('turns/a'),
+    keys.set('turns/a', 2, { expect: version }).then(() => 'set'),
+    valueOf('turns/a'),
+    keys.increment('turns/a').then(({ value }) => value),
+    valueOf('turns/a'),
+    keys.delete('turns/a'),
+    valueOf('turns/a'),
+    keys.set('turns/b', 'b').then(() => 'set'),
+    listed('turns/').then((entries) => entries.map(({ key }) => key)),
+  ];
+  t.strictSame(await Promise.all(calls), [1, 'set', 2, 3, 3, true, undefined, 'set', ['turns/b']]);
+});
+
+t.test('alternating reads and writes of one key share a commit', async (t) => {
+  const { end } = await client.end();
+  const calls = Array.from({ length: 100 }, (_, index) =>
+    index % 2 === 0 ? keys.increment('hot') : keys.get('hot'),
+  );
+  const values = (await Promise.all(calls)).map((entry) => entry?.value);
+  t.strictSame(
+    values,
+    calls.map((_, index) => Math.floor(index / 2) + 1),
+  );
+  let commands = 0;
+  for await (const { data } of client.read({ from: end })) commands += Number(data.includes('hot'));
+  t.equal(commands, 1);
+});
+
 t.test('any key and value is read back', async (t) => {
   const key = fc.string({ unit: 'binary', minLength: 1 });
   const value = fc.oneof(fc.jsonValue({ stringUnit: 'binary' }), fc.uint8Array());

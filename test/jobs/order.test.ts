@@ -52,7 +52,18 @@ t.test('later calls, and close, wait for all parts of a bulk', async (t) => {
   const [later, count] = [producer.add('later', {}), producer.count()];
   await producer.close();
   t.same([(await bulk).length, (await later).id], [3, '4']);
-  t.ok((await count) >= 3);
+  t.equal(await count, 4);
+});
+
+t.test('a read does not see the calls after it', async (t) => {
+  const queue = (await application(t)).queue();
+  await queue.addBulk(bulkOf(2));
+  const counts = [];
+  for (let round = 0; round < 20; round += 1) {
+    counts.push(queue.getBackend().getCounts(['waiting']));
+    void queue.getBackend().remove(String(round + 1), false);
+  }
+  t.same((await Promise.all(counts)).slice(0, 4), [[2], [1], [0], [0]]);
 });
 
 t.test('a job is returned before the rate limit that its claim has reached', async (t) => {

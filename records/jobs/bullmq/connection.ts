@@ -6,6 +6,7 @@ import { EventEmitter, once } from 'node:events';
 import { Scope, untilAborted, withinLimits } from '../../../common/call-scope.js';
 import type { RecordClient } from '../../service/record-client.js';
 import { callOf, resultOf } from '../../service/record-client.js';
+import { RecordOrder } from '../../service/record-order.js';
 import type { Session } from '../../service/session.js';
 import type { Call, OperationName, RequestOf, ResultOf } from '../../operations.js';
 import type { NotYet } from '../../core/operation.js';
@@ -18,10 +19,14 @@ import { StandingWaits } from './standing-waits.js';
 /** How long closing waits to be removed from the list of workers. Otherwise the entry expires. */
 const farewellMs = 500;
 
+/** The calls are ordered across queues, because a flow changes several. */
+const wholeConnection = '';
+
 export class Connection extends EventEmitter {
   readonly client: RecordClient;
   closing: Promise<void> | undefined;
   readonly #session: Session;
+  readonly #order: RecordOrder;
   readonly #standing = new StandingWaits((...wait) => this.#beginWait(...wait));
   #renewals: Session | undefined;
   /** Settles with the last write, and so with all. */
@@ -34,6 +39,7 @@ export class Connection extends EventEmitter {
     super();
     this.client = client;
     this.#session = session;
+    this.#order = new RecordOrder(session, (call) => client.read(call));
     this.#waits = new Scope(client.caller.clock, 'the wait', {});
   }
 
@@ -45,7 +51,10 @@ export class Connection extends EventEmitter {
     expectedBytes?: number,
   ): Promise<ResultOf<Name>> {
     if (this.#isClosed) throw closedConnection();
-    const sent = this.#session.send(callOf(name, request), { source: this, expectedBytes });
+    const sent = this.#order.write(wholeConnection, callOf(name, request), {
+      source: this,
+      expectedBytes,
+    });
     this.#lastWrite = sent;
     try {
       return resultOf<Name>(await sent);
@@ -70,9 +79,8 @@ export class Connection extends EventEmitter {
     request: RequestOf<Name>,
   ): Promise<ResultOf<Name>> {
     if (this.#isClosed) throw closedConnection();
-    await this.#lastWrite?.catch(() => undefined);
     try {
-      const outcome = await this.client.read(callOf(name, request));
+      const outcome = await this.#order.read(wholeConnection, callOf(name, request));
       if (outcome.refused !== 'needsWrite') return resultOf<Name>(outcome);
     } catch (error) {
       // During an outage, a check for stalled jobs outlives its worker, which would emit the failure.
