@@ -36,6 +36,10 @@ export type Within = <T>(
 /** The longest delay that Node's timers take; a longer one would fire at once. */
 export const timeoutMsMax = 2 ** 31 - 1;
 
+/** A timeout is divided into this many steps, unless they would be shorter than `stepMsMin`. */
+const stepsMax = 10;
+const stepMsMin = 2000;
+
 /**
  * The lifetime of one call. Its signal is aborted with a LogLogError, which waiting code can throw as it is.
  * Creating an AbortSignal costs more than the rest of an append, so it is made on demand.
@@ -55,11 +59,17 @@ export class Scope {
     if (signal !== undefined) {
       this.#follow(signal, () => abortedBy(signal, what));
     }
-    if (timeoutMs !== undefined && this.#reason === undefined) {
-      const late = () =>
-        this.abort(new LogLogError('DEADLINE', `${what} timed out after ${timeoutMs} ms`));
-      this.#timer = clock.after(timeoutMs, late);
-    }
+    if (timeoutMs !== undefined && this.#reason === undefined)
+      this.#count(clock, what, timeoutMs, timeoutMs);
+  }
+
+  /** A timeout is counted in steps, so that a pause of the process, however long, uses up only one of them. */
+  #count(clock: Pick<Clock, 'after'>, what: string, timeoutMs: number, leftMs: number): void {
+    const stepMs = Math.min(leftMs, Math.max(stepMsMin, Math.ceil(timeoutMs / stepsMax)));
+    this.#timer = clock.after(stepMs, () => {
+      if (leftMs > stepMs) this.#count(clock, what, timeoutMs, leftMs - stepMs);
+      else this.abort(new LogLogError('DEADLINE', `${what} timed out after ${timeoutMs} ms`));
+    });
   }
 
   /** Why the scope was aborted, if it was. */

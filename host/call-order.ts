@@ -102,9 +102,15 @@ export class CallOrder<Kind, Shared = never> {
     this.#conflicts = conflicts;
   }
 
-  /** The names that have calls in progress. */
-  names(): IterableIterator<string> {
-    return this.#turns.keys();
+  get isIdle(): boolean {
+    return this.#turns.size === 0;
+  }
+
+  /** Resolves when a call of this kind could start on every name with the prefix. */
+  passAll(prefix: string, kind: Kind, outageIn: OutageIn): Promise<unknown> {
+    const names = [...this.#turns.keys()].filter((name) => name.startsWith(prefix));
+    const pass = async (): Promise<void> => undefined;
+    return Promise.all(names.map((name) => this.join(name, kind).run(pass, outageIn)));
   }
 
   latest(name: string): Turn<Kind, Shared> | undefined {

@@ -10,11 +10,12 @@ import { Scope } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
-import type { LocalRelay } from '../proto/local-relay.js';
+import type { LocalCall, LocalRelay } from '../proto/local-relay.js';
 import type { ListLogsReply } from '../proto/logs.js';
 import type { RelayRight } from '../proto/relay.js';
 import type { Caller } from './attempts.js';
 import { Attempts } from './attempts.js';
+import { AwakeTime } from './awake-time.js';
 import { WaitBudget } from './wait-budget.js';
 
 /** Long polls per client and node, of all services. A connection may be limited to 1,024 calls, and writes need some. */
@@ -28,7 +29,7 @@ const leaderCheckMs = 5000;
 
 const waitBudgets = new WeakMap<Client, Map<string, WaitBudget>>();
 
-/** The id of a node, or the node of the data directory. Calls to the latter have no timeout. */
+/** The id of a node, or the node of the data directory. Attempts on the latter have no timeout. */
 export type Target = string | LocalRelay;
 
 export interface ServicePolicy {
@@ -56,7 +57,7 @@ export interface RoutedCall<Result> {
   finalError?(failure: LogLogError, attempts: Attempts, isOwn: boolean): LogLogError | undefined;
 }
 
-export interface Delivery {
+export interface Delivery extends Pick<LocalCall, 'deadline' | 'route'> {
   readonly log?: string | undefined;
   readonly node: Target;
   readonly timeoutMs: number;
@@ -92,7 +93,7 @@ export class Router {
     local = client.environment.localRelay,
   ) {
     const { clock, random } = client.environment;
-    this.caller = { clock, random, closing };
+    this.caller = { clock, random, awake: new AwakeTime(clock, closing), closing };
     this.#client = client;
     this.#policy = policy;
     this.#local = local;
@@ -107,6 +108,7 @@ export class Router {
     const { log, isWrite } = call;
     const attempts = new Attempts(caller, call.timeoutMs, log);
     for (attempts.checkOpen(); ;) {
+      caller.awake.begin();
       const own = log === undefined ? this.localNode : undefined;
       let target: Target | undefined;
       try {
@@ -125,22 +127,30 @@ export class Router {
         const final = call.finalError?.(failure, attempts, own !== undefined);
         if (final !== undefined) throw final;
         await attempts.pauseAfter(failure);
+      } finally {
+        caller.awake.end();
       }
     }
   }
 
   /** One relayed call, without retries. The payload must not be used again. */
   send(
-    { log, node, timeoutMs, failsOver = false }: Delivery,
+    { log, node, timeoutMs, failsOver = false, deadline, route }: Delivery,
     right: RelayRight,
     payload: Buffer,
     signal?: AbortSignal,
   ): Promise<Buffer> {
     const { service } = this.#policy;
-    if (typeof node !== 'string') return node.call({ service, log, right, payload }, signal);
+    if (typeof node !== 'string')
+      return node.call({ service, log, right, payload, deadline, route }, signal);
     const client = log === undefined ? this.#client : this.#client.log(log);
     const limits = { timeoutMs, signal: signal ?? this.caller.closing };
     return client[internal].relay({ node, service, right, payload, failsOver }, limits);
+  }
+
+  /** For a call that chose `node` a while ago: the node that calls to the log use now. */
+  current(log: string | undefined, node: Target): Target {
+    return typeof node === 'string' ? (this.#route(log).node ?? node) : node;
   }
 
   /** The signal for a long poll, which is silent on purpose, and so learns from other calls that its node has failed. */

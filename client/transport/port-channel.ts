@@ -16,6 +16,7 @@ interface Call {
   /** The outcome of a request that was sent and gets no reply. */
   readonly outcome: Outcome;
   readonly isRelayed?: true;
+  readonly deadline?: LocalCall['deadline'];
   end(error: LogLogError): void;
 }
 
@@ -44,6 +45,13 @@ export class PortChannel implements Channel {
       call.end(withOutcome(reason, wereSent ? call.outcome : 'none'));
   }
 
+  /** Returns the numbers of the calls that it has failed. */
+  failOverdue(reason: LogLogError, wereSent: boolean): number[] {
+    const overdue = [...this.#calls].filter(([, { deadline }]) => deadline?.isOverdue === true);
+    for (const [, call] of overdue) call.end(withOutcome(reason, wereSent ? call.outcome : 'none'));
+    return overdue.map(([number]) => number);
+  }
+
   /** The other side has not executed the relayed calls in flight, and will not execute later ones. */
   withdrawRelays(reason: LogLogError): void {
     this.#gone = reason;
@@ -52,7 +60,10 @@ export class PortChannel implements Channel {
   }
 
   /** See `LocalRelay.call`. */
-  relay({ service, log, right, payload }: LocalCall, signal?: AbortSignal): Promise<Buffer> {
+  relay(
+    { service, log, right, payload, deadline }: LocalCall,
+    signal?: AbortSignal,
+  ): Promise<Buffer> {
     if (this.#gone !== null) return Promise.reject(this.#gone);
     const call = (this.#lastCall += this.#step);
     const cancel = (): void => this.#link.send({ call, type: 'cancel' });
@@ -71,7 +82,7 @@ export class PortChannel implements Channel {
         forget();
         if (reply.type === 'message') resolve(asBuffer(reply.message));
       };
-      this.#calls.set(call, { outcome, isRelayed: true, end, received });
+      this.#calls.set(call, { outcome, isRelayed: true, deadline, end, received });
       const canCancel = signal !== undefined;
       this.#link.send({ call, type: 'relay', service, log, right, canCancel, message: payload });
       if (signal?.aborted === true) cancel();

@@ -103,7 +103,15 @@ export class Attachment implements LocalRelay {
     return this.#isLost;
   }
 
+  get route(): object {
+    return this.#route;
+  }
+
   call(call: LocalCall, signal?: AbortSignal): Promise<Buffer> {
+    if (call.route !== undefined && call.route !== this.#route)
+      return Promise.reject(
+        new LogLogError('SHUTTING_DOWN', 'the owner of the data directory has left'),
+      );
     const reply = this.#route.channel.relay(call, signal);
     const greeting = this.#current?.greeting;
     if (greeting === undefined || greeting.yields === true) return reply;
@@ -381,6 +389,8 @@ export class Attachment implements LocalRelay {
       if (fatal !== undefined) this.#fail(fatal);
       if (watch.isVacant(owner)) void this.#parts.hold.cancelReservation();
       const reason = isOpen ? watch.whileOpen(owner) : undefined;
+      const overdue = watch.forOverdue(owner);
+      if (overdue !== undefined) this.#route.failOverdue(overdue);
       if (reason === undefined) continue;
       const route = this.#route;
       this.#detach(route);

@@ -1,5 +1,7 @@
 /** Bounds the time for which a process waits for the owner of its data directory. */
 import { LogLogError } from '../../proto/errors.js';
+import { ownerWaitMs, unserved } from '../../proto/local-relay.js';
+import { beatMs } from '../link/link.js';
 import type { AttachmentParts } from './attachment-parts.js';
 import type { OwnerLink } from './owner-link.js';
 
@@ -7,7 +9,10 @@ import type { OwnerLink } from './owner-link.js';
 const warnAfterBeats = 5;
 
 /** Beats for which calls wait for an owner, and `open` waits for one that is silent. */
-const holdBeats = 30;
+const holdBeats = ownerWaitMs / beatMs;
+
+/** Beats without a sign of the owner, after which overdue calls fail. */
+const overdueBeats = 2;
 
 /** Beats after which `open` reports an owner that responds but does not serve, and after which it gives up. */
 const startBeats = { usual: 10, max: 300 };
@@ -52,8 +57,13 @@ export class OwnerWatch {
     this.#heldBeats = isServed ? 0 : this.#heldBeats + 1;
     if (!(isSilent && isServed) && this.#heldBeats < holdBeats) return undefined;
     this.#heldBeats = 0;
-    const message = `no process has served data directory ${this.#parts.directory} for ${holdBeats} s; ${causes}`;
-    return new LogLogError('UNAVAILABLE', message);
+    return unserved(this.#parts.directory, causes);
+  }
+
+  /** Returns the reason to fail the calls that are overdue, unless the owner is responding. */
+  forOverdue(owner: OwnerLink | undefined): LogLogError | undefined {
+    const isResponding = owner?.state === 'serving' && owner.silentBeats < overdueBeats;
+    return isResponding ? undefined : unserved(this.#parts.directory, causes);
   }
 
   /** One beat. Whether no process has become the owner for too long. */

@@ -27,6 +27,10 @@ export class Route implements Sender<ToNode> {
     else if (earlier.push(message) === 1) this.#held.set(message.call, earlier);
   }
 
+  failOverdue(reason: LogLogError): void {
+    for (const call of this.channel.failOverdue(reason, this.isBound)) this.#held.delete(call);
+  }
+
   /** Fails the calls in flight, and all later ones. */
   abandon(reason: LogLogError): void {
     this.#held.clear();

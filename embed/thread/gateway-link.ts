@@ -36,6 +36,7 @@ export function openGateway(
     owner: { node },
     isUsable: true,
     isOwner: true,
+    route: channel,
     call: (call, signal) => channel.relay(call, signal),
     channel: (address) => ({
       call: (...call) => channel.call(...call, address),

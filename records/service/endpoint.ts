@@ -1,10 +1,11 @@
 /** Encodes the calls of one process to the replicas of keys, locks and jobs (protocol.ts), and gives them to the router. */
 import type { Client } from '../../client/client.js';
-import type { Caller } from '../../host/attempts.js';
+import type { Attempts, Caller } from '../../host/attempts.js';
 import type { RoutedCall, ServicePolicy, Target } from '../../host/router.js';
 import { Router } from '../../host/router.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LocalRelay } from '../../proto/local-relay.js';
+import { isUnserved } from '../../proto/local-relay.js';
 import type { Outcome } from '../core/refusal.js';
 import type { Call } from '../operations.js';
 import type { Attendance, Request, WatchReply, WatchRequest, WriteReply } from './protocol.js';
@@ -47,19 +48,29 @@ export class Endpoint {
     this.caller = this.#router.caller;
   }
 
-  /** Resolves when the replica of the data directory has caught up, however long that takes. */
+  /**
+   * Resolves when the replica of the data directory has caught up, however long that takes, or has failed. Rejects only
+   * if no owner has responded until the deadline.
+   */
   async load(): Promise<void> {
-    const { localNode } = this.#router;
-    if (localNode !== undefined) await this.#ask(localNode, { load: {} });
+    if (this.#router.localNode === undefined) return;
+    await this.#retried(async (node, attempts) => {
+      if (typeof node === 'string') return;
+      await this.#ask(node, { load: {} }, attempts).catch((error: unknown) => {
+        if (isUnserved(error)) throw error;
+      });
+    });
   }
 
   /** The machine recognizes a repeated command. One with a demand is refused while disk space is short. */
   write(command: Buffer, demand: SpaceDemand | undefined, timeoutMs: number): Promise<WriteReply> {
-    const attempt: RoutedCall<WriteReply>['attempt'] = async (node, { isUncertain }) => {
+    const attempt: RoutedCall<WriteReply>['attempt'] = async (node, attempts) => {
+      const { isUncertain } = attempts;
       // The command may have been applied, so it cannot be withdrawn, and its claims must not hold back the results.
       const sent = isUncertain && demand?.use === 'claim' ? resultDemand : demand;
       const payload = Buffer.concat([Buffer.of(encodeDemand(sent)), command]);
-      const delivery = { node, timeoutMs: sent ? growingAttemptMs : attemptMs, failsOver: true };
+      const limitMs = attempts.limit(sent ? growingAttemptMs : attemptMs);
+      const delivery = { node, timeoutMs: limitMs, failsOver: true, deadline: attempts };
       const reply = parsed<WriteReply>(await this.#router.send(delivery, 'append', payload));
       if (isUncertain && 'noSpace' in reply)
         throw new LogLogError('RESOURCE_EXHAUSTED', reply.noSpace);
@@ -70,13 +81,13 @@ export class Endpoint {
 
   /** Linearizable. Answers at least the first call, and the others as far as the size of a reply allows. */
   read(calls: readonly Call[]): Promise<readonly Outcome[]> {
-    return this.#retried((node) => this.#ask(node, { read: calls }));
+    return this.#retried((node, attempts) => this.#ask(node, { read: calls }, attempts));
   }
 
   /** A failure leaves the content of the watch unknown, so the request is not retried. */
   async watch(watch: WatchRequest): Promise<WatchReply> {
     const reply = await this.#once<WatchReply | Attendance[]>((node) =>
-      this.#ask(node, { watch }, waitMsMax, this.#router.pollSignal()),
+      this.#ask(node, { watch }, undefined, waitMsMax, this.#router.pollSignal()),
     );
     // An earlier release takes the request for the empty one, and lists its attendees.
     return Array.isArray(reply) ? { isUnsupported: true } : reply;
@@ -84,10 +95,10 @@ export class Endpoint {
 
   /** One wait alone, if it cannot be part of a watch. `closing` is the signal of a scope. */
   wait(call: Call, topic: string, closing: AbortSignal): Promise<Outcome> {
-    const attempt = (node: Target): Promise<Outcome> => {
+    const attempt = (node: Target, attempts: Attempts): Promise<Outcome> => {
       const ask = (canWait: boolean): Promise<Outcome> => {
         const timeoutMs = canWait ? waitMsMax : 0;
-        return this.#ask(node, { wait: { call, topic, timeoutMs } }, timeoutMs, closing);
+        return this.#ask(node, { wait: { call, topic, timeoutMs } }, attempts, timeoutMs, closing);
       };
       return typeof node === 'string' ? this.#router.waitsAt(node).run(ask) : ask(true);
     };
@@ -113,7 +124,7 @@ export class Endpoint {
     await Promise.allSettled(others.map((node) => this.#ask(node, { read: [] })));
   }
 
-  #retried<Reply>(attempt: (node: Target) => Promise<Reply>, caller?: Caller): Promise<Reply> {
+  #retried<Reply>(attempt: RoutedCall<Reply>['attempt'], caller?: Caller): Promise<Reply> {
     return this.#router.run({ timeoutMs: holdMs, isWrite: false, attempt, finalError }, caller);
   }
 
@@ -126,8 +137,15 @@ export class Endpoint {
     });
   }
 
-  #ask<Reply>(node: Target, request: Request, waitMs = 0, signal?: AbortSignal): Promise<Reply> {
-    const delivery = { node, timeoutMs: waitMs + attemptMs, failsOver: waitMs === 0 };
+  #ask<Reply>(
+    node: Target,
+    request: Request,
+    deadline?: Attempts,
+    waitMs = 0,
+    signal?: AbortSignal,
+  ): Promise<Reply> {
+    const timeoutMs = waitMs + (deadline?.limit(attemptMs) ?? attemptMs);
+    const delivery = { node, timeoutMs, failsOver: waitMs === 0, deadline };
     const payload = Buffer.from(JSON.stringify(request));
     return this.#router.send(delivery, 'read', payload, signal).then(parsed<Reply>);
   }

@@ -77,7 +77,9 @@ export class RecordClient {
 
   /** Resolves when a replica answers the read. A local one may take as long as it needs to load. */
   async ready(probe = callOf('lastEvent', {})): Promise<Outcome> {
-    await this.#endpoint.load().catch(() => undefined);
+    await this.#endpoint
+      .load()
+      .catch((error: unknown) => Promise.reject(failureOf(probe[0], error, 'none')));
     return this.read(probe);
   }
 

@@ -19,7 +19,7 @@ interface LastWrite {
   readonly batches: number;
 }
 
-export const outageIn: OutageIn = (error) =>
+const outageIn: OutageIn = (error) =>
   error instanceof LogLogError && error.code === 'UNAVAILABLE' ? error : undefined;
 
 export class RecordOrder {
@@ -47,10 +47,8 @@ export class RecordOrder {
   }
 
   /** Resolves when the writes so far to the names with the prefix have settled. */
-  async afterWrites(prefix: string): Promise<void> {
-    const names = [...this.#order.names()].filter((name) => name.startsWith(prefix));
-    const pass = async (): Promise<void> => undefined;
-    await Promise.all(names.map((name) => this.#order.join(name, 'read').run(pass, outageIn)));
+  afterWrites(prefix: string): Promise<unknown> {
+    return this.#order.passAll(prefix, 'read', outageIn);
   }
 
   #readInTurn(name: string, call: Call): Promise<Outcome> {

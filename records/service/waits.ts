@@ -17,16 +17,13 @@ import type { Outcome } from '../core/refusal.js';
 import type { Endpoint } from './endpoint.js';
 import { holdMs, isPermanent } from './endpoint.js';
 import type { KeyedWait, WatchReply, WatchRequest } from './protocol.js';
-import { pollMs, waitMsMax, watchChangesMax } from './protocol.js';
+import { pollMs, watchChangesMax } from './protocol.js';
 
 /** One that waits, and the one that replaces it. */
 const pollsMax = 2;
 
 /** How long a node of an earlier release is assumed to remain so. */
 const unsupportedMs = 60_000;
-
-/** A poll that fails this late has outlasted its timeout because the process was suspended, which is no outage. */
-const suspendedMs = 4 * waitMsMax;
 
 interface Waiting extends KeyedWait {
   readonly resolve: (outcome: Outcome | undefined) => void;
@@ -129,7 +126,6 @@ export class Waits {
       if ('ended' in reply && reply.ended.length === 0 && watch.polls === 1 && leftMs > 0)
         await sleep(clock, leftMs, closing);
     } catch (error) {
-      if (clock.monotonicMs() - startMs > suspendedMs) this.#attempts = undefined;
       if (watch === this.#watch) await this.#restartAfter(asLogLogError(error));
     }
     watch.polls -= 1;
