@@ -28,6 +28,7 @@ const simulations = [
   'archive/restore-points.',
   'jobs/simulation.',
   'jobs/key-expiry.',
+  'order/',
   'replica/',
   'sim/',
   'archive/stream-expiry.',

@@ -1,10 +1,13 @@
 /** The direct calls that return one result. `Streams` documents them. */
+import { deferred } from '../../common/call-scope.js';
 import { checkOptions } from '../../common/option-types.js';
 import { isPlainName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
 import { streamAppends } from '../../proto/buffer-owners.js';
 import { tailOffset } from '../state/rejected.js';
+import type { CallKind } from '../service/stream-order.js';
 import type { StreamService } from '../service/stream-service.js';
+import type { Place } from '../service/append-lane.js';
 import type { AppendCommand, CreateCommand } from '../state/stream-command.js';
 import type {
   StreamAppended,
@@ -35,15 +38,25 @@ import { checkSupportsLimits, checkUpgraded } from './upgrade.js';
 
 const noBytes: Buffer = Buffer.alloc(0);
 
-/** Calls `work` with the path under which the stream is stored. */
+/** Calls `work` in the turn of this kind of call, with the path under which the stream is stored. */
 export async function onStream<Result>(
   service: StreamService,
   name: string,
+  kind: CallKind,
   work: (path: string) => Promise<Result>,
 ): Promise<Result> {
   const path = checkedPath(name);
+  return await service.order.run(path, kind, () => atStoredPath(service, path, work));
+}
+
+async function atStoredPath<Result>(
+  service: StreamService,
+  path: string,
+  work: (path: string, place?: Place) => Promise<Result>,
+  place?: Place,
+): Promise<Result> {
   try {
-    return await work(isPlainName(path) ? path : await service.resolve(path));
+    return await work(isPlainName(path) ? path : await service.resolve(path), place);
   } catch (error) {
     throw callError(error, path);
   }
@@ -62,22 +75,28 @@ export async function create(
     throw invalid(`content is an object, which requires application/json, not ${contentType}`);
   // Before the first await, after which the caller may change the content.
   const bytes = content === undefined ? noBytes : bodyOf(content);
-  return await onStream(service, name, (path) =>
+  return await onStream(service, name, 'change', (path) =>
     submitCreate(service, path, { ...options, contentType }, { bytes }),
   );
 }
 
-export function fork(
+export async function fork(
   service: StreamService,
   source: string,
   name: string,
   options: StreamForkOptions,
 ): Promise<StreamCreated> {
-  return onStream(service, name, async (path) => {
-    checkOptions('fork', options, forkTypes);
-    const from = await service.resolve(checkedPath(source));
-    return submitCreate(service, path, options, { source: from });
-  });
+  const isOwnSource = checkedPath(name) === checkedPath(source);
+  checkOptions('fork', options, forkTypes);
+  const from = deferred<string>();
+  const forked = onStream(service, name, 'change', async (path) =>
+    submitCreate(service, path, options, { source: isOwnSource ? path : await from.promise }),
+  );
+  // The fork is also a read of its source, which lasts until the fork exists.
+  const read = (path: string): Promise<unknown> => (from.resolve(path), forked);
+  if (!isOwnSource)
+    onStream(service, source, 'read', read).catch((error: Error) => from.reject(error));
+  return await forked;
 }
 
 async function submitCreate(
@@ -123,7 +142,7 @@ export async function append(
   const body = bodyOf(content);
   if (body.length === 0 && !close)
     throw new LogLogError('EMPTY_APPEND', 'an append to a stream requires at least one byte');
-  return await onStream(service, name, async (path) => {
+  const send = async (path: string, place?: Place): Promise<StreamAppended> => {
     const command: AppendCommand = {
       op: 'append',
       path,
@@ -133,11 +152,15 @@ export async function append(
       ifMatch: expect,
       sequence,
     };
-    const reply = await service.append(command, body);
+    const reply = await service.append(command, body, place);
     const duplicate = producer !== undefined && body.length > 0 && reply.code !== 'PRODUCED';
     streamAppends.release(body);
     return { nextOffset: tailOffset(reply), duplicate };
-  });
+  };
+  // The gateway may delay an append with a condition, and lets one that only closes the stream pass the others.
+  if (close || expect !== undefined) return await onStream(service, name, 'change', send);
+  const path = checkedPath(name);
+  return await service.order.append(path, (place) => atStoredPath(service, path, send, place));
 }
 
 export async function close(service: StreamService, name: string): Promise<StreamPosition> {
@@ -146,7 +169,7 @@ export async function close(service: StreamService, name: string): Promise<Strea
 }
 
 export function trim(service: StreamService, name: string, before: string): Promise<void> {
-  return onStream(service, name, async (path) => {
+  return onStream(service, name, 'change', async (path) => {
     await service.append(
       { op: 'append', path, closes: false, trimBefore: checkedOffset(before) },
       noBytes,
@@ -155,12 +178,12 @@ export function trim(service: StreamService, name: string, before: string): Prom
 }
 
 export async function remove(service: StreamService, name: string): Promise<boolean> {
-  const removed = onStream(service, name, (path) => service.perform('remove', { path }));
+  const removed = onStream(service, name, 'change', (path) => service.perform('remove', { path }));
   return (await removed.catch(unlessMissing)) !== undefined;
 }
 
 export function inspect(service: StreamService, name: string): Promise<StreamInfo | undefined> {
-  return onStream(service, name, async (path) => {
+  return onStream(service, name, 'read', async (path) => {
     const { stream, firstOffset, nextOffset, consumers } = await service.perform('inspect', {
       path,
     });
@@ -184,7 +207,7 @@ export function inspect(service: StreamService, name: string): Promise<StreamInf
 }
 
 export function state<State>(service: StreamService, name: string): Promise<StreamState<State>> {
-  return onStream(service, name, async (path) => {
+  return onStream(service, name, 'read', async (path) => {
     const found = await service.reductions.state(path);
     return { ...found, state: JSON.parse(found.state) as State };
   });
@@ -193,8 +216,9 @@ export function state<State>(service: StreamService, name: string): Promise<Stre
 export function consumer(service: StreamService, stream: string, name: string): StreamConsumer {
   checkedPath(stream);
   checkConsumerName(name);
+  const kind = `consumer ${name}` as const;
   const save = (position: { offset?: string }): Promise<void> =>
-    onStream(service, stream, async (path) => {
+    onStream(service, stream, position.offset === 'now' ? 'change' : kind, async (path) => {
       await service.perform('saveConsumer', { path, name, ...position });
     });
   return {
@@ -202,6 +226,7 @@ export function consumer(service: StreamService, stream: string, name: string): 
       onStream(
         service,
         stream,
+        kind,
         async (path) => (await service.perform('consumer', { path, name })).offset,
       ),
     save: async (offset) => save({ offset: checkedOffset(offset) }),

@@ -42,7 +42,8 @@ export async function* read<Message>(
     });
   };
   try {
-    const start = await (signal === undefined ? locate() : untilAborted(locate(), scope.signal));
+    const locating = service.order.run(path, 'read', locate);
+    const start = await (signal === undefined ? locating : untilAborted(locating, scope.signal));
     if (scope.reason !== undefined) throw scope.reason;
     const whole = wholePage(start);
     if (whole === undefined)
@@ -160,6 +161,7 @@ export async function* list(
   checkOptions('list', options, listTypes);
   let { after, limit: left = Infinity } = options;
   try {
+    await service.order.afterWrites(options.prefix ?? '');
     const { prefixes } = await service.perform('spellings', { prefix: options.prefix ?? '' });
     do {
       const page = await service.perform('list', {

@@ -16,7 +16,15 @@ import type {
   StreamPipeOptions,
   StreamPosition,
 } from './call-arguments.js';
-import { bodyOf, checkWellFormed, isRaw, pipeTypes, startsAt } from './call-arguments.js';
+import {
+  bodyOf,
+  checkedPath,
+  checkWellFormed,
+  isRaw,
+  pipeTypes,
+  startsAt,
+} from './call-arguments.js';
+import { callError } from './call-errors.js';
 import { onStream } from './direct-calls.js';
 import type { OpenSource, StreamSource } from './pipe-source.js';
 import { openSource } from './pipe-source.js';
@@ -67,15 +75,18 @@ function pipeWithin(
       running?.fail(reason);
       reject(running === undefined ? reason : withOutcome(reason, 'unknown'));
     });
-    onStream(service, name, async (path) => {
+    // Only the start has a turn, because the source may never end.
+    onStream(service, name, 'read', async (path) => {
       if (options.leaseMs !== undefined) await checkUpgraded(service, 'option leaseMs', path);
       const start = await service.perform('locate', { path, offset: 'now', isRead: false });
       if (scope.reason !== undefined) throw scope.reason;
       if ((options[startsAt] ?? start.offset) !== start.offset)
         throw new Rejected('STREAM_CONFLICT', 'another writer has replaced or changed the stream');
       running = new Pipe(service, path, start, options);
-      return running.run(source, options.close ?? true);
-    }).then(resolve, reject);
+      running
+        .run(source, options.close ?? true)
+        .then(resolve, (error: unknown) => reject(callError(error, checkedPath(name))));
+    }).catch(reject);
   });
 }
 

@@ -36,6 +36,7 @@ import {
 import type { ColdReads } from '../tiering/cold-reads.js';
 import type { Packer } from '../tiering/packer.js';
 import { AppendBatcher } from './append-batcher.js';
+import { Lineup } from './lineup.js';
 import type { Sweeper } from './sweeper.js';
 import type { Watchers } from './watchers.js';
 import type { WorkTurns } from './work-turns.js';
@@ -79,6 +80,9 @@ export class Gateway {
   readonly parts: GatewayParts;
   /** Set by `pauseReads`. */
   readPause: Promise<void> | undefined;
+  /** The appends that wait for the content type of their stream. */
+  readonly typeLookups = new Lineup();
+  readonly #throttled = new Lineup();
   /** Paths with a background `touch` command in flight. */
   readonly #touching = new Set<string>();
   readonly #batcher: AppendBatcher;
@@ -108,10 +112,13 @@ export class Gateway {
 
   async submit(command: StreamCommand, bytes: Buffer = noBytes): Promise<Accepted> {
     const { cold, packer } = this.parts;
-    if (bytes.length > 0 && packer.hot.isThrottled) await packer.hot.untilUnthrottled(holdMs);
+    const path = 'path' in command ? command.path : '';
+    const send = (): Promise<Reply> => this.#batcher.submit(command, bytes);
     let reply: Reply;
     try {
-      reply = await this.#batcher.submit(command, bytes);
+      if (bytes.length === 0) reply = await send();
+      else if (!packer.hot.isThrottled) reply = await this.#throttled.pass(path, send);
+      else reply = await this.#throttled.after(path, packer.hot.untilUnthrottled(holdMs), send);
       if (reply.needsPosition && (command.op === 'create' || command.op === 'append')) {
         const resolved = await cold.read((data) => resolvePosition(data, command));
         reply = await this.#batcher.submit({ ...command, resolved }, bytes);

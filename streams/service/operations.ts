@@ -5,6 +5,7 @@
 import type { Ticketed } from '../state/stream-command.js';
 import type { Gateway } from './gateway.js';
 import * as groups from './group-reads.js';
+import { Lineup } from './lineup.js';
 import * as lookups from './lookup-operations.js';
 import * as reads from './read-operations.js';
 import * as writes from './write-operations.js';
@@ -41,15 +42,18 @@ const operations: {
   ) => Promise<ResultOf<Name>>;
 } = table;
 
+const allStreams = '';
+
 /** Operations wait while the store is being rebuilt, and a read that a rebuild has interrupted is repeated once. */
 export function performOn(gateway: Gateway): Perform {
   const machine = gateway.parts.machine[internal];
+  const rebuilding = new Lineup();
   return (name, request, signal, origin) => {
     const run = (): Promise<ResultOf<typeof name>> =>
       operations[name](gateway, request, signal, origin);
     if (gateway.isBlocked) return Promise.reject(storeIsFull());
-    if (machine.isRebuilding()) return gateway.barrier().then(run);
-    if (isWrite(name)) return run();
+    if (machine.isRebuilding()) return rebuilding.after(allStreams, gateway.barrier(), run);
+    if (isWrite(name)) return rebuilding.pass(allStreams, run);
     return run().catch((error: unknown) =>
       machine.isRebuilding() || error instanceof StoreDamaged
         ? gateway.barrier().then(run)

@@ -12,6 +12,8 @@ import { Host } from '../../host/host.js';
 import type { Supervisor } from '../../host/supervisor.js';
 import type { MachineLog } from '../../machine/machine.js';
 import { LogLogError } from '../../proto/errors.js';
+import type { Place } from './append-lane.js';
+import { inLane } from './append-lane.js';
 import { Forwarder } from '../shards/forwarder.js';
 import type { ShardSettings } from '../shards/hosted-shards.js';
 import { HostedShards } from '../shards/hosted-shards.js';
@@ -32,6 +34,7 @@ import type { Reducer } from './reducer.js';
 import { Reductions } from './reductions.js';
 import type { RootOptions, RootReplica } from './root-replica.js';
 import { superviseRoot } from './root-replica.js';
+import { StreamOrder } from './stream-order.js';
 
 const drainPollMs = 5;
 
@@ -52,6 +55,8 @@ export class StreamService {
   readonly host: Host;
   readonly client: Client;
   readonly router: ShardRouter;
+  /** For direct calls. HTTP requests come from independent clients. */
+  readonly order: StreamOrder;
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly followers: Followers;
@@ -85,6 +90,7 @@ export class StreamService {
     ({ clock: this.clock, random: this.random } = host.client.environment);
     this.logger = host.logger;
     this.#scope = new Scope(this.clock, 'the streams', {});
+    this.order = new StreamOrder(this.clock);
     const forwarder = new Forwarder(host.client, this.#hosted, this.closing);
     this.router = new ShardRouter(root && this.#performOnRoot, forwarder);
     this.followers = new Followers(this.router.perform, this.clock, readers);
@@ -139,7 +145,7 @@ export class StreamService {
     this.followers.close();
     await this.#closeWorkers();
     const endMs = this.clock.monotonicMs() + timeoutMs;
-    while (this.#writes > 0 && this.clock.monotonicMs() < endMs)
+    while ((this.#writes > 0 || !this.order.isIdle) && this.clock.monotonicMs() < endMs)
       await new Promise<void>((resolve) => this.clock.after(drainPollMs, resolve));
   }
 
@@ -168,9 +174,9 @@ export class StreamService {
     return isPlainName(path) ? path : (await this.perform('resolve', { path })).path;
   }
 
-  append(command: AppendCommand, bytes: Buffer): Promise<Written> {
+  append(command: AppendCommand, bytes: Buffer, place?: Place): Promise<Written> {
     const { path, trimBefore } = command;
-    const request = { path, command, bytes };
+    const request = { path, command, bytes, [inLane]: place };
     if (trimBefore === undefined) return this.perform('append', request);
     return this.reductions
       .prepareTrim(path, trimBefore)

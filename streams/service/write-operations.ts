@@ -56,14 +56,18 @@ export async function append(
   origin?: Ticketed,
 ): Promise<Written> {
   const command = origin === undefined ? requested : { ...requested, ...origin };
-  if (command.contentType !== undefined || bytes.length === 0)
-    return await gateway.append(command, appendedContent(bytes, command.contentType));
+  const { typeLookups } = gateway;
+  if (command.contentType !== undefined || bytes.length === 0) {
+    const given = appendedContent(bytes, command.contentType);
+    return await typeLookups.pass(path, () => gateway.append(command, given));
+  }
   const known = knownContentType(gateway, path);
   // This replica may not have seen yet that the stream was created again with another type.
   const content = known === undefined ? undefined : contentIfValid(bytes, known);
   if (content !== undefined) {
     try {
-      return await gateway.append({ ...command, contentType: known }, content);
+      const typed = { ...command, contentType: known };
+      return await typeLookups.pass(path, () => gateway.append(typed, content));
     } catch (error) {
       const actual = hasCode(error, 'STREAM_CONFLICT')
         ? error.reply.stream?.contentType
@@ -71,8 +75,9 @@ export async function append(
       if (actual === undefined || actual === known) throw error;
     }
   }
-  const { contentType } = await gateway.current(path, false);
-  return gateway.append({ ...command, contentType }, appendedContent(bytes, contentType));
+  return typeLookups.after(path, gateway.current(path, false), ({ contentType }) =>
+    gateway.append({ ...command, contentType }, appendedContent(bytes, contentType)),
+  );
 }
 
 export function remove(

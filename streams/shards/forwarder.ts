@@ -5,13 +5,17 @@
 import type { Client } from '../../client/client.js';
 import type { Attempts } from '../../host/attempts.js';
 import type { RoutedCall, Target } from '../../host/router.js';
-import { LogLogError } from '../../proto/errors.js';
+import { asLogLogError, LogLogError, withOutcome } from '../../proto/errors.js';
+import { isUnserved } from '../../proto/local-relay.js';
 import { Rejected } from '../state/rejected.js';
 import { holdMs } from '../service/gateway.js';
 import type { Hosted, Operation, RequestOf, ResultOf } from '../service/operations.js';
 import { isWrite } from '../service/operations.js';
 import type { Ticket } from '../state/stream-command.js';
+import type { InLane, Place } from '../service/append-lane.js';
+import { inLane } from '../service/append-lane.js';
 import { LogVersions } from './log-versions.js';
+import type { RelayTarget } from './relay-client.js';
 import { RelayClient, Unanswered } from './relay-client.js';
 
 /** For an operation that can be repeated on another node. It exceeds the wait of a forwarded live read. */
@@ -27,6 +31,8 @@ export class Forwarder {
   readonly relay: RelayClient;
   readonly #versions: LogVersions;
   readonly #revocations = new WeakMap<Ticket, Promise<Revoked>>();
+  /** The tickets of unanswered calls, with their logs. Such a call must not take effect after a later write. */
+  readonly #unrevoked = new Map<Ticket, string | undefined>();
 
   constructor(client: Client, hosted: Hosted, closing: AbortSignal) {
     this.hosted = hosted;
@@ -54,15 +60,52 @@ export class Forwarder {
   }
 
   /** The writes of one call share the request, and its result. */
-  revoke(log: string | undefined, node: Target, ticket: Ticket): Promise<Revoked> {
+  revoke(
+    log: string | undefined,
+    node: Target,
+    ticket: Ticket,
+    attempts: Attempts,
+  ): Promise<Revoked> {
     const known = this.#revocations.get(ticket);
     if (known !== undefined) return known;
     const results = this.relay
-      .send({ log, node, timeoutMs: attemptMs, failsOver: true }, 'revoke', { ticket })
+      .send(
+        { log, node, timeoutMs: attempts.limit(attemptMs), failsOver: true, deadline: attempts },
+        'revoke',
+        { ticket },
+      )
       .then((reply) => (reply as ResultOf<'revoke'>).results);
     this.#revocations.set(ticket, results);
-    results.catch(() => this.#revocations.delete(ticket));
+    results.then(
+      () => this.#unrevoked.delete(ticket),
+      (error: unknown) => {
+        this.#revocations.delete(ticket);
+        if (error instanceof Rejected && error.reply.code !== 'CLOSED')
+          this.#unrevoked.delete(ticket);
+      },
+    );
     return results;
+  }
+
+  noteUnanswered(log: string | undefined, ticket: Ticket): void {
+    if (!this.#revocations.has(ticket)) this.#unrevoked.set(ticket, log);
+  }
+
+  /** Revokes the unanswered calls to the log. Returns undefined if there are none. */
+  revokeAll(
+    log: string | undefined,
+    node: Target,
+    attempts: Attempts,
+  ): Promise<unknown> | undefined {
+    if (this.#unrevoked.size === 0) return undefined;
+    const tickets = [...this.#unrevoked].filter(([, each]) => each === log);
+    if (tickets.length === 0) return undefined;
+    return Promise.all(tickets.map(([ticket]) => this.revoke(log, node, ticket, attempts))).catch(
+      (error: unknown) => {
+        if (!(error instanceof Rejected)) throw withOutcome(asLogLogError(error), 'none');
+        if (error.reply.code === 'CLOSED') throw error;
+      },
+    );
   }
 }
 
@@ -74,6 +117,9 @@ class StreamCall implements RoutedCall<object> {
   readonly #name: Operation;
   readonly #request: RequestOf<Operation>;
   readonly #signal: AbortSignal | undefined;
+  readonly #place: Place | undefined;
+  /** Set if the lane has refused the append. */
+  #refusal: LogLogError | undefined;
   /** The last attempt, while its ticket has not been revoked. */
   #unanswered: Unanswered | undefined;
 
@@ -90,22 +136,36 @@ class StreamCall implements RoutedCall<object> {
     this.#name = name;
     this.#request = request;
     this.#signal = signal;
+    this.#place = (request as InLane)[inLane];
   }
 
   attemptInThread(): Promise<object> | undefined {
-    return this.#forwarder.hosted(this.log)?.(this.#name, this.#request, this.#signal);
+    const [perform, place] = [this.#forwarder.hosted(this.log), this.#place];
+    if (perform === undefined || place?.lane.admits(place, this.log, perform) === false)
+      return undefined;
+    place?.lane.sent(place, this.log, perform);
+    return perform(this.#name, this.#request, this.#signal);
   }
 
   attempt(node: Target, attempts: Attempts): Promise<object> {
     if (this.#unanswered !== undefined) return this.#settle(this.#unanswered, node, attempts);
+    this.#refusal = this.#place?.lane.refusalOf(this.#place, this.#isRepeatable);
+    if (this.#refusal !== undefined) return Promise.reject(this.#refusal);
+    const revoking = this.isWrite ? this.#forwarder.revokeAll(this.log, node, attempts) : undefined;
+    if (revoking !== undefined) return revoking.then(() => this.attempt(node, attempts));
     const known = !attempts.isUncertain && this.#forwarder.isTicketed(this.log, this.#name, node);
-    if (typeof known === 'boolean') return this.#send(node, known);
-    return known.then((isTicketed) => this.#send(node, isTicketed));
+    if (typeof known === 'boolean') return this.#send(node, known, attempts);
+    // The answer is now cached.
+    return known.then(() => this.attempt(node, attempts));
   }
 
   failureOf(error: unknown, { isUncertain }: Attempts): LogLogError {
+    if (this.#place?.isInFlight === true) this.#place.lane.interrupt();
     if (error instanceof LogLogError) return error;
-    if (error instanceof Unanswered) return (this.#unanswered = error).failure;
+    if (error instanceof Unanswered) {
+      this.#forwarder.noteUnanswered(this.log, error.ticket);
+      return (this.#unanswered = error).failure;
+    }
     if (error instanceof Rejected && error.reply.code === 'CLOSED')
       return new LogLogError('SHUTTING_DOWN', error.message);
     if (!isUncertain || !(error instanceof Rejected)) throw error;
@@ -114,8 +174,10 @@ class StreamCall implements RoutedCall<object> {
   }
 
   finalError(failure: LogLogError, attempts: Attempts, isOwn: boolean): LogLogError | undefined {
+    if (failure === this.#refusal) return attempts.final(failure);
     // The gateway of the data directory has already waited for a leader. Only its successor may answer differently.
-    if (isOwn && failure.code !== 'SHUTTING_DOWN' && failure.code !== 'CLOSED')
+    const hasLeft = failure.code === 'SHUTTING_DOWN' || failure.code === 'CLOSED';
+    if (isOwn && !hasLeft && (attempts.isLate || !isUnserved(failure)))
       return attempts.final(failure);
     const mayDuplicate = attempts.isUncertain && !this.#isRepeatable && !this.#unanswered;
     return mayDuplicate || this.#signal?.aborted ? attempts.unavailable(failure) : undefined;
@@ -128,20 +190,43 @@ class StreamCall implements RoutedCall<object> {
     return !this.isWrite || this.#name === 'upgrade' || this.#name === 'changeGroup';
   }
 
-  #send(node: Target, isTicketed: boolean): Promise<object> {
-    const canRepeat = this.#isRepeatable;
-    const timeoutMs = canRepeat ? attemptMs : isTicketed ? ticketedAttemptMs : holdMs;
-    const failsOver = this.isWrite && (canRepeat || isTicketed);
-    const target = { log: this.log, node, timeoutMs, isTicketed, failsOver };
+  #send(node: Target, isTicketed: boolean, attempts: Attempts): Promise<object> {
+    const [{ log }, canRepeat, isLocal] = [this, this.#isRepeatable, typeof node !== 'string'];
+    const attemptMsMax = canRepeat ? attemptMs : isTicketed ? ticketedAttemptMs : holdMs;
+    const target: RelayTarget = {
+      log,
+      node,
+      timeoutMs: isLocal ? attemptMsMax : attempts.limit(attemptMsMax),
+      isTicketed,
+      failsOver: this.isWrite && (canRepeat || isTicketed),
+      deadline: attempts,
+      route: typeof node !== 'string' && this.isWrite ? node.route : undefined,
+      isCombined: !isLocal && this.#place?.lane.isBusy === true,
+    };
+    if (this.#place !== undefined) return this.#sendInOrder(this.#place, target, attempts);
     return this.#forwarder.relay.send(target, this.#name, this.#request, this.#signal);
+  }
+
+  #sendInOrder(place: Place, target: RelayTarget, attempts: Attempts): Promise<object> {
+    const [{ lane }, { relay }, { log, node }] = [place, this.#forwarder, target];
+    const { length } = (this.#request as RequestOf<'append'>).bytes;
+    if (!lane.admits(place, log, relay.channelFor(target, length))) {
+      return lane.wait(place).then(() => {
+        if (attempts.isFirst) attempts.restart();
+        return this.attempt(relay.router.current(log, node), attempts);
+      });
+    }
+    const reply = relay.send(target, this.#name, this.#request);
+    lane.sent(place, log, relay.channelFor(target, 0));
+    return reply;
   }
 
   /** Returns the result of the unanswered write if it has taken effect, and otherwise sends it again. */
   async #settle(unanswered: Unanswered, node: Target, attempts: Attempts): Promise<object> {
-    const results = await this.#forwarder.revoke(this.log, node, unanswered.ticket);
+    const results = await this.#forwarder.revoke(this.log, node, unanswered.ticket, attempts);
     const result = results[unanswered.slot];
     if (result !== undefined) return result;
-    // A process that was suspended may have outlived its session.
+    // A process that was suspended for minutes may have outlived its session.
     if (attempts.isLate) throw unanswered.failure;
     [this.#unanswered, attempts.isUncertain] = [undefined, false];
     return this.attempt(node, attempts);

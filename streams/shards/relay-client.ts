@@ -26,6 +26,9 @@ import {
 
 const batchedBytesMax = 16 * 2 ** 10;
 
+/** Limits the appends of one call to another node. */
+const batchBytesMax = framesMax * batchedBytesMax;
+
 /** Each node has replicas of other logs, so the leader of the default log is no better than the rest. */
 const policy: ServicePolicy = {
   service: streamsService,
@@ -46,6 +49,8 @@ const idleSessionsMax = 64;
 export interface RelayTarget extends Delivery {
   /** Whether a write gets a ticket, which requires version 5 of the log's streams. */
   readonly isTicketed?: boolean;
+  /** Whether an append of any size may share a call, because its stream has only one call in flight. */
+  readonly isCombined?: boolean;
 }
 
 /** A write with an unknown outcome, which revoking its ticket determines. */
@@ -69,6 +74,7 @@ export class Unanswered extends Error {
 /** The writes of one call. */
 interface Batch {
   readonly target: RelayTarget;
+  bytes: number;
   readonly writes: (Frame & {
     resolve(this: void, result: object): void;
     reject(this: void, error: unknown): void;
@@ -114,6 +120,13 @@ export class RelayClient {
     return this.#read(target, name, request);
   }
 
+  /** The channel on which an append of this size would follow the previous ones in order; see append-lane.ts. */
+  channelFor(target: RelayTarget, bytes: number): object | undefined {
+    if (typeof target.node !== 'string') return target.route;
+    const open = this.#batches.get(target.log);
+    return open !== undefined && canJoin(open, target, bytes) ? open : undefined;
+  }
+
   /** Beyond the limit, the fields of `poll` make the call return at once. */
   #wait<Result extends object>(
     target: RelayTarget,
@@ -148,16 +161,17 @@ export class RelayClient {
 
   /** Writes to one log are sent in the order of the calls. */
   #write(target: RelayTarget, tag: Operation, value: object): Promise<object> {
-    const isSmall = tag === 'append' && (value as Write<unknown>).bytes.length <= batchedBytesMax;
+    const bytes = tag === 'append' ? (value as Write<unknown>).bytes.length : Infinity;
     const open = this.#batches.get(target.log);
-    const isJoining = isSmall && open !== undefined && canJoin(open, target);
+    const isJoining = open !== undefined && canJoin(open, target, bytes);
     if (open !== undefined && !isJoining) this.#flush(open);
-    const batch: Batch = isJoining ? open : { target, writes: [] };
+    const batch: Batch = isJoining ? open : { target, bytes: 0, writes: [] };
+    batch.bytes += bytes;
     return new Promise((resolve, reject) => {
       batch.writes.push({ tag, value, resolve, reject });
       if (isJoining) return;
       this.#batches.set(target.log, batch);
-      if (isSmall) this.router.caller.clock.soon(() => this.#flush(batch));
+      if (isBatched(target, bytes)) this.router.caller.clock.soon(() => this.#flush(batch));
       else this.#flush(batch);
     });
   }
@@ -233,8 +247,15 @@ const noReply: Frame = {
   },
 };
 
-function canJoin({ target, writes }: Batch, { node, timeoutMs, isTicketed }: RelayTarget): boolean {
-  const isSame =
-    target.node === node && target.timeoutMs === timeoutMs && target.isTicketed === isTicketed;
-  return isSame && writes.length < (typeof node === 'string' ? framesMax : localFramesMax);
+function isBatched({ isCombined }: RelayTarget, bytes: number): boolean {
+  return bytes <= (isCombined === true ? batchBytesMax / 2 : batchedBytesMax);
+}
+
+function canJoin(batch: Batch, later: RelayTarget, bytes: number): boolean {
+  const { node, timeoutMs, isTicketed, route } = batch.target;
+  const isLocal = typeof node !== 'string';
+  if (node !== later.node || isTicketed !== later.isTicketed) return false;
+  if (isLocal ? route !== later.route : timeoutMs !== later.timeoutMs) return false;
+  if (batch.writes.length >= (isLocal ? localFramesMax : framesMax)) return false;
+  return isBatched(later, bytes) && batch.bytes + bytes <= batchBytesMax;
 }

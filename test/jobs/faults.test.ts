@@ -160,6 +160,7 @@ t.test('a call is not repeated after a pause in which its session has expired', 
     id: 'n1',
     isUsable: true,
     isOwner: false,
+    route: {},
     onTakeover() {},
     async call() {
       if ((attempts += 1) > 1) return Buffer.from('{"outcomes":[]}');

@@ -17,6 +17,7 @@ export class HostedRecords {
     const host = (this.#host = on instanceof Host ? on : new Host(on, logger));
     this.#records = new RecordHost(host, options);
     this.relay = {
+      route: this,
       id: host.node ?? 'host',
       isUsable: true,
       isOwner: true,

@@ -19,7 +19,11 @@ export const incarnationMutations: readonly Mutation[] = [
     'incarnations are admitted',
     'newcomer-admits-itself',
     'counts an incarnation for the commit of its own admission',
-    ['return settled !== undefined && isCurrent(settled, peer, incarnation)', 'return true'],
+    [
+      'return settled !== undefined && isCurrent(settled, peer, incarnation)',
+      'return true',
+      'isAdmittedPeer',
+    ],
   ),
   breaks(
     'incarnations are admitted',

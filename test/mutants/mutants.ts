@@ -14,6 +14,7 @@ import { machineMutations } from './machine-mutants.js';
 import { memberMutations } from './members-mutants.js';
 import type { Mutation } from './mutation.js';
 import { operatorMutations } from './operator-mutants.js';
+import { orderMutations } from './order-mutants.js';
 import { raftMutations } from './raft-mutants.js';
 import { repairMutations } from './repair-mutants.js';
 import { restoreMutations } from './restore-mutants.js';
@@ -286,6 +287,12 @@ export const areas: readonly Area[] = [
     mutations: hostMutations,
     isCore: false,
     tests: ['host/supervisor.test.js', 'host/outages.test.js'],
+  },
+  {
+    name: 'order',
+    mutations: orderMutations,
+    isCore: false,
+    tests: ['order/appends.test.js', 'order/deadlines.test.js', 'order/simulation.slow.js'],
   },
   {
     name: 'jobs',

@@ -123,6 +123,8 @@ export const rules = {
   'a directory has one writer': 'also across containers, and without the native addon',
   'a call takes effect once across a takeover': 'of a directory, or a failure of its gateway',
   'processes carry on without their owner': 'whether it exits or is killed',
+  'calls take effect in their order': 'on one key or stream, also if they are not awaited',
+  'a call has one deadline': 'against which a pause of its own process does not count',
   'a replica is reopened after a failure':
     'of a built-in machine, and never while the last one is open',
   'a takeover keeps the options': 'and introduces none that deletes data',

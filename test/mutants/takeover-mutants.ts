@@ -28,8 +28,8 @@ export const takeoverMutations: readonly Mutation[] = [
     'checkSession',
   ]),
   breaks(once, 'lost-write-has-no-outcome', 'treats a write to a dead owner as never sent', [
-    'this.channel.abandon(reason, this.isBound)',
-    'this.channel.abandon(reason, false)',
+    'this.#held.clear(); this.channel.abandon(reason, this.isBound)',
+    'this.#held.clear(); this.channel.abandon(reason, false)',
     'Route',
   ]),
   breaks(
@@ -43,8 +43,8 @@ export const takeoverMutations: readonly Mutation[] = [
     ],
   ),
   breaks(carriesOn, 'departure-is-final', 'fails a stream call whose owner has left', [
-    "failure.code !== 'SHUTTING_DOWN' && failure.code !== 'CLOSED'",
-    'true',
+    "failure.code === 'SHUTTING_DOWN' || failure.code === 'CLOSED'",
+    'false',
     'StreamCall',
   ]),
   breaks(carriesOn, 'successor-not-awaited', 'stops serving before a successor has loaded', [

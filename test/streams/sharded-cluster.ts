@@ -12,6 +12,10 @@ export class ShardedCluster {
   readonly admin;
   /** Decides whether the reply to a relayed call is lost after the call has taken effect. */
   losesReply: (call: RelayedCall) => boolean = () => false;
+  /** Holds a relayed call back before it takes effect. */
+  delayOf: (call: RelayedCall) => Promise<void> | undefined = () => undefined;
+  /** Decides whether a call that was held back is lost. */
+  drops: (call: RelayedCall) => boolean = () => false;
   readonly #options: StreamsOptions;
   readonly #streams = new Map<string, Streams>();
 
@@ -84,6 +88,9 @@ export class ShardedCluster {
       });
     const register: RelayHost['register'] = (name, handler) =>
       service.relays.register(name, async (call, signal) => {
+        const delay = this.delayOf(call);
+        if (delay !== undefined) await delay;
+        if (delay !== undefined && this.drops(call)) return Buffer.alloc(0);
         const reply = await handler(call, signal);
         if (!this.losesReply(call)) return reply;
         throw new LogLogError('UNAVAILABLE', 'the connection was lost', { outcome: 'unknown' });
