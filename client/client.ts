@@ -1,4 +1,5 @@
 /** The client's public face: the same over gRPC and in one process. Start reading here. */
+import { keepingAlive } from '../common/keep-alive.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
 import type { Entry } from '../proto/entries.js';
 import { LogLogError } from '../proto/errors.js';
@@ -87,6 +88,8 @@ export function defaultLogView({ seeds, clusterId, ...environment }: ClientOptio
 /** What machines and sharded streams need beyond the public API. */
 export interface ClientInternals {
   isClosed(): boolean;
+  /** Resolves when the appends so far have settled, also those of writers and named logs. */
+  settled(): Promise<unknown>;
   /** The id of the node that runs in this process. */
   readonly localNode: string | undefined;
   readonly view: Pick<ClusterView, 'leader' | 'refresh'>;
@@ -152,13 +155,19 @@ export class Client {
       localNode: cluster.environment.localNode,
       view: cluster,
       isClosed: () => this.#isClosed,
+      settled: () =>
+        Promise.allSettled([
+          this.#appender.settled(),
+          ...[...this.#writers].map((writer) => writer.flush()),
+          ...this.#children.map((child) => child[internal].settled()),
+        ]),
       openLog: (name) => named.open(name),
       createLog: (creation, limits = {}) =>
         this.#within('creating the log', limits, (signal) => createLog(root, creation, signal)),
       deleteLog: (name, owner, limits = {}) =>
         this.#within('deleting the log', limits, (signal) => deleteLog(root, name, owner, signal)),
       relay: (call, limits = {}) =>
-        this.#within('relaying a call', limits, (signal) => relay(root, cluster, call, signal)),
+        this.#inScope('relaying a call', limits, (signal) => relay(root, cluster, call, signal)),
       reportState: (request, limits) =>
         this.#askLeader(cluster, limits, {
           what: 'reporting the size of the state',
@@ -219,8 +228,11 @@ export class Client {
     try {
       checkOptions('append', options, appendOptionTypes);
       const { key } = options;
-      if (key === undefined) return this.#appender.append('data', data, options);
-      return this.#appender.appendKeyed(key, data, options);
+      const appended =
+        key === undefined
+          ? this.#appender.append('data', data, options)
+          : this.#appender.appendKeyed(key, data, options);
+      return keepingAlive(appended, this.environment);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -241,7 +253,10 @@ export class Client {
   ): Promise<Pick<Appended, 'offset' | 'end'>> {
     checkOptions('fence', options, fenceOptionTypes);
     const entry = checkToken(token);
-    const { offset, end } = await this.#appender.append('fence', entry, options);
+    const { offset, end } = await keepingAlive(
+      this.#appender.append('fence', entry, options),
+      this.environment,
+    );
     return { offset, end };
   }
 
@@ -334,9 +349,10 @@ export class Client {
     const timeoutMs = options.timeoutMs ?? callTimeoutMsDefault + waitMs;
     const isLookup = (options as LookupOption)[asLookup];
     const request = { offset, limit, waitMs, ...(isLookup && { isLookup }) };
-    return this.#within('reading a page', { ...options, timeoutMs }, (signal) =>
+    const page = this.#inScope('reading a page', { ...options, timeoutMs }, (signal) =>
       readPage(this.#cluster, this.#bounds, request, routeTo(node), signal),
     );
+    return waitMs > 0 ? page : keepingAlive(page, this.environment);
   }
 
   /**
@@ -497,8 +513,7 @@ export class Client {
     const { clock } = this.#cluster.environment;
     const timer = clock.after(timeoutMs, () => this.#appender.end(closed));
     this.#named.retire(this);
-    const children = this.#cluster === this.#named.root ? this.#named.clients : [];
-    const parts = [...this.#writers, ...children].map((part) => part.close({ timeoutMs }));
+    const parts = [...this.#writers, ...this.#children].map((part) => part.close({ timeoutMs }));
     const [closings] = await Promise.all([Promise.allSettled(parts), this.#appender.close(closed)]);
     timer.cancel();
     this.#appender.end(closed);
@@ -512,6 +527,10 @@ export class Client {
     return this.close();
   }
 
+  get #children(): Client[] {
+    return this.#cluster === this.#named.root ? this.#named.clients : [];
+  }
+
   #askLeader<Answer>(
     cluster: ClusterView,
     limits: Limits,
@@ -523,7 +542,12 @@ export class Client {
   }
 
   /** Runs a call that ends at its deadline, at its caller's signal, or with the client. */
-  async #within<T>(
+  #within<T>(what: string, limits: Limits, run: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    return keepingAlive(this.#inScope(what, limits, run), this.environment);
+  }
+
+  /** For a call that may be a long poll. */
+  async #inScope<T>(
     what: string,
     { timeoutMs = callTimeoutMsDefault, signal }: Limits,
     run: (signal: AbortSignal) => Promise<T>,

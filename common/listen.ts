@@ -1,6 +1,7 @@
 /** Binding a server to an address, with errors that name it. */
 import type { Server } from 'node:net';
 import { assert, LogLogError } from '../proto/errors.js';
+import { addEmitter } from './keep-alive.js';
 import type { Logger } from './logger.js';
 
 export interface ListenAddress {
@@ -24,6 +25,7 @@ export async function listen(server: Server, at: ListenAddress, logger: Logger):
       },
     );
   });
+  addEmitter(server.on('connection', (socket) => addEmitter(socket)));
   // Emitted if the process has run out of file descriptors, for example: keep listening.
   server.on('error', (error) => logger.error({ err: error }, 'connection not accepted'));
   const address = server.address();

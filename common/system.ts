@@ -3,6 +3,7 @@ import { randomBytes, randomInt } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import timers from 'node:timers';
 import type { Clock, RandomSource } from './clock.js';
+import { addHandle, removeHandle } from './keep-alive.js';
 
 // Taken now, because the fake timers of an application's tests would otherwise stop the client.
 const { setTimeout, clearTimeout, setImmediate } = timers;
@@ -18,8 +19,17 @@ export const systemClock: Clock = {
   wallMs: () => now(),
   monotonicMs: () => performance.now(),
   after(delayMs, run) {
-    const timer = setTimeout(run, delayMs);
-    return { cancel: () => clearTimeout(timer) };
+    const timer = setTimeout(() => {
+      removeHandle(timer);
+      run();
+    }, delayMs);
+    addHandle(timer);
+    return {
+      cancel() {
+        removeHandle(timer);
+        clearTimeout(timer);
+      },
+    };
   },
   soon: (run) => void setImmediate(run),
 };

@@ -1,6 +1,7 @@
 /** One call that gives an application a node or client, and its streams. */
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
+import { keepingAlive } from '../common/keep-alive.js';
 import type { Keys } from '../records/keys/keys.js';
 import type { Locks } from '../records/locks/locks.js';
 import { sharedAcrossCopies } from '../proto/copies.js';
@@ -47,8 +48,8 @@ const registry = sharedAcrossCopies<Registry>('instances', () => ({
 
 /**
  * Opens a data directory, which any number of processes can share, or connects to a cluster. The LOGLOG_* variables
- * override the options. Calls with the same directory share one instance, also across hot reloads. SIGTERM and SIGINT
- * close it.
+ * override the options. Calls with the same directory share one instance, also across hot reloads. After SIGTERM or SIGINT,
+ * it takes no new jobs and no longer keeps the process alive.
  *
  * ```js
  * import { open } from '@loglog/loglog';
@@ -95,12 +96,12 @@ async function start(
   onClosed: () => void,
 ): Promise<Shared> {
   const { temporary = false, handleSignals = !temporary } = options;
-  const running = await startInstance(settings, temporary);
-  const { node, client, streams, records, logger } = running;
+  const running = await keepingAlive(startInstance(settings, temporary));
+  const { node, client, streams, records, logger, departure } = running;
   const close = (): Promise<void> => {
     // The host's own signal handler may call this, and must not cut the jobs short.
     const finished = handleSignals ? registry.signals.jobsFinished : undefined;
-    const closing = finished?.then(() => running.close()) ?? running.close();
+    const closing = keepingAlive(finished?.then(() => running.close()) ?? running.close());
     shared.closed ??= Promise.allSettled([closing]).then(() => {
       unlisten?.();
       onClosed();
@@ -112,7 +113,7 @@ async function start(
   const finishJobs = (limits: { readonly signal: AbortSignal }): Promise<unknown> =>
     Promise.all([streams[internal].finishJobs(limits), records.finish(limits.signal)]);
   const unlisten = handleSignals
-    ? registry.signals.add({ endLiveReaders, finishJobs, close })
+    ? registry.signals.add({ endLiveReaders, finishJobs, close, departure })
     : undefined;
   const shared: Shared = {
     instance: { streams, locks, keys, client, node, close, [Symbol.asyncDispose]: close },

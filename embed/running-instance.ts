@@ -4,6 +4,7 @@ import type { ConnectOptions } from '../client/connect.js';
 import { connect } from '../client/connect.js';
 import { internal } from '../client/internal.js';
 import { realPathOf } from '../common/directories.js';
+import { withinLimits } from '../common/call-scope.js';
 import type { Logger } from '../common/logger.js';
 import { systemClock } from '../common/system.js';
 import { loadTracing } from '../common/tracing.js';
@@ -20,6 +21,7 @@ import type { Attachment } from './directory/attachment.js';
 import { Node } from './embedded-node.js';
 import type { OpenSettings } from './open-settings.js';
 import { processWarnings } from './process-warnings.js';
+import type { Departure } from './shutdown-signals.js';
 
 /** For each of the two waits in `close`: for stream writes, and for appends of the client. */
 const drainMs = 1000;
@@ -34,6 +36,7 @@ export interface RunningInstance {
   readonly streams: Streams;
   readonly records: Records;
   readonly logger: Logger;
+  readonly departure: Departure;
   /** Set if the instance has closed itself. */
   failure?: LogLogError;
   close(): Promise<void>;
@@ -52,10 +55,12 @@ export async function startInstance(
   const cleanup = new Cleanup();
   try {
     let node: Node | undefined;
+    let removeTemporary: (() => Promise<void>) | undefined;
     let attached: { directory: string; attachment: Attachment } | undefined;
     if ('directory' in backend) {
       const temporary = isTemporary ? await createTemporary() : undefined;
-      cleanup.add(() => temporary?.remove());
+      removeTemporary = async () => temporary?.remove();
+      cleanup.add(removeTemporary);
       // A deployment may remove or redirect a symbolic link while the process runs.
       const directory = realPathOf(temporary?.directory ?? backend.directory);
       await loadTracing();
@@ -80,7 +85,21 @@ export async function startInstance(
       // Nothing can be saved to a deleted directory.
       return instance.failure === undefined ? closing : closing.catch(() => undefined);
     };
-    const instance: RunningInstance = { node, client, streams, records, logger, close };
+    const flushClient = (): Promise<unknown> =>
+      withinLimits(systemClock, 'flushing', { timeoutMs: drainMs }, () =>
+        client[internal].settled(),
+      );
+    const departure: Departure = {
+      handOver: async () => attached?.attachment.handOver(),
+      flush: () =>
+        Promise.allSettled([records.drain(), streams[internal].drain(drainMs), flushClient()]),
+      async leave() {
+        await attached?.attachment.close();
+        await removeTemporary?.();
+      },
+      endFollowers: streams[internal].endFollowers,
+    };
+    const instance: RunningInstance = { node, client, streams, records, logger, departure, close };
     if (attached !== undefined) void closeIfLost(instance, attached.directory, attached.attachment);
     return instance;
   } catch (error) {

@@ -1,23 +1,56 @@
-/** Closes the instances of `open` on SIGTERM and SIGINT, without changing whether the process then exits. */
+/**
+ * What the instances of `open` do on SIGTERM and SIGINT. They take no new jobs, and hand their directories over if another
+ * process can take them. All other calls keep working, and LogLog does not change whether the process exits:
+ *
+ * - If the application has no handler, the signal is raised again once the running jobs have ended.
+ * - If it has one, LogLog no longer keeps the process alive, and closes when nothing else does.
+ */
 import { constants } from 'node:os';
+import { withinLimits } from '../common/call-scope.js';
+import type { Timer } from '../common/clock.js';
+import { keepingAlive } from '../common/keep-alive.js';
 import { systemClock } from '../common/system.js';
 import { noteTermination } from '../common/termination.js';
+import { IdleProcess } from './idle-process.js';
 
 export interface Stoppable {
-  /** Live readers would keep the host's HTTP server open. */
+  /** Ends the live readers of HTTP requests, which would keep the host's server open. */
   endLiveReaders(): void;
   /** Stops the workers, and gives their running handlers the default time of `worker.close`. */
   finishJobs(options: { readonly signal: AbortSignal }): Promise<unknown>;
   close(): Promise<void>;
+  /** An instance of a release before 0.10.0 lacks it, and can only be closed. */
+  readonly departure?: Departure;
+}
+
+/** The steps of an instance before its process ends. Calls do not fail because of them. */
+export interface Departure {
+  /** Resolves when another process serves the directory, or none can. */
+  handOver(): Promise<void>;
+  /** Waits briefly for the writes in progress. */
+  flush(): Promise<unknown>;
+  /** Stops the node if it runs here. Later calls wait until their deadlines. */
+  leave(): Promise<void>;
+  /** Fails the application's own live readers with CLOSED. */
+  endFollowers(): void;
 }
 
 const signals = ['SIGTERM', 'SIGINT'] as const;
 
-/** A host with its own handler has this long after the last job to finish its requests. */
-const hostGraceMs = 2000;
+/** A follower may be feeding a response, for which `server.close` would wait without end. It has this long after the last job. */
+const followersMsMax = 20_000;
+
+/** An instance without a `departure` keeps the process alive, so it is closed this long after the last job. */
+const earlierReleaseMs = 2000;
+
+/** The successor of an owner has 3 s to load. */
+const handoverMsMax = 3500;
+
+/** How long a process without a handler waits for a moment without calls, in which its exit interrupts the fewest requests. */
+const quietMsMax = 1000;
 
 /** A disk that hangs must not keep the process. */
-const exitMsMax = 4500;
+const exitMsMax = 4900;
 
 /** A SIGINT so long after the first is a second Ctrl-C, and was not forwarded by a package manager. */
 const repeatMsMin = 1000;
@@ -26,10 +59,13 @@ export class ShutdownSignals {
   readonly #running = new Set<Stoppable>();
   /** After a signal, `open` must not start a closed instance again. */
   isStopping = false;
-  /** Set by a signal. Resolves when the running jobs have ended. */
+  /** Set by a signal. Resolves when the running jobs have ended, and the directories have been handed over. */
   jobsFinished: Promise<unknown> | undefined;
   readonly #jobs = new AbortController();
+  readonly #idle = new IdleProcess();
   #signalledMs: number | undefined;
+  #isExiting = false;
+  #followersTimer: Timer | undefined;
 
   /** Returns a function that undoes it. */
   add(instance: Stoppable): () => void {
@@ -39,7 +75,10 @@ export class ShutdownSignals {
     this.#running.add(instance);
     return () => {
       this.#running.delete(instance);
-      if (this.#running.size === 0) this.#unlisten();
+      if (this.#running.size > 0) return;
+      this.#unlisten();
+      this.#followersTimer?.cancel();
+      this.#idle.stop();
     };
   }
 
@@ -47,36 +86,76 @@ export class ShutdownSignals {
     // This may run again: package managers forward signals, and NestJS raises its signal anew when it is done.
     this.isStopping = true;
     noteTermination();
+    this.#idle.start();
     const running = [...this.#running];
     for (const instance of running) instance.endLiveReaders();
     this.#signalledMs ??= systemClock.monotonicMs();
     if (signal === 'SIGINT' && systemClock.monotonicMs() - this.#signalledMs >= repeatMsMin)
       this.#jobs.abort();
-    const finished = Promise.allSettled(
-      running.map((each) => each.finishJobs({ signal: this.#jobs.signal })),
+    const finished = this.#onAll((each) => each.finishJobs({ signal: this.#jobs.signal }));
+    const handedOver = upTo(
+      handoverMsMax,
+      this.#onAll((each) => each.departure?.handOver()),
     );
-    this.jobsFinished = finished;
-    const close = (): Promise<unknown> => Promise.allSettled(running.map((each) => each.close()));
-    if (process.listenerCount(signal) > 1 + passiveListeners()) {
-      void finished.then(() => systemClock.after(hostGraceMs, () => void close()));
-      return;
-    }
+    this.jobsFinished = keepingAlive(Promise.all([finished, handedOver]));
+    if (process.listenerCount(signal) > 1 + passiveListeners())
+      void this.jobsFinished.then(() => this.#release());
+    else void finished.then(() => this.#exit(signal, handedOver));
+  };
+
+  /** The application ends the process, or lets it end. */
+  #release(): void {
+    if (this.#running.size === 0 || this.#isExiting) return;
+    for (const each of this.#running)
+      if (each.departure === undefined)
+        systemClock.after(earlierReleaseMs, () => void each.close().catch(() => undefined));
+    this.#followersTimer ??= systemClock.after(followersMsMax, () => {
+      for (const { departure } of this.#running) departure?.endFollowers();
+    });
+    this.#idle.release(() => {
+      // The node stops first, because a follower that nothing catches ends the process as soon as it fails.
+      void this.#onAll(async (each) => {
+        await each.departure?.flush();
+        await each.departure?.leave();
+      }).then(() => this.#onAll((each) => each.close()));
+    });
+  }
+
+  /** The application is still serving, so no instance is closed under it. */
+  async #exit(signal: NodeJS.Signals, handedOver: Promise<unknown>): Promise<void> {
     const exit = (): void => {
       this.#unlisten();
       process.kill(process.pid, signal);
       // The kernel ignores the default action in the first process of a container.
       systemClock.after(100, () => process.exit(128 + constants.signals[signal]));
     };
-    void finished.then(() => {
-      systemClock.after(exitMsMax, exit);
-      // Process warnings, such as the last counts of suppressed failures, are printed on the next tick.
-      return close().then(() => systemClock.soon(exit));
-    });
-  };
+    // An earlier signal may have released the process, which would now end with status 0.
+    this.#idle.retain();
+    this.#isExiting = true;
+    systemClock.after(exitMsMax, exit);
+    await handedOver;
+    const flushed = this.#onAll((each) => each.departure?.flush());
+    const quiet = flushed.then(() => this.#idle.withoutCalls());
+    await Promise.all([flushed, upTo(quietMsMax, quiet)]);
+    await this.#onAll((each) => each.departure?.leave() ?? each.close());
+    // Process warnings, such as the last counts of suppressed failures, are printed on the next tick.
+    systemClock.soon(exit);
+  }
+
+  #onAll(step: (instance: Stoppable) => Promise<unknown> | undefined): Promise<unknown> {
+    return Promise.allSettled([...this.#running].map(async (each) => step(each)));
+  }
 
   #unlisten(): void {
     for (const signal of signals) process.off(signal, this.#onSignal);
   }
+}
+
+/** Resolves with the work, or after the timeout. */
+function upTo(timeoutMs: number, work: Promise<unknown>): Promise<unknown> {
+  return withinLimits(systemClock, 'the shutdown', { timeoutMs }, () => work).catch(
+    () => undefined,
+  );
 }
 
 /** The package signal-exit, versions 3 and 4, listens too, but ends the process only if there is no other listener. */

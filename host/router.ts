@@ -9,6 +9,7 @@
 import { Scope } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
+import { keepingAlive } from '../common/keep-alive.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import type { LocalCall, LocalRelay } from '../proto/local-relay.js';
 import type { ListLogsReply } from '../proto/logs.js';
@@ -47,6 +48,8 @@ export interface RoutedCall<Result> {
   /** No attempt begins later. */
   readonly timeoutMs: number;
   readonly isWrite: boolean;
+  /** Whether it is a long poll or other background work, which must not keep the process alive after a signal. */
+  readonly isBackground?: boolean;
   /** Returns undefined if this thread has no replica of the log. */
   attemptInThread?(): Promise<Result> | undefined;
   /** Sends the call. If `attempts.isUncertain`, it must keep a write from taking effect twice. */
@@ -104,7 +107,12 @@ export class Router {
     return this.#local?.isUsable === true ? this.#local : undefined;
   }
 
-  async run<Result>(call: RoutedCall<Result>, caller = this.caller): Promise<Result> {
+  run<Result>(call: RoutedCall<Result>, caller = this.caller): Promise<Result> {
+    const result = this.#run(call, caller);
+    return call.isBackground === true ? result : keepingAlive(result, this.#client.environment);
+  }
+
+  async #run<Result>(call: RoutedCall<Result>, caller: Caller): Promise<Result> {
     const { log, isWrite } = call;
     const attempts = new Attempts(caller, call.timeoutMs, log);
     for (attempts.checkOpen(); ;) {

@@ -9,6 +9,7 @@ import { callOptionTypes, deferred, Scope, withinLimits } from '../common/call-s
 import type { Deferred } from '../common/call-scope.js';
 import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
+import { keepingAlive } from '../common/keep-alive.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
 import type { ChainPoint } from '../proto/chain-point.js';
 import { asLogLogError, LogLogError, withOutcome } from '../proto/errors.js';
@@ -501,7 +502,8 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     const reason = this.#closed ?? this.#stopped?.reason;
     if (reason !== undefined) return Promise.reject(reason);
     const { timeoutMs = submitTimeoutMsDefault, signal } = options;
-    return this.#pending.submit(command, { timeoutMs, signal }, treatment);
+    const result = this.#pending.submit(command, { timeoutMs, signal }, treatment);
+    return keepingAlive(result, this.#client.environment);
   }
 
   /** The leader reserves space for the snapshot of a closed machine too. Closing the store reports its failures. */
@@ -570,7 +572,14 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     work: (signal: AbortSignal) => Promise<void>,
   ): Promise<void> {
     const { timeoutMs = submitTimeoutMsDefault, signal } = options;
-    const { clock } = this.#client.environment;
-    return withinLimits(clock, what, { timeoutMs, signal }, work, this.#scope.signal);
+    const { environment } = this.#client;
+    const done = withinLimits(
+      environment.clock,
+      what,
+      { timeoutMs, signal },
+      work,
+      this.#scope.signal,
+    );
+    return keepingAlive(done, environment);
   }
 }

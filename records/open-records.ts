@@ -18,6 +18,8 @@ export interface Records {
    * of a worker that the application is closing. Never rejects.
    */
   finish(signal: AbortSignal): Promise<void>;
+  /** Waits briefly for the writes in progress. */
+  drain(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -36,6 +38,7 @@ export function openRecords(client: Client, logger: Logger): Records {
         );
       } while (running.hasAwaitedJobs && !signal.aborted);
     },
+    drain: () => records.drain(drainMs),
     close: () => records.close(drainMs),
   };
 }

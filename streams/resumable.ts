@@ -3,7 +3,7 @@ import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../common/option-types.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import type { PipeStartOption, StreamPipeOptions } from './api/call-arguments.js';
-import { createTypes, invalid, startsAt } from './api/call-arguments.js';
+import { createTypes, endsOnSignal, invalid, startsAt } from './api/call-arguments.js';
 import type { Streams } from './streams.js';
 
 export interface ResumableOptions {
@@ -173,7 +173,8 @@ function follow(
   writing?: Promise<unknown>,
 ): ReadableStream<string> {
   const cancelled = new AbortController();
-  const chunks = streams.read(path, { from, follow: true, signal: cancelled.signal });
+  const options = { from, follow: true, signal: cancelled.signal, [endsOnSignal]: true };
+  const chunks = streams.read(path, options);
   let left = skip;
   const pull = async (controller: ReadableStreamDefaultController<string>): Promise<void> => {
     for (;;) {

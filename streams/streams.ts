@@ -79,11 +79,12 @@ export class Streams {
     listWithUsage: (options: StreamListOptions): AsyncGenerator<ListedWithUsage, void> =>
       list(this.#service, options, true),
     service: (): StreamService => this.#service,
-    /** Like `read`, but `endLiveReaders` does not end it. */
+    /** Like `read`, but `endFollowers` does not end it. */
     readUntilClosed: (
       path: string,
       options: StreamReadOptions,
     ): AsyncGenerator<StreamChunk, void> => read(this.#service, path, options, true),
+    endFollowers: (): void => this.#service.ownFollowers.close(),
     endLiveReaders: (): void => this.#service.followers.close(),
     finishJobs: (options: CallOptions): Promise<unknown> =>
       Promise.all([...this.#service.workers].map((worker) => worker.close(options))),
@@ -219,7 +220,7 @@ export class Streams {
   }
 
   /**
-   * Appends atomically, and resolves when the data is durable. Concurrent calls are not ordered; `pipe` is.
+   * Appends atomically, and resolves when the data is durable. The calls of one process take effect in their order.
    *
    * ```js
    * const { nextOffset } = await streams.append('orders', { item: 'tea' });

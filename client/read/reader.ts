@@ -2,6 +2,7 @@
 import type { Batch, BatchHeader } from '../../proto/batch.js';
 import type { ChainPoint } from '../../proto/chain-point.js';
 import type { OptionTypes } from '../../common/option-types.js';
+import { keepingAlive } from '../../common/keep-alive.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
 import type { Entry } from '../../proto/entries.js';
 import { entriesOf } from '../../proto/entries.js';
@@ -112,10 +113,13 @@ export class Reader implements AsyncIterableIterator<Entry> {
   #page: Iterator<Entry> = [].values();
   /** Calls of `next` that wait for a page; each waits for the call before it. */
   #waiting = 0;
+  /** Undefined for a follower, which must not keep the process alive after a signal. */
+  readonly #environment: ClusterView['environment'] | undefined;
   #lastWaiting: Promise<unknown> = Promise.resolve();
 
   constructor(cluster: ClusterView, bounds: LogBounds, options: ReadOptions, scope: Scope) {
     this.#scope = scope;
+    this.#environment = options.follow === true ? undefined : cluster.environment;
     this.#pages = pagesOf(cluster, bounds, options, scope);
   }
 
@@ -131,7 +135,7 @@ export class Reader implements AsyncIterableIterator<Entry> {
     this.#waiting += 1;
     const later = this.#lastWaiting.then(() => this.#nextOfPages());
     this.#lastWaiting = later.catch(() => {});
-    return later;
+    return this.#environment === undefined ? later : keepingAlive(later, this.#environment);
   }
 
   // The generator alone would wait for the page that a pending next() waits for.

@@ -6,6 +6,7 @@ import type { SecureContext } from 'node:tls';
 import { checkServerIdentity, createSecureContext } from 'node:tls';
 import type { TlsPaths } from '../../common/certificates.js';
 import { isHalfRenewed, readCertificates } from '../../common/certificates.js';
+import { addEmitter } from '../../common/keep-alive.js';
 import { LiveFiles } from '../../common/live-files.js';
 import { quiet } from '../../common/logger.js';
 import type { OptionTypes } from '../../common/option-types.js';
@@ -35,14 +36,21 @@ export type CredentialsFor = (address: string) => {
 /** Throws CONFIG_INVALID for files that are missing or wrong. */
 export function channelCredentials(tls: ClientTls | undefined): CredentialsFor {
   if (tls === undefined) {
-    const insecure = { credentials: credentials.createInsecure(), options: {} };
+    const insecure = {
+      credentials: new OwnCredentials(() => credentials.createInsecure(), false),
+      options: {},
+    };
     return () => insecure;
   }
   const currentContext = liveContext(tls);
   return (address) => {
     const name = tls.serverName ?? /^\[?(.*?)\]?:\d+$/.exec(address)?.[1] ?? address;
+    const current = (): ChannelCredentials =>
+      credentials.createFromSecureContext(currentContext(), {
+        checkServerIdentity: (_host, peer) => checkServerIdentity(name, peer),
+      });
     return {
-      credentials: new RenewingCredentials(currentContext, name),
+      credentials: new OwnCredentials(current, true),
       options: { 'grpc.ssl_target_name_override': isIP(name) === 0 ? name : nameOfAddresses },
     };
   };
@@ -71,21 +79,22 @@ function liveContext(tls: ClientTls): () => SecureContext {
 }
 
 /**
- * Checks the files before each handshake. The file watcher of grpc-js only polls, and discards the last valid
- * certificate when it reads the files in the middle of a renewal.
+ * Gets the current credentials before each handshake. The file watcher of grpc-js only polls, and discards the last valid
+ * certificate when it reads the files in the middle of a renewal. It is also the only way to the socket, which must not
+ * keep the process alive after a signal.
  */
-class RenewingCredentials extends ChannelCredentials {
-  readonly #currentContext: () => SecureContext;
-  readonly #serverName: string;
+class OwnCredentials extends ChannelCredentials {
+  readonly #current: () => ChannelCredentials;
+  readonly #isSecure: boolean;
 
-  constructor(currentContext: () => SecureContext, serverName: string) {
+  constructor(current: () => ChannelCredentials, isSecure: boolean) {
     super();
-    this.#currentContext = currentContext;
-    this.#serverName = serverName;
+    this.#current = current;
+    this.#isSecure = isSecure;
   }
 
   override _isSecure(): boolean {
-    return true;
+    return this.#isSecure;
   }
 
   override _equals(other: ChannelCredentials): boolean {
@@ -99,10 +108,10 @@ class RenewingCredentials extends ChannelCredentials {
   ): experimental.SecureConnector {
     return {
       connect: async (socket) => {
-        const current = credentials.createFromSecureContext(this.#currentContext(), {
-          checkServerIdentity: (_host, peer) => checkServerIdentity(this.#serverName, peer),
-        });
-        return current._createSecureConnector(target, options, callCredentials).connect(socket);
+        const connector = this.#current()._createSecureConnector(target, options, callCredentials);
+        const connection = await connector.connect(socket);
+        addEmitter(connection.socket);
+        return connection;
       },
       waitForReady: async () => undefined,
       getCallCredentials: () => callCredentials,

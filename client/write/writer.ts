@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../common/clock.js';
 import type { OptionTypes } from '../../common/option-types.js';
+import { areCallsWatched, keepingAlive } from '../../common/keep-alive.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
 import { SharedTimers } from '../../common/shared-timers.js';
 import type { Entry } from '../../proto/entries.js';
@@ -175,6 +176,7 @@ export class Writer {
     submission.onSettled = this.#onSettled;
     const isBounded = this.#entryOptions.timeoutMs !== undefined || options.signal !== undefined;
     this.#producer.submit(submission, isBounded ? this.#scopeOf(submission, options) : undefined);
+    if (areCallsWatched(this.#cluster.environment)) void keepingAlive(this.#producer.settled());
     return submission;
   }
 
@@ -355,7 +357,11 @@ export class Appender {
   /** Accepts no more appends, and resolves when those so far have been answered. */
   async close(error: LogLogError): Promise<void> {
     this.#closed = error;
-    await Promise.allSettled([this.#keyed.settled(), this.#producer?.settled()]);
+    await this.settled();
+  }
+
+  settled(): Promise<unknown> {
+    return Promise.allSettled([this.#keyed.settled(), this.#producer?.settled()]);
   }
 
   end(error: LogLogError): void {

@@ -69,7 +69,11 @@ function canStartWorker(logger: Logger): boolean {
 }
 
 function inWorker(plan: Plan, logger: Logger): Contender {
-  return new WorkerThread<ToOwner, FromOwner>(nodeOptionsOf(plan).id, { plan }, logger);
+  return new WorkerThread<ToOwner, FromOwner>(
+    nodeOptionsOf(plan).id,
+    { plan },
+    logger,
+  ).releaseOnSignal();
 }
 
 async function loadNodeCode(): Promise<void> {

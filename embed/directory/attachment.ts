@@ -9,6 +9,7 @@
  * Calls are held while there is no owner. Those in flight when an owner dies fail here with an unknown outcome, and the
  * layer above retries them without duplicates: the log client by its producer, jobs and streams by their sessions.
  */
+import type { Deferred } from '../../common/call-scope.js';
 import { deferred, Scope, sleep } from '../../common/call-scope.js';
 import type { Channel } from '../../client/transport/remote-service.js';
 import { isTerminating } from '../../common/termination.js';
@@ -65,6 +66,8 @@ export class Attachment implements LocalRelay {
   #contender: Contender | undefined;
   /** Set while a link is open. */
   #current: OwnerLink | undefined;
+  /** Set from `handOver` until an owner has answered it, or replaced this one. */
+  #handover: Deferred<void> | undefined;
   #isWatching = false;
   #isLost = false;
   /** The link of the owner that has reported a full disk. */
@@ -134,6 +137,20 @@ export class Attachment implements LocalRelay {
     this.#eventListeners.add(listener);
   }
 
+  /** An owner yields if another process can take over, and keeps using the directory. Resolves when calls are served again. */
+  async handOver(): Promise<void> {
+    if (this.#handover === undefined && this.isOwner && Number(this.#parts.hold.sharers) > 0) {
+      this.#handover = deferred();
+      this.#current?.link.send({ call: 0, type: 'offer' });
+    }
+    await this.#handover?.promise;
+  }
+
+  #endHandover(): void {
+    this.#handover?.resolve();
+    this.#handover = undefined;
+  }
+
   /** An owner hands over first. Rejects if it could not close everything. Safe to call again. */
   async close(): Promise<void> {
     this.#end(new LogLogError('SHUTTING_DOWN', 'the node has stopped'));
@@ -149,6 +166,7 @@ export class Attachment implements LocalRelay {
   #end(reason: LogLogError): void {
     if (this.isUsable) this.#enter('closing', 'opening', 'served', 'waiting');
     this.#scope.abort(reason);
+    this.#endHandover();
     // Ending the reservation lets a process of an earlier release take over.
     void this.#parts.hold.cancelReservation();
     this.#contender?.stop();
@@ -307,6 +325,8 @@ export class Attachment implements LocalRelay {
         return;
       case 'prepare':
         return void this.#prepare(owner.link);
+      case 'kept':
+        return this.#endHandover();
       case 'leaving':
         this.#detach(owner.route);
         return void this.#watch();
@@ -355,6 +375,7 @@ export class Attachment implements LocalRelay {
     this.#owner = { node: ready.node, options: ready.options };
     owner.serve(this.#route);
     this.#opened.resolve();
+    this.#endHandover();
     if (this.#degradedBy !== owner.link) this.#emit(owner.link, { type: 'recovered' });
     for (const listener of this.#takeoverListeners) listener();
   }

@@ -8,6 +8,7 @@ import { chmod, chown, lstat, rename, rm, stat } from 'node:fs/promises';
 import type { Server, Socket } from 'node:net';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
+import { addEmitter } from '../../common/keep-alive.js';
 import { withShortPath } from '../../server/disk/socket-file-lock.js';
 import { connectToPipe, listenOnPipe } from './named-pipe.js';
 
@@ -94,6 +95,7 @@ async function listenOnFile(
   try {
     await restrict(unfinished, join(directory, 'identity'));
     await rename(unfinished, path);
+    addEmitter(server);
     return server;
   } catch (error) {
     server.close();

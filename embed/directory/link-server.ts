@@ -131,6 +131,7 @@ export class LinkServer {
     if (message.type === 'prepared') this.#prepared.resolve(true);
     else if (message.type === 'preparing') attached.isPreparing = true;
     else if (message.type === 'declined') attached.declined.resolve();
+    else if (message.type === 'offer') void this.#offer(attached.link);
     else if (message.type === 'yield') {
       attached.isClaiming = true;
       this.#yieldRequested.resolve();
@@ -140,6 +141,12 @@ export class LinkServer {
       this.#tellAttached();
       this.#admit(attached);
     } else attached.calls?.receive(message);
+  }
+
+  async #offer(own: LinkToProcess): Promise<void> {
+    // A successor that is ready only after the search has ended is still waiting for the lock.
+    void this.#prepared.promise.then(() => this.#yieldRequested.resolve());
+    if (!(await this.#findSuccessor())) own.send({ call: 0, type: 'kept' });
   }
 
   #tellAttached(): void {

@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import type { Server, Socket } from 'node:net';
 import { connect, createServer } from 'node:net';
+import { addEmitter } from '../../common/keep-alive.js';
 
 const secretBytes = 32;
 const handshakeMsMax = 10_000;
@@ -41,6 +42,7 @@ export async function listenOnPipe(
   try {
     await rm(file, { force: true });
     await writeFile(file, text);
+    addEmitter(server);
     return server;
   } catch (error) {
     server.close();

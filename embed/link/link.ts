@@ -4,7 +4,8 @@
  *
  * A directory's owner sends `greeting` at once, the process answers `hello`, and calls begin after `ready`. A closing owner
  * sends `prepare` to one process after another until one has `prepared`, then `leaving` to all, and closes the links once
- * it has released the lock. A process that answers `ready` with `yield` starts the same handover, and is asked first.
+ * it has released the lock. A process that answers `ready` with `yield` starts the same handover, and is asked first. After
+ * `offer`, the owner yields if a process has `prepared`, and otherwise answers `kept`.
  */
 import type { LossKind } from '../../common/directory-guard.js';
 import type { ListenAddress } from '../../common/listen.js';
@@ -45,6 +46,7 @@ export type OwnerControl = { readonly call: 0 } & (
   | { readonly type: 'beat' }
   | { readonly type: 'event'; readonly event: NodeEvent }
   | { readonly type: 'prepare' }
+  | { readonly type: 'kept' }
   /** The calls in flight are still answered. Later ones belong to the next owner. Sent to the owner's process only in a yield. */
   | { readonly type: 'leaving'; readonly hasSuccessor: boolean }
   /** The last message. A relayed call that has no reply by now was not executed. */
@@ -60,6 +62,8 @@ export type ProcessControl = { readonly call: 0 } &
   (
     | { readonly type: 'hello'; readonly version: number; readonly release?: string }
     | { readonly type: 'yield' }
+    /** From the owner's own process, which is about to exit. */
+    | { readonly type: 'offer' }
     | { readonly type: 'preparing' }
     | { readonly type: 'prepared' }
     | { readonly type: 'declined' }

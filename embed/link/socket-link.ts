@@ -8,7 +8,9 @@
  * | n     | JSON of the other fields, in which `message` is `true`  |
  * | m     | the field `message`                                     |
  */
+import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { addEmitter } from '../../common/keep-alive.js';
 import { afterEvent, systemClock } from '../../common/system.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import type { Link } from './link.js';
@@ -21,6 +23,7 @@ const messageBytesMax = batchBytesMax + 2 ** 20;
 
 export function socketLink<Sent extends object, Received>(socket: Duplex): Link<Sent, Received> {
   socket.on('error', () => socket.destroy());
+  if (socket instanceof Socket && !socket.closed) addEmitter(socket);
   return {
     send(message) {
       if (!socket.writable) return;

@@ -12,6 +12,7 @@ import { fileURLToPath } from 'node:url';
 import type { MessagePort, WorkerOptions } from 'node:worker_threads';
 import { MessageChannel, Worker, workerData } from 'node:worker_threads';
 import { deferred } from '../../common/call-scope.js';
+import { addEmitter } from '../../common/keep-alive.js';
 import type { Logger } from '../../common/logger.js';
 import { isTerminating } from '../../common/termination.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -68,6 +69,7 @@ export class WorkerThread<
   /** Resolves when the thread is gone, with the reason if it has crashed, could not start, or could not close everything. */
   readonly ended: Promise<LogLogError | undefined>;
   readonly #worker: Worker;
+  readonly #port: MessagePort;
 
   constructor(name: string, task: object, logger: Logger, start = startNodeWorker) {
     const { port1, port2 } = new MessageChannel();
@@ -81,6 +83,7 @@ export class WorkerThread<
     }));
     const prepared = deferred<void>();
     let problem: LogLogError | undefined;
+    this.#port = port1;
     this.link = portLink(port1);
     this.prepared = prepared.promise;
     this.ended = new Promise((resolve) => worker.once('exit', () => resolve(problem)));
@@ -100,6 +103,13 @@ export class WorkerThread<
         new LogLogError('INTERNAL', reason, { outcome: 'unknown', cause }),
       );
     });
+  }
+
+  /** For the thread of a data directory; see keep-alive.ts. */
+  releaseOnSignal(): this {
+    addEmitter(this.#worker, 'exit');
+    addEmitter(this.#port);
+    return this;
   }
 
   stop(): void {

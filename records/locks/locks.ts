@@ -1,6 +1,7 @@
 /** Named locks across all processes of a cluster, after the Web Locks API. */
 import { Scope, untilAborted } from '../../common/call-scope.js';
 import { internal } from '../../client/internal.js';
+import { keepingAlive } from '../../common/keep-alive.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -106,7 +107,7 @@ export class Locks {
     const { running } = this[internal];
     let lock: Held | null;
     try {
-      lock = await untilAborted(request.acquire(ifAvailable, signal), signal);
+      lock = await keepingAlive(untilAborted(request.acquire(ifAvailable, signal), signal));
     } catch (error) {
       void request.release();
       throw error;

@@ -76,7 +76,8 @@ export class Endpoint {
         throw new LogLogError('RESOURCE_EXHAUSTED', reply.noSpace);
       return reply;
     };
-    return this.#router.run({ timeoutMs, isWrite: true, attempt, finalError });
+    const isBackground = timeoutMs === Infinity;
+    return this.#router.run({ timeoutMs, isWrite: true, isBackground, attempt, finalError });
   }
 
   /** Linearizable. Answers at least the first call, and the others as far as the size of a reply allows. */
@@ -102,7 +103,8 @@ export class Endpoint {
       };
       return typeof node === 'string' ? this.#router.waitsAt(node).run(ask) : ask(true);
     };
-    return this.#retried(attempt, { ...this.caller, closing });
+    const poll = { timeoutMs: holdMs, isWrite: false, isBackground: true, attempt, finalError };
+    return this.#router.run(poll, { ...this.caller, closing });
   }
 
   announce(attendance: Attendance): Promise<unknown> {
@@ -124,14 +126,15 @@ export class Endpoint {
     await Promise.allSettled(others.map((node) => this.#ask(node, { read: [] })));
   }
 
-  #retried<Reply>(attempt: RoutedCall<Reply>['attempt'], caller?: Caller): Promise<Reply> {
-    return this.#router.run({ timeoutMs: holdMs, isWrite: false, attempt, finalError }, caller);
+  #retried<Reply>(attempt: RoutedCall<Reply>['attempt']): Promise<Reply> {
+    return this.#router.run({ timeoutMs: holdMs, isWrite: false, attempt, finalError });
   }
 
   #once<Reply>(attempt: (node: Target) => Promise<Reply>): Promise<Reply> {
     return this.#router.run({
       timeoutMs: 0,
       isWrite: false,
+      isBackground: true,
       attempt,
       finalError: (error) => error,
     });

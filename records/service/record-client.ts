@@ -1,5 +1,5 @@
 /** What the keys, locks and jobs of one process share: its sessions, batched reads and waits. */
-import { Scope, sleep } from '../../common/call-scope.js';
+import { Scope, sleep, withinLimits } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import type { Logger } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -55,6 +55,7 @@ export class RecordClient {
   readonly #logger: Logger | undefined;
   #readings: Reading[] = [];
   #warnedMs = -Infinity;
+  #hasReportedJobs = false;
 
   /** Tests replace `local`, the node of the data directory. */
   constructor(client: Client, logger?: Logger, local = client.environment.localRelay) {
@@ -137,18 +138,22 @@ export class RecordClient {
   }
 
   /** Waits up to `timeoutMs` for the writes in progress, whose outcome would otherwise be unknown. */
-  async close(timeoutMs: number): Promise<void> {
+  async drain(timeoutMs: number): Promise<void> {
     const sessions = [this.producers, this.workers, this.locks, this.keys];
     const idle = Promise.all(sessions.map((each) => each.idle()));
-    await Promise.race([idle, sleep(this.caller.clock, timeoutMs, this.#scope.signal)]).catch(
-      () => undefined,
-    );
+    const { clock, closing } = this.caller;
+    await withinLimits(clock, 'closing', { timeoutMs }, () => idle, closing).catch(() => undefined);
     const { names, count } = this.running.unfinished();
-    if (count > 0)
+    if (count > 0 && !this.#hasReportedJobs)
       this.#logger?.warn(
         { jobs: names, count },
         'closing while jobs are running; they will run again',
       );
+    this.#hasReportedJobs = true;
+  }
+
+  async close(timeoutMs: number): Promise<void> {
+    await this.drain(timeoutMs);
     this.#scope.abort(new LogLogError('CLOSED', 'LogLog is closed'));
     this.presence.close();
   }

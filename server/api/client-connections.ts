@@ -244,7 +244,7 @@ class ClientConnection {
     this.#session = session;
     session.setLocalWindowSize(connectionWindowBytes);
     session.on('error', () => undefined); // the session closes
-    const timer = setInterval(() => this.#checkLiveness(session), livenessIntervalMs);
+    const timer = setInterval(() => this.#checkLiveness(session), livenessIntervalMs).unref();
     session.once('close', () => clearInterval(timer));
     session.on('stream', (stream, headers) => this.#onStream(stream, headers));
   }

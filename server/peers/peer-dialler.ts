@@ -1,6 +1,7 @@
 /** The connection that a node dials to another one: that node's messages arrive on it. */
 import type { Socket } from 'node:net';
 import { type RawData, WebSocket } from 'ws';
+import { addEmitter } from '../../common/keep-alive.js';
 import type { Timer } from '../../common/clock.js';
 import type { NodeId } from '../raft/types.js';
 import { HandshakeTimeout } from './handshake-timeout.js';
@@ -188,7 +189,7 @@ export class PeerDialler {
       maxPayload: messageBytesMax,
       agent: certificates?.agent(),
       finishRequest(request) {
-        request.once('socket', (assigned) => (socket = assigned)).end();
+        request.once('socket', (assigned) => addEmitter((socket = assigned))).end();
       },
     });
     return { websocket, isReached: () => socket?.connecting === false };

@@ -65,6 +65,9 @@ export interface StreamPipeOptions extends StreamWriteOptions {
 /** The key of an option of `pipe`: like `expect`, but checked only once, so that the appends can be retried. */
 export const startsAt: unique symbol = Symbol.for('@loglog/loglog pipe start');
 
+/** The key of an option of `read`: the follower feeds a response, whose client can resume on another process. */
+export const endsOnSignal: unique symbol = Symbol.for('@loglog/loglog read ends on signal');
+
 export interface PipeStartOption {
   readonly [startsAt]?: string;
 }

@@ -12,7 +12,7 @@ import { listedMax } from '../state/stream-limits.js';
 import { pageBytesMax } from '../state/stream-page.js';
 import { isJson } from '../state/stream-record.js';
 import type { StreamChunk, StreamListOptions, StreamReadOptions } from './call-arguments.js';
-import { checkedPath, listTypes, readTypes } from './call-arguments.js';
+import { checkedPath, endsOnSignal, listTypes, readTypes } from './call-arguments.js';
 import { callError } from './call-errors.js';
 
 const retryMs = 500;
@@ -28,6 +28,7 @@ export async function* read<Message>(
   checkOptions('read', options, readTypes);
   const { from = '-1', follow = false, perAppend = false, signal } = options;
   let path = checkedPath(name);
+  const liveReaders = endsOnSignal in options ? service.followers : service.ownFollowers;
   let follower: Follower | undefined;
   const scope = new Scope(service.clock, 'read', { signal });
   const stop = (): void => follower?.stop();
@@ -47,7 +48,7 @@ export async function* read<Message>(
     if (scope.reason !== undefined) throw scope.reason;
     const whole = wholePage(start);
     if (whole === undefined)
-      follower = (follow && !isLasting ? service.followers : service.lastingReads).open(
+      follower = (follow && !isLasting ? liveReaders : service.lastingReads).open(
         path,
         start,
         pageBytesMax,

@@ -59,8 +59,11 @@ export class StreamService {
   readonly order: StreamOrder;
   readonly clock: Clock;
   readonly random: RandomSource;
+  /** The live readers of HTTP requests. A signal ends them, and their clients resume elsewhere. */
   readonly followers: Followers;
-  /** Reads that continue after a signal has ended the live readers, such as those that end at the tail. */
+  /** The application's own live readers, which outlast a signal. */
+  readonly ownFollowers: Followers;
+  /** Reads that continue until the streams are closed, such as those that end at the tail. */
   readonly lastingReads: Followers;
   readonly reductions: Reductions;
   readonly logger: Logger | undefined;
@@ -84,7 +87,10 @@ export class StreamService {
     }
   }
 
-  private constructor(host: Host, { root, readers, reducers = new Map() }: ServiceSettings) {
+  private constructor(
+    host: Host,
+    { root, readers = new Int32Array(1), reducers = new Map() }: ServiceSettings,
+  ) {
     this.host = host;
     this.client = host.client;
     ({ clock: this.clock, random: this.random } = host.client.environment);
@@ -94,6 +100,7 @@ export class StreamService {
     const forwarder = new Forwarder(host.client, this.#hosted, this.closing);
     this.router = new ShardRouter(root && this.#performOnRoot, forwarder);
     this.followers = new Followers(this.router.perform, this.clock, readers);
+    this.ownFollowers = new Followers(this.router.perform, this.clock, readers);
     this.lastingReads = new Followers(this.router.perform, this.clock);
     this.reductions = new Reductions(this.router.perform, this.clock, reducers);
   }
@@ -140,7 +147,7 @@ export class StreamService {
 
   readonly #onWritten = (): void => void (this.#writes -= 1);
 
-  /** Ends live readers and workers, and waits for the writes in progress, whose outcome would otherwise be unknown. */
+  /** Ends remote live readers and workers, and waits for the writes in progress, whose outcome would otherwise be unknown. */
   async drain(timeoutMs: number): Promise<void> {
     this.followers.close();
     await this.#closeWorkers();
@@ -156,6 +163,7 @@ export class StreamService {
   /** Ends live readers, workers and pipes, and closes the stores. */
   async close(): Promise<void> {
     this.followers.close();
+    this.ownFollowers.close();
     if (this.workers.size > 0) await this.#closeWorkers();
     this.#scope.abort(new LogLogError('CLOSED', 'the streams are closed'));
     this.lastingReads.close();

@@ -139,6 +139,11 @@ class StreamCall implements RoutedCall<object> {
     this.#place = (request as InLane)[inLane];
   }
 
+  get isBackground(): boolean {
+    if (this.#name === 'page') return (this.#request as RequestOf<'page'>).mode === 'wait';
+    return this.#name === 'awaitWork' || this.#name === 'awaitAnyWork';
+  }
+
   attemptInThread(): Promise<object> | undefined {
     const [perform, place] = [this.#forwarder.hosted(this.log), this.#place];
     if (perform === undefined || place?.lane.admits(place, this.log, perform) === false)

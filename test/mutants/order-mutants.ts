@@ -58,8 +58,8 @@ export const orderMutations: readonly Mutation[] = [
     ['this.#outage ??= outageIn(error)', 'void error', 'Turn'],
   ),
   breaks(deadline, 'own-pause-counted', 'counts a suspension against the deadline', [
-    'nowMs - this.#pausedMs',
-    'nowMs',
+    'return nowMs - this.#pausedMs',
+    'return nowMs',
     'AwakeTime',
   ]),
   breaks(deadline, 'timeout-in-one-step', 'lets a suspension use up a whole timeout', [

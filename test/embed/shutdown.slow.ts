@@ -1,0 +1,206 @@
+/** After a signal, every call works until the application ends, and LogLog does not keep it from ending. */
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Test } from 'tap';
+import t from 'tap';
+import type { LogLog, OpenOptions } from '../../index.js';
+import { open } from '../../index.js';
+import { owned } from '../harness/processes.js';
+import { temporaryDirectory } from '../harness/temporary.js';
+import { freePorts, until } from '../hosts/host-process.js';
+import { textOf } from '../streams/simulated-streams.js';
+
+t.jobs = 3;
+
+class Application {
+  output = '';
+  readonly child;
+  readonly exited: Promise<unknown[]>;
+
+  /** `body` has `loglog`, its fields and `sleep`, and must not end before the application is ready. */
+  constructor(t: Test, options: OpenOptions, body: string) {
+    const source = `
+      import { createServer } from 'node:http';
+      import { setTimeout as sleep } from 'node:timers/promises';
+      import { Machine, open } from '${new URL('../../index.js', import.meta.url).href}';
+      const loglog = await open(${JSON.stringify(options)});
+      const { streams, keys, locks, client } = loglog;
+      await streams.create('s', { contentType: 'text/plain' });
+      ${body}
+      console.log('ready');`;
+    this.child = owned(t, spawn(process.execPath, ['--input-type=module', '--eval', source]));
+    for (const stream of [this.child.stdout, this.child.stderr])
+      stream.on('data', (data: Buffer) => (this.output += data.toString()));
+    this.exited = once(this.child, 'close');
+  }
+
+  async printed(text: string): Promise<void> {
+    await until(`"${text}"`, () => this.output.includes(text) || this.child.exitCode !== null);
+    assert.ok(this.output.includes(text), this.output);
+  }
+
+  async terminate(): Promise<unknown[]> {
+    await this.printed('ready');
+    this.child.kill('SIGTERM');
+    return this.exited;
+  }
+}
+
+interface Site {
+  readonly options: OpenOptions;
+  /** Opens another process's view of the data, once the application is ready. */
+  readonly join?: () => Promise<LogLog>;
+}
+
+const modes: Record<string, (directory: string, other: typeof open) => Promise<Site>> = {
+  alone: async (directory) => ({ options: { directory } }),
+  async 'without a thread, with ports'(directory) {
+    const [listen, http] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+    const options = { directory, thread: false, listen, http } as OpenOptions;
+    return { options };
+  },
+  'as the owner of another process': async (directory, other) => ({
+    options: { directory },
+    join: () => other({ directory }),
+  }),
+  async attached(directory, other) {
+    await other({ directory });
+    return { options: { directory } };
+  },
+  async 'as a client of a cluster'(directory, other) {
+    const { node } = await other({ directory, listen: '127.0.0.1:0' });
+    return { options: { cluster: node?.address } };
+  },
+};
+
+/** Starts the application. `stored` opens the data after it has ended. */
+async function start(t: Test, mode: string, body: string) {
+  const instances: LogLog[] = [];
+  const directory = await temporaryDirectory(t, async () => {
+    for (const each of instances) await each.close();
+  });
+  const other = async (options?: OpenOptions) => {
+    instances.push(await open({ ...options, handleSignals: false }));
+    return instances.at(-1) as LogLog;
+  };
+  const site = await modes[mode]?.(directory, other as typeof open);
+  const application = new Application(t, site?.options ?? {}, body);
+  await application.printed('ready');
+  await site?.join?.();
+  return { application, directory, stored: async () => instances[0] ?? other({ directory }) };
+}
+
+/** Only its calls keep the process alive after the pause. Nothing closes the instance. */
+const slowHook = `
+  const log = await client.logs.create('own').then(() => client.log('own'));
+  const machine = await Machine.open(log, { name: 'own', apply: ({ command }) => String(command) });
+  const heard = [];
+  (async () => {
+    for await (const { data } of streams.read('s', { follow: true })) heard.push(String(data));
+  })().catch(({ code }) => console.log('follower', code));
+  process.once('SIGTERM', async () => {
+    await sleep(2500);
+    await keys.set('k', 1);
+    await locks.request('l', () => keys.increment('k'));
+    await streams.append('s', 'saved');
+    for await (const { data } of streams.read('s')) console.log('read', String(data));
+    console.log('applied', await machine.submit('command'));
+    await log.append('entry');
+    while (heard.length === 0) await sleep(10);
+    console.log('heard', heard.join(''), (await keys.get('k')).value);
+    void keys.set('unawaited', true);
+  });`;
+
+/** It serves until its last moment, and prints any failure. */
+const withoutHandler = `
+  const fail = (error) => console.log('failed', error);
+  (async () => {
+    for await (const _ of streams.read('s', { follow: true }));
+  })().catch(fail);
+  setInterval(() => {
+    keys.increment('k').then(({ value }) => console.log('counted', value), fail);
+    keys.get('other').catch(fail);
+    streams.append('s', 'x').catch(fail);
+  }, 5);
+  await keys.get('k');`;
+
+for (const mode of Object.keys(modes)) {
+  t.test(`a slow shutdown hook, ${mode}`, async (t) => {
+    const { application, directory, stored } = await start(t, mode, slowHook);
+    t.same(await application.terminate(), [0, null]);
+    t.equal(
+      application.output,
+      'ready\nread saved\napplied command\nheard saved 2\nfollower CLOSED\n',
+    );
+    if (mode === 'alone') t.notOk(existsSync(join(directory, 'lock')), 'the node has stopped');
+    const { keys, streams } = await stored();
+    t.same(
+      [(await keys.get('unawaited'))?.value, await textOf(streams.read('s'))],
+      [true, 'saved'],
+    );
+  });
+
+  t.test(`no call fails without a handler, ${mode}`, async (t) => {
+    const { application, stored } = await start(t, mode, withoutHandler);
+    await application.printed('counted 20');
+    t.same(await application.terminate(), [null, 'SIGTERM']);
+    t.notMatch(application.output, /failed/);
+    const last = Number(/(\d+)\n$/.exec(application.output)?.[1]);
+    t.ok(Number((await (await stored()).keys.get('k'))?.value) >= last);
+  });
+}
+
+t.test('a request that outlasts the signal keeps its write', async (t) => {
+  const [port] = await freePorts(1);
+  const body = `
+    const server = createServer(async (request, response) => {
+      console.log('requested');
+      await sleep(3000);
+      await keys.set('session', 'changed');
+      response.setHeader('connection', 'close').end('ok');
+    }).listen(${port}, '127.0.0.1');
+    process.once('SIGTERM', () => server.close(() => process.exit()));`;
+  const { application, stored } = await start(t, 'alone', body);
+  const response = fetch(`http://127.0.0.1:${port}`);
+  await application.printed('requested');
+  t.same(await application.terminate(), [0, null]);
+  t.equal(await (await response).text(), 'ok');
+  t.equal((await (await stored()).keys.get('session'))?.value, 'changed');
+});
+
+t.test('a follower that nothing catches does not end a job', async (t) => {
+  const body = `
+    void (async () => {
+      for await (const _ of streams.read('s', { follow: true }));
+    })();
+    await new Promise((started) =>
+      locks.request('job', async () => {
+        started();
+        await sleep(3000);
+        await streams.append('s', 'finished');
+      }),
+    );`;
+  const { application, stored } = await start(t, 'alone', body);
+  t.same(await application.terminate(), [null, 'SIGTERM']);
+  t.equal(await textOf((await stored()).streams.read('s')), 'finished');
+});
+
+t.test('a follower that feeds a response does not keep the server open', async (t) => {
+  const [port] = await freePorts(1);
+  const body = `
+    const server = createServer(async (request, response) => {
+      response.setHeader('connection', 'close').flushHeaders();
+      try {
+        for await (const { data } of streams.read('s', { follow: true })) response.write(data);
+      } catch ({ code }) {
+        response.end(code);
+      }
+    }).listen(${port}, '127.0.0.1');
+    process.once('SIGTERM', () => server.close());`;
+  const { application } = await start(t, 'alone', body);
+  const response = await fetch(`http://127.0.0.1:${port}`);
+  t.same(await Promise.all([application.terminate(), response.text()]), [[0, null], 'CLOSED']);
+});
