@@ -6,10 +6,11 @@
  * therefore leaves at most unreferenced bytes. Files are plain concatenations: lengths and checksums are in LevelDB.
  */
 import { closeSync, openSync, readSync } from 'node:fs';
-import type { FileHandle } from 'node:fs/promises';
-import { open, readdir, rm, stat } from 'node:fs/promises';
+import { readdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { makeDirectories } from '../../common/directories.js';
+import type { FileHandle } from '../../common/file-handle.js';
+import { openHandle } from '../../common/file-handle.js';
 import { fileValues } from '../../proto/buffer-owners.js';
 
 /** A file is continued until it has this size. */
@@ -124,7 +125,7 @@ export class ValueFiles {
       // After a partial write, only the next one reports the error.
       for (let at = bytesWritten; at < file.bytes - start;) {
         const rest = Buffer.concat(values).subarray(at);
-        at += (await handle.write(rest, 0, rest.length, start + at)).bytesWritten;
+        at += (await handle.writev([rest], start + at)).bytesWritten;
       }
       await handle.datasync();
     } catch (error) {
@@ -192,7 +193,7 @@ export class ValueFiles {
     const file: ValueFile = { bytes: 0, liveBytes: 0, keys: new Set(), lastKey: '' };
     this.lastFile += 1;
     this.#files.set(this.lastFile, file);
-    const handle = await open(this.#pathOf(this.lastFile), 'w');
+    const handle = await openHandle(this.#pathOf(this.lastFile), 'w');
     this.#handle = handle;
     await syncDirectory(this.#directory);
     return { handle, file };
@@ -207,7 +208,7 @@ export class ValueFiles {
 async function syncDirectory(path: string): Promise<void> {
   let handle: FileHandle | undefined;
   try {
-    handle = await open(path, 'r');
+    handle = await openHandle(path, 'r');
     await handle.sync();
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException;

@@ -3,10 +3,10 @@
  * SQLite from 22.13 on; before that, the package better-sqlite3 has the same calls.
  */
 import { closeSync, mkdtempSync, openSync, readSync, renameSync, rmSync, statSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { canonicalPath } from '../../common/directories.js';
+import { writeSyncedFile } from '../../common/file-handle.js';
 import { LogLogError } from '../../proto/errors.js';
 import { CommitRejected, StoreDamaged, StoreFailure } from '../failures.js';
 import type {
@@ -250,7 +250,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   ): Promise<void> {
     const restored = this.#path + restoredSuffix;
     try {
-      await writeFile(restored, pieces, { flush: true });
+      await writeSyncedFile(restored, pieces);
       this.#checkSnapshot(restored);
     } catch (error) {
       rmSync(restored, { force: true });

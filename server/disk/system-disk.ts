@@ -1,7 +1,6 @@
 /** The real disk. Only composition roots name this file. */
 import { constants } from 'node:fs';
-import type { FileHandle } from 'node:fs/promises';
-import { open, readdir, rename, rm, stat, statfs, unlink } from 'node:fs/promises';
+import { readdir, rename, rm, stat, statfs, unlink } from 'node:fs/promises';
 import { dirname, resolve, toNamespacedPath } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AlignedMemory } from './aligned-memory.js';
@@ -11,6 +10,8 @@ import type { Disk, DiskFile, WriteUnit } from './disk.js';
 import { blockBytes } from './disk.js';
 import { makeDirectories } from '../../common/directories.js';
 import type { DirectoryGuard } from '../../common/directory-guard.js';
+import type { FileHandle } from '../../common/file-handle.js';
+import { openHandle } from '../../common/file-handle.js';
 import { spaceOf } from '../../common/file-system-space.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import type { Volume } from '../../common/volume.js';
@@ -148,7 +149,7 @@ async function openFile(
   const location = located(path, options);
   const handle = await attempt(
     `open ${path}`,
-    withDescriptor(options, () => open(location, openFlags[mode])),
+    withDescriptor(options, () => openHandle(location, openFlags[mode])),
   );
   if (unit === 'bytes') return fileOf(handle);
   try {
@@ -178,7 +179,7 @@ async function openDirect(path: string): Promise<FileHandle | undefined> {
   if ('deno' in process.versions) return undefined;
   if (!onLinux || (await statfs(path)).bsize > blockBytes) return undefined;
   try {
-    return await open(path, openFlags.write | constants.O_DIRECT);
+    return await openHandle(path, openFlags.write | constants.O_DIRECT);
   } catch (error) {
     if (systemCodeOf(error) === 'EINVAL') return undefined;
     throw error;
@@ -278,7 +279,7 @@ async function syncDirectory(directory: string, options: SystemDiskOptions): Pro
   // Windows flushes only handles that are open for writing.
   const flags = onWindows ? constants.O_RDWR : constants.O_RDONLY;
   const location = located(directory, options);
-  const opening = withDescriptor(options, () => open(location, flags));
+  const opening = withDescriptor(options, () => openHandle(location, flags));
   const handle = await attempt(`open ${directory}`, opening.catch(unlessUnsupported));
   if (handle === undefined) return;
   try {

@@ -1,7 +1,8 @@
 /** An object store in a directory, which several processes may share. */
 import { randomUUID } from 'node:crypto';
-import { copyFile, mkdir, open, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { openHandle, writeSyncedFile } from '../../../common/file-handle.js';
 import { systemClock } from '../../../common/system.js';
 import { DiskError } from '../../disk/disk.js';
 import { systemDisk as disk } from '../../disk/system-disk.js';
@@ -47,7 +48,7 @@ export class FileStore implements ObjectStore {
 
   put(name: string, parts: readonly Buffer[], signal?: AbortSignal): Promise<void> {
     return this.#call('put', name, signal, () =>
-      this.#publish(name, (path) => writeFile(path, parts)),
+      this.#publish(name, (path) => writeSyncedFile(path, parts)),
     );
   }
 
@@ -89,7 +90,7 @@ export class FileStore implements ObjectStore {
     return this.#call('copy', from, signal, async () => {
       const source = join(this.#root, from);
       if ((await disk.lengthOf(source)) === undefined) throw missingObject(this, from);
-      await this.#publish(to, (path) => copyFile(source, path));
+      await this.#publish(to, (path) => copySyncedFile(source, path));
     });
   }
 
@@ -104,6 +105,7 @@ export class FileStore implements ObjectStore {
     // No file stays open between calls.
   }
 
+  /** `write` must also sync the file. */
   async #publish(name: string, write: (path: string) => Promise<void>): Promise<void> {
     const unfinished = join(this.#root, unfinishedPrefix + randomUUID());
     const path = join(this.#root, name);
@@ -113,7 +115,6 @@ export class FileStore implements ObjectStore {
     await removeAbandoned(this.#root);
     try {
       await attempt(`write ${unfinished}`, write(unfinished));
-      await attempt(`sync ${unfinished}`, syncFile(unfinished));
       if (lineage === undefined) await disk.makeDirectory(dirname(path));
       else if (name.includes('/', lineage.prefix.length)) await makeSubdirectory(dirname(path));
       await disk.rename(unfinished, path);
@@ -173,8 +174,9 @@ async function makeSubdirectory(path: string): Promise<void> {
   await disk.syncDirectory(dirname(path));
 }
 
-async function syncFile(path: string): Promise<void> {
-  const handle = await open(path, 'r+');
+async function copySyncedFile(from: string, to: string): Promise<void> {
+  await copyFile(from, to);
+  const handle = await openHandle(to, 'r+');
   try {
     await handle.sync();
   } finally {
