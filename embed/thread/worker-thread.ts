@@ -20,6 +20,7 @@ import type { Link, PlainError, ThreadMessage } from '../link/link.js';
 import { errorIn } from '../link/link.js';
 import { portLink } from '../link/port-link.js';
 import { explainMissingModule, isMissingModule, missingEntryPoint } from './incomplete-package.js';
+import { plugAndPlayFlags } from './loader-flags.js';
 
 export interface ThreadData {
   /** `unwrittenRecords` is a shared counter of log records that the parent has yet to write. Without it, none is dropped. */
@@ -48,8 +49,9 @@ function startNodeWorker(options: WorkerOptions): Worker {
   const program = join(dirname(here), 'thread-main.js');
   let cause: unknown;
   try {
-    // A loader or a debugger of the application is not meant for the node.
-    if (existsSync(program)) return new Worker(program, { ...options, execArgv: [] });
+    // Any other loader, or a debugger of the application, is not meant for the node.
+    const execArgv = plugAndPlayFlags(process.execArgv);
+    if (existsSync(program)) return new Worker(program, { ...options, execArgv });
   } catch (error) {
     // Turbopack replaces the constructor with a lookup in its bundle.
     if (!isMissingModule(error)) throw error;
