@@ -1,4 +1,5 @@
 /** Protocol buffer messages as plain objects, as the .proto files describe them. */
+import type { INamespace } from 'protobufjs/light.js';
 import protobuf from 'protobufjs/light.js';
 import { assert, LogLogError } from './errors.js';
 import type { MessageParts } from './message-parts.js';
@@ -62,7 +63,7 @@ export class Schema {
   readonly #package: string;
 
   /** `definition` is that of a .proto file, which declares `packageName`. */
-  constructor(definition: protobuf.INamespace, packageName: string) {
+  constructor(definition: INamespace, packageName: string) {
     this.#root = protobuf.Root.fromJSON(definition);
     this.#root.resolveAll();
     this.#package = packageName;
