@@ -4,6 +4,7 @@ import { LogLogError } from '../../proto/errors.js';
 
 const remedies =
   "in Next.js, set serverExternalPackages: ['@loglog/loglog']; " +
+  'in webpack, add @loglog/loglog to externals; ' +
   'if a deployment has removed the package, reinstall it and restart';
 
 export function isMissingModule(error: unknown): boolean {

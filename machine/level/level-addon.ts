@@ -24,7 +24,7 @@ export async function loadLevel(): Promise<typeof ClassicLevel> {
   const { ClassicLevel: Level } = await import('classic-level').catch((cause: unknown) => {
     const message =
       'a store on disk requires the package classic-level; install it, and exclude it from bundling ' +
-      "(in Next.js, set serverExternalPackages: ['@loglog/loglog'])";
+      "(in esbuild, pass --external:classic-level; in Next.js, set serverExternalPackages: ['@loglog/loglog'])";
     throw new LogLogError('CONFIG_INVALID', message, { cause });
   });
   if (mayBeUnloaded) keepLoaded();
