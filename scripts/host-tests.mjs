@@ -38,7 +38,8 @@ export const hostTests = {
   ],
   'hosts/pm2': [
     ...host,
-    'embed/shutdown-signals.ts',
+    ...below('embed', ['shutdown-signals.ts', 'idle-process.ts']),
+    'common/keep-alive.ts',
     'examples/nestjs/',
     'docs/guide/processes.md',
   ],
@@ -58,6 +59,15 @@ export const hostTests = {
   ],
   'hosts/servers': [...frameworks, 'embed/open.ts'],
   'hosts/test-runners': [...frameworks, bundler, 'machine/', 'proto/copies.ts', 'testing/'],
+  'hosts/toolchains': [
+    ...frameworks,
+    ...packaging,
+    bundler,
+    'README.md',
+    'test/hosts/toolchain-program.ts',
+    'common/file-handle.ts',
+    'embed/thread/',
+  ],
   'hosts/windows': [
     ...host,
     takeoverProgram,
