@@ -3,6 +3,7 @@ import { EventEmitter } from 'node:events';
 import { inspect } from 'node:util';
 import type { Test } from 'tap';
 import t from 'tap';
+import type { LogLogError } from '../../proto/errors.js';
 import * as stores from '../../records/keys/stores/index.js';
 import { KeySpace } from '../../records/keys/stores/key-space.js';
 import type { BaseStore } from '../../records/keys/stores/session-store.js';
@@ -302,4 +303,65 @@ simulated('a block lasts at least until the window ends', async (t, a) => {
   }
   t.has(await storage.increment('zero', 0, 0, 0, 'default'), { isBlocked: true });
   t.has(await storage.increment('version 5', 1000), { totalHits: 1, timeToExpire: 1 });
+});
+
+simulated('without a block duration, each request has only its own limit', async (t, a) => {
+  const storage = await createThrottlerStorage(a);
+  const isBlocked = async (limit: number) =>
+    (await storage.increment('ada', 10_000, limit, 0, 'default')).isBlocked;
+  t.same(
+    [await isBlocked(1), await isBlocked(1), await isBlocked(5), await isBlocked(1)],
+    [false, true, false, true],
+  );
+});
+
+simulated('a size limit is reported in the bytes that the caller has passed', async (t, a) => {
+  const [keyv, sessions] = [await createKeyvStore(a), sessionsOf(a)];
+  const key = 'k'.repeat(10_000);
+  // The second number is the size that the guide promises.
+  const writers: [string, number, (bytes: number) => Promise<unknown>][] = [
+    [
+      'session',
+      1e6,
+      (bytes) => sessions.set(key, { cookie: {}, ...{ a: 'x'.repeat(bytes - 20) } }),
+    ],
+    ['Keyv entry', 1e6, (bytes) => keyv.set(key, 'é'.repeat(bytes / 2))],
+    ['Keyv entry', 500_000, (bytes) => keyv.set(key, '"'.repeat(bytes))],
+    ['Keyv entry', 750_000, (bytes) => keyv.set(key, Buffer.alloc(bytes))],
+  ];
+  for (const [what, promised, write] of writers) {
+    const error = (await write(2 ** 20).catch((error: unknown) => error)) as LogLogError;
+    const { limit = 0 } = error;
+    t.match(error.message, new RegExp(`${what} has 1048576 bytes, .* about ${limit};`));
+    t.ok(limit >= promised, `${limit} bytes`);
+    await t.resolves(write(limit));
+    await t.rejects(write(limit + 2000), { code: 'INVALID_ARGUMENT' });
+  }
+  const entries = ['small', 'x'.repeat(2 ** 20)].map((value, i) => ({ key: `${i}`, value }));
+  await t.rejects(keyv.setMany(entries), { code: 'INVALID_ARGUMENT' });
+  t.equal(await keyv.has('0'), false, 'a refused setMany stores nothing');
+});
+
+simulated('the session store takes null for a missing callback', async (t, a) => {
+  const store = sessionStore(new EventEmitter() as BaseStore, sessionsOf(a));
+  await store.set('id', {});
+  store.destroy('id', null as never);
+  t.equal(await store.get('id'), null);
+});
+
+simulated('Keyv: a store refuses a second instance with another namespace', async (t, a) => {
+  const store = await createKeyvStore(a);
+  /** What the constructor of Keyv 5 does. */
+  const attach = (namespace: string): void => {
+    const keyv = new EventEmitter();
+    store.on('error', (error) => keyv.emit('error', error));
+    store.namespace = namespace;
+  };
+  attach('users');
+  attach('users');
+  t.throws(() => attach('cache'), /'users', .* 'cache'; call createKeyvStore once for each/);
+  t.equal(store.namespace, 'users');
+  store.on('error', () => {});
+  store.namespace = 'later';
+  t.equal(store.namespace, 'later');
 });

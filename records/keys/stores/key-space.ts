@@ -5,8 +5,10 @@
 import { createHash } from 'node:crypto';
 import type { Value } from '../../../machine/store/store-values.js';
 import { LogLogError } from '../../../proto/errors.js';
+import { decodeValue, encodeValue } from '../key-arguments.js';
 import type { KeyEntry, KeyOptions, Keys } from '../keys.js';
-import { msMax } from '../../core/limits.js';
+import { msMax, valueBytesMax } from '../../core/limits.js';
+import { Rounds } from './rounds.js';
 
 /** Limits a prefix, and a name before it is hashed. A key has a prefix and up to two names, so it fits `nameBytesMax`. */
 export const partBytesMax = 256;
@@ -22,13 +24,18 @@ interface Stored<Kind> {
   readonly value: Kind;
 }
 
+export type Found<Kind> = Omit<KeyEntry<Kind>, 'key'>;
+
+/** Only `each` takes its place in `order`. A store runs the other methods through `order` itself. */
 export class KeySpace {
   readonly keys: Keys;
   readonly prefix: string;
+  readonly order: Rounds;
 
   constructor(keys: Keys, prefix: string) {
     this.keys = keys;
     this.prefix = prefix;
+    this.order = new Rounds(keys, prefix);
   }
 
   child(name: string): KeySpace {
@@ -39,24 +46,22 @@ export class KeySpace {
     return this.prefix + partOf(name);
   }
 
-  async get<Kind>(name: string): Promise<Omit<KeyEntry<Kind>, 'key'> | undefined> {
+  async get<Kind>(name: string): Promise<Found<Kind> | undefined> {
     const found = await this.keys.get<Stored<Kind>>(this.keyOf(name));
     return found && { value: found.value.value, version: found.version, ttlMs: found.ttlMs };
   }
 
-  /** Resolves with false if `expect` does not hold. */
+  /** Resolves with the new version, or with undefined if `expect` does not hold. */
   async set(
     name: string,
     value: unknown,
     options: Pick<KeyOptions, 'ttlMs' | 'expect'>,
-  ): Promise<boolean> {
-    const part = partOf(name);
-    const stored = part.startsWith(hashMark) ? { name, value } : { value };
+  ): Promise<number | undefined> {
+    const stored = storedOf(name, value) as Value;
     try {
-      await this.keys.set(this.prefix + part, stored as Value, options);
-      return true;
+      return (await this.keys.set(this.keyOf(name), stored, options)).version;
     } catch (error) {
-      if (error instanceof LogLogError && error.code === 'CONDITION_FAILED') return false;
+      if (error instanceof LogLogError && error.code === 'CONDITION_FAILED') return undefined;
       throw error;
     }
   }
@@ -71,7 +76,7 @@ export class KeySpace {
       yield [stored.name ?? decodeURIComponent(key.slice(this.prefix.length)), stored.value];
   }
 
-  /** It is not atomic: a key that is written meanwhile may remain. */
+  /** It is not atomic: a key that another process writes meanwhile may remain. */
   async clear(): Promise<void> {
     const batch: string[] = [];
     const flush = (): Promise<unknown> =>
@@ -80,11 +85,60 @@ export class KeySpace {
     await flush();
   }
 
+  /** Makes one call of `keys` for each name, in order with the other calls on these names. */
+  each<Result>(
+    names: readonly string[],
+    call: (name: string, index: number) => Promise<Result>,
+  ): Promise<Result[]> {
+    if (names.length <= batchCallsMax)
+      return Promise.all(names.map((name, i) => this.order.single(name, () => call(name, i))));
+    const copied = [...names];
+    return this.order.alone(copied, async () => {
+      const results: Result[] = [];
+      for (let start = 0; start < copied.length; start += batchCallsMax) {
+        const batch = copied.slice(start, start + batchCallsMax);
+        results.push(...(await Promise.all(batch.map((name, i) => call(name, start + i)))));
+      }
+      return results;
+    });
+  }
+
   /** Omits the keys of children, and of stores with a longer prefix. */
   async *#list<Kind>(): AsyncGenerator<KeyEntry<Kind>, void> {
     for await (const entry of this.keys.list<Kind>(this.prefix))
       if (!entry.key.includes('/', this.prefix.length)) yield entry;
   }
+}
+
+/**
+ * Returns the value as it would be read back, so that the caller may change the original while its call waits. If the
+ * value is too large, the error names `what`, and counts in the bytes of `passedBytes`.
+ */
+export function storableCopy<Kind>(
+  name: string,
+  value: Kind,
+  what: string,
+  passedBytes: () => number,
+): Kind {
+  try {
+    return (decodeValue(encodeValue(storedOf(name, value))) as Stored<Kind>).value;
+  } catch (error) {
+    if (!(error instanceof LogLogError) || error.limit === undefined) throw error;
+  }
+  const [bytes, encodedBytes] = [passedBytes(), jsonBytes(value)];
+  const freeBytes = valueBytesMax - (jsonBytes(storedOf(name, value)) - encodedBytes);
+  // Escaping depends on the content, so the limit is that of data which grows at the same rate.
+  const limit = Math.max(1000 * Math.floor((freeBytes * bytes) / encodedBytes / 1000), 0);
+  const message = `${what} has ${bytes} bytes, but the limit for such data is about ${limit}; store large data in a stream`;
+  throw new LogLogError('INVALID_ARGUMENT', message, { limit });
+}
+
+export function jsonBytes(value: unknown): number {
+  return Buffer.byteLength(JSON.stringify(value));
+}
+
+function storedOf<Kind>(name: string, value: Kind): Stored<Kind> {
+  return partOf(name).startsWith(hashMark) ? { name, value } : { value };
 }
 
 /** An untyped key generator can return a number or undefined, which Redis clients also convert to a string. */
@@ -99,14 +153,4 @@ function partOf(name: unknown): string {
 /** The nearest TTL that `keys` accepts. */
 export function clampTtlMs(ttlMs: number): number {
   return Math.min(Math.max(Math.ceil(ttlMs), 1), msMax);
-}
-
-export async function mapInBatches<Item, Result>(
-  items: readonly Item[],
-  call: (item: Item) => Promise<Result>,
-): Promise<Result[]> {
-  const results: Result[] = [];
-  for (let start = 0; start < items.length; start += batchCallsMax)
-    results.push(...(await Promise.all(items.slice(start, start + batchCallsMax).map(call))));
-  return results;
 }

@@ -10,6 +10,12 @@ interface ClientHits {
   resetTime: Date;
 }
 
+/** What concurrent increments and decrements of one client share. */
+interface Tally {
+  /** The first decrement reads the counter. The calls after it wait for that read, and then keep the count up to date. */
+  counter: Promise<{ hits: number }>;
+}
+
 export class RateLimitStore {
   /** The library compares the prefixes of stores to detect a request that is counted twice. */
   prefix: string;
@@ -32,32 +38,44 @@ export class RateLimitStore {
 
   async get(key: string): Promise<ClientHits | undefined> {
     const { space } = this.#initialized();
-    const counter = await space.keys.get<number>(space.keyOf(key));
+    const counter = await space.order.single(key, () => space.keys.get<number>(space.keyOf(key)));
     return counter && this.#hitsOf(counter);
   }
 
   async increment(key: string): Promise<ClientHits> {
     const { space, ttlMs } = this.#initialized();
-    for (;;) {
-      const counter = await space.keys.increment(space.keyOf(key), { ttlMs });
-      // Racing decrements can leave the counter below zero, which must not admit additional requests.
-      if (counter.value > 0) return this.#hitsOf(counter);
-    }
+    return space.order.together(key, 'count', async (tally: Partial<Tally>) => {
+      if (tally.counter !== undefined) (await tally.counter).hits += 1;
+      for (;;) {
+        const counter = await space.keys.increment(space.keyOf(key), { ttlMs });
+        // The decrements of several processes can leave the counter below zero, which must not admit additional requests.
+        if (counter.value > 0) return this.#hitsOf(counter);
+      }
+    });
   }
 
   /** A compare-and-set would have to be retried for each concurrent request of the client, and would move the expiry. */
   async decrement(key: string): Promise<void> {
     const { space, ttlMs } = this.#initialized();
-    if ((await this.get(key))?.totalHits)
+    await space.order.together(key, 'count', async (tally: Partial<Tally>) => {
+      tally.counter ??= space.keys
+        .get<number>(space.keyOf(key))
+        .then((found) => ({ hits: Math.max(found?.value ?? 0, 0) }));
+      const counter = await tally.counter;
+      if (counter.hits === 0) return;
+      counter.hits -= 1;
       await space.keys.increment(space.keyOf(key), { by: -1, ttlMs });
+    });
   }
 
   async resetKey(key: string): Promise<void> {
-    await this.#initialized().space.delete(key);
+    const { space } = this.#initialized();
+    await space.order.single(key, () => space.delete(key));
   }
 
   async resetAll(): Promise<void> {
-    await this.#initialized().space.clear();
+    const { space } = this.#initialized();
+    await space.order.whole(() => space.clear());
   }
 
   #initialized(): { readonly space: KeySpace; readonly ttlMs: number } {

@@ -58,7 +58,7 @@ export function sessionStore(base: BaseStore, sessions: Sessions): SessionStore 
 }
 
 function settle(work: Promise<unknown>, callback?: Callback<unknown>): unknown {
-  if (callback !== undefined) return callbackify(() => work)(callback);
+  if (typeof callback === 'function') return callbackify(() => work)(callback);
   // `req.session.destroy()` drops the promise, and its failure must not end the process.
   work.catch(() => undefined);
   return work;

@@ -1,13 +1,22 @@
 /** Stores the sessions of express-session, each until its cookie expires. */
 import type { Clock } from '../../../common/clock.js';
-import type { KeySpace } from './key-space.js';
-import { clampTtlMs } from './key-space.js';
+import type { Found, KeySpace } from './key-space.js';
+import { clampTtlMs, jsonBytes, storableCopy } from './key-space.js';
 
 export interface SessionData {
   readonly cookie?: {
     readonly expires?: Date | string | boolean | null | undefined;
     readonly originalMaxAge?: number | boolean | null | undefined;
   };
+}
+
+type FoundSession = Found<SessionData> | undefined;
+
+/** What concurrent calls of `get` and `touch` share, so that the requests of one browser do not wait for each other. */
+interface Visits {
+  read: Promise<FoundSession>;
+  /** The session after the touches so far. */
+  touched: Promise<FoundSession>;
 }
 
 /** A touch that gains less than this, and less than 1% of the lifetime, is skipped. A cookie's expiry has whole seconds. */
@@ -31,13 +40,22 @@ export class Sessions {
   }
 
   async get(id: string): Promise<SessionData | null> {
-    return (await this.#space.get<SessionData>(id))?.value ?? null;
+    const { order } = this.#space;
+    if (order.isIdle(id)) return (await this.#space.get<SessionData>(id))?.value ?? null;
+    return order.together(id, 'visit', async (visits: Partial<Visits>) => {
+      const read = (visits.read ??= this.#space.get<SessionData>(id));
+      const found = await (visits.touched?.catch(() => read) ?? read);
+      // express-session changes the object that it gets.
+      return structuredClone(found?.value ?? null);
+    });
   }
 
   async set(id: string, data: SessionData): Promise<void> {
     const ttlMs = this.#remainingMs(data);
-    if (ttlMs <= 0) await this.destroy(id);
-    else await this.#space.set(id, data, { ttlMs: clampTtlMs(ttlMs) });
+    if (ttlMs <= 0) return this.destroy(id);
+    const copy = storableCopy(id, data, 'the JSON of the session', () => jsonBytes(data));
+    const options = { ttlMs: clampTtlMs(ttlMs) };
+    await this.#space.order.single(id, () => this.#space.set(id, copy, options));
   }
 
   /** `data` may be older than the stored session, so it can only extend that, and by no more than the stored `maxAge`. */
@@ -46,37 +64,49 @@ export class Sessions {
     if (maxAgeMsOf(data) <= 0) return this.destroy(id);
     // A response that outlasts the cookie, such as an event stream, must not end a session that other requests have renewed.
     if (remainingMs <= 0) return;
-    const found = await this.#space.get<SessionData>(id);
-    if (found === undefined) return;
-    const { cookie } = found.value;
-    const ttlMs = clampTtlMs(Math.min(remainingMs, maxAgeMsOf(found.value)));
-    if (ttlMs - (found.ttlMs ?? 0) < Math.min(skippedGainMsMax, ttlMs / 100)) return;
-    // A handler that calls `save` passes the stored expiry back. If that were in the past, the save would end the session.
-    const expires = cookie?.expires && new Date(this.#clock.wallMs() + ttlMs);
-    const renewed = expires ? { ...found.value, cookie: { ...cookie, expires } } : found.value;
-    // After a conflict, the session has been destroyed or has a new expiry, so there is nothing to retry.
-    await this.#space.set(id, renewed, { ttlMs, expect: found.version });
+    await this.#space.order.together(id, 'visit', (visits: Partial<Visits>) => {
+      const before = visits.touched ?? (visits.read ??= this.#space.get<SessionData>(id));
+      visits.touched = before.then((found) => found && this.#renew(id, found, remainingMs));
+      return visits.touched;
+    });
   }
 
   async destroy(id: string): Promise<void> {
-    await this.#space.delete(id);
+    await this.#space.order.single(id, () => this.#space.delete(id));
   }
 
-  async all(): Promise<(SessionData & { readonly id: string })[]> {
-    const sessions = [];
-    for await (const [id, data] of this.#space.entries<SessionData>())
-      sessions.push({ ...data, id });
-    return sessions;
+  all(): Promise<(SessionData & { readonly id: string })[]> {
+    return this.#space.order.whole(async () => {
+      const sessions = [];
+      for await (const [id, data] of this.#space.entries<SessionData>())
+        sessions.push({ ...data, id });
+      return sessions;
+    });
   }
 
-  async length(): Promise<number> {
-    let count = 0;
-    for await (const _entry of this.#space.entries()) count += 1;
-    return count;
+  length(): Promise<number> {
+    return this.#space.order.whole(async () => {
+      let count = 0;
+      for await (const _entry of this.#space.entries()) count += 1;
+      return count;
+    });
   }
 
   clear(): Promise<void> {
-    return this.#space.clear();
+    return this.#space.order.whole(() => this.#space.clear());
+  }
+
+  /** Resolves with the session as the next call of the round must see it. */
+  async #renew(id: string, found: Found<SessionData>, remainingMs: number): Promise<FoundSession> {
+    const { cookie } = found.value;
+    const ttlMs = clampTtlMs(Math.min(remainingMs, maxAgeMsOf(found.value)));
+    if (ttlMs - (found.ttlMs ?? 0) < Math.min(skippedGainMsMax, ttlMs / 100)) return found;
+    // A handler that calls `save` passes the stored expiry back. If that were in the past, the save would end the session.
+    const expires = cookie?.expires && new Date(this.#clock.wallMs() + ttlMs).toISOString();
+    const value = expires ? { ...found.value, cookie: { ...cookie, expires } } : found.value;
+    // After a conflict, another process has destroyed or renewed the session, so there is nothing to retry.
+    const version = await this.#space.set(id, value, { ttlMs, expect: found.version });
+    return { value, ttlMs, version: version ?? found.version };
   }
 
   #remainingMs({ cookie }: SessionData): number {

@@ -2,7 +2,7 @@
  * A storage for @nestjs/throttler. A client has a counter for a fixed window, and a second key while it is blocked.
  * The counter alone enforces the limit, so a race or a crash between the two writes admits no additional request.
  */
-import type { KeySpace } from './key-space.js';
+import type { Found, KeySpace } from './key-space.js';
 import { clampTtlMs } from './key-space.js';
 
 /** Its times are in seconds. */
@@ -11,6 +11,13 @@ interface ThrottlerRecord {
   timeToExpire: number;
   isBlocked: boolean;
   timeToBlockExpire: number;
+}
+
+/** What concurrent requests of one client share. */
+interface Burst {
+  block: Promise<Found<number> | undefined>;
+  /** The result of the first request that has exceeded the limit. */
+  refusal: Promise<ThrottlerRecord>;
 }
 
 export class ThrottlerStorage {
@@ -32,22 +39,29 @@ export class ThrottlerStorage {
     throttlerName = 'default',
   ): Promise<ThrottlerRecord> {
     const blocks = this.#blocks.child(throttlerName);
-    // A blocked client causes no writes.
-    const block = await blocks.get<number>(key);
-    if (block !== undefined) return blocked(block.value, block.ttlMs ?? 0);
-
     const counters = this.#counters.child(throttlerName);
-    const options = { ttlMs: clampTtlMs(ttlMs) };
-    const counter = await counters.keys.increment(counters.keyOf(key), options);
-    const { value: totalHits, ttlMs: windowMs = 0 } = counter;
-    if (totalHits <= limit)
-      return { totalHits, timeToExpire: seconds(windowMs), isBlocked: false, timeToBlockExpire: 0 };
+    // A request with a higher limit must see the block that an earlier one starts, so it cannot join that round.
+    return counters.order.together(key, `limit ${limit}`, async (burst: Partial<Burst>) => {
+      const block = await (burst.block ??= blocks.get<number>(key));
+      // A blocked client causes no writes. Without a block duration, only the limit of this request decides.
+      if (block !== undefined && (blockDurationMs > 0 || block.value > limit))
+        return blocked(block.value, block.ttlMs ?? 0);
 
-    // A retry before the end of the window would be refused again.
-    const blockMs = clampTtlMs(Math.max(blockDurationMs, windowMs));
-    // Only the first of several concurrent requests starts the block, so the others do not extend it.
-    await blocks.set(key, totalHits, { ttlMs: blockMs, expect: null });
-    return blocked(totalHits, blockMs);
+      const options = { ttlMs: clampTtlMs(ttlMs) };
+      const counter = await counters.keys.increment(counters.keyOf(key), options);
+      const { value: totalHits, ttlMs: windowMs = 0 } = counter;
+      const timeToExpire = seconds(windowMs);
+      if (totalHits <= limit)
+        return { totalHits, timeToExpire, isBlocked: false, timeToBlockExpire: 0 };
+
+      // A retry before the end of the window would be refused again.
+      const blockMs = clampTtlMs(Math.max(blockDurationMs, windowMs));
+      // Only the first of several processes starts the block, so the others do not extend it.
+      burst.refusal ??= blocks
+        .set(key, totalHits, { ttlMs: blockMs, expect: null })
+        .then(() => blocked(totalHits, blockMs));
+      return { ...(await burst.refusal) };
+    });
   }
 }
 

@@ -1,0 +1,154 @@
+/**
+ * Makes the calls of a store take effect in the order in which they were made.
+ *
+ * `keys` keeps the order of its own calls on one key. But a call of a store may need several of them, such as a read and
+ * then a write, and a later call would pass between the two. So the calls on one name run in rounds: a round starts when
+ * the one before it has ended. Consecutive waiting calls of one kind form one round. They start in the same turn of the
+ * event loop and in order, so they share a read and a commit, and a busy name needs no round trip per call.
+ * Unlike a turn of host/call-order.ts, a round admits no call after its start, so its read is never older than a call.
+ *
+ * Only calls in progress take memory. A call must not await another call of this class, which could be waiting for it.
+ */
+import { LogLogError, withOutcome } from '../../../proto/errors.js';
+
+interface Round {
+  /** A call of this kind joins the round. Undefined once the round has started, or if its call runs alone. */
+  kind: string | undefined;
+  /** What the calls of the round share, such as a read. */
+  readonly shared: object;
+  /** Each function starts one call, or fails it with the outage that has ended an earlier round. */
+  readonly calls: ((outage: Outage) => Promise<unknown>)[];
+  /** Never rejects. */
+  readonly ended: Promise<Outage>;
+}
+
+type Outage = LogLogError | undefined;
+
+const everyName = Symbol('every name');
+
+/** The last round of each name that has calls in progress. A name without an entry follows the round of `everyName`. */
+type LastRounds = Map<string | typeof everyName, Round>;
+
+/** These calls reach `keys` as soon as they start, so their round ends at once. */
+const singleKind = 'single';
+
+/** By instance of `keys` and by prefix, because several stores of one process can use the same keys. */
+const inProgress = new WeakMap<object, Map<string, LastRounds>>();
+
+export class Rounds {
+  readonly #byPrefix: Map<string, LastRounds>;
+  readonly #prefix: string;
+
+  constructor(keys: object, prefix: string) {
+    this.#byPrefix = inProgress.get(keys) ?? new Map<string, LastRounds>();
+    inProgress.set(keys, this.#byPrefix);
+    this.#prefix = prefix;
+  }
+
+  /** Whether a call on the name would start at once. */
+  isIdle(name: string): boolean {
+    return this.#lastOf(name) === undefined;
+  }
+
+  /** Runs a call that makes one call of `keys`, and makes it synchronously. */
+  single<Result>(name: string, call: () => Promise<Result>): Promise<Result> {
+    return this.isIdle(name) ? call() : this.together(name, singleKind, call);
+  }
+
+  /** Runs a call concurrently with its neighbors of the same kind. They must keep their order by means of `shared`. */
+  together<Shared, Result>(
+    name: string,
+    kind: string,
+    call: (shared: Partial<Shared>) => Promise<Result>,
+  ): Promise<Result> {
+    const last = this.#lastOf(name);
+    if (last?.kind === kind) return join(last, call);
+    return this.#append([textOf(name)], last === undefined ? [] : [last], kind, call);
+  }
+
+  /** Runs a call after the earlier calls on these names, and before the later ones. */
+  alone<Result>(names: readonly string[], call: () => Promise<Result>): Promise<Result> {
+    const earlier = names.flatMap((name) => this.#lastOf(name) ?? []);
+    return this.#append(names.map(textOf), earlier, undefined, call);
+  }
+
+  /** Runs a call after all earlier calls below the prefix, and before all later ones. */
+  whole<Result>(call: () => Promise<Result>): Promise<Result> {
+    const earlier = [...(this.#byPrefix.get(this.#prefix)?.values() ?? [])];
+    this.#byPrefix.delete(this.#prefix);
+    return this.#append([everyName], earlier, undefined, call);
+  }
+
+  #lastOf(name: string): Round | undefined {
+    const rounds = this.#byPrefix.get(this.#prefix);
+    return rounds?.get(textOf(name)) ?? rounds?.get(everyName);
+  }
+
+  #append<Shared, Result>(
+    names: readonly (string | typeof everyName)[],
+    earlier: readonly Round[],
+    kind: string | undefined,
+    call: (shared: Partial<Shared>) => Promise<Result>,
+  ): Promise<Result> {
+    let end: (outage: Outage) => void = () => {};
+    const ended = new Promise<Outage>((resolve) => (end = resolve));
+    const round: Round = { kind, shared: {}, calls: [], ended };
+    const rounds: LastRounds = this.#byPrefix.get(this.#prefix) ?? new Map();
+    this.#byPrefix.set(this.#prefix, rounds);
+    for (const name of names) rounds.set(name, round);
+
+    const run = async (): Promise<void> => {
+      let outage = earlier.length === 0 ? undefined : await outageOf(earlier);
+      round.kind = undefined;
+      const results = round.calls.splice(0).map((start) => start(outage));
+      if (kind !== singleKind)
+        outage ??= (await Promise.allSettled(results)).map(outageInResult).find(Boolean);
+      this.#forget(names, round);
+      end(outage);
+    };
+    const result = join(round, call);
+    void run();
+    return result;
+  }
+
+  #forget(names: readonly (string | typeof everyName)[], round: Round): void {
+    const rounds = this.#byPrefix.get(this.#prefix);
+    for (const name of names) if (rounds?.get(name) === round) rounds.delete(name);
+    if (rounds?.size === 0) this.#byPrefix.delete(this.#prefix);
+  }
+}
+
+function join<Shared, Result>(
+  round: Round,
+  call: (shared: Partial<Shared>) => Promise<Result>,
+): Promise<Result> {
+  const start = async (outage: Outage): Promise<Result> => {
+    // The call has waited for the same outage. If each round tried again, the timeouts would add up.
+    if (outage !== undefined) throw withOutcome(outage, 'none');
+    return call(round.shared);
+  };
+  return new Promise((resolve) => {
+    round.calls.push((outage) => {
+      const result = start(outage);
+      resolve(result);
+      return result;
+    });
+  });
+}
+
+async function outageOf(rounds: readonly Round[]): Promise<Outage> {
+  return (await Promise.all([...new Set(rounds)].map(({ ended }) => ended))).find(Boolean);
+}
+
+function outageInResult(result: PromiseSettledResult<unknown>): Outage {
+  return result.status === 'rejected' ? outageIn(result.reason) : undefined;
+}
+
+function outageIn(error: unknown): Outage {
+  return error instanceof LogLogError && error.code === 'UNAVAILABLE' ? error : undefined;
+}
+
+/** An untyped key generator can return a number, which names the same key as its text. */
+function textOf(name: unknown): string {
+  return String(name);
+}
