@@ -53,6 +53,24 @@ export const storePackages = [
   '@types/express-session@1.19.0',
 ];
 
+/** The libraries of the stores, each with its Redis store. */
+export const differentialPackages = [
+  ...expressStorePackages,
+  ...nestPackages,
+  'connect-redis@11.0.0',
+  'rate-limit-redis@6.0.1',
+  '@nestjs/throttler@6.8.0',
+  '@nest-lab/throttler-storage-redis@1.2.0',
+  'keyv@5.6.0',
+  '@keyv/redis@5.1.6',
+  'cache-manager@7.2.9',
+  'redis@5.12.5',
+  'ioredis@6.2.0',
+];
+
+/** The Redis store imports Keyv by its name, so these need a project of their own instead of an alias. */
+export const keyv6Packages = ['keyv@6.2.0', '@keyv/redis@6.2.0'];
+
 export const tsxPackage = 'tsx@4.23.18';
 
 export const pm2Package = 'pm2@7.0.4';
