@@ -242,6 +242,18 @@ simulated('concurrent calls on one name share their round trips', async (t, proc
   t.not(first?.cookie, second?.cookie, 'each request gets its own session object');
 });
 
+simulated('an increment does not wait for the earlier ones of its client', async (t, process) => {
+  const limits = await limiter(process);
+  const increments = t.capture(
+    process.keys,
+    'increment',
+    process.keys.increment.bind(process.keys),
+  );
+  const hits = times(200, () => limits.increment('ada'));
+  t.equal(increments().length, 200);
+  t.equal((await hits).at(-1)?.totalHits, 200);
+});
+
 /** Holds the next read of the process. The returned function fails it. */
 function holdNextRead({ keys }: JobProcess): (error: Error) => void {
   const get = keys.get.bind(keys);

@@ -5,19 +5,22 @@
  * then a write, and a later call would pass between the two. So the calls on one name run in rounds: a round starts when
  * the one before it has ended. Consecutive waiting calls of one kind form one round. They start in the same turn of the
  * event loop and in order, so they share a read and a commit, and a busy name needs no round trip per call.
- * Unlike a turn of host/call-order.ts, a round admits no call after its start, so its read is never older than a call.
+ * Unlike a turn of host/call-order.ts, a round admits no call once its shared read has begun.
  *
  * Only calls in progress take memory. A call must not await another call of this class, which could be waiting for it.
  */
 import { LogLogError, withOutcome } from '../../../proto/errors.js';
 
+/** waiting → running → ended. */
 interface Round {
-  /** A call of this kind joins the round. Undefined once the round has started, or if its call runs alone. */
-  kind: string | undefined;
+  /** Undefined if its call runs alone. */
+  readonly kind: string | undefined;
   /** What the calls of the round share, such as a read. */
   readonly shared: object;
-  /** Each function starts one call, or fails it with the outage that has ended an earlier round. */
-  readonly calls: ((outage: Outage) => Promise<unknown>)[];
+  /** Each function starts one call, or fails it with the outage of an earlier round. Undefined once the round runs. */
+  waiting: ((outage: Outage) => void)[] | undefined;
+  /** The calls that have started, and that the round has yet to await. Each resolves with its outage, if any. */
+  readonly running: Promise<Outage>[];
   /** Never rejects. */
   readonly ended: Promise<Outage>;
 }
@@ -62,7 +65,7 @@ export class Rounds {
     call: (shared: Partial<Shared>) => Promise<Result>,
   ): Promise<Result> {
     const last = this.#lastOf(name);
-    if (last?.kind === kind) return join(last, call);
+    if (last !== undefined && admits(last, kind)) return join(last, call);
     return this.#append([textOf(name)], last === undefined ? [] : [last], kind, call);
   }
 
@@ -92,17 +95,18 @@ export class Rounds {
   ): Promise<Result> {
     let end: (outage: Outage) => void = () => {};
     const ended = new Promise<Outage>((resolve) => (end = resolve));
-    const round: Round = { kind, shared: {}, calls: [], ended };
+    const round: Round = { kind, shared: {}, waiting: [], running: [], ended };
     const rounds: LastRounds = this.#byPrefix.get(this.#prefix) ?? new Map();
     this.#byPrefix.set(this.#prefix, rounds);
     for (const name of names) rounds.set(name, round);
 
     const run = async (): Promise<void> => {
       let outage = earlier.length === 0 ? undefined : await outageOf(earlier);
-      round.kind = undefined;
-      const results = round.calls.splice(0).map((start) => start(outage));
+      const { waiting = [], running } = round;
+      round.waiting = undefined;
+      for (const start of waiting) start(outage);
       if (kind !== singleKind)
-        outage ??= (await Promise.allSettled(results)).map(outageInResult).find(Boolean);
+        while (running.length > 0) outage = (await Promise.all(running.splice(0))).find(Boolean);
       this.#forget(names, round);
       end(outage);
     };
@@ -118,30 +122,34 @@ export class Rounds {
   }
 }
 
+/** A read that has already begun could miss a write that another process completed before this call. */
+function admits(round: Round, kind: string): boolean {
+  if (round.kind !== kind) return false;
+  return round.waiting !== undefined || Object.keys(round.shared).length === 0;
+}
+
 function join<Shared, Result>(
   round: Round,
   call: (shared: Partial<Shared>) => Promise<Result>,
 ): Promise<Result> {
-  const start = async (outage: Outage): Promise<Result> => {
+  const attempt = async (outage: Outage): Promise<Result> => {
     // The call has waited for the same outage. If each round tried again, the timeouts would add up.
     if (outage !== undefined) throw withOutcome(outage, 'none');
     return call(round.shared);
   };
   return new Promise((resolve) => {
-    round.calls.push((outage) => {
-      const result = start(outage);
+    const start = (outage: Outage): void => {
+      const result = attempt(outage);
+      round.running.push(result.then(() => undefined, outageIn));
       resolve(result);
-      return result;
-    });
+    };
+    if (round.waiting === undefined) start(undefined);
+    else round.waiting.push(start);
   });
 }
 
 async function outageOf(rounds: readonly Round[]): Promise<Outage> {
   return (await Promise.all([...new Set(rounds)].map(({ ended }) => ended))).find(Boolean);
-}
-
-function outageInResult(result: PromiseSettledResult<unknown>): Outage {
-  return result.status === 'rejected' ? outageIn(result.reason) : undefined;
 }
 
 function outageIn(error: unknown): Outage {
