@@ -110,6 +110,11 @@ export const hostTests = {
     'test/interop/programs/stores-',
     'docs/guide/stores.md',
   ],
+  'interop/stores-differential': [
+    ...host,
+    'records/keys/stores/',
+    'test/interop/programs/differential',
+  ],
   'project/newest-npm': [...npm, lockFile],
   'project/oldest-npm': npm,
 };

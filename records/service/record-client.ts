@@ -18,6 +18,7 @@ import { Session } from './session.js';
 import { Waits } from './waits.js';
 
 const spaceWarningIntervalMs = 60_000;
+const drainPollMs = 2;
 
 interface Reading {
   readonly call: Call;
@@ -54,6 +55,8 @@ export class RecordClient {
   readonly #waits: Waits;
   readonly #logger: Logger | undefined;
   #readings: Reading[] = [];
+  /** Batches of reads that are being collected or are in flight. */
+  #readBatches = 0;
   #warnedMs = -Infinity;
   #hasReportedJobs = false;
 
@@ -87,8 +90,9 @@ export class RecordClient {
   /** The reads of one turn of the event loop share a barrier. An operation that would write has the outcome `needsWrite`. */
   read(call: Call): Promise<Outcome> {
     return new Promise((resolve, reject) => {
-      if (this.#readings.push({ call, resolve, reject }) === 1)
-        this.caller.clock.soon(this.#readAll);
+      if (this.#readings.push({ call, resolve, reject }) > 1) return;
+      this.#readBatches += 1;
+      this.caller.clock.soon(this.#readAll);
     });
   }
 
@@ -139,10 +143,14 @@ export class RecordClient {
 
   /** Waits up to `timeoutMs` for the writes in progress, whose outcome would otherwise be unknown. */
   async drain(timeoutMs: number): Promise<void> {
-    const sessions = [this.producers, this.workers, this.locks, this.keys];
-    const idle = Promise.all(sessions.map((each) => each.idle()));
     const { clock, closing } = this.caller;
-    await withinLimits(clock, 'closing', { timeoutMs }, () => idle, closing).catch(() => undefined);
+    await withinLimits(
+      clock,
+      'closing',
+      { timeoutMs },
+      (signal) => this.#idle(signal),
+      closing,
+    ).catch(() => undefined);
     const { names, count } = this.running.unfinished();
     if (count > 0 && !this.#hasReportedJobs)
       this.#logger?.warn(
@@ -156,6 +164,17 @@ export class RecordClient {
     await this.drain(timeoutMs);
     this.#scope.abort(new LogLogError('CLOSED', 'LogLog is closed'));
     this.presence.close();
+  }
+
+  /** A read counts too, because a store or BullMQ may be holding writes behind it. */
+  async #idle(signal: AbortSignal): Promise<void> {
+    const sessions = [this.producers, this.workers, this.locks, this.keys];
+    for (;;) {
+      // The callers that an answer has woken make their next calls first.
+      await new Promise<void>((resolve) => this.caller.clock.soon(resolve));
+      if (this.#readBatches === 0 && sessions.every((each) => each.isIdle)) return;
+      await sleep(this.caller.clock, drainPollMs, signal);
+    }
   }
 
   /** A worker gets no error, so only this tells why it has stopped. */
@@ -184,5 +203,6 @@ export class RecordClient {
       for (const { call, reject } of readings.slice(answered))
         reject(failureOf(call[0], error, 'none'));
     }
+    this.#readBatches -= 1;
   }
 }

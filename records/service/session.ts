@@ -115,9 +115,9 @@ export class Session {
     await this.#last?.catch(() => undefined);
   }
 
-  /** Resolves when no operation is left. */
-  async idle(): Promise<void> {
-    await this.#sending;
+  /** Whether no operation is waiting or in flight. */
+  get isIdle(): boolean {
+    return this.#sending === undefined;
   }
 
   async #sendAll(): Promise<void> {

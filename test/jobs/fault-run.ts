@@ -227,7 +227,7 @@ export class FaultRun {
     jobs.losesReply = () => false;
     const reader = jobs.outside();
     const processes = [...this.#outsiders, ...jobs.ids.map((id) => jobs.on(id))];
-    await Promise.all(processes.map((process) => process.jobs.producers.idle()));
+    await Promise.all(processes.map((process) => process.jobs.producers.settled()));
     const of = (['waiting', 'active', 'completed'] as const).map((index) => ({ index }));
     let [waiting, active, completed] = [1, 1, 0];
     const isStarved = (process: JobProcess) => (this.#grantedMs.get(process) ?? 0) <= healedMs;

@@ -242,6 +242,14 @@ simulated('concurrent calls on one name share their round trips', async (t, proc
   t.not(first?.cookie, second?.cookie, 'each request gets its own session object');
 });
 
+simulated('closing waits for a call that is held behind another', async (t, process) => {
+  const limits = await limiter(process);
+  await limits.increment('ada');
+  const calls = Promise.all([limits.decrement('ada'), limits.resetKey('ada')]);
+  await process.jobs.close(1000);
+  await t.resolves(calls);
+});
+
 simulated('an increment does not wait for the earlier ones of its client', async (t, process) => {
   const limits = await limiter(process);
   const increments = t.capture(

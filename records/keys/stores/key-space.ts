@@ -26,7 +26,7 @@ interface Stored<Kind> {
 
 export type Found<Kind> = Omit<KeyEntry<Kind>, 'key'>;
 
-/** Only `each` takes its place in `order`. A store runs the other methods through `order` itself. */
+/** Only `each` and `entries` take their place in `order`. A store runs the other methods through `order` itself. */
 export class KeySpace {
   readonly keys: Keys;
   readonly prefix: string;
@@ -70,10 +70,17 @@ export class KeySpace {
     return this.keys.delete(this.keyOf(name));
   }
 
-  /** Yields the names and values that `set` has stored. */
+  /**
+   * Yields the names and values that `set` has stored. Later calls wait only for the first page: a store may have millions of
+   * keys, and the caller's loop may await such a call.
+   */
   async *entries<Kind>(): AsyncGenerator<[string, Kind], void> {
-    for await (const { key, value: stored } of this.#list<Stored<Kind>>())
+    const listed = this.#list<Stored<Kind>>();
+    let next = await this.order.whole(() => listed.next());
+    for (; next.done !== true; next = await listed.next()) {
+      const { key, value: stored } = next.value;
       yield [stored.name ?? decodeURIComponent(key.slice(this.prefix.length)), stored.value];
+    }
   }
 
   /** It is not atomic: a key that another process writes meanwhile may remain. */

@@ -128,13 +128,9 @@ export class KeyvStore extends EventEmitter {
     return space.order.whole(() => space.clear());
   }
 
-  /** Later calls wait only for the first page, because the caller's loop may await them. */
   async *iterator<Kind = unknown>(): AsyncGenerator<[string, Awaited<Kind>], void> {
-    const space = this.#space;
-    const entries = space.entries<Encoded>();
-    let next = await space.order.whole(() => entries.next());
-    for (; next.done !== true; next = await entries.next())
-      yield [next.value[0], decode<Awaited<Kind>>(next.value[1])];
+    for await (const [key, value] of this.#space.entries<Encoded>())
+      yield [key, decode<Awaited<Kind>>(value)];
   }
 }
 

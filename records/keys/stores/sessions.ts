@@ -75,21 +75,17 @@ export class Sessions {
     await this.#space.order.single(id, () => this.#space.delete(id));
   }
 
-  all(): Promise<(SessionData & { readonly id: string })[]> {
-    return this.#space.order.whole(async () => {
-      const sessions = [];
-      for await (const [id, data] of this.#space.entries<SessionData>())
-        sessions.push({ ...data, id });
-      return sessions;
-    });
+  async all(): Promise<(SessionData & { readonly id: string })[]> {
+    const sessions = [];
+    for await (const [id, data] of this.#space.entries<SessionData>())
+      sessions.push({ ...data, id });
+    return sessions;
   }
 
-  length(): Promise<number> {
-    return this.#space.order.whole(async () => {
-      let count = 0;
-      for await (const _entry of this.#space.entries()) count += 1;
-      return count;
-    });
+  async length(): Promise<number> {
+    let count = 0;
+    for await (const _entry of this.#space.entries()) count += 1;
+    return count;
   }
 
   clear(): Promise<void> {
