@@ -1,11 +1,9 @@
-/** An Express application with sessions, a rate limit and BullMQ, as four PM2 instances of the packed package. */
-import { execFile } from 'node:child_process';
+/** An Express application with sessions, a rate limit, BullMQ and no signal handler, as four PM2 instances of the packed package. */
 import { existsSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { Queue } from 'bullmq';
 import t from 'tap';
 import { open } from '../../index.js';
@@ -13,7 +11,8 @@ import { createBackend } from '../../records/jobs/bullmq/index.js';
 import { installPacked } from '../harness/installed-package.js';
 import { sized } from '../harness/sizes.js';
 import { copyProgram, expressStorePackages, pm2Package } from '../interop/third-party.js';
-import { baseVariables, freePorts, until } from './host-process.js';
+import { freePorts, until } from './host-process.js';
+import { Pm2 } from './pm2-daemon.js';
 
 t.setTimeout(600_000);
 
@@ -21,28 +20,7 @@ const { directory } = await installPacked(t, pm2Package, 'bullmq@6.9.0', ...expr
 const [port = 0] = await freePorts(1);
 const limit = 20;
 
-const env = {
-  ...baseVariables,
-  HOST: '127.0.0.1',
-  PORT: String(port),
-  LIMIT: String(limit),
-  PM2_HOME: join(directory, 'pm2'),
-  // No update check, and no agent of its monitoring service.
-  PM2_DISCRETE_MODE: 'true',
-  PM2_DISABLE_VERSION_CHECK: 'true',
-  PM2_NO_INTERACTION: 'true',
-};
-
-async function pm2(...args: string[]): Promise<string> {
-  const command = ['node_modules/pm2/bin/pm2', ...args];
-  return (await promisify(execFile)(process.execPath, command, { cwd: directory, env })).stdout;
-}
-
-async function instancePids(): Promise<number[]> {
-  return (JSON.parse(await pm2('jlist')) as { pid: number }[])
-    .map(({ pid }) => pid)
-    .filter(Boolean);
-}
+const pm2 = new Pm2(directory, { HOST: '127.0.0.1', PORT: String(port), LIMIT: String(limit) });
 
 interface Reply {
   readonly status: number;
@@ -78,6 +56,8 @@ interface User {
   /** Limited requests without a clear answer, which may have been counted. */
   unanswered: number;
   isRefused: boolean;
+  /** The session's count of reports in the last complete response. */
+  reports: number;
 }
 
 t.test('sessions, limits and jobs survive reloads and a kill of all instances', async (t) => {
@@ -85,37 +65,52 @@ t.test('sessions, limits and jobs survive reloads and a kill of all instances', 
     t.notOk(existsSync(join(directory, 'node_modules', name)), `${name} is not installed`);
   const program = await copyProgram('stores-application.mjs', directory);
   // The daemon of this PM2_HOME belongs to the test, and ends its processes.
-  t.teardown(() => pm2('kill'));
-  await pm2('start', program, '--name', 'web', '--instances', '4', '--kill-timeout', '40000');
+  t.teardown(() => pm2.run('kill'));
+  await pm2.run('start', program, '--name', 'web', '--instances', '4', '--kill-timeout', '40000');
 
   const users: User[] = [];
   const jobs: string[] = [];
   const loggedOut = new Set<string>();
   const serving = new Set<number>();
-  let [isLoaded, attempts, lost, failed] = [true, 0, 0, 0];
+  const errors: string[] = [];
+  const lostChanges: string[] = [];
+  let [isLoaded, attempts, lost] = [true, 0, 0];
   t.teardown(() => void (isLoaded = false));
 
   const logIn = async (): Promise<User | undefined> => {
     const name = `user-${(attempts += 1)}`;
-    const reply = await post(`/login/${name}`);
+    const reply = await send({ name, cookie: '' }, `/login/${name}`);
     if (reply?.status !== 200) return undefined;
-    const user = { name, cookie: reply.cookie, passed: [], unanswered: 0, isRefused: false };
+    const user = {
+      name,
+      cookie: reply.cookie,
+      passed: [],
+      unanswered: 0,
+      isRefused: false,
+      reports: 0,
+    };
     users.push(user);
     return user;
   };
-  const send = async ({ name, cookie }: User, path: string): Promise<Reply | undefined> => {
+  const send = async (
+    { name, cookie }: Pick<User, 'name' | 'cookie'>,
+    path: string,
+  ): Promise<Reply | undefined> => {
     const reply = await post(path, cookie);
     if (reply === undefined) lost += 1;
     else if (reply.status === 401) loggedOut.add(name);
-    else if (reply.status >= 500) failed += 1;
+    else if (reply.status >= 500) errors.push(`${path}: ${reply.body}`);
     return reply;
   };
   const addJob = async (user: User): Promise<boolean> => {
     const title = `report-${(attempts += 1)}`;
     const reply = await send(user, `/reports/${title}`);
     if (reply?.status !== 200) return reply?.status === 401;
-    const seen = JSON.parse(reply.body) as { user: string; pid: number };
+    const seen = JSON.parse(reply.body) as { user: string; pid: number; reports: number };
     if (seen.user !== user.name) loggedOut.add(user.name);
+    // A request without an answer may have counted too, so only a count that does not advance is a loss.
+    if (seen.reports <= user.reports) lostChanges.push(`${user.name}: report ${user.reports}`);
+    user.reports = seen.reports;
     serving.add(seen.pid);
     jobs.push(title);
     return true;
@@ -138,7 +133,7 @@ t.test('sessions, limits and jobs survive reloads and a kill of all instances', 
   /** Waits until four new instances have served requests, and one more user has reached the limit. */
   const progress = async (previous: number[]): Promise<number[]> => {
     const pids = await until('four new instances', async () => {
-      const current = await instancePids();
+      const current = await pm2.pids();
       const fresh = current.filter((pid) => serving.has(pid) && !previous.includes(pid));
       return fresh.length === 4 ? fresh : undefined;
     });
@@ -151,7 +146,7 @@ t.test('sessions, limits and jobs survive reloads and a kill of all instances', 
   let pids = await progress([]);
   const round = ['reload', 'kill', 'reload'];
   for (const step of [...round, ...sized([], ['kill'])]) {
-    if (step === 'reload') await pm2('reload', 'web');
+    if (step === 'reload') await pm2.run('reload', 'web');
     else for (const pid of pids) process.kill(pid, 'SIGKILL');
     pids = await progress(pids);
   }
@@ -165,6 +160,8 @@ t.test('sessions, limits and jobs survive reloads and a kill of all instances', 
     while (!user.isRefused && user.passed.length <= limit && !loggedOut.has(user.name))
       await useLimit(user);
   }
+  t.same(errors, [], 'no request is answered with an error');
+  t.same(lostChanges, [], 'no acknowledged change of a session is lost');
   t.same([...loggedOut], [], 'no user is logged out');
   t.same(
     users.filter(({ passed }) => passed.length > limit || new Set(passed).size < passed.length),
@@ -190,5 +187,5 @@ t.test('sessions, limits and jobs survive reloads and a kill of all instances', 
   );
   const passed = users.flatMap((user) => user.passed).length;
   t.comment(`${users.length} users, ${passed} limited requests passed, ${jobs.length} jobs`);
-  t.comment(`${lost} connections lost, ${failed} responses with status 500 or above`);
+  t.comment(`${lost} connections lost with their process`);
 });

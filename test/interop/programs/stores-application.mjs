@@ -1,5 +1,4 @@
 // An Express application with login sessions, a rate limit and BullMQ, for several instances on one directory.
-import { once } from 'node:events';
 import { open } from '@loglog/loglog';
 import { createBackend } from '@loglog/loglog/bullmq';
 import { createRateLimitStore, createSessionStore } from '@loglog/loglog/stores';
@@ -13,7 +12,7 @@ setDefaultBackendFactory(await createBackend(loglog));
 const reports = new Queue('reports', { connection: {} });
 // The short lock lets another instance take over the job of a killed one within seconds.
 const recovery = { lockDuration: 4000, stalledInterval: 1000, maxStalledCount: 100 };
-const worker = new Worker('reports', async ({ data }) => `${data.title}.pdf`, {
+new Worker('reports', async ({ data }) => `${data.title}.pdf`, {
   connection: {},
   ...recovery,
 });
@@ -38,7 +37,8 @@ app.use((request, response, next) => (request.session.user ? next() : response.s
 
 app.post('/reports/:title', async (request, response) => {
   await reports.add('report', { title: request.params.title });
-  response.json({ user: request.session.user, pid: process.pid });
+  request.session.reports = (request.session.reports ?? 0) + 1;
+  response.json({ user: request.session.user, pid: process.pid, reports: request.session.reports });
 });
 
 const limiter = rateLimit({
@@ -49,11 +49,5 @@ const limiter = rateLimit({
 });
 app.post('/limited', limiter, (request, response) => response.json(request.rateLimit.used));
 
-const server = app.listen(process.env.PORT, process.env.HOST);
-
-async function stop() {
-  await Promise.all([once(server.close(), 'close'), worker.close()]);
-  await loglog.close();
-  process.exit();
-}
-process.once('SIGINT', () => void stop());
+// No signal handler: deployed-application.mjs covers a shutdown with one.
+app.listen(process.env.PORT, process.env.HOST);
