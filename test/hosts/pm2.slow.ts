@@ -1,6 +1,6 @@
 /** The packed package under real PM2: the NestJS example through reloads and kills, and the guide's recipe. */
 import { execFile } from 'node:child_process';
-import { cp, readdir, readFile, writeFile } from 'node:fs/promises';
+import { cp, readFile, writeFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -19,6 +19,7 @@ import { pm2Package } from '../interop/third-party.js';
 import { readText, repositoryRoot } from '../project/repository.js';
 import { messagesOf } from '../streams/simulated-streams.js';
 import { baseVariables, freePorts, HostProcess, until, writeRecipe } from './host-process.js';
+import { Pm2 } from './pm2-daemon.js';
 
 t.setTimeout(1_200_000);
 
@@ -32,51 +33,34 @@ const { directory } = await installPacked(
 );
 const [port = 0] = await freePorts(1);
 
-/** Marks the responses of a process that has been told to exit, without adding a signal listener. */
+/** Marks the responses of a process whose Socket.IO server is closed. NestJS closes that before the HTTP server. */
 const marker = `
-  let isStopping = false;
-  const { emit } = process;
-  process.emit = function (event, ...rest) {
-    isStopping ||= event === 'SIGINT';
-    return emit.call(this, event, ...rest);
+  let isClosed = false;
+  const { Server } = require('socket.io');
+  const { close } = Server.prototype;
+  Server.prototype.close = function (...args) {
+    isClosed = true;
+    return close.apply(this, args);
   };
   const { prototype } = require('node:http').ServerResponse;
   const { writeHead } = prototype;
   prototype.writeHead = function (...args) {
-    if (isStopping) this.setHeader('x-stopping', 'true');
+    if (isClosed) this.setHeader('x-io-closed', 'true');
     return writeHead.apply(this, args);
   };`;
 
-const env = {
-  ...baseVariables,
-  HOST: '127.0.0.1',
-  PORT: String(port),
-  PM2_HOME: join(directory, 'pm2'),
-  // No update check, and no agent of its monitoring service.
-  PM2_DISCRETE_MODE: 'true',
-  PM2_DISABLE_VERSION_CHECK: 'true',
-  PM2_NO_INTERACTION: 'true',
-};
+const pm2 = new Pm2(directory, { HOST: '127.0.0.1', PORT: String(port) });
 
-async function run(program: string, ...args: string[]): Promise<string> {
-  const command = [`node_modules/${program}`, ...args];
-  return (await promisify(execFile)(process.execPath, command, { cwd: directory, env })).stdout;
+async function loglog(...args: string[]): Promise<string> {
+  const command = ['node_modules/@loglog/loglog/dist/cli/main.js', ...args];
+  const options = { cwd: directory, env: baseVariables };
+  return (await promisify(execFile)(process.execPath, command, options)).stdout;
 }
-
-const pm2 = (...args: string[]): Promise<string> => run('pm2/bin/pm2', ...args);
-const loglog = (...args: string[]): Promise<string> =>
-  run('@loglog/loglog/dist/cli/main.js', ...args);
 
 /** The daemon of this PM2_HOME belongs to the test, and ends its processes. */
 function start(t: Test): Promise<string> {
-  t.teardown(() => pm2('kill'));
-  return pm2('start', 'ecosystem.config.cjs');
-}
-
-async function logsOf(suffix: string): Promise<string> {
-  const logs = join(env.PM2_HOME, 'logs');
-  const names = (await readdir(logs)).filter((name) => name.includes(suffix));
-  return (await Promise.all(names.map((name) => readFile(join(logs, name), 'utf8')))).join('');
+  t.teardown(() => pm2.run('kill'));
+  return pm2.run('start', 'ecosystem.config.cjs');
 }
 
 /** Rejects if the connection is lost. Each request has its own, which PM2 gives to the next instance. */
@@ -91,11 +75,11 @@ function send(method: string, path: string, body?: object) {
     agent: false,
     signal: AbortSignal.timeout(40_000),
   };
-  return new Promise<{ isOk: boolean; isStopping: boolean; body: string }>((resolve, reject) => {
+  return new Promise<{ isOk: boolean; isIoClosed: boolean; body: string }>((resolve, reject) => {
     request(options, (response) => {
       const isOk = (response.statusCode ?? 500) < 300;
       text(response).then(
-        (body) => resolve({ isOk, isStopping: 'x-stopping' in response.headers, body }),
+        (body) => resolve({ isOk, isIoClosed: 'x-io-closed' in response.headers, body }),
         reject,
       );
     })
@@ -109,10 +93,10 @@ t.test("the guide's recipe", async (t) => {
   await writeRecipe('PM2', directory, 'docs/guide/processes.md');
   await start(t);
   await until('the server', () => send('GET', '/before'));
-  await pm2('reload', 'ecosystem.config.cjs');
+  await pm2.run('reload', 'ecosystem.config.cjs');
   t.has(await send('GET', '/after'), { body: 'stored\n' });
-  await until('the worker', async () => /before[^]*after/.test(await logsOf('worker-out')));
-  t.equal(await logsOf('-error'), '');
+  await until('the worker', async () => /before[^]*after/.test(await pm2.logs('worker-out')));
+  t.equal(await pm2.logs('-error'), '');
 });
 
 t.test(
@@ -137,7 +121,7 @@ t.test(
       announcements: [] as string[],
     };
     const failures: string[] = [];
-    let [isLoaded, disconnects, refusals, longestMs] = [true, 0, 0, 0];
+    let [isLoaded, disconnects, unconfirmed, longestMs] = [true, 0, 0, 0];
     t.teardown(() => void (isLoaded = false));
     let lastKillMs = -Infinity;
     const repeat = async (
@@ -155,7 +139,7 @@ t.test(
           disconnects += 1;
         });
         if (reply?.isOk) acknowledged[kind].push(value);
-        else if (reply?.isStopping) refusals += 1;
+        else if (reply?.isIoClosed && kind === 'announcements') unconfirmed += 1;
         else if (reply) failures.push(`${value}: ${reply.body}`);
         if (reply?.isOk && kind === 'appends')
           longestMs = Math.max(longestMs, performance.now() - beganMs);
@@ -177,15 +161,13 @@ t.test(
     let [backedUp, ownersKilled] = [[] as string[], 0];
     for (let round = 0; round < rounds; round += 1) {
       await progress();
-      await pm2('reload', 'ecosystem.config.cjs');
+      await pm2.run('reload', 'ecosystem.config.cjs');
       for (const isOwner of [true, false]) {
         await progress();
         const { nodes } = JSON.parse(await loglog('status', '--json')) as {
           nodes: { pid: number }[];
         };
-        const pids = (JSON.parse(await pm2('jlist')) as { pid: number }[])
-          .map(({ pid }) => pid)
-          .filter(Boolean);
+        const pids = await pm2.pids();
         const pid = (isOwner && pids.find((each) => each === nodes[0]?.pid)) || pick(pids);
         if (pid === nodes[0]?.pid) ownersKilled += 1;
         const isBackedUp = isOwner && round === rounds >> 1;
@@ -199,7 +181,7 @@ t.test(
     await progress();
     isLoaded = false;
     await Promise.all(load);
-    t.strictSame(failures, [], 'no call of a surviving process fails');
+    t.strictSame(failures, [], 'no call fails, even in a process that is stopping');
     t.ok(ownersKilled >= rounds, 'the owner was killed');
 
     const checkOnce = (stored: string[], expected: string[], what: string): void => {
@@ -244,19 +226,22 @@ t.test(
       'the backup restores',
     );
 
-    // A killed Socket.IO instance is reported, and one that is stopping may refuse a broadcast.
+    // A killed Socket.IO instance is reported, and a broadcast times out if the application has closed its server.
+    const timeout = /^.* Error: operation has timed out\n( +at .*\n)+ +responses: \[\]\n\}$/gm;
+    const log = await pm2.logs('-error');
+    t.equal(log.match(timeout)?.length ?? 0, unconfirmed, 'no other broadcast times out');
     const expected = /Socket\.IO instance does not respond|^instance=|^\(Use `|^$/;
-    const errors = (await logsOf('-error')).split('\n').filter((line) => !expected.test(line));
-    t.strictSame(
-      refusals === 0 ? errors : errors.filter((line) => line.includes('LogLogWarning')),
-      [],
-    );
+    const errors = log
+      .replace(timeout, '')
+      .split('\n')
+      .filter((line) => !expected.test(line));
+    t.strictSame(errors, []);
     const counts = Object.entries(acknowledged).map(([kind, { length }]) => `${length} ${kind}`);
     t.comment(
       `${counts.join(', ')}; ${ownersKilled} owners killed; longest append ${Math.round(longestMs)} ms`,
     );
     t.comment(
-      `${disconnects} connections lost with their process, ${refusals} requests refused by a stopping one`,
+      `${disconnects} connections lost with their process, ${unconfirmed} announcements unconfirmed by a closed server`,
     );
   },
 );
