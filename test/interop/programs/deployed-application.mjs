@@ -10,7 +10,7 @@ import session from 'express-session';
 import { Server } from 'socket.io';
 
 /** The duration of the shutdown hook, and of a slow request. */
-const slowMs = 3000;
+const slowMs = 6000;
 const { pid } = process;
 
 /** The test's evidence goes to a file, so that it does not depend on the backend under test. */
@@ -79,8 +79,6 @@ async function writeReport({ data }) {
 const worker = new Worker('reports', writeReport, { connection, concurrency: 4 });
 
 const app = express();
-// The limit is never reached, so that every refusal counts as a failure.
-app.use(rateLimit({ store: backend.limitStore, windowMs: 3_600_000, limit: 1_000_000 }));
 app.use(
   session({
     store: backend.sessionStore,
@@ -90,6 +88,9 @@ app.use(
     cookie: { maxAge: 3_600_000 },
   }),
 );
+// After the session, because the limiter's write would give the `destroy` of a logout time to finish.
+// The limit is never reached, so that every refusal counts as a failure.
+app.use(rateLimit({ store: backend.limitStore, windowMs: 3_600_000, limit: 1_000_000 }));
 app.post('/login', (request, response, next) => {
   request.session.isLoggedIn = true;
   request.session.save((error) => (error ? next(error) : response.json({ pid })));
