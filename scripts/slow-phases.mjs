@@ -72,7 +72,7 @@ const longInRealTime = [
 ];
 
 /** These run more processes than two cores can serve beside other tests. */
-const alone = ['hosts/oldest-node.', 'hosts/pm2.', 'hosts/pm2-stores.'];
+const alone = ['hosts/oldest-node.', 'hosts/pm2.', 'hosts/pm2-redis.', 'hosts/pm2-stores.'];
 
 /** Exploration omits these: one seed takes too long or hardly matters, or they check totals that a few seeds may miss. */
 const unexplored = [

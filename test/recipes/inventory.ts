@@ -36,8 +36,6 @@ export interface Worker {
   /** How the program's own signal handler ends the process. */
   readonly status?: number;
   readonly isClient?: true;
-  /** Sandboxed processors that outlive the program, because they keep their instance open. */
-  readonly orphans?: number;
 }
 
 interface Excluded {
@@ -103,7 +101,7 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'processes.md: worker.mjs': { kind: 'worker', verb: 'shipping' },
   'processes.md: seed.mjs': { kind: 'script', output: '' },
   'processes.md: processor.mjs': excluded('runs as a part of reports.mjs'),
-  'processes.md: reports.mjs': { kind: 'worker', orphans: 1 },
+  'processes.md: reports.mjs': { kind: 'worker' },
   'replace-redis.md: report.mjs': excluded('runs as a part of main.mjs'),
   'replace-redis.md: main.mjs': { kind: 'script', output: '1\n' },
   'replace-redis.md: Socket.IO': { kind: 'server', ask: connectAndLeave, answer: /^connected$/ },

@@ -216,10 +216,9 @@ async function check(t: Test, project: string, recipe: Recipe, fault: Fault): Pr
   if (fault === slowHandler && !('status' in use))
     t.ok(run.count('handler finished') > 0, 'the handler has finished');
   const pids = events().match(/(?<=^process )\d+/gm) ?? [];
-  const orphans = (use.kind === 'worker' && use.orphans) || 0;
   const survivors = (): string[] => pids.filter(isRunning);
-  await until('its other processes', () => survivors().length <= orphans, 10_000).catch(() => {});
-  t.equal(survivors().length, orphans, 'the processes that are left');
+  await until('its other processes', () => survivors().length === 0, 10_000).catch(() => {});
+  t.equal(survivors().length, 0, 'no process is left');
   for (const pid of survivors()) process.kill(Number(pid), 'SIGKILL');
 }
 
