@@ -6,6 +6,7 @@
 const pinnedVersions = 'test/interop/third-party.ts';
 const hostProcess = 'test/hosts/host-process.ts';
 const takeoverProgram = 'test/hosts/takeover-program.ts';
+const pm2 = [pinnedVersions, hostProcess, 'test/hosts/pm2-daemon.ts'];
 const bundler = 'scripts/bundle.mjs';
 const lockFile = 'package-lock.json';
 const host = [pinnedVersions, hostProcess];
@@ -37,16 +38,26 @@ export const hostTests = {
     ...below('scripts', ['plain-', 'run-tap.', 'test-arguments.', 'test-fast.', 'test-process.']),
   ],
   'hosts/pm2': [
-    ...host,
+    ...pm2,
     ...below('embed', ['shutdown-signals.ts', 'idle-process.ts']),
-    'common/keep-alive.ts',
     'examples/nestjs/',
     'docs/guide/processes.md',
   ],
+  'hosts/pm2-redis': [
+    ...pm2,
+    ...below('embed', ['shutdown-signals.ts', 'idle-process.ts']),
+    'test/interop/programs/deployed-application.mjs',
+  ],
   'hosts/pm2-stores': [
-    ...host,
+    ...pm2,
     ...below('records/keys/stores', ['rate-limit-store.ts', 'sessions.ts']),
     'test/interop/programs/stores-application.mjs',
+  ],
+  'hosts/recipes': [
+    ...frameworks,
+    'test/recipes/',
+    'docs/guide/recipes.md',
+    'docs/guide/stores.md',
   ],
   'hosts/runtimes': [
     ...host,
@@ -62,11 +73,10 @@ export const hostTests = {
   'hosts/toolchains': [
     ...frameworks,
     ...packaging,
-    bundler,
     'README.md',
     'test/hosts/toolchain-program.ts',
     'common/file-handle.ts',
-    'embed/thread/',
+    'embed/thread/loader-flags.ts',
   ],
   'hosts/windows': [
     ...host,
@@ -106,13 +116,14 @@ export const hostTests = {
   'interop/stores': [
     ...host,
     'host/',
-    ...below('records', ['core/', 'jobs/state/', 'keys/', 'locks/', 'machine.', 'op', 'service/']),
+    ...below('records', ['core/', 'jobs/state/', 'locks/', 'machine.', 'op', 'service/']),
+    ...below('records/keys', ['key', 'operations.', 'stores/express-session.', 'stores/index.']),
     'test/interop/programs/stores-',
     'docs/guide/stores.md',
   ],
   'interop/stores-differential': [
     ...host,
-    'records/keys/stores/',
+    ...below('records/keys/stores', ['key', 'rate-limit-', 'rounds.', 'session', 'throttler-']),
     'test/interop/programs/differential',
   ],
   'project/newest-npm': [...npm, lockFile],
