@@ -2,6 +2,7 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import timers from 'node:timers';
+import { isMainThread } from 'node:worker_threads';
 import type { Clock, RandomSource } from './clock.js';
 import { addHandle, removeHandle } from './keep-alive.js';
 
@@ -19,6 +20,11 @@ export const systemClock: Clock = {
   wallMs: () => now(),
   monotonicMs: () => performance.now(),
   after(delayMs, run) {
+    // Only the main thread receives signals.
+    if (!isMainThread) {
+      const timer = setTimeout(run, delayMs);
+      return { cancel: () => clearTimeout(timer) };
+    }
     const timer = setTimeout(() => {
       removeHandle(timer);
       run();

@@ -55,8 +55,8 @@ export class Attempts {
 
   /** For a call that has only been waiting for earlier ones, which were answered. */
   restart(): void {
-    this.#startMs = this.#caller.awake.nowMs();
     this.#realStartMs = this.#caller.clock.monotonicMs();
+    this.#startMs = this.#caller.awake.nowMs(this.#realStartMs);
   }
 
   get isFirst(): boolean {

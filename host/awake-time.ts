@@ -23,8 +23,7 @@ export class AwakeTime {
   }
 
   /** The monotonic time, less the pauses between `begin` and `end`. */
-  nowMs(): number {
-    const nowMs = this.#clock.monotonicMs();
+  nowMs(nowMs = this.#clock.monotonicMs()): number {
     if (nowMs > this.#dueMs) {
       this.#pausedMs += nowMs - this.#dueMs;
       this.#dueMs = nowMs;

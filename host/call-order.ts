@@ -3,137 +3,139 @@
  *
  * Each call has a kind. Calls of one kind share a turn unless a conflicting call lies between them, and a turn starts when
  * the earlier turns that conflict with it have ended. Writes can share a turn only if the layer below keeps their order.
+ *
+ * Most calls are alone on their name. Their turn is one object, and costs no promise or closure.
  */
+import type { Deferred } from '../common/call-scope.js';
+import { deferred } from '../common/call-scope.js';
 import type { LogLogError } from '../proto/errors.js';
 import { assert, withOutcome } from '../proto/errors.js';
 
 /** It must be symmetric. The calls of a kind that conflicts with itself run one at a time. */
 export type Conflicts<Kind> = (one: Kind, other: Kind) => boolean;
 
-/** Returns the error if a call has used up its deadline. The calls behind it have waited as long, and fail with it. */
-export type OutageIn = (error: unknown) => LogLogError | undefined;
+/** What a call needs of its turn. */
+export interface CallTurn {
+  /** Undefined once the turn has started. Never rejects. */
+  readonly blocked: Promise<void> | undefined;
+  /** Set if an earlier turn has ended in an outage. The call has waited as long, and should fail with it. */
+  readonly failure: LogLogError | undefined;
+  /** Must be called once. `outage` is the error of a call that has used up its deadline. */
+  leave(outage?: LogLogError): void;
+}
 
 /** blocked → started → ended. It ends when it has started and all of its calls have left. */
-export class Turn<Kind = unknown, Shared = unknown> {
+export class Turn<Kind, Shared> implements CallTurn {
+  readonly name: string;
   readonly kind: Kind;
   /** State of the caller, for the calls of this turn. */
   shared: Shared | undefined;
-  /** Set if an earlier turn has ended in an outage. */
   failure: LogLogError | undefined;
-  readonly #onEnd: (turn: Turn<Kind, Shared>) => void;
-  #calls = 0;
-  /** The earlier turns that have yet to end. */
-  #blockers = 0;
+  /** Links the latest turn of each kind on one name, newest first. An earlier turn of a kind ends before the latest starts. */
+  older: Turn<Kind, Shared> | undefined;
+  calls = 1;
+  readonly #order: CallOrder<Kind, Shared>;
+  /** Set while earlier turns have yet to end. */
+  #start: { blockers: number; readonly started: Deferred<void> } | undefined;
   #followers: Turn<Kind, Shared>[] | undefined;
-  #waiting: (() => void)[] | undefined;
   #outage: LogLogError | undefined;
 
-  constructor(kind: Kind, onEnd: (turn: Turn<Kind, Shared>) => void) {
+  constructor(order: CallOrder<Kind, Shared>, name: string, kind: Kind) {
+    this.#order = order;
+    this.name = name;
     this.kind = kind;
-    this.#onEnd = onEnd;
   }
 
-  get hasStarted(): boolean {
-    return this.#blockers === 0;
+  get blocked(): Promise<void> | undefined {
+    return this.#start?.started.promise;
   }
 
   follow(earlier: Turn<Kind, Shared>): void {
-    this.#blockers += 1;
+    (this.#start ??= { blockers: 0, started: deferred() }).blockers += 1;
     (earlier.#followers ??= []).push(this);
   }
 
-  join(): this {
-    this.#calls += 1;
-    return this;
+  /** Resolves when the turn has started, or rejects with its `failure`. */
+  async wait(): Promise<void> {
+    await this.blocked;
+    if (this.failure !== undefined) throw this.failure;
   }
 
-  /** Callbacks run in the order in which they were added. */
-  onStart(start: () => void): void {
-    if (this.hasStarted) start();
-    else (this.#waiting ??= []).push(start);
-  }
-
-  /** Runs one call that has joined, and leaves afterward. `call` must not throw synchronously. */
-  run<Result>(call: () => Promise<Result>, outageIn: OutageIn): Promise<Result> {
-    if (this.hasStarted) return this.track(call(), outageIn);
-    const start = (): Promise<Result> =>
-      this.failure === undefined ? call() : Promise.reject(this.failure);
-    const result = new Promise<Result>((resolve) => this.onStart(() => resolve(start())));
-    return this.track(result, (error) => this.failure ?? outageIn(error));
-  }
-
-  /** Leaves when the call has settled. For a call that waits for the start by other means. */
-  track<Result>(call: Promise<Result>, outageIn: OutageIn): Promise<Result> {
-    call.then(this.#leave, (error: unknown) => {
-      this.#outage ??= outageIn(error);
-      this.#leave();
-    });
-    return call;
-  }
-
-  readonly #leave = (): void => {
-    assert(this.#calls > 0, 'a call leaves its turn once');
-    this.#calls -= 1;
+  leave(outage?: LogLogError): void {
+    assert(this.calls > 0, 'a call leaves its turn once');
+    this.#outage ??= outage;
+    this.calls -= 1;
+    if (this.calls > 0 || this.#start !== undefined) return;
+    if (this.#followers === undefined) return this.#order.forget(this);
     // A loop, because turns whose calls were all refused can form a long chain.
-    for (let due: Turn<Kind, Shared>[] = [this], turn; (turn = due.pop()) !== undefined;) {
-      if (turn.#calls > 0 || !turn.hasStarted) continue;
-      turn.#onEnd(turn);
+    for (let ended: Turn<Kind, Shared>[] = [this], turn; (turn = ended.pop()) !== undefined;) {
+      this.#order.forget(turn);
       for (const follower of turn.#followers ?? [])
-        if (follower.#unblock(turn.#outage)) due.push(follower);
+        if (follower.#unblock(turn.#outage) && follower.calls === 0) ended.push(follower);
     }
-  };
+  }
 
   /** Returns whether the turn has started. */
   #unblock(outage: LogLogError | undefined): boolean {
     if (outage !== undefined) this.failure ??= withOutcome(outage, 'none');
-    this.#blockers -= 1;
-    if (this.#blockers > 0) return false;
-    for (const start of this.#waiting?.splice(0) ?? []) start();
+    if (this.#start === undefined || (this.#start.blockers -= 1) > 0) return false;
+    this.#start.started.resolve();
+    this.#start = undefined;
     return true;
   }
 }
 
-export class CallOrder<Kind, Shared = never> {
+export class CallOrder<Kind, Shared> {
   readonly #conflicts: Conflicts<Kind>;
-  /** By name, the latest turn of each kind, oldest first. An earlier turn of a kind ends before the latest starts. */
-  readonly #turns = new Map<string, Turn<Kind, Shared>[]>();
+  /** By name. */
+  #latest = new Map<string, Turn<Kind, Shared>>();
 
   constructor(conflicts: Conflicts<Kind>) {
     this.#conflicts = conflicts;
   }
 
   get isIdle(): boolean {
-    return this.#turns.size === 0;
-  }
-
-  /** Resolves when a call of this kind could start on every name with the prefix. */
-  passAll(prefix: string, kind: Kind, outageIn: OutageIn): Promise<unknown> {
-    const names = [...this.#turns.keys()].filter((name) => name.startsWith(prefix));
-    const pass = async (): Promise<void> => undefined;
-    return Promise.all(names.map((name) => this.join(name, kind).run(pass, outageIn)));
+    return this.#latest.size === 0;
   }
 
   latest(name: string): Turn<Kind, Shared> | undefined {
-    return this.#turns.get(name)?.at(-1);
+    return this.#latest.get(name);
   }
 
-  /** The caller must pass its call to `run` or `track` of the result. */
   join(name: string, kind: Kind): Turn<Kind, Shared> {
-    const earlier = this.#turns.get(name) ?? [];
-    const last = earlier.findLast((each) => each.kind === kind || this.#conflicts(each.kind, kind));
-    if (last?.kind === kind && last.failure === undefined && !this.#conflicts(kind, kind))
-      return last.join();
-    const turn = new Turn<Kind, Shared>(kind, (ended) => this.#forget(name, ended));
-    for (const each of earlier) if (this.#conflicts(each.kind, kind)) turn.follow(each);
-    this.#turns.set(name, [...earlier.filter((each) => each.kind !== kind), turn]);
-    return turn.join();
+    const latest = this.#latest.get(name);
+    for (let each = latest; each && !this.#conflicts(each.kind, kind); each = each.older) {
+      if (each.kind !== kind || each.failure !== undefined) continue;
+      each.calls += 1;
+      return each;
+    }
+    const turn = new Turn(this, name, kind);
+    let newer = turn;
+    for (let each = latest; each !== undefined; each = each.older) {
+      if (this.#conflicts(each.kind, kind)) turn.follow(each);
+      if (each.kind !== kind) newer = newer.older = each;
+    }
+    newer.older = undefined;
+    this.#latest.set(name, turn);
+    return turn;
   }
 
-  #forget(name: string, ended: Turn<Kind, Shared>): void {
-    const turns = this.#turns.get(name) ?? [];
-    const index = turns.indexOf(ended);
-    if (index < 0) return;
-    if (turns.length === 1) this.#turns.delete(name);
-    else turns.splice(index, 1);
+  /** Resolves when a call of this kind could start on every name with the prefix. */
+  passAll(prefix: string, kind: Kind): Promise<unknown> {
+    const names = [...this.#latest.keys()].filter((name) => name.startsWith(prefix));
+    const turns = names.map((name) => this.join(name, kind));
+    return Promise.all(turns.map((turn) => turn.wait().finally(() => turn.leave(turn.failure))));
+  }
+
+  /** For a turn that has ended. */
+  forget(ended: Turn<Kind, Shared>): void {
+    let each = this.#latest.get(ended.name);
+    if (each !== ended) {
+      while (each !== undefined && each.older !== ended) each = each.older;
+      if (each !== undefined) each.older = ended.older;
+    } else if (ended.older !== undefined) this.#latest.set(ended.name, ended.older);
+    else if (this.#latest.size > 1) this.#latest.delete(ended.name);
+    // The discarded tables of a long-lived Map keep their entries alive until the next full garbage collection.
+    else this.#latest = new Map();
   }
 }

@@ -73,14 +73,17 @@ const rows: Readonly<Record<string, Row>> = {
   append: async ({ client }) => calls(() => client.append(body)),
   'stream-1': appends(1),
   'stream-16': appends(16),
+  'stream-64': appends(64),
   'stream-256': appends(256),
   'read-1': reads(1, 1000),
   'read-16': reads(16, 1000),
   'read-bulk': reads(1, 2 ** 20),
   'set-1': keyCalls('set', 1),
   'set-64': keyCalls('set', 64),
+  'set-256': keyCalls('set', 256),
   'get-1': keyCalls('get', 1),
   'get-64': keyCalls('get', 64),
+  'get-256': keyCalls('get', 256),
   jobs,
 };
 

@@ -8,7 +8,7 @@ import { keyOptionTypes, wholeTtlMs } from './key-arguments.js';
 import { isUnknown } from '../service/protocol.js';
 import type { RecordClient } from '../service/record-client.js';
 import { callOf, resultOf } from '../service/record-client.js';
-import type { Call, OperationName, RequestOf, ResultOf } from '../operations.js';
+import type { OperationName, RequestOf, ResultOf } from '../operations.js';
 import type { Derivation } from '../service/record-order.js';
 import { RecordOrder } from '../service/record-order.js';
 import type { Outcome } from '../core/refusal.js';
@@ -25,6 +25,20 @@ export interface KeyEntry<Kind = Value> {
   /** The time until the key expires; undefined if it never does. */
   readonly ttlMs: number | undefined;
 }
+
+type KeyWrite = 'setKey' | 'incrementKey' | 'deleteKey';
+
+/** The state of a key right after each write. */
+const derivations: Readonly<Record<KeyWrite, Derivation>> = {
+  setKey: ({ ttlMs, json, base64 }: RequestOf<'setKey'>, { version }: FoundKey): FoundKey => ({
+    version,
+    ttlMs,
+    json,
+    base64,
+  }),
+  incrementKey: (_request, found: FoundKey) => found,
+  deleteKey: () => null,
+};
 
 const upgradeAdvice =
   "keys require a finalized upgrade to LogLog 0.9.0; after upgrading every node, call client.changeMembers({ type: 'finalize' }) once, or run 'loglog upgrade finalize' (for an embedded node, with --data DIRECTORY while the application is running)";
@@ -49,18 +63,19 @@ export class Keys {
   readonly #client: RecordClient;
   readonly #order: RecordOrder;
   #isEnabled = false;
-  #checking: Promise<unknown> | undefined;
+  #checking: Promise<void> | undefined;
 
   /** Use the property `keys` of `open`. */
   constructor(client: RecordClient) {
     this.#client = client;
-    this.#order = new RecordOrder(client.keys, (call) => client.read(call));
+    this.#order = new RecordOrder(client.keys, client);
   }
 
   /** Resolves with undefined if the key is absent or has expired. */
   async get<Kind = Value>(key: string): Promise<KeyEntry<Kind> | undefined> {
     checkKey(key);
-    const found = await this.#call('getKey', { key }, (call) => this.#order.read(key, call));
+    if (!this.#isEnabled) await this.#enable();
+    const found = this.#resultOf<'getKey'>(await this.#order.read(key, callOf('getKey', { key })));
     return found === null ? undefined : entryOf(key, found);
   }
 
@@ -74,9 +89,9 @@ export class Keys {
     checkOptions('keys.set', options, keyOptionTypes.set);
     const [ttlMs, expect] = [wholeTtlMs(options), expectedVersion(options)];
     const { json, base64 } = encodeValue(value);
-    const stored = ({ version }: FoundKey): FoundKey => ({ version, ttlMs, json, base64 });
-    const request = { key, json, base64, ttlMs, expect };
-    return matched(await this.#write('setKey', request, stored), expect);
+    if (!this.#isEnabled) await this.#enable();
+    const outcome = await this.#write('setKey', { key, json, base64, ttlMs, expect });
+    return matched(this.#resultOf<'setKey'>(outcome), expect);
   }
 
   /** Adds to an integer. An absent key counts as 0. `ttlMs` applies only if the key has no expiry yet. */
@@ -87,7 +102,8 @@ export class Keys {
     checkKey(key);
     checkOptions('keys.increment', options, keyOptionTypes.increment);
     const request = { key, by: options.by ?? 1, ttlMs: wholeTtlMs(options) };
-    return entryOf(key, await this.#write('incrementKey', request, (found) => found));
+    if (!this.#isEnabled) await this.#enable();
+    return entryOf(key, this.#resultOf<'incrementKey'>(await this.#write('incrementKey', request)));
   }
 
   /** Resolves with whether the key existed. Rejects with CONDITION_FAILED if `expect` does not hold. */
@@ -95,18 +111,20 @@ export class Keys {
     checkKey(key);
     checkOptions('keys.delete', options, keyOptionTypes.delete);
     const expect = expectedVersion(options);
-    return matched(await this.#write('deleteKey', { key, expect }, () => null), expect).existed;
+    if (!this.#isEnabled) await this.#enable();
+    const outcome = await this.#write('deleteKey', { key, expect });
+    return matched(this.#resultOf<'deleteKey'>(outcome), expect).existed;
   }
 
   /** Yields the keys with the prefix in order. It reads them in pages, so it may or may not see a later write. */
   async *list<Kind = Value>(prefix = ''): AsyncGenerator<KeyEntry<Kind>, void> {
     checkKey(prefix, 'a prefix', 0);
+    if (!this.#isEnabled) await this.#enable();
+    await this.#order.afterWrites(prefix);
     let after: string | undefined;
     do {
-      const page = await this.#call('listKeys', { prefix, after }, async (call) => {
-        if (after === undefined) await this.#order.afterWrites(prefix);
-        return this.#client.read(call);
-      });
+      const outcome = await this.#client.read(callOf('listKeys', { prefix, after }));
+      const page = this.#resultOf<'listKeys'>(outcome);
       const { clock } = this.#client.caller;
       const readMs = clock.monotonicMs();
       for (const [key, found] of page.items) {
@@ -118,37 +136,31 @@ export class Keys {
     } while (after !== undefined);
   }
 
-  /** `derive` gives the state of the key after the write. It is unknown after a write whose `expect` does not hold. */
-  #write<Name extends 'setKey' | 'incrementKey' | 'deleteKey'>(
+  #write<Name extends KeyWrite>(
     name: Name,
     request: RequestOf<Name> & { readonly key: string; readonly expect?: unknown },
-    derive: Derivation,
-  ): Promise<ResultOf<Name>> {
-    const known = request.expect === undefined ? derive : undefined;
-    return this.#call(name, request, (call) =>
-      this.#order.write(request.key, call, undefined, known),
-    );
+  ): Promise<Outcome> {
+    // A write whose `expect` does not hold says nothing about the value.
+    const derive = request.expect === undefined ? derivations[name] : undefined;
+    return this.#order.write(request.key, callOf(name, request), undefined, derive);
   }
 
-  async #call<Name extends OperationName>(
-    name: Name,
-    request: RequestOf<Name>,
-    send: (call: Call) => Promise<Outcome>,
-  ): Promise<ResultOf<Name>> {
-    if (!this.#isEnabled) {
-      await (this.#checking ??= this.#check());
-      // Only now, so that no later call overtakes those that have waited.
-      this.#isEnabled = true;
-    }
-    return resultOf<Name>(this.#known(await send(callOf(name, request))));
-  }
-
-  /** Waits for the store to load, and writes nothing if it lacks keys. */
-  #check(): Promise<unknown> {
-    return this.#client
+  /** Waits for the store to load, and writes nothing if it lacks keys. Every caller awaits the result directly, to keep its place. */
+  #enable(): Promise<void> {
+    if (this.#checking !== undefined) return this.#checking;
+    const checking = this.#client
       .ready(callOf('getKey', { key: '' }))
-      .then((outcome) => this.#known(outcome))
-      .finally(() => (this.#checking = undefined));
+      .then((outcome) => void this.#known(outcome));
+    // These run right before the callers continue, so no later call overtakes those that have waited.
+    const settle = (isEnabled: boolean) => (): void => {
+      [this.#isEnabled, this.#checking] = [isEnabled, undefined];
+    };
+    checking.then(settle(true), settle(false));
+    return (this.#checking = checking);
+  }
+
+  #resultOf<Name extends OperationName>(outcome: Outcome): ResultOf<Name> {
+    return resultOf<Name>(this.#known(outcome));
   }
 
   #known(outcome: Outcome): Outcome {

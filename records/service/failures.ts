@@ -9,6 +9,11 @@ const closingAdvice = {
   jobs: 'close workers and queues first',
 } as const;
 
+/** Returns the error of a call that has used up its deadline. */
+export function outageIn(error: unknown): LogLogError | undefined {
+  return error instanceof LogLogError && error.code === 'UNAVAILABLE' ? error : undefined;
+}
+
 /** `outcome` replaces that of the error. */
 export function failureOf(operation: string, error: unknown, outcome?: Outcome): LogLogError {
   const cause = asLogLogError(error);

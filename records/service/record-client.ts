@@ -9,8 +9,9 @@ import type { Call, OperationName, RequestOf, ResultOf } from '../operations.js'
 import type { Outcome } from '../core/refusal.js';
 import { Refusal } from '../core/refusal.js';
 import type { Caller } from '../../host/attempts.js';
+import type { CallTurn } from '../../host/call-order.js';
 import { Endpoint, holdMs } from './endpoint.js';
-import { failureOf } from './failures.js';
+import { failureOf, outageIn } from './failures.js';
 import { namesIn, Presence } from './presence.js';
 import { isPending, pollMs } from './protocol.js';
 import { RunningWork } from './running-work.js';
@@ -22,6 +23,8 @@ const drainPollMs = 2;
 
 interface Reading {
   readonly call: Call;
+  /** The read leaves it when it has its outcome. */
+  readonly turn: CallTurn | undefined;
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: LogLogError) => void;
 }
@@ -88,9 +91,9 @@ export class RecordClient {
   }
 
   /** The reads of one turn of the event loop share a barrier. An operation that would write has the outcome `needsWrite`. */
-  read(call: Call): Promise<Outcome> {
+  read(call: Call, turn?: CallTurn): Promise<Outcome> {
     return new Promise((resolve, reject) => {
-      if (this.#readings.push({ call, resolve, reject }) > 1) return;
+      if (this.#readings.push({ call, turn, resolve, reject }) > 1) return;
       this.#readBatches += 1;
       this.caller.clock.soon(this.#readAll);
     });
@@ -196,12 +199,18 @@ export class RecordClient {
     try {
       while (answered < readings.length) {
         const calls = readings.slice(answered, answered + operationsMax).map(({ call }) => call);
-        for (const outcome of await this.#endpoint.read(calls))
-          readings[answered++]?.resolve(outcome);
+        for (const outcome of await this.#endpoint.read(calls)) {
+          const reading = readings[answered++];
+          reading?.resolve(outcome);
+          reading?.turn?.leave();
+        }
       }
     } catch (error) {
-      for (const { call, reject } of readings.slice(answered))
-        reject(failureOf(call[0], error, 'none'));
+      for (const { call, turn, reject } of readings.slice(answered)) {
+        const failure = failureOf(call[0], error, 'none');
+        reject(failure);
+        turn?.leave(outageIn(failure));
+      }
     }
     this.#readBatches -= 1;
   }

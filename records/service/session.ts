@@ -6,14 +6,14 @@
  * again instead. The later operations of its source wait behind it, and those of other sources continue.
  */
 import { sleep } from '../../common/call-scope.js';
-import type { Turn } from '../../host/call-order.js';
+import type { CallTurn } from '../../host/call-order.js';
 import { LogLogError } from '../../proto/errors.js';
 import { operationsMax } from '../core/limits.js';
 import type { Call } from '../operations.js';
 import { featureOf } from '../operations.js';
 import type { Outcome } from '../core/refusal.js';
 import type { Endpoint } from './endpoint.js';
-import { failureOf } from './failures.js';
+import { failureOf, outageIn } from './failures.js';
 import type { WriteReply } from './protocol.js';
 import type { SpaceDemand } from './space-demand.js';
 import { demandOf, SpaceRefusal, strictest } from './space-demand.js';
@@ -29,16 +29,14 @@ const waitingMax = 2 ** 20;
 /** The average time between two attempts to store a result that was refused for disk space. */
 const spaceRetryMs = 500;
 
-type PendingTurn = Pick<Turn, 'hasStarted' | 'onStart' | 'failure'>;
-
 export interface SendOptions {
   /** The operations of one source keep their order. */
   readonly source?: object;
   /** See `SpaceDemand`. */
   readonly expectedBytes?: number | undefined;
-  /** Neither the operation nor a later one is sent before this turn has started. */
-  readonly turn?: PendingTurn;
 }
+
+const noOptions: SendOptions = {};
 
 export interface SessionOptions {
   /** Operations fail when no batch has been answered for this long. */
@@ -56,7 +54,7 @@ interface Waiting {
   readonly json: string;
   readonly demand: SpaceDemand | undefined;
   readonly source: object | undefined;
-  readonly turn: PendingTurn | undefined;
+  readonly turn: CallTurn | undefined;
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: LogLogError) => void;
 }
@@ -91,8 +89,16 @@ export class Session {
     return this.#sequence;
   }
 
-  /** Rejects with a SpaceRefusal while disk space is too short for this kind of operation. */
-  send(call: Call, { source, expectedBytes, turn }: SendOptions = {}): Promise<Outcome> {
+  /**
+   * Rejects with a SpaceRefusal while disk space is too short for this kind of operation. Neither the operation nor a later
+   * one is sent before `turn` has started. The operation leaves that when it has its outcome.
+   */
+  send(
+    call: Call,
+    { source, expectedBytes }: SendOptions = noOptions,
+    turn?: CallTurn,
+  ): Promise<Outcome> {
+    let isQueued = false;
     const outcome = new Promise<Outcome>((resolve, reject) => {
       const json = JSON.stringify(call);
       if (3 * json.length > callBytesMax && Buffer.byteLength(json) > callBytesMax) {
@@ -105,8 +111,10 @@ export class Session {
       }
       const demand = demandOf(call, expectedBytes);
       this.#enqueue({ name: call[0], json, demand, source, turn, resolve, reject });
+      isQueued = true;
       this.#sending ??= this.#sendAll();
     });
+    if (!isQueued) turn?.leave();
     return (this.#last = outcome);
   }
 
@@ -139,10 +147,9 @@ export class Session {
         else if (demand === undefined) throw new SpaceRefusal(reply.noSpace);
         else this.#refused(batch, demand, reply.noSpace);
       } catch (error) {
-        for (const { name, reject } of batch) reject(failureOf(name, error));
+        for (const each of batch) fail(each, failureOf(each.name, error));
         // They have been waiting for the same outage.
-        for (const { name, reject } of this.#waiting.splice(0))
-          reject(failureOf(name, error, 'none'));
+        for (const each of this.#waiting.splice(0)) fail(each, failureOf(each.name, error, 'none'));
       }
     }
     this.#sending = this.#last = undefined;
@@ -151,7 +158,8 @@ export class Session {
   #nextBatch(): Waiting[] {
     let [count, length] = [0, 0];
     for (const { json, turn } of this.#waiting) {
-      if (turn !== undefined && (!turn.hasStarted || this.#failsWith(turn) !== undefined)) break;
+      if (turn !== undefined && (turn.blocked !== undefined || this.#failsWith(turn) !== undefined))
+        break;
       length += json.length;
       if (count === operationsMax || (count > 0 && length > batchLengthMax)) break;
       count += 1;
@@ -163,12 +171,12 @@ export class Session {
   async #awaitTurn(): Promise<void> {
     const turn = this.#waiting[0]?.turn;
     if (turn === undefined) return;
-    await new Promise<void>((resolve) => turn.onStart(resolve));
+    await turn.blocked;
     const failure = this.#failsWith(turn);
     if (failure !== undefined) throw failure;
   }
 
-  #failsWith({ failure }: PendingTurn): LogLogError | undefined {
+  #failsWith({ failure }: CallTurn): LogLogError | undefined {
     return this.#timeoutMs === Infinity ? undefined : failure;
   }
 
@@ -188,7 +196,7 @@ export class Session {
     for (const each of batch) {
       if (each.demand?.use !== use) this.#enqueue(each);
       else if (use === 'result' && this.#timeoutMs === Infinity) this.#postpone(each);
-      else each.reject(new SpaceRefusal(reason));
+      else fail(each, new SpaceRefusal(reason));
     }
     for (const each of later) this.#enqueue(each);
     this.#onNoSpace(reason);
@@ -214,11 +222,16 @@ export class Session {
   }
 
   #settle(batch: readonly Waiting[], outcomes: readonly Outcome[]): void {
-    for (const [index, { resolve }] of batch.entries()) {
-      const outcome = outcomes[index];
-      if (outcome === undefined)
-        throw new LogLogError('INTERNAL', 'an operation has no outcome', { outcome: 'unknown' });
-      resolve(outcome);
-    }
+    if (outcomes.length < batch.length)
+      throw new LogLogError('INTERNAL', 'an operation has no outcome', { outcome: 'unknown' });
+    batch.forEach(({ resolve, turn }, index) => {
+      resolve(outcomes[index] as Outcome);
+      turn?.leave();
+    });
   }
+}
+
+function fail({ reject, turn }: Waiting, error: LogLogError): void {
+  reject(error);
+  turn?.leave(outageIn(error));
 }

@@ -7,7 +7,6 @@ import { streamAppends } from '../../proto/buffer-owners.js';
 import { tailOffset } from '../state/rejected.js';
 import type { CallKind } from '../service/stream-order.js';
 import type { StreamService } from '../service/stream-service.js';
-import type { Place } from '../service/append-lane.js';
 import type { AppendCommand, CreateCommand } from '../state/stream-command.js';
 import type {
   StreamAppended,
@@ -46,19 +45,18 @@ export async function onStream<Result>(
   work: (path: string) => Promise<Result>,
 ): Promise<Result> {
   const path = checkedPath(name);
-  return await service.order.run(path, kind, () => atStoredPath(service, path, work));
-}
-
-async function atStoredPath<Result>(
-  service: StreamService,
-  path: string,
-  work: (path: string, place?: Place) => Promise<Result>,
-  place?: Place,
-): Promise<Result> {
+  const entered = service.order.enter(path, kind);
   try {
-    return await work(isPlainName(path) ? path : await service.resolve(path), place);
-  } catch (error) {
-    throw callError(error, path);
+    // Awaited directly, so that the waiting calls continue before the caller of the last turn can make another.
+    if (entered.turn.blocked !== undefined) await entered.turn.blocked;
+    if (entered.turn.failure !== undefined) throw entered.turn.failure;
+    const result = await work(isPlainName(path) ? path : await service.resolve(path));
+    service.order.leave(entered);
+    return result;
+  } catch (cause) {
+    const error = callError(cause, path);
+    service.order.leave(entered, error);
+    throw error;
   }
 }
 
@@ -142,25 +140,34 @@ export async function append(
   const body = bodyOf(content);
   if (body.length === 0 && !close)
     throw new LogLogError('EMPTY_APPEND', 'an append to a stream requires at least one byte');
-  const send = async (path: string, place?: Place): Promise<StreamAppended> => {
+  // The gateway may delay an append with a condition, and lets one that only closes the stream pass the others.
+  const kind = close || expect !== undefined ? 'change' : 'append';
+  // These are the steps of `onStream`, whose two further promises would cost a twentieth of the throughput.
+  const given = checkedPath(name);
+  const entered = service.order.enter(given, kind);
+  try {
+    if (entered.turn.blocked !== undefined) await entered.turn.blocked;
+    if (entered.turn.failure !== undefined) throw entered.turn.failure;
     const command: AppendCommand = {
       op: 'append',
-      path,
+      path: isPlainName(given) ? given : await service.resolve(given),
       closes: close,
       contentType: isRaw(content) ? undefined : 'application/json',
       producer: producer && { id: producer.id, epoch: producer.epoch, sequence: producer.sequence },
       ifMatch: expect,
       sequence,
     };
-    const reply = await service.append(command, body, place);
+    const reply = await service.append(command, body, entered.place);
     const duplicate = producer !== undefined && body.length > 0 && reply.code !== 'PRODUCED';
+    const nextOffset = tailOffset(reply);
     streamAppends.release(body);
-    return { nextOffset: tailOffset(reply), duplicate };
-  };
-  // The gateway may delay an append with a condition, and lets one that only closes the stream pass the others.
-  if (close || expect !== undefined) return await onStream(service, name, 'change', send);
-  const path = checkedPath(name);
-  return await service.order.append(path, (place) => atStoredPath(service, path, send, place));
+    service.order.leave(entered);
+    return { nextOffset, duplicate };
+  } catch (cause) {
+    const error = callError(cause, given);
+    service.order.leave(entered, error);
+    throw error;
+  }
 }
 
 export async function close(service: StreamService, name: string): Promise<StreamPosition> {

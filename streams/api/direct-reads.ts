@@ -34,17 +34,25 @@ export async function* read<Message>(
   const stop = (): void => follower?.stop();
   scope.onAbort(stop);
   const locate = async (): Promise<Located> => {
-    path = await service.resolve(path);
-    return service.perform('locate', {
-      path,
-      offset: from,
-      isRead: true,
-      ...(!follow && { withRest: { perAppend } }),
-    });
+    const entered = service.order.enter(path, 'read');
+    try {
+      if (entered.turn.blocked !== undefined) await entered.turn.wait();
+      path = await service.resolve(path);
+      const located = await service.perform('locate', {
+        path,
+        offset: from,
+        isRead: true,
+        ...(!follow && { withRest: { perAppend } }),
+      });
+      service.order.leave(entered);
+      return located;
+    } catch (error) {
+      service.order.leave(entered, callError(error));
+      throw error;
+    }
   };
   try {
-    const locating = service.order.run(path, 'read', locate);
-    const start = await (signal === undefined ? locating : untilAborted(locating, scope.signal));
+    const start = await (signal === undefined ? locate() : untilAborted(locate(), scope.signal));
     if (scope.reason !== undefined) throw scope.reason;
     const whole = wholePage(start);
     if (whole === undefined)

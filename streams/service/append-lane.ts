@@ -51,7 +51,8 @@ export class AppendLane {
   }
 
   add(): Place {
-    const [number, previous] = [(this.#count += 1), this.#last];
+    const number = (this.#count += 1);
+    const previous = this.#last;
     const place = {
       lane: this,
       number,

@@ -111,14 +111,10 @@ export class Gateway {
   }
 
   async submit(command: StreamCommand, bytes: Buffer = noBytes): Promise<Accepted> {
-    const { cold, packer } = this.parts;
-    const path = 'path' in command ? command.path : '';
-    const send = (): Promise<Reply> => this.#batcher.submit(command, bytes);
+    const { cold } = this.parts;
     let reply: Reply;
     try {
-      if (bytes.length === 0) reply = await send();
-      else if (!packer.hot.isThrottled) reply = await this.#throttled.pass(path, send);
-      else reply = await this.#throttled.after(path, packer.hot.untilUnthrottled(holdMs), send);
+      reply = await this.#submitInOrder(command, bytes);
       if (reply.needsPosition && (command.op === 'create' || command.op === 'append')) {
         const resolved = await cold.read((data) => resolvePosition(data, command));
         reply = await this.#batcher.submit({ ...command, resolved }, bytes);
@@ -129,6 +125,16 @@ export class Gateway {
     const { stream } = reply;
     if (stream?.source === undefined) return accepted(reply);
     return accepted({ ...reply, forkOffset: issuedOffset(this.store, stream, stream.tail) });
+  }
+
+  /** A write of data waits while tiering is behind. */
+  #submitInOrder(command: StreamCommand, bytes: Buffer): Promise<Reply> {
+    const { hot } = this.parts.packer;
+    if (bytes.length === 0 || (!hot.isThrottled && this.#throttled.isClear(command.path)))
+      return this.#batcher.submit(command, bytes);
+    return this.#throttled.after(command.path, hot.untilUnthrottled(holdMs), () =>
+      this.#batcher.submit(command, bytes),
+    );
   }
 
   async submitExtended(command: ExtendedCommand & Ticketed): Promise<Accepted> {

@@ -3,10 +3,14 @@ export class Lineup {
   /** By path, resolves when the last waiting write has started. */
   readonly #last = new Map<string, Promise<unknown>>();
 
+  /** Whether a write can start at once. */
+  isClear(path: string): boolean {
+    return this.#last.size === 0 || !this.#last.has(path);
+  }
+
   /** Calls `start` at once, unless earlier writes are waiting. */
   pass<Result>(path: string, start: () => Promise<Result>): Promise<Result> {
-    const isClear = this.#last.size === 0 || !this.#last.has(path);
-    return isClear ? start() : this.after(path, Promise.resolve(), start);
+    return this.isClear(path) ? start() : this.after(path, Promise.resolve(), start);
   }
 
   /** Calls `start` when `ready` has resolved, and the earlier writes have started. */

@@ -1,6 +1,6 @@
 /** Makes the direct calls of one process on one stream take effect in the order in which they were made. */
 import type { Clock } from '../../common/clock.js';
-import type { OutageIn } from '../../host/call-order.js';
+import type { Turn } from '../../host/call-order.js';
 import { CallOrder } from '../../host/call-order.js';
 import type { ErrorCode } from '../../proto/errors.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -10,6 +10,12 @@ import { holdMs } from './gateway.js';
 
 /** A `change` runs alone. The calls of one consumer run one at a time, beside appends and those of other consumers. */
 export type CallKind = 'read' | 'append' | 'change' | `consumer ${string}`;
+
+interface StreamTurn {
+  readonly turn: Turn<CallKind, AppendLane>;
+  readonly place: Place | undefined;
+  readonly startMs: number;
+}
 
 const outageCodes: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'DEADLINE', 'NO_LEADER']);
 
@@ -33,38 +39,27 @@ export class StreamOrder {
     return this.#order.isIdle;
   }
 
-  /** `call` must not throw synchronously. */
-  run<Result>(path: string, kind: CallKind, call: () => Promise<Result>): Promise<Result> {
-    return this.#order.join(path, kind).run(call, this.#outageIn());
+  /** The call must wait for the turn, and `leave` in the end. An append must pass its place on with its request. */
+  enter(path: string, kind: CallKind): StreamTurn {
+    const turn = this.#order.join(path, kind);
+    const place = kind === 'append' ? (turn.shared ??= new AppendLane()).add() : undefined;
+    return { turn, place, startMs: this.#clock.monotonicMs() };
   }
 
-  /** Consecutive appends run concurrently. `call` must pass its place on with the request. */
-  append<Result>(path: string, call: (place: Place) => Promise<Result>): Promise<Result> {
-    const turn = this.#order.join(path, 'append');
-    const lane = (turn.shared ??= new AppendLane());
-    const [place, outageIn] = [lane.add(), this.#outageIn()];
-    const result = turn.run(() => call(place), outageIn);
-    result.then(
-      () => lane.remove(place, true),
-      (error: unknown) => {
-        const isUnknown = error instanceof LogLogError && error.outcome === 'unknown';
-        lane.remove(place, isUnknown, outageIn(error));
-      },
-    );
-    return result;
+  /** `error` is that of a call that has failed. */
+  leave({ turn, place, startMs }: StreamTurn, error?: unknown): void {
+    const failure = error instanceof LogLogError ? error : undefined;
+    const isOutage =
+      failure !== undefined &&
+      outageCodes.has(failure.code) &&
+      this.#clock.monotonicMs() - startMs >= outageMsMin;
+    const outage = turn.failure ?? (isOutage ? failure : undefined);
+    place?.lane.remove(place, error === undefined || failure?.outcome === 'unknown', outage);
+    turn.leave(outage);
   }
 
   /** Resolves when the writes so far to the streams with the prefix have settled. */
   afterWrites(prefix: string): Promise<unknown> {
-    return this.#order.passAll(prefix, 'read', this.#outageIn());
-  }
-
-  /** For a call that begins now. */
-  #outageIn(): OutageIn {
-    const startMs = this.#clock.monotonicMs();
-    return (error) => {
-      if (!(error instanceof LogLogError) || !outageCodes.has(error.code)) return undefined;
-      return this.#clock.monotonicMs() - startMs >= outageMsMin ? error : undefined;
-    };
+    return this.#order.passAll(prefix, 'read');
   }
 }

@@ -145,7 +145,8 @@ class StreamCall implements RoutedCall<object> {
   }
 
   attemptInThread(): Promise<object> | undefined {
-    const [perform, place] = [this.#forwarder.hosted(this.log), this.#place];
+    const perform = this.#forwarder.hosted(this.log);
+    const place = this.#place;
     if (perform === undefined || place?.lane.admits(place, this.log, perform) === false)
       return undefined;
     place?.lane.sent(place, this.log, perform);
@@ -196,10 +197,11 @@ class StreamCall implements RoutedCall<object> {
   }
 
   #send(node: Target, isTicketed: boolean, attempts: Attempts): Promise<object> {
-    const [{ log }, canRepeat, isLocal] = [this, this.#isRepeatable, typeof node !== 'string'];
+    const canRepeat = this.#isRepeatable;
+    const isLocal = typeof node !== 'string';
     const attemptMsMax = canRepeat ? attemptMs : isTicketed ? ticketedAttemptMs : holdMs;
     const target: RelayTarget = {
-      log,
+      log: this.log,
       node,
       timeoutMs: isLocal ? attemptMsMax : attempts.limit(attemptMsMax),
       isTicketed,
@@ -213,7 +215,9 @@ class StreamCall implements RoutedCall<object> {
   }
 
   #sendInOrder(place: Place, target: RelayTarget, attempts: Attempts): Promise<object> {
-    const [{ lane }, { relay }, { log, node }] = [place, this.#forwarder, target];
+    const { lane } = place;
+    const { relay } = this.#forwarder;
+    const { log, node } = target;
     const { length } = (this.#request as RequestOf<'append'>).bytes;
     if (!lane.admits(place, log, relay.channelFor(target, length))) {
       return lane.wait(place).then(() => {

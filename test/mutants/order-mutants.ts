@@ -12,13 +12,13 @@ export const orderMutations: readonly Mutation[] = [
     'CallOrder',
   ]),
   breaks(order, 'write-passes-read', 'sends a write before an earlier read of its key has ended', [
-    '!turn.hasStarted ||',
+    'turn.blocked !== undefined ||',
     '',
     'Session',
   ]),
   breaks(order, 'conditional-write-derived', 'answers a read from a write that had no effect', [
-    'request.expect === undefined ? derive : undefined',
-    'derive',
+    'request.expect === undefined ? derivations[name] : undefined',
+    'derivations[name]',
     'Keys',
   ]),
   breaks(order, 'appends-on-two-channels', 'sends an append beside those of another channel', [
@@ -55,7 +55,7 @@ export const orderMutations: readonly Mutation[] = [
     deadline,
     'outage-waited-twice',
     'starts a new deadline for the calls behind a failed one',
-    ['this.#outage ??= outageIn(error)', 'void error', 'Turn'],
+    ['this.#outage ??= outage; this.calls -= 1', 'this.calls -= 1', 'Turn'],
   ),
   breaks(deadline, 'own-pause-counted', 'counts a suspension against the deadline', [
     'return nowMs - this.#pausedMs',

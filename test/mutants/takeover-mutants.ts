@@ -48,8 +48,8 @@ export const takeoverMutations: readonly Mutation[] = [
     'StreamCall',
   ]),
   breaks(carriesOn, 'successor-not-awaited', 'stops serving before a successor has loaded', [
-    'await this.#findSuccessor()',
-    'false',
+    'this.hasSuccessor = await this.#findSuccessor()',
+    'this.hasSuccessor = false',
     'LinkServer',
   ]),
   breaks(options, 'takeover-starts-retention', "applies a successor's retention limit", [

@@ -230,7 +230,7 @@ t.test(
     t.same((await a.inspect('s'))?.consumers, [{ name: 'x', offset: one.nextOffset, lagBytes: 2 }]);
     await a.trim('s', two.nextOffset);
     t.equal(await codeOf(all(b.read('s', { from: await x.position() }))), 'OFFSET_TRIMMED');
-    const late = codeOf(x.save(two.nextOffset));
+    const late = codeOf(a.consumer('s', 'x').save(two.nextOffset));
     await Promise.all([b.delete('s'), b.create('s', json)]);
     t.not(await late, 'ok');
     t.equal(await x.position(), undefined);

@@ -39,7 +39,7 @@ export class Connection extends EventEmitter {
     super();
     this.client = client;
     this.#session = session;
-    this.#order = new RecordOrder(session, (call) => client.read(call));
+    this.#order = new RecordOrder(session, client);
     this.#waits = new Scope(client.caller.clock, 'the wait', {});
   }
 

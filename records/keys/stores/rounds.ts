@@ -9,7 +9,9 @@
  *
  * Only calls in progress take memory. A call must not await another call of this class, which could be waiting for it.
  */
-import { LogLogError, withOutcome } from '../../../proto/errors.js';
+import type { LogLogError } from '../../../proto/errors.js';
+import { withOutcome } from '../../../proto/errors.js';
+import { outageIn } from '../../service/failures.js';
 
 /** waiting → running → ended. */
 interface Round {
@@ -27,7 +29,7 @@ interface Round {
 
 type Outage = LogLogError | undefined;
 
-const everyName = Symbol('every name');
+const everyName = Symbol.for('@loglog/loglog every name');
 
 /** The last round of each name that has calls in progress. A name without an entry follows the round of `everyName`. */
 type LastRounds = Map<string | typeof everyName, Round>;
@@ -150,10 +152,6 @@ function join<Shared, Result>(
 
 async function outageOf(rounds: readonly Round[]): Promise<Outage> {
   return (await Promise.all([...new Set(rounds)].map(({ ended }) => ended))).find(Boolean);
-}
-
-function outageIn(error: unknown): Outage {
-  return error instanceof LogLogError && error.code === 'UNAVAILABLE' ? error : undefined;
 }
 
 /** An untyped key generator can return a number, which names the same key as its text. */
