@@ -37,15 +37,10 @@ export const hostTests = {
     '.taprc',
     ...below('scripts', ['plain-', 'run-tap.', 'test-arguments.', 'test-fast.', 'test-process.']),
   ],
-  'hosts/pm2': [
-    ...pm2,
-    ...below('embed', ['shutdown-signals.ts', 'idle-process.ts']),
-    'examples/nestjs/',
-    'docs/guide/processes.md',
-  ],
+  'hosts/pm2': [...pm2, 'embed/shutdown-signals.ts', 'examples/nestjs/', 'docs/guide/processes.md'],
   'hosts/pm2-redis': [
     ...pm2,
-    ...below('embed', ['shutdown-signals.ts', 'idle-process.ts']),
+    'embed/shutdown-signals.ts',
     'test/interop/programs/deployed-application.mjs',
   ],
   'hosts/pm2-stores': [
@@ -76,7 +71,6 @@ export const hostTests = {
     'README.md',
     'test/hosts/toolchain-program.ts',
     'common/file-handle.ts',
-    'embed/thread/loader-flags.ts',
   ],
   'hosts/windows': [
     ...host,
