@@ -221,6 +221,7 @@ class StreamCall implements RoutedCall<object> {
     const { length } = (this.#request as RequestOf<'append'>).bytes;
     if (!lane.admits(place, log, relay.channelFor(target, length))) {
       return lane.wait(place).then(() => {
+        attempts.checkOpen();
         if (attempts.isFirst) attempts.restart();
         return this.attempt(relay.router.current(log, node), attempts);
       });
