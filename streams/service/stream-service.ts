@@ -185,6 +185,8 @@ export class StreamService {
   append(command: AppendCommand, bytes: Buffer, place?: Place): Promise<Written> {
     const { path, trimBefore } = command;
     const request = { path, command, bytes, [inLane]: place };
+    // `drain` waits for the turn of a direct call, so this one need not be counted as a write in progress.
+    if (place !== undefined && !isTicksPath(path)) return this.router.perform('append', request);
     if (trimBefore === undefined) return this.perform('append', request);
     return this.reductions
       .prepareTrim(path, trimBefore)

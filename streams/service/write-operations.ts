@@ -56,18 +56,16 @@ export async function append(
   origin?: Ticketed,
 ): Promise<Written> {
   const command = origin === undefined ? requested : { ...requested, ...origin };
-  const { typeLookups } = gateway;
   if (command.contentType !== undefined || bytes.length === 0) {
     const given = appendedContent(bytes, command.contentType);
-    return await typeLookups.pass(path, () => gateway.append(command, given));
+    return await appendInOrder(gateway, command, given);
   }
   const known = knownContentType(gateway, path);
   // This replica may not have seen yet that the stream was created again with another type.
   const content = known === undefined ? undefined : contentIfValid(bytes, known);
   if (content !== undefined) {
     try {
-      const typed = { ...command, contentType: known };
-      return await typeLookups.pass(path, () => gateway.append(typed, content));
+      return await appendInOrder(gateway, { ...command, contentType: known }, content);
     } catch (error) {
       const actual = hasCode(error, 'STREAM_CONFLICT')
         ? error.reply.stream?.contentType
@@ -75,7 +73,7 @@ export async function append(
       if (actual === undefined || actual === known) throw error;
     }
   }
-  return typeLookups.after(path, gateway.current(path, false), ({ contentType }) =>
+  return gateway.typeLookups.after(path, gateway.current(path, false), ({ contentType }) =>
     gateway.append({ ...command, contentType }, appendedContent(bytes, contentType)),
   );
 }
@@ -185,6 +183,13 @@ async function submitWithLetters(
     const settlements = command.settlements.map((each) => ({ ...each, hasLetter: undefined }));
     return gateway.submitUnordered({ ...command, settlements });
   }
+}
+
+/** An earlier append to the stream may be waiting for its content type. */
+function appendInOrder(gateway: Gateway, command: AppendCommand, bytes: Buffer): Promise<Written> {
+  const { typeLookups } = gateway;
+  if (typeLookups.isClear(command.path)) return gateway.append(command, bytes);
+  return typeLookups.pass(command.path, () => gateway.append(command, bytes));
 }
 
 /** Undefined also if the store is damaged. The caller's barrier then waits for its rebuild. */
