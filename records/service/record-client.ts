@@ -58,8 +58,8 @@ export class RecordClient {
   readonly #waits: Waits;
   readonly #logger: Logger | undefined;
   #readings: Reading[] = [];
-  /** Batches of reads that are being collected or are in flight. */
-  #readBatches = 0;
+  /** Batches of reads that are being collected or are in flight, and waits for the store to load. */
+  #reads = 0;
   #warnedMs = -Infinity;
   #hasReportedJobs = false;
 
@@ -84,9 +84,14 @@ export class RecordClient {
 
   /** Resolves when a replica answers the read. A local one may take as long as it needs to load. */
   async ready(probe = callOf('lastEvent', {})): Promise<Outcome> {
-    await this.#endpoint
-      .load()
-      .catch((error: unknown) => Promise.reject(failureOf(probe[0], error, 'none')));
+    this.#reads += 1;
+    try {
+      await this.#endpoint.load();
+    } catch (error) {
+      throw failureOf(probe[0], error, 'none');
+    } finally {
+      this.#reads -= 1;
+    }
     return this.read(probe);
   }
 
@@ -94,7 +99,7 @@ export class RecordClient {
   read(call: Call, turn?: CallTurn): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       if (this.#readings.push({ call, turn, resolve, reject }) > 1) return;
-      this.#readBatches += 1;
+      this.#reads += 1;
       this.caller.clock.soon(this.#readAll);
     });
   }
@@ -175,7 +180,7 @@ export class RecordClient {
     for (;;) {
       // The callers that an answer has woken make their next calls first.
       await new Promise<void>((resolve) => this.caller.clock.soon(resolve));
-      if (this.#readBatches === 0 && sessions.every((each) => each.isIdle)) return;
+      if (this.#reads === 0 && sessions.every((each) => each.isIdle)) return;
       await sleep(this.caller.clock, drainPollMs, signal);
     }
   }
@@ -212,6 +217,6 @@ export class RecordClient {
         turn?.leave(outageIn(failure));
       }
     }
-    this.#readBatches -= 1;
+    this.#reads -= 1;
   }
 }
