@@ -68,6 +68,8 @@ export class Attachment implements LocalRelay {
   #current: OwnerLink | undefined;
   /** Set from `handOver` until an owner has answered it, or replaced this one. */
   #handover: Deferred<void> | undefined;
+  /** Whether other processes are attached to this one. An earlier release does not count: this one's reservation blocks it. */
+  #hasSuccessors = false;
   #isWatching = false;
   #isLost = false;
   /** The link of the owner that has reported a full disk. */
@@ -139,7 +141,7 @@ export class Attachment implements LocalRelay {
 
   /** An owner yields if another process can take over, and keeps using the directory. Resolves when calls are served again. */
   async handOver(): Promise<void> {
-    if (this.#handover === undefined && this.isOwner && Number(this.#parts.hold.sharers) > 0) {
+    if (this.#handover === undefined && this.isOwner && this.#hasSuccessors) {
       this.#handover = deferred();
       this.#current?.link.send({ call: 0, type: 'offer' });
     }
@@ -298,6 +300,7 @@ export class Attachment implements LocalRelay {
         () => {
           this.#current = undefined;
           this.#parts.hold.sharers = undefined;
+          this.#hasSuccessors = false;
           // Calls to a node that has stopped fail, instead of being held.
           if (!isOwn) this.#detach(owner.route);
           resolve(owner);
@@ -321,6 +324,7 @@ export class Attachment implements LocalRelay {
         return this.#emit(owner.link, message.event);
       case 'attached':
         if (owner.isOwn) this.#parts.hold.sharers = message.count;
+        this.#hasSuccessors = owner.isOwn && message.count > 0 && !message.hasEarlier;
         if (message.hasEarlier) this.#reserve();
         return;
       case 'prepare':
