@@ -4,25 +4,40 @@ import { deferred } from '../common/call-scope.js';
 import { setReleased, watchCalls } from '../common/keep-alive.js';
 
 // Taken now, because the tests of an application may replace them.
-const { setInterval, clearInterval } = timers;
+const { setImmediate, setInterval, clearInterval } = timers;
 
 /** The process stays alive for one to two of these after a call, in case the next one follows from a timer of LogLog. */
 const lingerMs = 50;
 
+/**
+ * Calls stop keeping the process alive when none has succeeded for this long, which exceeds their deadlines. During an
+ * outage, the Socket.IO adapter repeats its calls without end.
+ */
+const outageMsMax = 32_000;
+
 export class IdleProcess {
   #calls = 0;
   #hasRecentCall = false;
+  /** The time for which calls have been in progress since one has succeeded. */
+  #outageMs = 0;
   #noCalls = deferred<void>();
   /** The only handle of LogLog that keeps a released process alive. */
   #keeper: NodeJS.Timeout | undefined;
-  #onIdle: (() => void) | undefined;
+  /** Set while the process is released. */
+  #steps: (() => void)[] | undefined;
 
   /** Counts the calls that begin from now on. */
   start(): void {
-    watchCalls((call) => {
+    watchCalls(async (call) => {
       this.#calls += 1;
       this.#keeper ??= setInterval(this.#checkKeeper, lingerMs);
-      return call.finally(this.#onSettled);
+      try {
+        const result = await call;
+        this.#outageMs = 0;
+        return result;
+      } finally {
+        this.#onSettled();
+      }
     });
   }
 
@@ -31,21 +46,21 @@ export class IdleProcess {
     if (this.#calls > 0) await this.#noCalls.promise;
   }
 
-  /** Lets the event loop run empty, and then calls `onIdle` once. LogLog keeps the process alive again from then on. */
-  release(onIdle: () => void): void {
-    if (this.#onIdle !== undefined) return;
-    this.#onIdle = () => {
-      this.stop();
-      onIdle();
-    };
-    process.once('beforeExit', this.#onIdle);
+  /**
+   * Lets the event loop run empty before each step, and once more at first, because the application's own listeners for
+   * `beforeExit` may have work to do. From the last step on, LogLog keeps the process alive again.
+   */
+  release(...steps: (() => void)[]): void {
+    if (this.#steps !== undefined) return;
+    this.#steps = [() => {}, ...steps];
+    process.on('beforeExit', this.#onIdle);
     setReleased(true);
   }
 
   /** Undoes `release`. */
   retain(): void {
-    if (this.#onIdle !== undefined) process.off('beforeExit', this.#onIdle);
-    this.#onIdle = undefined;
+    process.off('beforeExit', this.#onIdle);
+    this.#steps = undefined;
     setReleased(false);
   }
 
@@ -53,23 +68,34 @@ export class IdleProcess {
   stop(): void {
     this.retain();
     watchCalls(undefined);
-    clearInterval(this.#keeper);
-    this.#keeper = undefined;
+    this.#stopKeeper();
   }
 
-  readonly #onSettled = (): void => {
+  readonly #onIdle = (): void => {
+    const step = this.#steps?.shift();
+    if (this.#steps?.length === 0) this.stop();
+    // Node.js emits the event again only if the event loop has had work since.
+    else setImmediate(() => {});
+    step?.();
+  };
+
+  #onSettled(): void {
     this.#hasRecentCall = true;
     this.#calls -= 1;
     if (this.#calls > 0) return;
     this.#noCalls.resolve();
     this.#noCalls = deferred();
-  };
+  }
 
   readonly #checkKeeper = (): void => {
-    if (this.#calls === 0 && !this.#hasRecentCall) {
-      clearInterval(this.#keeper);
-      this.#keeper = undefined;
-    }
+    if (this.#calls > 0) this.#outageMs += lingerMs;
+    const isBusy = this.#calls > 0 || this.#hasRecentCall;
+    if (!isBusy || this.#outageMs > outageMsMax) this.#stopKeeper();
     this.#hasRecentCall = false;
   };
+
+  #stopKeeper(): void {
+    clearInterval(this.#keeper);
+    this.#keeper = undefined;
+  }
 }

@@ -109,16 +109,12 @@ export class ShutdownSignals {
     for (const each of this.#running)
       if (each.departure === undefined)
         systemClock.after(earlierReleaseMs, () => void each.close().catch(() => undefined));
-    this.#followersTimer ??= systemClock.after(followersMsMax, () => {
+    const endFollowers = (): void => {
       for (const { departure } of this.#running) departure?.endFollowers();
-    });
-    this.#idle.release(() => {
-      // The node stops first, because a follower that nothing catches ends the process as soon as it fails.
-      void this.#onAll(async (each) => {
-        await each.departure?.flush();
-        await each.departure?.leave();
-      }).then(() => this.#onAll((each) => each.close()));
-    });
+    };
+    this.#followersTimer ??= systemClock.after(followersMsMax, endFollowers);
+    // The followers end first, so that their loops can still save a position.
+    this.#idle.release(endFollowers, () => void this.#onAll((each) => each.close()));
   }
 
   /** The application is still serving, so no instance is closed under it. */

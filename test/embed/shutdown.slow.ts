@@ -13,7 +13,7 @@ import { temporaryDirectory } from '../harness/temporary.js';
 import { freePorts, until } from '../hosts/host-process.js';
 import { textOf } from '../streams/simulated-streams.js';
 
-t.jobs = 3;
+t.jobs = 4;
 
 class Application {
   output = '';
@@ -127,6 +127,36 @@ const withoutHandler = `
   }, 5);
   await keys.get('k');`;
 
+// This test and the next mostly wait, so they start first.
+t.test('calls that are repeated during an outage do not keep the process alive', async (t) => {
+  const body = `
+    process.once('SIGTERM', () => {
+      const repeat = () => streams.append('s', 'x').catch(({ code }) => code === 'CLOSED' || repeat());
+      repeat();
+    });`;
+  const { application, stored } = await start(t, 'as a client of a cluster', body);
+  await (await stored()).close();
+  t.same(await application.terminate(), [0, null]);
+});
+
+t.test('a follower that feeds a response does not keep the server open', async (t) => {
+  const [port] = await freePorts(1);
+  const body = `
+    const server = createServer(async (request, response) => {
+      response.setHeader('connection', 'close').flushHeaders();
+      try {
+        for await (const { data } of streams.read('s', { follow: true })) response.write(data);
+      } catch ({ code }) {
+        response.end(code);
+      }
+    }).listen(${port}, '127.0.0.1');
+    await new Promise((resolve) => server.once('listening', resolve));
+    process.once('SIGTERM', () => server.close());`;
+  const { application } = await start(t, 'alone', body);
+  const response = await fetch(`http://127.0.0.1:${port}`);
+  t.same(await Promise.all([application.terminate(), response.text()]), [[0, null], 'CLOSED']);
+});
+
 for (const mode of Object.keys(modes)) {
   t.test(`a slow shutdown hook, ${mode}`, async (t) => {
     const { application, directory, stored } = await start(t, mode, slowHook);
@@ -162,6 +192,7 @@ t.test('a request that outlasts the signal keeps its write', async (t) => {
       await keys.set('session', 'changed');
       response.setHeader('connection', 'close').end('ok');
     }).listen(${port}, '127.0.0.1');
+    await new Promise((resolve) => server.once('listening', resolve));
     process.once('SIGTERM', () => server.close(() => process.exit()));`;
   const { application, stored } = await start(t, 'alone', body);
   const response = fetch(`http://127.0.0.1:${port}`);
@@ -188,19 +219,28 @@ t.test('a follower that nothing catches does not end a job', async (t) => {
   t.equal(await textOf((await stored()).streams.read('s')), 'finished');
 });
 
-t.test('a follower that feeds a response does not keep the server open', async (t) => {
-  const [port] = await freePorts(1);
+t.test('the last words of a follower and of a beforeExit listener are stored', async (t) => {
   const body = `
-    const server = createServer(async (request, response) => {
-      response.setHeader('connection', 'close').flushHeaders();
-      try {
-        for await (const { data } of streams.read('s', { follow: true })) response.write(data);
-      } catch ({ code }) {
-        response.end(code);
-      }
-    }).listen(${port}, '127.0.0.1');
-    process.once('SIGTERM', () => server.close());`;
-  const { application } = await start(t, 'alone', body);
-  const response = await fetch(`http://127.0.0.1:${port}`);
-  t.same(await Promise.all([application.terminate(), response.text()]), [[0, null], 'CLOSED']);
+    const save = (key) => sleep(200).then(() => keys.set(key, true));
+    process.once('SIGTERM', () => process.once('beforeExit', () => save('listener')));
+    (async () => {
+      for await (const _ of streams.read('s', { follow: true }));
+    })().catch(() => save('follower'));`;
+  const { application, stored } = await start(t, 'alone', body);
+  t.same(await application.terminate(), [0, null]);
+  const { keys } = await stored();
+  for (const key of ['listener', 'follower']) t.equal((await keys.get(key))?.value, true, key);
+});
+
+t.test('close waits for the first writes of keys', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const first = await open({ directory, handleSignals: false });
+  const written = first.keys.set('k', 1).then(
+    () => 'stored',
+    (error: unknown) => String(error),
+  );
+  const startMs = performance.now();
+  await first.close();
+  // A busy host may need more than the second that `close` allows.
+  t.ok((await written) === 'stored' || performance.now() - startMs >= 1000, await written);
 });
