@@ -33,24 +33,16 @@ export async function* read<Message>(
   const scope = new Scope(service.clock, 'read', { signal });
   const stop = (): void => follower?.stop();
   scope.onAbort(stop);
-  const locate = async (): Promise<Located> => {
-    const entered = service.order.enter(path, 'read');
-    try {
-      if (entered.turn.blocked !== undefined) await entered.turn.wait();
+  const locate = (): Promise<Located> =>
+    inReadTurn(service, path, async () => {
       path = await service.resolve(path);
-      const located = await service.perform('locate', {
+      return service.perform('locate', {
         path,
         offset: from,
         isRead: true,
         ...(!follow && { withRest: { perAppend } }),
       });
-      service.order.leave(entered);
-      return located;
-    } catch (error) {
-      service.order.leave(entered, callError(error));
-      throw error;
-    }
-  };
+    });
   try {
     const start = await (signal === undefined ? locate() : untilAborted(locate(), scope.signal));
     if (scope.reason !== undefined) throw scope.reason;
@@ -96,6 +88,24 @@ export async function* read<Message>(
   } finally {
     scope.end();
     stop();
+  }
+}
+
+/** Unlike `onStream`, it passes a rejection on unchanged. */
+async function inReadTurn(
+  { order }: StreamService,
+  path: string,
+  locate: () => Promise<Located>,
+): Promise<Located> {
+  const entered = order.enter(path, 'read');
+  try {
+    if (entered.turn.blocked !== undefined) await entered.turn.wait();
+    const located = await locate();
+    order.leave(entered);
+    return located;
+  } catch (error) {
+    order.leave(entered, callError(error));
+    throw error;
   }
 }
 

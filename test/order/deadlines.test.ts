@@ -24,7 +24,7 @@ function callsOf({ streams, jobs: { keys } }: Calls): Promise<unknown>[] {
   ];
 }
 
-function unlessMismatch(error: { readonly code: string }): void {
+function unlessMismatch(error: Error & { readonly code: string }): void {
   if (error.code !== 'CONDITION_FAILED') throw error;
 }
 
