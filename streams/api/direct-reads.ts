@@ -4,7 +4,7 @@ import { checkOptions } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import { asArray } from '../state/json-messages.js';
 import { hasCode, Rejected } from '../state/rejected.js';
-import type { Follower } from '../service/followers.js';
+import type { Follower, Followers } from '../service/followers.js';
 import type { ListedWithUsage } from '../service/lookup-operations.js';
 import type { Located, StreamPage } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
@@ -28,7 +28,6 @@ export async function* read<Message>(
   checkOptions('read', options, readTypes);
   const { from = '-1', follow = false, perAppend = false, signal } = options;
   let path = checkedPath(name);
-  const liveReaders = endsOnSignal in options ? service.followers : service.ownFollowers;
   let follower: Follower | undefined;
   const scope = new Scope(service.clock, 'read', { signal });
   const stop = (): void => follower?.stop();
@@ -48,11 +47,7 @@ export async function* read<Message>(
     if (scope.reason !== undefined) throw scope.reason;
     const whole = wholePage(start);
     if (whole === undefined)
-      follower = (follow && !isLasting ? liveReaders : service.lastingReads).open(
-        path,
-        start,
-        pageBytesMax,
-      );
+      follower = followersFor(service, options, isLasting).open(path, start, pageBytesMax);
     for (let isUpToDate = false; ;) {
       // A read that is up to date before the tail has an incomplete character left.
       const page: Page | undefined =
@@ -89,6 +84,16 @@ export async function* read<Message>(
     scope.end();
     stop();
   }
+}
+
+/** The choice determines when a shutdown ends the read. */
+function followersFor(
+  service: StreamService,
+  options: StreamReadOptions,
+  isLasting: boolean,
+): Followers {
+  if (options.follow !== true || isLasting) return service.lastingReads;
+  return endsOnSignal in options ? service.followers : service.ownFollowers;
 }
 
 /** Unlike `onStream`, it passes a rejection on unchanged. */
