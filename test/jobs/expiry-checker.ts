@@ -52,9 +52,9 @@ export class ExpiryChecker {
     const expect = latest !== undefined && latest.version > expiredVersion ? latest : undefined;
     const options = { ttlMs, ...(isConditional && { expect: expect?.version ?? null }) };
     try {
-      const [logMs, { version }] = await Promise.all([
-        this.#logTime(keys),
+      const [{ version }, logMs] = await Promise.all([
         keys.set(key, 'value', options),
+        this.#logTime(keys),
       ]);
       if (isConditional && expect !== undefined)
         assert.ok(logMs < expect.untilMs, `${key} satisfies a condition after its end`);
@@ -68,7 +68,7 @@ export class ExpiryChecker {
   async increment(keys: Keys, key: string): Promise<void> {
     const before = this.#factsOf(key);
     this.#openIncrements += 1;
-    const [logMs, entry] = await Promise.all([this.#logTime(keys), keys.increment(key, { ttlMs })]);
+    const [entry, logMs] = await Promise.all([keys.increment(key, { ttlMs }), this.#logTime(keys)]);
     this.#openIncrements -= 1;
     const untilMs = logMs + (entry.ttlMs ?? Infinity);
     assert.ok(untilMs > logMs && untilMs <= logMs + ttlMs, `${key} has ${entry.ttlMs} ms left`);
@@ -90,7 +90,10 @@ export class ExpiryChecker {
     );
   }
 
-  /** The writes of one turn share a command, so this also tells the time of a write that is made along with it. */
+  /**
+   * It shares the command of a write that is made right before it, and so tells the time of that write. In the other order, it
+   * could be sent while that write still waits for a read of its key.
+   */
   async #logTime(keys: Keys): Promise<number> {
     const clock = await keys.increment(clockKey, { ttlMs: clockTtlMs });
     const logMs = clockTtlMs - (clock.ttlMs ?? 0);
