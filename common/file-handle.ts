@@ -8,7 +8,6 @@
  *
  * The descriptors are real, and Yarn does not replace the functions of `node:fs` that are used on them here.
  */
-import { EventEmitter } from 'node:events';
 import { fdatasync, fsync, writev } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { promisify } from 'node:util';
@@ -28,8 +27,8 @@ export interface FileHandle {
 
 export async function openHandle(path: string, flags: string | number): Promise<FileHandle> {
   const handle: FileHandle = await open(path, flags);
-  // The class of Node.js's handles is not exported. Unlike Yarn's, they emit events.
-  return handle instanceof EventEmitter ? handle : new CompletedHandle(handle);
+  // The class of Node.js's handles is not exported. Unlike Yarn's, they emit events, but on Node.js 20 they are no EventEmitter.
+  return Reflect.has(handle, 'once') ? handle : new CompletedHandle(handle);
 }
 
 /** Creates or replaces a file, and syncs its content but not its directory. */
