@@ -1,12 +1,14 @@
 /** Programs that were written for an earlier release, run on the current code. */
 import { EventEmitter } from 'node:events';
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir, readFile, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import type { Test } from 'tap';
 import { quiet } from '../../common/logger.js';
 import type * as stores from '../../records/keys/stores/index.js';
+import { installInto } from '../harness/installed-package.js';
+import { temporaryDirectory } from '../harness/temporary.js';
 import type { Snippet } from '../project/snippets.js';
 import { runSnippet, snippetsIn } from '../project/snippets.js';
 import type { Release } from './releases.js';
@@ -88,6 +90,18 @@ async function programsIn(root: string): Promise<Snippet[]> {
   return texts.flatMap(snippetsIn).filter(({ language }) => language === 'js');
 }
 
+/** What programs of earlier guides import, and the repository does not install. */
+const libraries = { 'graphql-subscriptions': '3.1.0' };
+
+/** They are installed elsewhere, because a package.json in the directory would hide that of the repository. */
+async function linkLibraries(t: Test, { code }: Snippet, directory: string): Promise<void> {
+  const needed = Object.entries(libraries).filter(([name]) => code.includes(`from '${name}'`));
+  if (needed.length === 0) return;
+  const home = await temporaryDirectory(t);
+  await installInto(home, ...needed.map(([name, version]) => `${name}@${version}`));
+  await symlink(join(home, 'node_modules'), join(directory, 'node_modules'));
+}
+
 /** Omits the programs that are unchanged in the current guides, which project/package.slow.ts runs. */
 export async function runsGuides(t: Test, { root }: Release): Promise<void> {
   const [before, after] = await Promise.all([programsIn(root), programsIn(current.root)]);
@@ -96,7 +110,9 @@ export async function runsGuides(t: Test, { root }: Release): Promise<void> {
   for (const [index, program] of programs.entries()) {
     await t.test(`program ${index + 1}`, async (t) => {
       // Inside the repository, the package's name resolves to the current code.
-      const { exitCode, stdout, stderr } = await runSnippet(program, t.testdir({}), 120_000);
+      const directory = t.testdir({});
+      await linkLibraries(t, program, directory);
+      const { exitCode, stdout, stderr } = await runSnippet(program, directory, 120_000);
       t.equal(exitCode, 0, 'exit code', { code: program.code, stderr });
       if (program.output !== undefined) t.equal(stdout, program.output);
     });
