@@ -40,8 +40,8 @@ const policy: ServicePolicy = {
 /** The interval of the readers and workers that exceed the router's budget of long polls. */
 const pollMs = 1000;
 
-/** Local calls are cheap, and with several in flight, the two threads work concurrently. */
-const localFramesMax = 64;
+/** With several local calls in flight, the two threads work concurrently. Smaller ones would each wait for a sync. */
+const localFramesMax = 128;
 
 /** Sessions that are kept for later calls. */
 const idleSessionsMax = 64;
