@@ -1,7 +1,8 @@
 /** Creates and resolves directories on a real file system. */
 import { realpathSync } from 'node:fs';
-import { mkdir, realpath } from 'node:fs/promises';
+import { realpath } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { mkdir } from './file-calls.js';
 import { systemCodeOf } from './system-codes.js';
 
 /** Like a recursive `mkdir`, which would report ENOENT for EDQUOT. Returns the first directory that is new. */

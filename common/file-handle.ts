@@ -6,11 +6,14 @@
  *   count it returns is not that of a prefix.
  * - Its `writeFile` accepts no iterable.
  *
- * The descriptors are real, and Yarn does not replace the functions of `node:fs` that are used on them here.
+ * The descriptors are real, and Yarn does not replace the functions of `node:fs` that make those calls. A thread that
+ * avoids a busy thread pool uses descriptors too, because a handle cannot be opened synchronously.
  */
-import { fdatasync, fsync, writev } from 'node:fs';
+import * as fs from 'node:fs';
 import { open } from 'node:fs/promises';
 import { promisify } from 'node:util';
+import type { FileOperation } from './thread-pool.js';
+import { avoidsBusyPool, runFileOperation, runWrite } from './thread-pool.js';
 
 /** The part of Node.js's `FileHandle` that is safe to use. */
 export interface FileHandle {
@@ -26,9 +29,20 @@ export interface FileHandle {
 }
 
 export async function openHandle(path: string, flags: string | number): Promise<FileHandle> {
+  if (avoidsBusyPool()) return openDescriptor(path, flags);
   const handle: FileHandle = await open(path, flags);
   // The class of Node.js's handles is not exported. Unlike Yarn's, they emit events, but on Node.js 20 they are no EventEmitter.
-  return Reflect.has(handle, 'once') ? handle : new CompletedHandle(handle);
+  return Reflect.has(handle, 'once') ? handle : new Descriptor(handle.fd, () => handle.close());
+}
+
+async function openDescriptor(path: string, flags: string | number): Promise<FileHandle> {
+  const fd = await runFileOperation({
+    pooled: () => promisify(fs.open)(path, flags),
+    direct: () => fs.openSync(path, flags),
+  });
+  return new Descriptor(fd, () =>
+    runFileOperation({ pooled: () => promisify(fs.close)(fd), direct: () => fs.closeSync(fd) }),
+  );
 }
 
 /** Creates or replaces a file, and syncs its content but not its directory. */
@@ -52,53 +66,73 @@ export async function writeSyncedFile(
   }
 }
 
-class CompletedHandle implements FileHandle {
-  readonly #handle: FileHandle;
-  /** Calls that the handle does not know of. It must stay open for them, or they could reach a reused descriptor. */
+class Descriptor implements FileHandle {
+  readonly fd: number;
+  readonly #release: () => Promise<void>;
+  /** The descriptor must stay open for the calls in progress, or they could reach a file that has reused its number. */
   readonly #calls = new Set<Promise<unknown>>();
-  #isClosing = false;
+  #closing: Promise<void> | undefined;
 
-  constructor(handle: FileHandle) {
-    this.#handle = handle;
-  }
-
-  get fd(): number {
-    return this.#handle.fd;
+  constructor(fd: number, release: () => Promise<void>) {
+    this.fd = fd;
+    this.#release = release;
   }
 
   read(into: Buffer, offset: number, length: number, at: number): Promise<{ bytesRead: number }> {
-    return this.#handle.read(into, offset, length, at);
+    return this.#call({
+      pooled: () => promisify(fs.read)(this.fd, into, offset, length, at),
+      direct: () => ({ bytesRead: fs.readSync(this.fd, into, offset, length, at) }),
+    });
   }
 
   writev(buffers: readonly Buffer[], at: number): Promise<{ bytesWritten: number }> {
-    return this.#withDescriptor((fd) => promisify(writev)(fd, buffers, at));
+    const operation = {
+      pooled: () => promisify(fs.writev)(this.fd, buffers, at),
+      direct: () => ({ bytesWritten: fs.writevSync(this.fd, buffers, at) }),
+    };
+    return this.#call(
+      operation,
+      buffers.reduce((sum, { length }) => sum + length, 0),
+    );
   }
 
   sync(): Promise<void> {
-    return this.#withDescriptor(promisify(fsync));
+    return this.#call({
+      pooled: () => promisify(fs.fsync)(this.fd),
+      direct: () => fs.fsyncSync(this.fd),
+    });
   }
 
   datasync(): Promise<void> {
-    return this.#withDescriptor(promisify(fdatasync));
+    return this.#call({
+      pooled: () => promisify(fs.fdatasync)(this.fd),
+      direct: () => fs.fdatasyncSync(this.fd),
+    });
   }
 
   truncate(length: number): Promise<void> {
-    return this.#handle.truncate(length);
+    return this.#call({
+      pooled: () => promisify(fs.ftruncate)(this.fd, length),
+      direct: () => fs.ftruncateSync(this.fd, length),
+    });
   }
 
   stat(): Promise<{ size: number }> {
-    return this.#handle.stat();
+    return this.#call({
+      pooled: () => promisify(fs.fstat)(this.fd),
+      direct: () => fs.fstatSync(this.fd),
+    });
   }
 
-  async close(): Promise<void> {
-    this.#isClosing = true;
-    await Promise.allSettled(this.#calls);
-    await this.#handle.close();
+  close(): Promise<void> {
+    return (this.#closing ??= Promise.allSettled(this.#calls).then(this.#release));
   }
 
-  async #withDescriptor<T>(start: (fd: number) => Promise<T>): Promise<T> {
-    if (this.#isClosing) throw Object.assign(new Error('file closed'), { code: 'EBADF' });
-    const call = start(this.#handle.fd);
+  async #call<Result>(operation: FileOperation<Result>, writtenBytes?: number): Promise<Result> {
+    if (this.#closing !== undefined)
+      throw Object.assign(new Error('file closed'), { code: 'EBADF' });
+    const call =
+      writtenBytes === undefined ? runFileOperation(operation) : runWrite(operation, writtenBytes);
     this.#calls.add(call);
     try {
       return await call;

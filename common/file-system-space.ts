@@ -1,6 +1,6 @@
 /** The size and free space of a real file system. */
-import { statfs } from 'node:fs/promises';
 import { promisify } from 'node:util';
+import { statfs } from './file-calls.js';
 
 /** No file system counts in larger units unless it also reports a larger `bsize`. */
 const commonUnitBytes = 4096;

@@ -1,7 +1,7 @@
 /** The space of a data directory: that of its file system, limited by the option `volumeBytes`. */
-import { lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from './clock.js';
+import { lstat, readdir } from './file-calls.js';
 import type { Space } from './file-system-space.js';
 import { spaceOf } from './file-system-space.js';
 import { systemCodeOf } from './system-codes.js';

@@ -1,6 +1,7 @@
 /** The program of a node's worker thread. It loads the rest on demand, because a contender that loses needs little. */
 import { untilAborted } from '../../common/call-scope.js';
 import { noteTermination } from '../../common/termination.js';
+import { dedicateThread } from '../../common/thread-pool.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { FromNode, ToNode } from '../../proto/port.js';
 import type { NodeOptions } from '../../server/index.js';
@@ -59,6 +60,7 @@ runThread(async (task: { plan: Plan } | { options: NodeOptions }, link) => {
   // `Node.start` of a release before 0.10.0 passes this port, and would wait forever for a message of its own protocol.
   if ('relayPort' in task)
     throw new LogLogError('PROTOCOL_VERSION', 'the package was upgraded; restart this process');
+  dedicateThread();
   await ('plan' in task ? runOwner(task.plan, link) : runNode(task.options, link));
   report({ type: 'stopped' });
 });

@@ -1,6 +1,5 @@
 /** The real disk. Only composition roots name this file. */
 import { constants } from 'node:fs';
-import { readdir, rename, rm, stat, statfs, unlink } from 'node:fs/promises';
 import { dirname, resolve, toNamespacedPath } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AlignedMemory } from './aligned-memory.js';
@@ -10,6 +9,7 @@ import type { Disk, DiskFile, WriteUnit } from './disk.js';
 import { blockBytes } from './disk.js';
 import { makeDirectories } from '../../common/directories.js';
 import type { DirectoryGuard } from '../../common/directory-guard.js';
+import { readdir, rename, rm, stat, statfs, unlink } from '../../common/file-calls.js';
 import type { FileHandle } from '../../common/file-handle.js';
 import { openHandle } from '../../common/file-handle.js';
 import { spaceOf } from '../../common/file-system-space.js';

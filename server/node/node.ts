@@ -8,6 +8,7 @@ import { checksumLibrary } from '../../proto/checksum.js';
 import { Cleanup } from '../../common/cleanup.js';
 import type { DirectoryGuard } from '../../common/directory-guard.js';
 import { systemClock, systemRandom } from '../../common/system.js';
+import { avoidBusyPool } from '../../common/thread-pool.js';
 import { Volume } from '../../common/volume.js';
 import { splitAddress } from '../../common/parse/address.js';
 import { checkAccess } from '../archive/check-access.js';
@@ -85,6 +86,8 @@ export class ServerNode {
     const { logger, isExposed } = settings;
     if (isExposed)
       logger.warn({}, 'insecure mode: this node accepts connections without TLS or authentication');
+    // With peers, a write that blocks the thread would also delay heartbeats.
+    if (settings.peerListen === undefined) avoidBusyPool();
     const cleanup = new Cleanup();
     try {
       await checkArchiveSupport(settings);
