@@ -31,6 +31,9 @@ const intervalPerScanMin = 20;
 /** A replica that has just opened may run different code, so it is compared soon. */
 const firstDelayMsMax = 1000;
 
+/** A large state waits a millisecond per so many bytes, because hashing it would slow the calls after a takeover. */
+const firstDelayBytesPerMs = 4096;
+
 /** Distinct digests that are remembered and reported per round. */
 const digestsMax = 16;
 
@@ -83,8 +86,9 @@ export class Comparison {
     if (this.#isRunning || store.digest === undefined || intervalMs === Infinity) return;
     this.#isRunning = true;
     // A machine that was never used leaves the log untouched.
-    if (this.#hasChanged || !isEmpty(store.digest()))
-      this.#schedule(Math.min(intervalMs, firstDelayMsMax));
+    if (!this.#hasChanged && isEmpty(store.digest())) return;
+    const delayMs = Math.max(firstDelayMsMax, (store.bytes ?? 0) / firstDelayBytesPerMs);
+    this.#schedule(Math.min(intervalMs, delayMs));
   }
 
   /** Called before the state is replaced or closed. */

@@ -8,7 +8,7 @@ import type { KeyValues } from './store/key-values.js';
 import { KeyValueStore } from './store/key-value-store.js';
 import { LevelDisk } from './level/level-disk.js';
 import type { StateStore } from './store/state-store.js';
-import type { internal } from '../client/internal.js';
+import { internal } from '../client/internal.js';
 import type { Neighbors } from './space/admission.js';
 
 /** One command, as every node sees it. */
@@ -93,6 +93,8 @@ export interface HostOptions {
     readonly lostHistoryMessage?: string;
     /** Whether the machine has always had a cursor or a tombstone, so that a new one need not search the log. */
     readonly startsAtEnd?: boolean;
+    /** See `LevelOptions`. */
+    readonly openTablesMax?: number;
   };
 }
 
@@ -120,11 +122,15 @@ export const machineOptionTypes: OptionTypes<MachineOptions<unknown, unknown>> =
 };
 
 export async function openStore<Result, State>(
-  { store, directory, version = 1 }: MachineOptions<Result, State>,
+  options: MachineOptions<Result, State> & HostOptions,
   owner: string,
 ): Promise<StateStore<State>> {
+  const { store, directory, version = 1 } = options;
   if (store === undefined) {
-    return (await openKeyValues(directory, owner)) as StateStore<unknown> as StateStore<State>;
+    const { openTablesMax } = options[internal] ?? {};
+    const disk =
+      directory === undefined ? null : await LevelDisk.open(directory, owner, { openTablesMax });
+    return (await KeyValueStore.open(disk)) as StateStore<unknown> as StateStore<State>;
   }
   const opened = await store(owner);
   if (version === 1 || opened.metadata !== undefined) return opened;
@@ -132,11 +138,5 @@ export async function openStore<Result, State>(
   throw new LogLogError(
     'CONFIG_INVALID',
     'the option version requires a store that saves metadata',
-  );
-}
-
-async function openKeyValues(directory: string | undefined, owner: string): Promise<KeyValueStore> {
-  return KeyValueStore.open(
-    directory === undefined ? null : await LevelDisk.open(directory, owner),
   );
 }

@@ -28,9 +28,7 @@ export function matchesChecksum(block: Buffer): boolean {
 
 /** The keys and values of a block that has passed its checksum. Keys are in Latin-1, so `<` compares their bytes. */
 export function* entriesIn(block: Buffer): Generator<readonly [key: string, value: Buffer], void> {
-  const stored = block.subarray(0, -trailerBytes);
-  const content = block.at(-trailerBytes) === snappyType ? decompressed(stored) : stored;
-  const entriesEnd = content.length - 4 * (1 + content.readUInt32LE(content.length - 4));
+  const { content, entriesEnd } = contentOf(block);
   let key = '';
   for (const entries = new Scanner(content); entries.at < entriesEnd;) {
     const sharedBytes = entries.varint();
@@ -39,6 +37,29 @@ export function* entriesIn(block: Buffer): Generator<readonly [key: string, valu
     key = key.slice(0, sharedBytes) + entries.bytes(ownBytes).toString('latin1');
     yield [key, entries.bytes(valueBytes)];
   }
+}
+
+/** The values of an index block that has passed its checksum. It skips the keys, which take most of the time. */
+export function blocksIn(indexBlock: Buffer): BlockRange[] {
+  const { content, entriesEnd } = contentOf(indexBlock);
+  const ranges: BlockRange[] = [];
+  for (const entries = new Scanner(content); entries.at < entriesEnd;) {
+    entries.varint(); // the length of the shared part of the key
+    const ownBytes = entries.varint();
+    entries.varint(); // the length of the value
+    entries.at += ownBytes;
+    ranges.push(entries.blockRange());
+  }
+  return ranges;
+}
+
+function contentOf(block: Buffer): { content: Buffer; entriesEnd: number } {
+  const stored = block.subarray(0, -trailerBytes);
+  const content = block.at(-trailerBytes) === snappyType ? decompressed(stored) : stored;
+  return {
+    content,
+    entriesEnd: content.length - 4 * (1 + content.readUInt32LE(content.length - 4)),
+  };
 }
 
 /** Snappy, for a block that has passed its checksum: literals, and copies of earlier output. */

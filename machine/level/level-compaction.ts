@@ -3,7 +3,7 @@
  * so deleted data would otherwise stay.
  */
 import type { Database } from './level-database.js';
-import type { SortedKeys } from '../store/sorted-keys.js';
+import type { OrderedKeys } from '../index/key-index.js';
 
 /** Tables may exceed twice the live data by this much. */
 const slackBytes = 4 * 2 ** 20;
@@ -17,7 +17,7 @@ const rangeKeys = 4096;
 export interface CompactionParts {
   readonly database: Database;
   /** The live keys, without `keyPrefix`. */
-  readonly keys: SortedKeys;
+  readonly keys: OrderedKeys;
   readonly keyPrefix: string;
   /** The approximate size of the keys and values that the database has now. */
   readonly liveBytes: () => number;

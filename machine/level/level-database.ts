@@ -11,18 +11,26 @@ import { inUseRemedy } from './store-directory.js';
 
 export type Database = ClassicLevel<string, Buffer>;
 
-/** LevelDB maps each open table into memory. These are its minimums: 64 tables of 1 MiB. */
-const tableLimits = { maxOpenFiles: 74, maxFileSize: 2 ** 20 };
+/** LevelDB maps each open table into memory. These are its minimums. */
+const tableBytes = 2 ** 20;
+const openTablesMin = 64;
+
+/** LevelDB sets these aside for files that are not tables. */
+const otherFiles = 10;
 
 /** Throws StoreDamaged, DIRECTORY_IN_USE, DISK_FAILED and CONFIG_INVALID. */
-export async function openDatabase(directory: StoreDirectory): Promise<Database> {
+export async function openDatabase(
+  directory: StoreDirectory,
+  openTablesMax: number = openTablesMin,
+): Promise<Database> {
   const { name, location } = directory;
   const Level = await loadLevel();
   await createLockFile(location);
   const database: Database = new Level(location, {
     keyEncoding: 'utf8',
     valueEncoding: 'buffer',
-    ...tableLimits,
+    maxOpenFiles: openTablesMax + otherFiles,
+    maxFileSize: tableBytes,
   });
   try {
     await database.open();

@@ -1,7 +1,7 @@
 /**
  * Keys and values in LevelDB, written in atomic, synced batches. Large values are in files of their own.
  *
- * classic-level does not verify LevelDB's checksums, so every read is checked against checksum-index.ts. LevelDB also
+ * classic-level does not verify LevelDB's checksums, so every read is checked against the index. LevelDB also
  * drops corrupt blocks of its write-ahead log silently, and applies the batches after them. To detect that in a store
  * of an earlier release too, each batch adds a numbered marker and deletes the previous one: a lost batch leaves two.
  *
@@ -12,64 +12,48 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { BatchOperation } from 'classic-level';
+import { isTerminating } from '../../common/termination.js';
 import { assert } from '../../proto/errors.js';
-import { ChecksumIndex } from './checksum-index.js';
 import { isDiskFull, StoreDamaged, StoreFailure } from '../failures.js';
+import type { IndexEntry } from '../index/index-entry.js';
+import { absent, isInlineText } from '../index/index-entry.js';
+import { KeyIndex } from '../index/key-index.js';
+import type { SavePolicy } from '../index/saved-index.js';
+import { SavedIndex } from '../index/saved-index.js';
+import type { EncodedChanges } from './level-batch.js';
+import { batchOptions, encodeChanges, operation } from './level-batch.js';
 import { LevelCompaction } from './level-compaction.js';
-import type { LevelSnapshot, Source } from './level-source.js';
+import { locateValues, scan, verifiedValue } from './level-content.js';
+import type { Source } from './level-source.js';
 import { markerPrefix, openSource } from './level-source.js';
 import type { Database } from './level-database.js';
 import { destroyDatabase, explainedByDamage } from './level-database.js';
-import {
-  checksumOf,
-  decodeHead,
-  decodeRecord,
-  encodeHead,
-  encodeInline,
-  encodeLocated,
-  formats,
-} from './level-records.js';
+import { decodeHead, encodeHead, formats, headKey, keyPrefix } from './level-records.js';
 import { hasSpaceToOpen } from './level-space.js';
+import { ReadAhead } from './read-ahead.js';
 import { StoreDirectory } from './store-directory.js';
+import { indexFilesIn } from './store-files.js';
 import type { Change, DiskSnapshot, StateDisk, StoredValue } from '../store/state-disk.js';
 import type { StateMetadata } from '../store/state-store.js';
 import { initialMetadata } from '../store/state-store.js';
 import type { Pin } from './value-files.js';
 import { ValueFiles } from './value-files.js';
-import { verifyTables } from './level-tables.js';
-
-/** Whose state it is, and how far it goes: a key that is before those of the state. */
-const headKey = 'head';
-const keyPrefix = 'k:';
-
-/** Smaller values stay in LevelDB, which compresses them together. */
-const fileValueBytesMin = 8 * 2 ** 10;
-
-/** abstract-level spreads the options into each operation, which is three times faster if they have its fields. */
-const batchOptions = {
-  sync: true,
-  type: 'put',
-  key: '',
-  value: undefined,
-  keyEncoding: 'utf8',
-  valueEncoding: 'buffer',
-};
+import { TableCheck } from './level-tables.js';
 
 /** A store may vanish because its whole data directory is being emptied. By this time, the node has noticed that. */
 const deletionMsUsual = 1000;
 
 const reopenedDuringCopy = 'a full disk interrupted the snapshot';
 
-type Operation = BatchOperation<Database, string, Buffer>;
-
-interface Reader extends Pin {
-  /** The checksums that keys had when the snapshot was taken, if they have changed since. */
-  readonly before: Map<string, number | undefined>;
+export interface LevelOptions {
+  /** A read from a table that is not open takes several times as long. */
+  readonly openTablesMax?: number | undefined;
+  /** Tests replace it. */
+  readonly savePolicy?: SavePolicy;
 }
 
 interface Batch {
-  readonly operations: readonly Operation[];
+  readonly changes: EncodedChanges;
   readonly applied: number;
   readonly metadata: StateMetadata;
 }
@@ -79,15 +63,19 @@ export class LevelDisk implements StateDisk {
   metadata: StateMetadata = initialMetadata;
   damage: StoreDamaged | undefined;
   outage: StoreFailure | undefined;
+  index: KeyIndex = new KeyIndex();
   #directory: StoreDirectory;
   readonly #owner: string;
   #files: ValueFiles;
-  readonly #readers = new Set<Reader>();
+  readonly #options: LevelOptions;
+  #saved: SavedIndex;
   /** Undefined if it is too damaged to be opened. */
   #source: Source | undefined;
   #compaction: LevelCompaction | undefined;
-  #index = new ChecksumIndex();
+  #tables: TableCheck | undefined;
   #lastBatch = 0;
+  /** The stamp of the last batch; undefined if a release before 0.4.0 has written that. */
+  #stamp: string | undefined;
   #allowsValueFiles = false;
   #hasValueFiles = false;
   /** Writes, and the housekeeping between them, run one at a time. Never rejects. */
@@ -101,8 +89,12 @@ export class LevelDisk implements StateDisk {
    * `owner` is the cluster and the machine. Throws WRONG_CLUSTER for the state of another. A damaged store opens empty,
    * with `damage` set, and keeps its files until `clear`.
    */
-  static async open(directory: string, owner: string): Promise<LevelDisk> {
-    const disk = new LevelDisk(await StoreDirectory.open(directory), owner);
+  static async open(
+    directory: string,
+    owner: string,
+    options: LevelOptions = {},
+  ): Promise<LevelDisk> {
+    const disk = new LevelDisk(await StoreDirectory.open(directory), owner, options);
     try {
       await disk.#load();
     } catch (error) {
@@ -110,53 +102,45 @@ export class LevelDisk implements StateDisk {
         await disk.close();
         throw error;
       }
-      disk.#index = new ChecksumIndex();
+      disk.index = new KeyIndex();
     }
     return disk;
   }
 
-  private constructor(directory: StoreDirectory, owner: string) {
+  private constructor(directory: StoreDirectory, owner: string, options: LevelOptions) {
     this.#directory = directory;
     this.#owner = owner;
     this.#files = new ValueFiles(join(directory.location, 'values'));
-  }
-
-  get bytes(): number {
-    return this.#index.bytes;
+    this.#options = options;
+    this.#saved = new SavedIndex(indexFilesIn(directory), directory.location, options.savePolicy);
   }
 
   allowValueFiles(): void {
     this.#allowsValueFiles = true;
   }
 
-  keys(): Iterable<string> {
-    return this.#index.keys.every(1);
-  }
-
   read(key: string): StoredValue | undefined {
-    return this.#read(key, this.#index.checksumOf(key));
+    const entry = this.index.entryOf(key);
+    return entry === absent ? undefined : this.#read(key, entry);
   }
 
   snapshot(): DiskSnapshot {
     if (this.outage !== undefined) throw this.outage;
     const source = this.#open;
-    const snapshot = source.database?.snapshot();
-    const reader: Reader = { lastFile: this.#files.lastFile, from: '', before: new Map() };
-    this.#readers.add(reader);
-    this.#files.pins.add(reader);
+    const ahead = source.database && new ReadAhead(source.database);
+    const pin: Pin = { lastFile: this.#files.lastFile, from: '' };
+    this.#files.pins.add(pin);
     return {
-      read: (key) => {
-        if (source !== this.#source) throw new StoreFailure(reopenedDuringCopy, true);
-        return this.#read(key, reader.before.get(key) ?? this.#index.checksumOf(key), snapshot);
-      },
-      passed(key) {
-        reader.from = key;
-        reader.before.delete(key);
+      read: (key, entry) => {
+        pin.from = key;
+        if (source === this.#source) return this.#read(key, entry, ahead);
+        // LevelDB was opened again, and has only the current values.
+        if (entry === this.index.entryOf(key)) return this.read(key);
+        throw new StoreFailure(reopenedDuringCopy, true);
       },
       close: () => {
-        this.#readers.delete(reader);
-        this.#files.pins.delete(reader);
-        void snapshot?.close();
+        this.#files.pins.delete(pin);
+        ahead?.close();
         this.#tidySoon();
       },
     };
@@ -176,7 +160,8 @@ export class LevelDisk implements StateDisk {
   clear(): Promise<void> {
     return this.#exclusively(async () => {
       const isWritable = this.damage === undefined && this.#failure === undefined;
-      if (isWritable && this.applied === 0 && this.#index.keys.size === 0) return;
+      if (isWritable && this.applied === 0 && this.index.isEmpty) return;
+      await this.#saved.discard();
       // First the head, so that no half of a state counts as one. If that fails, the sum reveals the half.
       if (isWritable) await this.#write([], 0, initialMetadata).catch(() => {});
       try {
@@ -193,7 +178,7 @@ export class LevelDisk implements StateDisk {
     await destroyDatabase(this.#directory.location);
     await this.#files.clear();
     if (!this.#directory.isInPlace) await this.#recreateDirectory();
-    this.#index = new ChecksumIndex();
+    this.index = new KeyIndex();
     this.#lastBatch = 0;
     this.#allowsValueFiles ||= this.#hasValueFiles;
     this.#hasValueFiles = false;
@@ -212,11 +197,21 @@ export class LevelDisk implements StateDisk {
     await this.#directory.close();
     this.#directory = directory;
     this.#files = new ValueFiles(join(directory.location, 'values'));
+    this.#saved = new SavedIndex(
+      indexFilesIn(directory),
+      directory.location,
+      this.#options.savePolicy,
+    );
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#last;
+    await this.#tables?.close();
+    // A successor replays the changes in about the time that a save would take.
+    if (this.#stamp !== undefined && this.#isSettled && !isTerminating())
+      await this.#saved.saveIfChanged(this.index, this.#stamp);
+    await this.#saved.close();
     await this.#files.close();
     await this.#closeDatabase();
     await this.#directory.close();
@@ -228,16 +223,17 @@ export class LevelDisk implements StateDisk {
   }
 
   async #closeDatabase(): Promise<void> {
+    await this.#tables?.close();
     await this.#compaction?.close();
     await this.#source?.database?.close();
   }
 
   async #load(): Promise<void> {
-    await verifyTables(this.#directory.location);
-    const source = await openSource(this.#directory);
+    const tables = (this.#tables = await TableCheck.begin(this.#directory.location));
+    const source = await openSource(this.#directory, this.#options.openTablesMax);
     this.#source = source;
     try {
-      await this.#readAll(source);
+      await this.#readContent(source, tables);
     } catch (error) {
       // Damage leads to a rebuild, which deletes the files. That verdict waits until LevelDB has read them.
       throw error instanceof StoreDamaged ? (source.shortage ?? error) : error;
@@ -245,31 +241,32 @@ export class LevelDisk implements StateDisk {
     this.#lastBatch = source.lastBatch;
     if (source.shortage !== undefined) this.#failure = { error: source.shortage };
     this.#compaction = source.database && this.#compactionOf(source.database);
+    tables.complete().catch((error: unknown) => this.#noted(error));
     this.#tidySoon();
   }
 
-  /** Reads the whole database, and verifies it against the sum in its head. */
-  async #readAll(source: Source): Promise<void> {
+  async #readContent(source: Source, tables: TableCheck): Promise<void> {
     const bytes = source.get(headKey);
     const head = bytes && decodeHead(bytes, this.#owner, this.#directory.name);
+    const stamp = stampOf(source.lastBatch, bytes);
     await this.#files.load();
-    await this.#scan(source);
-    if (this.#index.sum !== (head?.sum ?? this.#index.sum))
-      throw new StoreDamaged('its content does not match its checksum');
-    if (head === undefined && this.#index.keys.size > 0)
-      throw new StoreDamaged('its head is missing');
+    const saved = await this.#saved.load(stamp, head?.sum);
+    this.#hasValueFiles = head?.format === formats.valueFiles;
+    if (saved !== undefined && this.#hasValueFiles) locateValues(source, this.#files, saved);
+    if (saved === undefined) await tables.complete();
+    this.index = saved ?? (await scan(source, this.#files, head));
     this.applied = head?.applied ?? 0;
     this.metadata = head?.metadata ?? initialMetadata;
-    this.#hasValueFiles = head?.format === formats.valueFiles;
+    if (head?.sum !== undefined) this.#reviewIndex(stamp);
   }
 
   #compactionOf(database: Database): LevelCompaction {
     return new LevelCompaction({
       database,
       keyPrefix,
-      keys: this.#index.keys,
-      liveBytes: () => this.#index.bytes - this.#files.liveBytes,
-      hasSnapshots: () => this.#readers.size > 0,
+      keys: this.index.keys,
+      liveBytes: () => this.index.bytes - this.#files.liveBytes,
+      hasSnapshots: () => this.#files.pins.size > 0,
     });
   }
 
@@ -280,7 +277,7 @@ export class LevelDisk implements StateDisk {
     if (this.outage === undefined && !(await hasSpaceToOpen(this.#directory.name))) throw error;
     this.outage ??= new StoreFailure(error, true);
     await this.#closeDatabase();
-    const source = await openSource(this.#directory);
+    const source = await openSource(this.#directory, this.#options.openTablesMax);
     this.#source = source;
     this.#compaction = source.database && this.#compactionOf(source.database);
     // LevelDB has not locked the files meanwhile.
@@ -294,35 +291,14 @@ export class LevelDisk implements StateDisk {
     if (batch !== undefined) await this.#commit(batch);
   }
 
-  async #scan(source: Source): Promise<void> {
-    for await (const entries of source.entries(keyPrefix)) {
-      for (const [stored, bytes] of entries) {
-        const key = stored.slice(keyPrefix.length);
-        const record = decodeRecord(key, bytes);
-        const { length } = 'bytes' in record ? record.bytes : record.location;
-        this.#index.set(key, record.checksum, length);
-        if ('location' in record && !this.#files.assign(key, record.location))
-          throw new StoreDamaged('a file of values is missing or incomplete');
-      }
-    }
-  }
-
-  #read(
-    key: string,
-    checksum: number | undefined,
-    snapshot?: LevelSnapshot,
-  ): StoredValue | undefined {
-    if (checksum === undefined) return undefined;
-    if (this.outage !== undefined) throw this.outage;
+  #read(key: string, entry: IndexEntry, ahead?: ReadAhead): StoredValue {
+    const obstacle = this.damage ?? this.outage;
+    if (obstacle !== undefined) throw obstacle;
     try {
-      const stored = this.#open.get(keyPrefix + key, snapshot);
-      const record = stored && decodeRecord(key, stored);
-      const bytes =
-        record && ('bytes' in record ? record.bytes : this.#files.read(record.location));
-      if (record === undefined || bytes === undefined) throw new StoreDamaged('a value is missing');
-      const found = 'bytes' in record ? record.checksum : checksumOf(key, record.isJson, bytes);
-      if (found !== checksum) throw new StoreDamaged('a value does not match its checksum');
-      return record.isJson ? bytes.toString() : bytes;
+      const [at, isText] = [keyPrefix + key, isInlineText(entry)];
+      const stored =
+        ahead?.take(at, isText) ?? this.#open[isText ? 'getText' : 'get'](at, ahead?.snapshot);
+      return verifiedValue(key, entry, stored, this.#files);
     } catch (error) {
       throw this.#noted(error);
     }
@@ -331,7 +307,10 @@ export class LevelDisk implements StateDisk {
   #noted(error: unknown): unknown {
     this.#directory.renameIn(error);
     const explained = explainedByDamage(error);
-    if (explained instanceof StoreDamaged) this.damage ??= explained;
+    if (!(explained instanceof StoreDamaged) || this.damage !== undefined) return explained;
+    this.damage = explained;
+    // The next start then reads the whole store, and finds the damage before it serves anything.
+    void this.#saved.discard();
     return explained;
   }
 
@@ -353,47 +332,27 @@ export class LevelDisk implements StateDisk {
     if (this.damage !== undefined) throw this.damage;
     if (this.#failure !== undefined) await this.#recover(this.#failure.error, this.#failure.batch);
     const usesFiles = (this.#allowsValueFiles || this.#hasValueFiles) && this.#files.hasCapacity;
-    const values = changes.map(([key, value]) => {
-      const bytes = typeof value === 'string' ? Buffer.from(value) : value;
-      const isLarge = usesFiles && (bytes?.length ?? 0) >= fileValueBytesMin;
-      return { key, bytes, isJson: typeof value === 'string', isLarge };
-    });
-    // Nothing else has changed if this fails.
-    const large = values.flatMap(({ bytes, isLarge }) => (isLarge && bytes ? [bytes] : []));
-    const locations = (await this.#files.append(large)).values();
-    this.#hasValueFiles ||= large.length > 0;
-    // Not a chained batch: its native memory is freed only by garbage collection, and V8 does not know its size.
-    const operations = values.map(({ key, bytes, isJson, isLarge }) => {
-      const location = isLarge ? locations.next().value : undefined;
-      this.#files.assign(key, location);
-      if (bytes === undefined) {
-        this.#remember(key, this.#index.delete(key));
-        return operation(keyPrefix + key, undefined);
-      }
-      const checksum = checksumOf(key, isJson, bytes);
-      this.#remember(key, this.#index.set(key, checksum, bytes.length));
-      const record = location
-        ? encodeLocated(isJson, checksum, location)
-        : encodeInline(isJson, bytes);
-      return operation(keyPrefix + key, record);
-    });
-    await this.#commit({ operations, applied, metadata });
+    const encoded = await encodeChanges(changes, this.index, this.#files, usesFiles);
+    this.#hasValueFiles ||= encoded.hasValueFiles;
+    await this.#commit({ changes: encoded, applied, metadata });
   }
 
   async #commit(batch: Batch): Promise<void> {
-    const { applied, metadata } = batch;
+    const { changes, applied, metadata } = batch;
     const plain = metadata.version > 1 ? formats.upgraded : formats.initial;
     const format = this.#hasValueFiles ? formats.valueFiles : plain;
-    const head = { format, owner: this.#owner, applied, metadata, sum: this.#index.sum };
-    const operations = batch.operations.concat(
-      operation(headKey, encodeHead(head)),
+    const head = encodeHead({ format, owner: this.#owner, applied, metadata, sum: this.index.sum });
+    const stamp = stampOf(this.#lastBatch + 1, head);
+    const operations = changes.operations.concat(
+      operation(headKey, head),
       operation(markerPrefix + this.#lastBatch, undefined),
       operation(markerPrefix + (this.#lastBatch + 1), Buffer.alloc(0)),
     );
     const { database } = this.#open;
     assert(database !== undefined, 'a store has recovered before it is written');
+    await this.#saved.append(changes, stamp);
     try {
-      await database.batch(operations, batchOptions);
+      await database.batch<string, StoredValue>(operations, batchOptions);
     } catch (error) {
       // The index is ahead of the database now, so no file may be deleted, and no head written.
       this.#failure = { error, batch };
@@ -402,11 +361,17 @@ export class LevelDisk implements StateDisk {
     this.#lastBatch += 1;
     this.applied = applied;
     this.metadata = metadata;
+    this.#reviewIndex(stamp);
   }
 
-  #remember(key: string, checksum: number | undefined): void {
-    for (const { from, before } of this.#readers)
-      if (key >= from && !before.has(key)) before.set(key, checksum);
+  #reviewIndex(stamp: string): void {
+    this.#stamp = stamp;
+    if (this.#isSettled) this.#saved.review(this.index, stamp);
+  }
+
+  /** Whether the index describes the database, and is worth saving. A restore writes its batches with offset 0. */
+  get #isSettled(): boolean {
+    return this.applied > 0 && this.damage === undefined && this.#failure === undefined;
   }
 
   #tidySoon(): void {
@@ -431,6 +396,7 @@ export class LevelDisk implements StateDisk {
   }
 }
 
-function operation(key: string, value: Buffer | undefined): Operation {
-  return value === undefined ? { type: 'del', key } : { type: 'put', key, value };
+/** Identifies the content of a database. The head has its owner, offset, history and sum of checksums. */
+function stampOf(batch: number, head: Buffer | undefined): string {
+  return `${batch} ${head?.toString()}`;
 }

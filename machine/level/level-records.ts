@@ -3,9 +3,14 @@ import { crc32 } from 'node:zlib';
 import { bodyChecksum } from '../../proto/checksum.js';
 import { LogLogError } from '../../proto/errors.js';
 import { StoreDamaged } from '../failures.js';
+import type { StoredValue } from '../store/state-disk.js';
 import type { StateMetadata } from '../store/state-store.js';
 import { otherOwnerError } from '../store/store-owner.js';
 import type { ValueLocation } from './value-files.js';
+
+/** The key of the head sorts before those of the state. */
+export const headKey = 'head';
+export const keyPrefix = 'k:';
 
 /**
  * Formats of the head. Version 0.1.0 ignores the version of the state, so it must not open one that was upgraded, and
@@ -53,6 +58,8 @@ function parsed(bytes: Buffer): Head & { readonly checksum?: number } {
 const jsonBit = 1;
 const fileBit = 2;
 
+const jsonType = String.fromCharCode(jsonBit);
+
 const locatedBytes = 19;
 
 /** A value as LevelDB has it: the bytes themselves, or where they are and what they must hash to. */
@@ -61,14 +68,17 @@ export type ValueRecord = { readonly isJson: boolean; readonly checksum: number 
 );
 
 /** Covers the key and the type, so that a value under a damaged key does not pass. */
-export function checksumOf(key: string, isJson: boolean, bytes: Buffer): number {
-  return crc32(key, (bodyChecksum(bytes) ^ Number(isJson)) >>> 0);
+export function checksumOf(key: string, isJson: boolean, value: StoredValue): number {
+  const checksum = typeof value === 'string' ? crc32(value) : bodyChecksum(value);
+  return crc32(key, (checksum ^ Number(isJson)) >>> 0);
 }
 
-export function encodeInline(isJson: boolean, bytes: Buffer): Buffer {
-  const record = Buffer.allocUnsafe(1 + bytes.length);
-  record[0] = isJson ? jsonBit : 0;
-  record.set(bytes, 1);
+/** JSON stays text, which LevelDB's binding encodes without a buffer. */
+export function encodeInline(value: StoredValue): StoredValue {
+  if (typeof value === 'string') return jsonType + value;
+  const record = Buffer.allocUnsafe(1 + value.length);
+  record[0] = 0;
+  record.set(value, 1);
   return record;
 }
 

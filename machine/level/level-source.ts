@@ -25,13 +25,18 @@ export interface Source {
   /** The number of the last batch when the source was opened. */
   readonly lastBatch: number;
   get(key: string, snapshot?: LevelSnapshot): Buffer | undefined;
+  /** For a record that is text. A string is cheaper than a buffer, but a source may return either. */
+  getText(key: string, snapshot?: LevelSnapshot): string | Buffer | undefined;
   entries(from: string): AsyncIterable<Slice>;
 }
 
 /** Throws as `openDatabase` does. */
-export async function openSource(directory: StoreDirectory): Promise<Source> {
+export async function openSource(
+  directory: StoreDirectory,
+  openTablesMax?: number,
+): Promise<Source> {
   try {
-    return await databaseSource(await openDatabase(directory));
+    return await databaseSource(await openDatabase(directory, openTablesMax));
   } catch (error) {
     if (!isDiskFull(error)) throw error;
     const shortage = new StoreFailure((error as Error).cause ?? error, true);
@@ -41,13 +46,23 @@ export async function openSource(directory: StoreDirectory): Promise<Source> {
 }
 
 async function databaseSource(database: Database): Promise<Source> {
+  // classic-level 3.0.0 truncates a string key if a multi-byte character crosses the end of its reused buffer.
+  const read = <Value>(
+    key: string,
+    valueEncoding: string,
+    snapshot?: LevelSnapshot,
+  ): Value | undefined =>
+    database.getSync<Buffer, Value>(Buffer.from(key), {
+      keyEncoding: 'buffer',
+      valueEncoding,
+      snapshot,
+    });
   try {
     return {
       database,
       lastBatch: await markedBatch(database),
-      // classic-level 3.0.0 truncates a string key if a multi-byte character crosses the end of its reused buffer.
-      get: (key, snapshot) =>
-        database.getSync<Buffer, Buffer>(Buffer.from(key), { keyEncoding: 'buffer', snapshot }),
+      get: (key, snapshot) => read<Buffer>(key, 'buffer', snapshot),
+      getText: (key, snapshot) => read<string>(key, 'utf8', snapshot),
       entries: (from) => databaseSlices(database, from),
     };
   } catch (error) {
@@ -65,6 +80,7 @@ async function fileSource({ location }: StoreDirectory, shortage: StoreFailure):
     shortage,
     lastBatch: checkedMarker(keys.filter((key) => key.startsWith(markerPrefix))) ?? 0,
     get: (key) => reader.get(key),
+    getText: (key) => reader.get(key),
     entries: (from) => fileSlices(reader, from),
   };
 }

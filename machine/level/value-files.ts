@@ -12,6 +12,7 @@ import { makeDirectories } from '../../common/directories.js';
 import type { FileHandle } from '../../common/file-handle.js';
 import { openHandle } from '../../common/file-handle.js';
 import { fileValues } from '../../proto/buffer-owners.js';
+import { syncDirectory, writeDurably } from './store-files.js';
 
 /** A file is continued until it has this size. */
 const fileBytes = 8 * 2 ** 20;
@@ -121,13 +122,7 @@ export class ValueFiles {
       return { file: this.lastFile, position: file.bytes - length, length };
     });
     try {
-      const { bytesWritten } = await handle.writev(values, start);
-      // After a partial write, only the next one reports the error.
-      for (let at = bytesWritten; at < file.bytes - start;) {
-        const rest = Buffer.concat(values).subarray(at);
-        at += (await handle.writev([rest], start + at)).bytesWritten;
-      }
-      await handle.datasync();
+      await writeDurably(handle, values, start);
     } catch (error) {
       // The partial values would keep the last free space.
       await handle.truncate(start).then(
@@ -201,19 +196,5 @@ export class ValueFiles {
 
   #pathOf(file: number): string {
     return join(this.#directory, String(file).padStart(10, '0'));
-  }
-}
-
-/** Windows and some network file systems cannot sync a directory. A file that is lost then is rebuilt from the log. */
-async function syncDirectory(path: string): Promise<void> {
-  let handle: FileHandle | undefined;
-  try {
-    handle = await openHandle(path, 'r');
-    await handle.sync();
-  } catch (error) {
-    const { code = '' } = error as NodeJS.ErrnoException;
-    if (!['EPERM', 'EISDIR', 'EINVAL', 'ENOTSUP', 'EBADF'].includes(code)) throw error;
-  } finally {
-    await handle?.close();
   }
 }

@@ -2,7 +2,9 @@
  * Values that stay decoded in memory because they change often. They are encoded when the store is written, copied or
  * read through its public methods. Like any stored value they are immutable, which undo and snapshots rely on.
  */
-import type { StoredValue } from './state-disk.js';
+
+/** Text is JSON. */
+export type StoredValue = string | Buffer;
 
 export interface DecodedValue {
   /** The approximate encoded size, which decides when the store is written. The value may take twice that in memory. */

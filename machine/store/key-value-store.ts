@@ -8,9 +8,10 @@ import type { CachedValue } from './decoded-values.js';
 import { DecodedJson, encoded } from './decoded-values.js';
 import type { StoreFailure } from '../failures.js';
 import { asStoreFailure, isTransientFailure, StoreDamaged, transientIfFull } from '../failures.js';
-import type { DiskSnapshot, StateDisk, StoredValue } from './state-disk.js';
+import type { OrderedKeys } from '../index/key-index.js';
+import { KeyIndex } from '../index/key-index.js';
+import type { StateDisk } from './state-disk.js';
 import type { Entries, KeyValues, RawKeyValues } from './key-values.js';
-import { SortedKeys } from './sorted-keys.js';
 import { StateCopy } from './state-copy.js';
 import { decodeRecords } from './state-records.js';
 import type { StateMetadata, StateStore } from './state-store.js';
@@ -35,7 +36,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   applied: number;
   metadata: StateMetadata;
   readonly #disk: StateDisk | null;
-  #keys: SortedKeys;
+  #index: KeyIndex;
   /** Holds every value that is not on disk, and caches others. */
   readonly #values: ValueCache<CachedValue>;
   /** Stays empty without a disk. */
@@ -55,14 +56,12 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   #damage: StoreDamaged | undefined;
 
   static async open(disk: StateDisk | null, cacheBytes = cacheBytesMax): Promise<KeyValueStore> {
-    const keys = new SortedKeys();
-    for (const key of disk?.keys() ?? []) keys.add(key);
-    return new KeyValueStore(disk, keys, cacheBytes);
+    return new KeyValueStore(disk, cacheBytes);
   }
 
-  private constructor(disk: StateDisk | null, keys: SortedKeys, cacheBytes: number) {
+  private constructor(disk: StateDisk | null, cacheBytes: number) {
     this.#disk = disk;
-    this.#keys = keys;
+    this.#index = disk?.index ?? new KeyIndex();
     this.#values = new ValueCache(disk === null ? Infinity : cacheBytes, (key) =>
       this.#buffer.isUnwritten(key),
     );
@@ -72,8 +71,12 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     if (disk?.damage !== undefined) this.#fail(disk.damage);
   }
 
+  get #keys(): OrderedKeys {
+    return this.#index.keys;
+  }
+
   get bytes(): number {
-    return this.#disk?.bytes ?? this.#values.bytes;
+    return this.#disk?.index.bytes ?? this.#values.bytes;
   }
 
   /** The growth that `bytes` will show when the changes so far have been written. */
@@ -183,7 +186,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     return this.#change(key, value);
   }
 
-  get index(): SortedKeys {
+  get index(): OrderedKeys {
     this.#checkIntact();
     return this.#keys;
   }
@@ -231,13 +234,14 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
 
   copy(): Generator<Buffer, void> {
     this.#checkIntact();
+    const snapshot = this.#disk?.snapshot();
     const copy = new StateCopy({
-      keys: this.#keys,
-      snapshot: this.#disk?.snapshot(),
-      unwritten: this.#buffer.unwrittenKeys(),
-      current: (key) => this.#stored(key),
-      peek: (key) => this.#values.peek(key),
-      read: (key, snapshot) => this.#read(key, snapshot),
+      pages: this.#keys.freeze(),
+      kept: this.#buffer.unwrittenValues(),
+      read: (key, entry) =>
+        this.#read(() => (snapshot ? snapshot.read(key, entry) : this.#values.peek(key))),
+      ownsValues: snapshot !== undefined,
+      close: () => snapshot?.close(),
     });
     this.#copies.add(copy);
     return this.#recordsOf(copy);
@@ -282,7 +286,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   ): Promise<void> {
     // Before the first await: neither a reader nor a pending flush may combine the old keys with the cleared disk.
     this.applied = 0;
-    this.#keys = new SortedKeys();
+    this.#index = new KeyIndex();
     this.#values.clear();
     this.#buffer.clear();
     this.#shortage = undefined;
@@ -294,6 +298,7 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     this.#shortage = undefined;
     if (this.#failure === this.#damage) this.#failure = null;
     await this.#disk?.clear().catch((error: unknown) => Promise.reject(transientIfFull(error)));
+    this.#index = this.#disk?.index ?? this.#index;
     for await (const [key, value] of decodeRecords(pieces)) {
       this.#put(key, value);
       // These batches are written with offset 0, so a restart begins the restore again.
@@ -343,15 +348,15 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
   }
 
   #put(key: string, value: CachedValue | undefined): void {
-    for (const copy of this.#copies) copy.preserve(key);
+    if (this.#disk === null && this.#copies.size > 0)
+      for (const copy of this.#copies) copy.preserve(key, this.#values.peek(key));
     // Mark the key first, so that the cache cannot evict the new value.
     const wasDirty = this.#disk !== null && this.#buffer.markDirty(key);
     const before = this.#values.set(key, value);
-    const { size } = this.#keys;
-    if (value === undefined) this.#keys.delete(key);
-    else if (before === undefined) this.#keys.add(key);
+    if (value === undefined) this.#index.delete(key);
+    const isAdded = value !== undefined && before === undefined && this.#index.add(key);
     if (this.#disk === null) return;
-    if (!wasDirty && this.#keys.size > size) this.#buffer.markAdded(key);
+    if (!wasDirty && isAdded) this.#buffer.markAdded(key);
     this.#buffer.account(key, before, value, wasDirty);
   }
 
@@ -359,16 +364,16 @@ export class KeyValueStore implements StateStore<KeyValues>, RawKeyValues {
     this.#checkIntact();
     const cached = this.#values.get(key);
     if (cached !== undefined || this.#disk === null || !this.#keys.has(key)) return cached;
-    const stored = this.#read(key);
-    this.#values.set(key, stored);
+    const stored = this.#read(() => this.#disk?.read(key));
+    this.#values.offer(key, stored);
     return stored;
   }
 
   /** The value of an existing key that is not cached. */
-  #read(key: string, snapshot?: DiskSnapshot): StoredValue {
-    let stored: StoredValue | undefined;
+  #read<Found>(read: () => Found | undefined): Found {
+    let stored: Found | undefined;
     try {
-      stored = (snapshot ?? this.#disk)?.read(key);
+      stored = read();
     } catch (cause) {
       throw isTransientFailure(cause) ? cause : this.#fail(cause);
     }

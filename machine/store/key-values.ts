@@ -1,8 +1,8 @@
 /** The interface through which a machine reads and changes its key-value state. */
 import { assert } from '../../proto/errors.js';
+import type { OrderedKeys } from '../index/key-index.js';
 import type { CachedValue, DecodedJson } from './decoded-values.js';
-import type { KeyRange, SortedKeys } from './sorted-keys.js';
-import type { Value } from './store-values.js';
+import type { KeyRange, Value } from './store-values.js';
 
 export interface Entries extends KeyRange {
   /** Only keys with this prefix. */
@@ -40,7 +40,7 @@ export interface RawKeyValues extends KeyValues {
   /** Like `adopt`, but returns the previous value. Undefined deletes the key. */
   swap(key: string, value: CachedValue | undefined): CachedValue | undefined;
   /** The keys, without their values. */
-  readonly index: Pick<SortedKeys, 'next' | 'previous' | 'count' | 'slice'>;
+  readonly index: Pick<OrderedKeys, 'next' | 'previous' | 'count' | 'slice'>;
 }
 
 export function rawOf(store: KeyValues): RawKeyValues {

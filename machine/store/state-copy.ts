@@ -1,73 +1,61 @@
-/** Reads a key-value store as it was at one moment, in key order, while commands continue to change it. */
+/**
+ * Reads a key-value store as it was at one moment, in key order, while commands continue to change it. The keys are a
+ * frozen view of the index. The values are in a snapshot of the disk, unless they had not been written yet.
+ */
 import { fileValues } from '../../proto/buffer-owners.js';
+import type { IndexEntry } from '../index/index-entry.js';
+import type { KeyPage } from '../index/key-page.js';
+import type { FrozenPages } from '../index/sorted-keys.js';
 import type { CachedValue } from './decoded-values.js';
 import { encoded } from './decoded-values.js';
-import { lesser, SortedKeys } from './sorted-keys.js';
-import type { DiskSnapshot, StoredValue } from './state-disk.js';
 import { encodeRecord } from './state-records.js';
 
 export interface CopySource {
-  /** The current keys. */
-  readonly keys: Pick<SortedKeys, 'has' | 'next'>;
-  /** The disk when the copy began. The copy closes it. */
-  readonly snapshot: DiskSnapshot | undefined;
-  /** Keys whose values had not been written when the copy began. */
-  readonly unwritten: ReadonlySet<string>;
-  /** The current value, from memory or from the disk. */
-  current(key: string): CachedValue | undefined;
-  /** The current value if it is in memory. */
-  peek(key: string): CachedValue | undefined;
-  /** Reads an existing key from the snapshot, or else from the disk, without caching it. */
-  read(key: string, snapshot: DiskSnapshot | undefined): StoredValue;
+  readonly pages: FrozenPages;
+  /** The values that `read` would get wrong. The copy takes the map over. */
+  readonly kept: Map<string, CachedValue | undefined>;
+  /** Reads a key of `pages` without caching it, which would evict the working set. */
+  read(key: string, entry: IndexEntry): CachedValue;
+  /** Whether `read` returns buffers that nothing else uses. */
+  readonly ownsValues: boolean;
+  close(): void;
 }
-
-/** Stands for a value in the disk snapshot, so that deleting much data during a copy needs no memory. */
-const inSnapshot: unique symbol = Symbol.for('@loglog/loglog in snapshot');
 
 export class StateCopy {
   readonly #source: CopySource;
-  /** Keys from here on are still to be copied. */
-  #from = '';
-  /** The original values of keys that have changed since the copy began. Undefined: the key did not exist. */
-  readonly #before = new Map<string, CachedValue | typeof inSnapshot | undefined>();
-  readonly #changed = new SortedKeys();
+  #page: KeyPage | undefined;
+  #at = 0;
+  #lastKey: string | undefined;
 
   constructor(source: CopySource) {
     this.#source = source;
   }
 
-  /** Must be called before a key is set or deleted. */
-  preserve(key: string): void {
-    if (key < this.#from || this.#before.has(key)) return;
-    const { keys, snapshot, unwritten } = this.#source;
-    const isWritten = snapshot !== undefined && !unwritten.has(key) && keys.has(key);
-    this.#before.set(key, isWritten ? inSnapshot : this.#source.current(key));
-    this.#changed.add(key);
+  /** A store without a disk must call it before it changes a key, with the value that the key has. */
+  preserve(key: string, value: CachedValue | undefined): void {
+    const { kept } = this.#source;
+    const isCopied = this.#lastKey !== undefined && key <= this.#lastKey;
+    if (!isCopied && !kept.has(key)) kept.set(key, value);
   }
 
   /** Undefined after the last record. */
   nextRecord(): Buffer | undefined {
     const source = this.#source;
-    const before = this.#before;
-    for (;;) {
-      const key = lesser(source.keys.next(this.#from), this.#changed.next(this.#from));
-      if (key === undefined) return undefined;
-      // A scan does not fill the cache: it would evict the working set.
-      const kept = before.has(key) ? before.get(key) : source.peek(key);
-      const isOnDisk = kept === inSnapshot || (kept === undefined && !before.has(key));
-      const snapshot = kept === inSnapshot ? source.snapshot : undefined;
-      const value = isOnDisk ? source.read(key, snapshot) : kept;
-      this.#from = `${key}\0`;
-      before.delete(key);
-      source.snapshot?.passed(key);
-      if (value === undefined) continue;
-      const record = encodeRecord(key, encoded(value));
-      if (isOnDisk && value instanceof Uint8Array) fileValues.release(value);
-      return record;
-    }
+    if (this.#at === (this.#page?.count ?? 0)) [this.#page, this.#at] = [source.pages.next(), 0];
+    if (this.#page === undefined) return undefined;
+    const key = (this.#lastKey = this.#page.keyAt(this.#at));
+    const entry = this.#page.numberAt(this.#at++);
+    const kept = source.kept.size === 0 ? undefined : source.kept.get(key);
+    if (kept !== undefined) source.kept.delete(key);
+    const value = encoded(kept ?? source.read(key, entry));
+    const record = encodeRecord(key, value);
+    if (kept === undefined && source.ownsValues && typeof value !== 'string')
+      fileValues.release(value);
+    return record;
   }
 
   close(): void {
-    this.#source.snapshot?.close();
+    this.#source.pages.close();
+    this.#source.close();
   }
 }

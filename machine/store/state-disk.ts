@@ -1,18 +1,19 @@
 /** Keys and values on a disk. */
+import type { IndexEntry } from '../index/index-entry.js';
+import type { KeyIndex } from '../index/key-index.js';
+import type { CachedValue, StoredValue } from './decoded-values.js';
 import type { StateMetadata } from './state-store.js';
 import type { StoreDamaged, StoreFailure } from '../failures.js';
 
-/** Text is JSON. */
-export type StoredValue = string | Buffer;
+export type { StoredValue };
 
-/** Undefined deletes the key. */
-export type Change = readonly [key: string, value: StoredValue | undefined];
+/** Undefined deletes the key. The disk encodes the value. */
+export type Change = readonly [key: string, value: CachedValue | undefined];
 
 /** The content of a disk at one moment. */
 export interface DiskSnapshot {
-  read(key: string): StoredValue | undefined;
-  /** No key before this one will be read any more. */
-  passed(key: string): void;
+  /** Keys must be read in order. `entry` is the one that the key had in the index at that moment. */
+  read(key: string, entry: IndexEntry): StoredValue | undefined;
   close(): void;
 }
 
@@ -21,15 +22,14 @@ export interface StateDisk {
   readonly applied: number;
   /** The metadata that was written last. */
   readonly metadata: StateMetadata;
-  /** The approximate size of the keys and values that were written. */
-  readonly bytes: number;
+  /** The store maintains its own view of it. `clear` replaces it. */
+  readonly index: KeyIndex;
   /** Set once the disk has turned out not to hold what was written. Only `clear` and `close` may follow. */
   readonly damage: StoreDamaged | undefined;
   /** Set while the disk cannot be read, because it is recovering from a lack of space. The next write continues that. */
   readonly outage?: StoreFailure | undefined;
   /** From now on the disk may use a format that releases before 0.4.0 cannot open. */
   allowValueFiles?(): void;
-  keys(): Iterable<string>;
   /** At once, so that `apply` need not wait. Throws StoreDamaged. */
   read(key: string): StoredValue | undefined;
   /** It may or may not include a write that is in progress. */

@@ -11,13 +11,16 @@ const headBytes = 9;
 
 export function encodeRecord(key: string, value: StoredValue): Buffer {
   const isText = typeof value === 'string';
-  const keyBytes = Buffer.from(key);
-  const valueBytes = isText ? Buffer.from(value) : value;
-  const head = Buffer.allocUnsafe(headBytes);
-  head.writeUInt32LE(keyBytes.length, 0);
-  head.writeUInt32LE(valueBytes.length, 4);
-  head.writeUInt8(isText ? 1 : 0, 8);
-  return storeRecords.concat([head, keyBytes, valueBytes]);
+  const keyBytes = Buffer.byteLength(key);
+  const valueBytes = Buffer.byteLength(value);
+  const record = storeRecords.allocate(headBytes + keyBytes + valueBytes);
+  record.writeUInt32LE(keyBytes, 0);
+  record.writeUInt32LE(valueBytes, 4);
+  record.writeUInt8(isText ? 1 : 0, 8);
+  record.write(key, headBytes);
+  if (isText) record.write(value, headBytes + keyBytes);
+  else record.set(value, headBytes + keyBytes);
+  return record;
 }
 
 /** Records may begin in one piece and end in another. */

@@ -5,11 +5,16 @@ import { LogLogError } from '../../proto/errors.js';
 import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { CachedValue } from './decoded-values.js';
 import { encoded, HeapBytes } from './decoded-values.js';
-import type { KeyRange } from './sorted-keys.js';
-import { lesser } from './sorted-keys.js';
 
 /** A JSON value, or bytes. Values are copied, so modifying one does not change the store. */
 export type Value = string | number | boolean | null | Uint8Array | readonly unknown[] | object;
+
+export interface KeyRange {
+  /** The first key, or the first that begins like this. */
+  readonly from?: string | undefined;
+  /** The first key that is not in the range any more. */
+  readonly to?: string | undefined;
+}
 
 /**
  * The key as well-formed text, which UTF-8 can encode. Undefined for symbols and objects, whose text may depend on the host: a Date
@@ -38,6 +43,12 @@ export function boundsOf(
   const from = first > prefix ? first : prefix;
   const to = lesser(endOf(prefix), range.to === undefined ? undefined : checkedKey(range.to));
   return { from, to };
+}
+
+/** The lesser of two keys, or the one that is defined. */
+function lesser(one: string | undefined, other: string | undefined): string | undefined {
+  if (one === undefined || other === undefined) return one ?? other;
+  return one < other ? one : other;
 }
 
 /** The smallest string that sorts after every key with the prefix; undefined if there is none. */

@@ -1,6 +1,5 @@
 /** Tracks the changes that a key-value store has not written yet, and decides when they make a batch. */
 import type { CachedValue } from './decoded-values.js';
-import { encoded } from './decoded-values.js';
 import type { Change } from './state-disk.js';
 import type { ValueCache } from './value-cache.js';
 import { costOf } from './value-cache.js';
@@ -17,8 +16,9 @@ const bulkBytesMin = 256 * 2 ** 10;
  */
 const shortageBytesMax = 16 * 2 ** 20;
 
-/** A batch is prepared synchronously, and deletions are so small that its size alone would allow tens of thousands. */
+/** LevelDB takes a batch in one turn, and its size alone would allow tens of thousands of small changes. */
 const batchDeletionsMax = 4096;
+const batchChangesMax = 16_384;
 
 export class WriteBuffer {
   /** Growth of the state in the last transaction, which resets it. Small appends to many large values are not bulk data. */
@@ -47,7 +47,11 @@ export class WriteBuffer {
   /** How many batches the dirty keys fill, as a fraction. */
   get batches(): number {
     const batchBytes = this.growthBytes >= bulkBytesMin ? this.#batchBytes / 4 : this.#batchBytes;
-    return Math.max(this.#dirtyBytes / batchBytes, this.#deletions / batchDeletionsMax);
+    return Math.max(
+      this.#dirtyBytes / batchBytes,
+      this.#deletions / batchDeletionsMax,
+      this.#dirty.size / batchChangesMax,
+    );
   }
 
   /** Whether the dirty keys fill a batch of the usual size. */
@@ -64,8 +68,9 @@ export class WriteBuffer {
     return this.#dirty.has(key) || this.#inFlight.has(key);
   }
 
-  unwrittenKeys(): Set<string> {
-    return new Set([...this.#dirty, ...this.#inFlight]);
+  unwrittenValues(): Map<string, CachedValue | undefined> {
+    const keys = [...this.#dirty, ...this.#inFlight];
+    return new Map(keys.map((key) => [key, this.#values.peek(key)]));
   }
 
   /** Returns whether the key was already dirty. */
@@ -97,10 +102,7 @@ export class WriteBuffer {
 
   /** Returns the changes to write. Their values stay pinned in the cache until `endWrite`. */
   beginWrite(): Change[] {
-    const changes = [...this.#dirty].map((key): Change => {
-      const value = this.#values.peek(key);
-      return [key, value === undefined ? undefined : encoded(value)];
-    });
+    const changes = Array.from(this.#dirty, (key): Change => [key, this.#values.peek(key)]);
     this.#inFlight = this.#dirty;
     this.#inFlightBytes = this.unwrittenBytes;
     this.#dirty = new Set();

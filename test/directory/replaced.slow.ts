@@ -162,7 +162,7 @@ t.test('a store whose directory was deleted is rebuilt in its place', async (t) 
   await disk.write([['new', Buffer.from('2')]], 2);
   await disk.close();
   const reopened = await LevelDisk.open(path, 'owner');
-  t.strictSame([...reopened.keys()], ['new']);
+  t.strictSame(reopened.index.keys.every(1), ['new']);
   await reopened.close();
 });
 

@@ -249,7 +249,10 @@ async function lostSegments({ site, facts, untilDisaster }: Scene): Promise<void
   const names = { streams: 'streams', jobs: 'loglog/jobs', ledger: 'ledger' } as const;
   const seeds = [];
   for (const [key, name] of Object.entries(names)) {
-    const store = await KeyValueStore.open(app.disks.get(key as keyof typeof names) ?? null);
+    const disk = app.disks.get(key as keyof typeof names);
+    const store = await KeyValueStore.open(
+      disk ? new MemoryStateDisk(site.cluster.clock, disk) : null,
+    );
     seeds.push({
       name,
       applied: store.applied,

@@ -141,7 +141,7 @@ async function reopenWhileFull(bytes: number): Promise<void> {
   await grow(second, bytes);
   await second.close();
   const disk = await LevelDisk.open(path, `${subject.name} of cluster ${node.clusterId}`);
-  assert.equal([...disk.keys()].length, expected.length, 'the store has been written');
+  assert.equal(disk.index.keys.every(1).length, expected.length, 'the store has been written');
   await disk.close();
   await (await reopen()).close();
   rmSync(path, { recursive: true });

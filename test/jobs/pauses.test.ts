@@ -4,6 +4,8 @@ import { applyCommand } from '../../records/machine.js';
 import { endOf, prefixes } from '../../records/core/store-keys.js';
 import { inPieces } from '../../machine/snapshots/snapshot-format.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
+import { indexEntry } from '../../machine/index/index-entry.js';
+import { KeyIndex } from '../../machine/index/key-index.js';
 import type { StateDisk } from '../../machine/store/state-disk.js';
 
 t.test('a piece of a snapshot has a limited number of records', async (t) => {
@@ -18,15 +20,16 @@ t.test('a piece of a snapshot has a limited number of records', async (t) => {
 
 t.test('many deletions are written in several batches', async (t) => {
   const keys = Array.from({ length: 20_000 }, (_, index) => `k${index}`);
+  const index = new KeyIndex();
+  for (const key of keys) index.load(key, indexEntry(0, 1));
   const batches: number[] = [];
   const disk: StateDisk = {
     applied: 0,
     metadata: { version: 1 },
-    keys: () => keys,
-    bytes: 0,
+    index,
     damage: undefined,
     read: () => '0',
-    snapshot: () => ({ read: () => undefined, passed() {}, close() {} }),
+    snapshot: () => ({ read: () => undefined, close() {} }),
     write: async (changes) => void batches.push(changes.length),
     async clear() {},
     async close() {},

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import type { Value } from '../../machine/store/store-values.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
+import { KeyIndex } from '../../machine/index/key-index.js';
 import type { StateDisk } from '../../machine/store/state-disk.js';
 import { LevelDisk } from '../../machine/level/level-disk.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
@@ -156,11 +157,10 @@ t.test(
     const disk: StateDisk = {
       applied: 0,
       metadata: { version: 1 },
-      keys: () => [],
-      bytes: 0,
+      index: new KeyIndex(),
       damage: undefined,
       read: () => undefined,
-      snapshot: () => ({ read: () => undefined, passed() {}, close() {} }),
+      snapshot: () => ({ read: () => undefined, close() {} }),
       write: async (changes) => void written.push(...changes.map(([key]) => key)),
       async clear() {},
       async close() {},

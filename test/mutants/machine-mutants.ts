@@ -40,7 +40,7 @@ export const machineMutations: readonly Mutation[] = [
     'state outlives its commands',
     'copy-of-changing-state',
     'copies keys as they are now, and not as they were when the copy began',
-    ['if (key < this.#from || this.#before.has(key))', 'if (true)'],
+    ['!isCopied && !kept.has(key)', 'false', 'preserve'],
   ),
   breaks('state outlives its commands', 'two-copies', 'begins a copy while another is written', [
     'if (isBusy) return this.#requestOf(sent)?.resolve(false);',

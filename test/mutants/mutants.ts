@@ -6,6 +6,7 @@ import { groupMutations } from './group-mutants.js';
 import { hostMutations } from './host-mutants.js';
 import { incarnationMutations } from './incarnations-mutants.js';
 import { jobMutations } from './job-mutants.js';
+import { indexMutations } from './index-mutants.js';
 import { keyMutations } from './key-mutants.js';
 import { linkMutations } from './links-mutants.js';
 import { logMutations } from './log-mutants.js';
@@ -259,6 +260,16 @@ export const areas: readonly Area[] = [
     tests: ['space/damage.test.js', 'space/store-files.test.js'],
   },
   {
+    name: 'index',
+    mutations: indexMutations,
+    isCore: false,
+    tests: [
+      'machine/sorted-keys.test.js',
+      'machine/saved-index.test.js',
+      'machine/index-reopening.test.js',
+    ],
+  },
+  {
     name: 'groups',
     mutations: groupMutations,
     isCore: false,
@@ -312,7 +323,7 @@ export const areas: readonly Area[] = [
     name: 'keys',
     mutations: keyMutations,
     isCore: false,
-    tests: ['jobs/key-restore.test.js', 'jobs/key-expiry.slow.js'],
+    tests: ['jobs/key-restore.test.js', 'jobs/key-clocks.test.js', 'jobs/key-expiry.slow.js'],
   },
   {
     name: 'embedding',

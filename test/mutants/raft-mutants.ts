@@ -56,7 +56,7 @@ export const raftMutations: readonly Mutation[] = [
     'a leader is elected by a majority',
     'small-quorum',
     'takes one node of three for a majority',
-    ['.length > voters.length', '.length >= voters.length - 1'],
+    ['.length > voters.length', '.length >= voters.length - 1', 'isQuorum'],
   ),
   breaks('pre-votes change nothing', 'pre-vote-raises-term', 'takes over the term of a pre-vote', [
     'if (preVote) return reply(',

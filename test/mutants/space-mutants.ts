@@ -183,14 +183,14 @@ export const readableMutations: readonly Mutation[] = [
 
 export const storeMutations: readonly Mutation[] = [
   breaks(intact, 'read-unverified', 'returns a value that does not match its checksum', [
-    'if (found !== checksum)',
+    'if (found !== checksumIn(entry))',
     'if (false)',
-    'LevelDisk',
+    'checked',
   ]),
   breaks(intact, 'sum-unverified', 'opens a store that lacks a value', [
-    'head?.sum ?? this.#index.sum',
-    'this.#index.sum',
-    'LevelDisk',
+    'head?.sum ?? index.sum',
+    'index.sum',
+    'scan',
   ]),
   breaks(intact, 'snapshot-written-twice', 'continues an interrupted snapshot after a rebuild', [
     'number <= this.#writtenNumber',

@@ -191,11 +191,17 @@ t.test('a snapshot that damage has interrupted is not continued after the rebuil
   const machine = await clock.run(Machine.open(cluster.client(), { ...options, store }));
   for (let i = 0; i < 8; i += 1) await clock.run(machine.submit(Buffer.alloc(MiB, i)));
   await clock.pass(2000);
-  const read = disk.read.bind(disk);
+  const takeSnapshot = disk.snapshot.bind(disk);
   let reads = 0;
-  disk.read = (key) => {
-    if ((reads += 1) === 3) disk.corrupt();
-    return read(key);
+  disk.snapshot = () => {
+    const snapshot = takeSnapshot();
+    return {
+      ...snapshot,
+      read(key, entry) {
+        if ((reads += 1) === 3) disk.corrupt();
+        return snapshot.read(key, entry);
+      },
+    };
   };
   await t.rejects(clock.run(machine.snapshot()), { code: 'DATA_CORRUPT' });
   await clock.pass(60_000);

@@ -130,7 +130,7 @@ export class SmallCluster {
   }
 
   #storeBytes(id: string): number {
-    return this.stores(id).reduce((sum, { bytes }) => sum + bytes, 0);
+    return this.stores(id).reduce((sum, { index }) => sum + index.bytes, 0);
   }
 
   #account(): void {
