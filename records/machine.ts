@@ -1,22 +1,21 @@
 /**
- * The state machine of jobs, locks and keys. A command is a batch of operations from one session, as JSON. The session's last
+ * The state machine of jobs, locks and keys. A command is a batch of operations from one session (command.ts). The session's last
  * outcomes are stored, so a batch that is sent again after an unknown outcome takes effect once. Nothing in a command
  * can make `apply` throw. Read core/versions.ts before you change what it does.
  */
 import type { RawKeyValues } from '../machine/store/key-values.js';
-import { integer, list, name, optional, shape } from './core/checks.js';
+import { decodeCommand } from './command.js';
 import type { Expiring } from './core/expiry.js';
 import { putExpiring, sweep } from './core/expiry.js';
 import { prefixes, rootKey } from './core/store-keys.js';
-import { operationsMax } from './core/limits.js';
 import type { Operation } from './core/operation.js';
 import { operationTraits } from './operation-traits.js';
 import type { OperationName } from './operations.js';
 import { largeReads, operations } from './operations.js';
 import type { Outcome } from './core/refusal.js';
 import { Refusal } from './core/refusal.js';
+import type { Root } from './core/transaction.js';
 import { Transaction } from './core/transaction.js';
-import { secondVersion } from './core/versions.js';
 
 /** It has a slash, which the names of applications' machines rarely do. */
 export const machineName = 'loglog/jobs';
@@ -27,16 +26,6 @@ export const sessionMs = 600_000;
 /** The detail of the refusal. Outcomes are stored, so it cannot change. */
 export const unknownOperation = 'the nodes do not know this operation; upgrade them first';
 
-/** A command without a session only sweeps. */
-const commandFields = {
-  session: optional(name),
-  sequence: optional(integer()),
-  calls: optional(list((call) => call, operationsMax)),
-};
-
-const checkFirstVersion = shape(commandFields);
-const checkCommand = shape({ ...commandFields, outageMsMax: optional(integer()) });
-
 interface SessionRecord extends Expiring {
   readonly sequence: number;
   readonly outcomes: readonly Outcome[];
@@ -46,6 +35,7 @@ export interface Applied {
   /** Empty if the command is malformed, or older than the session's last. */
   readonly outcomes: readonly Outcome[];
   readonly topics: ReadonlySet<string>;
+  readonly root: Root;
 }
 
 export function applyCommand(
@@ -55,21 +45,13 @@ export function applyCommand(
   version: number,
   term: number,
 ): Applied {
-  const { session, sequence = 0, calls = [], outageMsMax } = parsed(command, version);
-  const transaction = new Transaction(store, timeMs, version, term, outageMsMax);
+  const decoded = decodeCommand(command, version);
+  const { session, sequence = 0, calls = [] } = decoded;
+  const transaction = new Transaction(store, timeMs, version, term, decoded);
   const outcomes = session === undefined ? [] : applyOnce(transaction, session, sequence, calls);
   sweep(transaction, calls.length);
   transaction.putRecord(rootKey, transaction.root);
-  return { outcomes, topics: transaction.topics };
-}
-
-function parsed(command: Buffer, version: number): ReturnType<typeof checkCommand> {
-  const check = version < secondVersion ? checkFirstVersion : checkCommand;
-  try {
-    return check(JSON.parse(command.toString()), 'a command');
-  } catch {
-    return {};
-  }
+  return { outcomes, topics: transaction.topics, root: transaction.root };
 }
 
 function applyOnce(

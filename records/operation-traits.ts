@@ -29,6 +29,7 @@ export const operationTraits: Readonly<Record<OperationName, OperationTraits>> =
   upsertScheduler: { since: 1, space: 'work' },
   publishEvent: { since: 1, space: 'work' },
   setKey: { since: 3, space: 'work' },
+  setKeyValue: { since: 4, space: 'work' },
   incrementKey: { since: 3, space: 'work' },
 
   claim: { since: 1, space: 'claim' },

@@ -110,7 +110,15 @@ export const hostTests = {
   'interop/stores': [
     ...host,
     'host/',
-    ...below('records', ['core/', 'jobs/state/', 'locks/', 'machine.', 'op', 'service/']),
+    ...below('records', [
+      'command.',
+      'core/',
+      'jobs/state/',
+      'locks/',
+      'machine.',
+      'op',
+      'service/',
+    ]),
     ...below('records/keys', ['key', 'operations.', 'stores/express-session.', 'stores/index.']),
     'test/interop/programs/stores-',
     'docs/guide/stores.md',

@@ -1,14 +1,14 @@
 /**
  * What later commands remove: records that expire, and ranges of keys that were too large to delete at once.
  *
- * An expiring record has one entry in an index by log time. Extending the record leaves that entry alone: a sweep that
+ * An expiring record has one entry in an index by steady time. Extending the record leaves that entry alone: a sweep that
  * finds it due moves it to the new end.
  */
 import { numberAt, prefixes, sortable } from './store-keys.js';
 import type { Transaction } from './transaction.js';
 
 export interface Expiring {
-  /** In lease time for sessions and locks, and otherwise in log time. Absent if the record never expires. */
+  /** In lease time for sessions and locks, and otherwise in steady time. Absent if the record never expires. */
   readonly untilMs?: number | undefined;
   /** The time of its entry in the index. */
   readonly indexedMs?: number | undefined;
@@ -27,7 +27,7 @@ function indexKey(key: string, timeMs: number): string {
 /** The remaining life of a record: 0 if it has expired, and Infinity if it never does. */
 export function leftMs(transaction: Transaction, key: string, { untilMs }: Expiring): number {
   const isLease = key.startsWith(prefixes.session) || key.startsWith(prefixes.lock);
-  const nowMs = isLease ? transaction.leaseTimeMs : transaction.timeMs;
+  const nowMs = isLease ? transaction.leaseTimeMs : transaction.steadyMs;
   return Math.max(0, (untilMs ?? Infinity) - nowMs);
 }
 
@@ -46,12 +46,12 @@ export function putExpiring(
   record: Expiring,
   estimatedBytes?: number,
 ): void {
-  const endMs = transaction.timeMs + leftMs(transaction, key, record);
+  const endMs = transaction.steadyMs + leftMs(transaction, key, record);
   const indexedMs = reindex(transaction, key, transaction.record<Expiring>(key), endMs);
   transaction.putRecord(key, { ...record, indexedMs }, estimatedBytes);
 }
 
-/** Returns the `indexedMs` of a record that replaces `before`, and ends at the log time `endMs`. */
+/** Returns the `indexedMs` of a record that replaces `before`, and ends at the steady time `endMs`. */
 export function reindex(
   transaction: Transaction,
   key: string,
@@ -92,7 +92,7 @@ function discardSome(transaction: Transaction, prefix: string, keysMin: number):
   }
 }
 
-/** The log time from which a sweep has work to do. */
+/** The steady time from which a sweep has work to do. */
 export function nextSweepMs(transaction: Transaction): number {
   if (transaction.nextKey(prefixes.garbage) !== undefined) return 0;
   const entry = transaction.nextKey(prefixes.expiry);
@@ -119,7 +119,7 @@ function expireOne(transaction: Transaction): string | undefined {
   const entry = transaction.nextKey(prefixes.expiry);
   if (entry === undefined) return undefined;
   const { value: dueMs, end } = numberAt(entry, prefixes.expiry.length);
-  if (dueMs > transaction.timeMs) return undefined;
+  if (dueMs > transaction.steadyMs) return undefined;
   transaction.discard(entry);
   const key = entry.slice(end);
   const record = transaction.record<Expiring>(key);
@@ -129,7 +129,7 @@ function expireOne(transaction: Transaction): string | undefined {
     transaction.discard(key);
     return key;
   }
-  const indexedMs = transaction.timeMs + remainingMs;
+  const indexedMs = transaction.steadyMs + remainingMs;
   transaction.putText(indexKey(key, indexedMs), '0');
   // Only the key of an application can be large.
   const bytes = key.startsWith(prefixes.key) ? JSON.stringify(record).length : undefined;

@@ -8,7 +8,7 @@ import type { RawKeyValues } from '../../machine/store/key-values.js';
 import { endOf, rootKey, textHash } from './store-keys.js';
 import { commandBytesMax, readBytesMax, readStepsMax, stepsMax } from './limits.js';
 import { Refusal } from './refusal.js';
-import { thirdVersion } from './versions.js';
+import { fourthVersion, thirdVersion } from './versions.js';
 
 export interface Root {
   /** The term and time of the last command. */
@@ -22,6 +22,19 @@ export interface Root {
   readonly fence: number;
   /** The term in which `fence` was issued; from version 3 on. */
   readonly fenceTerm?: number;
+  /** From version 4 on: the steady time of the last command, and its `wallMs` or 0. */
+  readonly steadyMs?: number;
+  readonly wallMs?: number;
+}
+
+/** What the replica that has submitted a command, or that reads, knows about time. */
+export interface ReplicaTimes {
+  /** For the first command of a term: holders were unable to renew for at most this long since the last command. */
+  readonly outageMsMax?: number | undefined;
+  /** A lower bound of steady time. */
+  readonly steadyMs?: number | undefined;
+  /** The replica's wall clock, which no operation uses; see service/steady-time.ts. */
+  readonly wallMs?: number | undefined;
 }
 
 const emptyRoot: Root = { term: 0, lastMs: 0, outagesMs: 0, queue: 0, event: 0, fence: 0 };
@@ -38,9 +51,18 @@ export function rootIn(store: RawKeyValues): Root | undefined {
   return store.shared<Root>(rootKey)?.value;
 }
 
+export function steadyTimeOf({ lastMs, steadyMs = lastMs }: Root): number {
+  return steadyMs;
+}
+
 export class Transaction {
   /** The time of the log. */
   readonly timeMs: number;
+  /**
+   * The clock of TTLs. It is at least the time of the log, and never decreases. From version 4 on, it also advances while
+   * that time stands still because a clock was set back.
+   */
+  readonly steadyMs: number;
   /** The version of the machine; see versions.ts. */
   readonly version: number;
   root: Root;
@@ -58,16 +80,13 @@ export class Transaction {
   #steps: number;
   #bytes: number;
 
-  /**
-   * A read has no term, and an estimate of the time. The first command of a term may know that holders were unable to
-   * renew for only `outageMsMax` of the time since the last command.
-   */
+  /** A read has no term, and an estimate of the time. */
   constructor(
     store: RawKeyValues,
     timeMs: number,
     version: number,
     term?: number,
-    outageMsMax = Infinity,
+    { outageMsMax = Infinity, steadyMs = 0, wallMs = 0 }: ReplicaTimes = {},
   ) {
     const last = rootIn(store) ?? emptyRoot;
     this.#store = store;
@@ -79,6 +98,10 @@ export class Transaction {
     const outageMs = term === last.term || last === emptyRoot ? 0 : this.timeMs - last.lastMs;
     const outagesMs = last.outagesMs + Math.min(outageMs, outageMsMax);
     this.root = term === undefined ? last : { ...last, term, lastMs: this.timeMs, outagesMs };
+    this.steadyMs = this.timeMs;
+    if (version < fourthVersion) return;
+    this.steadyMs = Math.max(this.timeMs, steadyTimeOf(last), steadyMs);
+    if (!this.isRead) this.root = { ...this.root, steadyMs: this.steadyMs, wallMs };
   }
 
   /** The clock of leases, which stops while there is no leader. */

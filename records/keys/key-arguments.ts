@@ -1,6 +1,7 @@
 /** Checks and encodes the arguments of `keys`. No message shows a key or a value, which may be secret. */
 import { types } from 'node:util';
 import type { OptionTypes } from '../../common/option-types.js';
+import { optionTypes } from '../../common/option-types.js';
 import type { Value } from '../../machine/store/store-values.js';
 import { LogLogError } from '../../proto/errors.js';
 import { msMax, nameBytesMax, valueBytesMax } from '../core/limits.js';
@@ -9,18 +10,21 @@ import type { EncodedValue } from './operations.js';
 export interface KeyOptions {
   /** The key expires after this time. Without it, `set` stores a key that never expires. */
   readonly ttlMs?: number | undefined;
+  /** Makes `set` keep the expiry that the key has. `ttlMs` then applies only if it has none. */
+  readonly keepTtl?: boolean | undefined;
   /** The version that the key must have, or null if it must be absent. */
   readonly expect?: number | null;
   /** What `increment` adds; 1 by default. It may be negative. */
   readonly by?: number | undefined;
 }
 
-const { ttlMs, expect, by }: OptionTypes<KeyOptions> = {
+const { ttlMs, keepTtl, expect, by }: OptionTypes<KeyOptions> = {
   ttlMs: {
     what: 'a positive number of milliseconds',
     accepts: (value) =>
       typeof value === 'number' && value > 0 && (value <= msMax || value === Infinity),
   },
+  keepTtl: optionTypes.flag,
   expect: {
     what: 'the version of the key, or null',
     accepts: (value) => value === null || (Number.isSafeInteger(value) && Number(value) > 0),
@@ -29,11 +33,11 @@ const { ttlMs, expect, by }: OptionTypes<KeyOptions> = {
 };
 
 export const keyOptionTypes: {
-  readonly set: OptionTypes<Pick<KeyOptions, 'ttlMs' | 'expect'>>;
+  readonly set: OptionTypes<Pick<KeyOptions, 'ttlMs' | 'keepTtl' | 'expect'>>;
   readonly increment: OptionTypes<Pick<KeyOptions, 'ttlMs' | 'by'>>;
   readonly delete: OptionTypes<Pick<KeyOptions, 'expect'>>;
 } = {
-  set: { ttlMs, expect },
+  set: { ttlMs, keepTtl, expect },
   increment: { ttlMs, by },
   delete: { expect },
 };

@@ -26,22 +26,23 @@ export interface KeyEntry<Kind = Value> {
   readonly ttlMs: number | undefined;
 }
 
-type KeyWrite = 'setKey' | 'incrementKey' | 'deleteKey';
+type KeyWrite = 'setKey' | 'setKeyValue' | 'incrementKey' | 'deleteKey';
 
 /** The state of a key right after each write. */
-const derivations: Readonly<Record<KeyWrite, Derivation>> = {
+const derivations: Readonly<Record<KeyWrite, Derivation | undefined>> = {
   setKey: ({ ttlMs, json, base64 }: RequestOf<'setKey'>, { version }: FoundKey): FoundKey => ({
     version,
     ttlMs,
     json,
     base64,
   }),
+  setKeyValue: undefined,
   incrementKey: (_request, found: FoundKey) => found,
   deleteKey: () => null,
 };
 
-const upgradeAdvice =
-  "keys require a finalized upgrade to LogLog 0.9.0; after upgrading every node, call client.changeMembers({ type: 'finalize' }) once, or run 'loglog upgrade finalize' (for an embedded node, with --data DIRECTORY while the application is running)";
+const finalizeAdvice =
+  "after upgrading every node, call client.changeMembers({ type: 'finalize' }) once, or run 'loglog upgrade finalize' (for an embedded node, with --data DIRECTORY while the application is running)";
 
 /**
  * Every write is synced on a quorum before it resolves, and takes effect once. The writes of one process take effect in
@@ -52,8 +53,8 @@ const upgradeAdvice =
  *
  * const { keys, close } = await open({ directory: './app-data' });
  * await keys.set('session/abc', { user: 7 }, { ttlMs: 86_400_000 });
- * const { value, version, ttlMs } = await keys.get('session/abc');
- * await keys.set('session/abc', { ...value, theme: 'dark' }, { expect: version, ttlMs });
+ * const { value, version } = await keys.get('session/abc');
+ * await keys.set('session/abc', { ...value, theme: 'dark' }, { expect: version, keepTtl: true });
  * console.log(await keys.increment('hits/user-7', { ttlMs: 60_000 }));
  * for await (const { key } of keys.list('session/')) await keys.delete(key);
  * await close();
@@ -79,18 +80,24 @@ export class Keys {
     return found === null ? undefined : entryOf(key, found);
   }
 
-  /** Replaces the value and the expiry of the key. Rejects with CONDITION_FAILED if `expect` does not hold. */
+  /** Replaces the value and, without `keepTtl`, the expiry. Rejects with CONDITION_FAILED if `expect` does not hold. */
   async set(
     key: string,
     value: Value,
-    options: Pick<KeyOptions, 'ttlMs' | 'expect'> = {},
+    options: Pick<KeyOptions, 'ttlMs' | 'keepTtl' | 'expect'> = {},
   ): Promise<{ readonly version: number }> {
     checkKey(key);
     checkOptions('keys.set', options, keyOptionTypes.set);
     const [ttlMs, expect] = [wholeTtlMs(options), expectedVersion(options)];
     const { json, base64 } = encodeValue(value);
+    const name = options.keepTtl === true ? 'setKeyValue' : 'setKey';
     if (!this.#isEnabled) await this.#enable();
-    const outcome = await this.#write('setKey', { key, json, base64, ttlMs, expect });
+    const outcome = await this.#write(name, { key, json, base64, ttlMs, expect });
+    if (name === 'setKeyValue' && isUnknown(outcome))
+      throw new LogLogError(
+        'PROTOCOL_VERSION',
+        `the option keepTtl requires a finalized upgrade to LogLog 0.10.0; ${finalizeAdvice}`,
+      );
     return matched(this.#resultOf<'setKey'>(outcome), expect);
   }
 
@@ -167,7 +174,10 @@ export class Keys {
     if (!isUnknown(outcome)) return outcome;
     // A restore can take the store back to an earlier version.
     this.#isEnabled = false;
-    throw new LogLogError('PROTOCOL_VERSION', upgradeAdvice);
+    throw new LogLogError(
+      'PROTOCOL_VERSION',
+      `keys require a finalized upgrade to LogLog 0.9.0; ${finalizeAdvice}`,
+    );
   }
 }
 

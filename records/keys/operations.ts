@@ -1,11 +1,11 @@
 /**
  * The keys of applications. Each has one record, which may expire (core/expiry.ts).
  *
- * A key has expired once the time of the log has reached its end. A read only estimates that time, and a replica with a
+ * A key has expired once the steady time of a command has reached its end. A read only estimates that time, and a replica with a
  * slower clock would still return the key. So a read that finds a key expired by its estimate alone needs a command first,
  * unless the disk is too full for one.
  */
-import type { Check } from '../core/checks.js';
+import type { Check, Shape } from '../core/checks.js';
 import { integer, name, optional, text, wellFormed } from '../core/checks.js';
 import type { Expiring } from '../core/expiry.js';
 import { deleteExpiring, reindex } from '../core/expiry.js';
@@ -14,6 +14,7 @@ import { keysMax, listedKeysMax, nameBytesMax, valueBytesMax } from '../core/lim
 import { operation } from '../core/operation.js';
 import { Refusal } from '../core/refusal.js';
 import type { Transaction } from '../core/transaction.js';
+import { steadyTimeOf } from '../core/transaction.js';
 
 /** It has one of the fields. The machine interprets `json` only to increment it. */
 export interface EncodedValue {
@@ -21,7 +22,7 @@ export interface EncodedValue {
   readonly base64?: string | undefined;
 }
 
-/** It expires in log time, which also passes during an outage. */
+/** It expires in steady time, which also passes during an outage. */
 interface KeyRecord extends EncodedValue, Expiring {
   readonly version: number;
 }
@@ -67,24 +68,37 @@ export const listKeys = operation(
   },
 );
 
-export const setKey = operation(
-  {
-    key: name,
-    json: optional(wellFormed(valueBytesMax)),
-    base64: optional(text(4 * Math.ceil(valueBytesMax / 3))),
-    ttlMs,
-    expect,
-  },
-  (transaction, { key, json, base64, ...options }): { version: number } | Mismatch => {
-    if ((json === undefined) === (base64 === undefined))
-      throw new Refusal('invalid', 'a value must have either json or base64');
-    const stored = prefixes.key + key;
-    const actual = liveKey(transaction, stored)?.version ?? null;
-    if (options.expect !== undefined && options.expect !== actual) return { actual };
-    const untilMs = endAfter(transaction, options.ttlMs);
-    return { version: write(transaction, stored, { json, base64 }, untilMs).version };
-  },
+const setFields = {
+  key: name,
+  json: optional(wellFormed(valueBytesMax)),
+  base64: optional(text(4 * Math.ceil(valueBytesMax / 3))),
+  ttlMs,
+  expect,
+};
+
+export const setKey = operation(setFields, (transaction, request) =>
+  set(transaction, request, false),
 );
+
+/** Like `setKey`, but `ttlMs` applies only to a key that has no end yet. */
+export const setKeyValue = operation(setFields, (transaction, request) =>
+  set(transaction, request, true),
+);
+
+function set(
+  transaction: Transaction,
+  request: Shape<typeof setFields>,
+  keepsEnd: boolean,
+): { version: number } | Mismatch {
+  if ((request.json === undefined) === (request.base64 === undefined))
+    throw new Refusal('invalid', 'a value must have either json or base64');
+  const stored = prefixes.key + request.key;
+  const record = liveKey(transaction, stored);
+  const actual = record?.version ?? null;
+  if (request.expect !== undefined && request.expect !== actual) return { actual };
+  const untilMs = (keepsEnd ? record?.untilMs : undefined) ?? endAfter(transaction, request.ttlMs);
+  return { version: write(transaction, stored, request, untilMs).version };
+}
 
 /** An absent key counts as 0. `ttlMs` applies only to a key that has no end yet. */
 export const incrementKey = operation(
@@ -124,14 +138,14 @@ export const deleteKey = operation(
 
 function liveKey(transaction: Transaction, stored: string): KeyRecord | undefined {
   const record = transaction.record<KeyRecord>(stored);
-  if (record?.untilMs === undefined || record.untilMs > transaction.timeMs) return record;
-  if (record.untilMs > transaction.root.lastMs && !transaction.trustsEstimate)
+  if (record?.untilMs === undefined || record.untilMs > transaction.steadyMs) return record;
+  if (record.untilMs > steadyTimeOf(transaction.root) && !transaction.trustsEstimate)
     transaction.checkWritable();
   return undefined;
 }
 
 function found(transaction: Transaction, { version, untilMs, json, base64 }: KeyRecord): FoundKey {
-  const ttlMs = untilMs === undefined ? undefined : untilMs - transaction.timeMs;
+  const ttlMs = untilMs === undefined ? undefined : untilMs - transaction.steadyMs;
   return { version, ttlMs, json, base64 };
 }
 
@@ -139,8 +153,8 @@ function lengthOf(value: EncodedValue | undefined): number {
   return (value?.json ?? value?.base64 ?? '').length;
 }
 
-function endAfter({ timeMs }: Transaction, ttlMs: number | undefined): number | undefined {
-  return ttlMs === undefined ? undefined : timeMs + ttlMs;
+function endAfter({ steadyMs }: Transaction, ttlMs: number | undefined): number | undefined {
+  return ttlMs === undefined ? undefined : steadyMs + ttlMs;
 }
 
 function write(

@@ -10,18 +10,20 @@ import type { OpeningLimits } from '../../machine/machine-options.js';
 import { commandTerm, opening } from '../../machine/machine-options.js';
 import { Machine } from '../../machine/machine.js';
 import { LogLogError } from '../../proto/errors.js';
+import { withTimes } from '../command.js';
 import type { Applied } from '../machine.js';
 import { applyCommand, machineName, perform } from '../machine.js';
 import type { Claim } from '../jobs/state/claiming.js';
 import { nextSweepMs } from '../core/expiry.js';
 import type { NotYet } from '../core/operation.js';
+import { operationTraits } from '../operation-traits.js';
 import type { Call } from '../operations.js';
 import { keyReads } from '../operations.js';
 import { Queues } from '../jobs/state/queue.js';
 import { withData } from '../jobs/state/reads.js';
 import type { Outcome } from '../core/refusal.js';
 import { Transaction } from '../core/transaction.js';
-import { jobsVersions } from '../core/versions.js';
+import { fourthVersion, jobsVersions } from '../core/versions.js';
 import type { Wait, WriteReply } from './protocol.js';
 import { isPending, isUnknown, waitMsMax } from './protocol.js';
 import { FullLog } from '../../host/full-log.js';
@@ -29,6 +31,7 @@ import { LogTime } from '../../host/log-time.js';
 import type { SpaceDemand } from './space-demand.js';
 import { Topics } from '../../host/topics.js';
 import { RunningLeases } from './running-leases.js';
+import { SteadyTime } from './steady-time.js';
 import type { UpkeepParts } from '../../host/upkeep.js';
 import { Upkeep } from '../../host/upkeep.js';
 import type { MachineVersion } from '../../host/versions.js';
@@ -52,6 +55,14 @@ const upgradeCheckMs = 5000;
 
 /** Expired records wait this long for an ordinary command, and are then swept together. */
 const sweepDelayMs = 30_000;
+
+/** Keys are read in no order, and a million of them fill about 110 tables. A process can map 1,000 in all. */
+const openTablesMax = 600;
+
+/** The first call of `keys` is a read, which covers the operations of version 3. */
+const newOperations = Object.entries(operationTraits).filter(
+  ([, { since }]) => since >= fourthVersion,
+);
 
 const sweepCommand = Buffer.from('{}');
 
@@ -77,6 +88,7 @@ interface ReplicaParts extends UpkeepParts {
   readonly versions: readonly MachineVersion[];
   readonly topics: Topics;
   readonly leases: RunningLeases;
+  readonly steady: SteadyTime;
 }
 
 export class RecordReplica {
@@ -96,9 +108,11 @@ export class RecordReplica {
     const { clock } = client.environment;
     const topics = new Topics(clock);
     const time = new LogTime(clock);
+    const steady = new SteadyTime(clock);
     const leases = new RunningLeases();
     const onRebuilt = (): void => {
       leases.reset();
+      steady.reset();
       topics.notifyAll();
     };
     const remedy =
@@ -112,6 +126,7 @@ export class RecordReplica {
         borrowsCommands: true,
         lostHistoryMessage,
         startsAtEnd: true,
+        openTablesMax,
       },
     };
     const machine = await Machine.open<Applied>(log, {
@@ -131,6 +146,7 @@ export class RecordReplica {
           term,
         );
         time.applied(timeMs);
+        steady.applied(applied.root);
         leases.changed(applied.topics);
         topics.notify(applied.topics);
         return applied;
@@ -142,9 +158,11 @@ export class RecordReplica {
       versions,
       topics,
       time,
+      steady,
       leases,
       logger,
     });
+    steady.opened(replica.reading(0).root, privateSinceMs !== undefined);
     if (privateSinceMs !== undefined)
       await replica.#limitOutage(privateSinceMs).catch(() => undefined);
     const upgraded = replica.#upgrade();
@@ -172,9 +190,14 @@ export class RecordReplica {
 
   async write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply> {
     try {
-      const { outcomes } = await this.#submit(command, demand);
-      this.#parts.time.synchronize();
-      return { outcomes: this.#withClaimedJobs(outcomes) };
+      // An application may use a new operation right after it has finalized the upgrade.
+      if (this.#mayNeedUpgrade(command)) await this.#tryUpgrade();
+      const { time, steady } = this.#parts;
+      const hasTimes = this.machine.version >= fourthVersion;
+      const sent = hasTimes ? withTimes(command, steady.forCommand) : command;
+      const { outcomes } = await this.#submit(sent, demand);
+      time.synchronize();
+      return { outcomes: this.#withClaimedJobs(outcomes), version: this.machine.version };
     } catch (error) {
       if (error instanceof NoSpace) return { noSpace: error.message };
       throw error;
@@ -234,12 +257,20 @@ export class RecordReplica {
     return machine.submitWithAllowance(command, allowance, attempt);
   }
 
-  /** The state as a read sees it at a time of the log. With 0, that is the time of the last command. */
-  reading(timeMs = this.#parts.time.nowMs): Transaction {
+  /** The state as a read sees it now or, with 0, at the time of the last command. */
+  reading(timeMs?: 0): Transaction {
     if (this.#scope.reason !== undefined) throw this.#scope.reason;
     if (this.machine[internal].isRebuilding())
       throw new LogLogError('UNAVAILABLE', 'the store of this node is being rebuilt');
-    return new Transaction(rawOf(this.machine.store), timeMs, this.machine.version);
+    const { machine, time, steady } = this.#parts;
+    const times = { steadyMs: timeMs ?? steady.leastMs };
+    return new Transaction(
+      rawOf(machine.store),
+      timeMs ?? time.nowMs,
+      machine.version,
+      undefined,
+      times,
+    );
   }
 
   /** An outcome names the claimed job, so that stored outcomes stay small. The caller reads those that do not fit. */
@@ -254,6 +285,15 @@ export class RecordReplica {
       const { queue, id } = claim.claimed;
       return { value: { claimed: claim.claimed, found: withData(queues.get(queue), id) } };
     });
+  }
+
+  /** Whether the command contains the name of an operation that a later version introduces. */
+  #mayNeedUpgrade(command: Buffer): boolean {
+    const { version } = this.machine;
+    if (version >= this.#parts.versions.length) return false;
+    return newOperations.some(
+      ([name, { since }]) => since > version && command.includes(`["${name}"`),
+    );
   }
 
   /** Resolves after the first attempt, so that a new cluster has its version before its first command. */
@@ -294,7 +334,9 @@ export class RecordReplica {
     const { term, lastMs } = transaction.root;
     if (lastMs > 0 && term < this.machine[internal].term()) return 0;
     const tickMs = this.#parts.leases.existIn(transaction) ? lastMs + leaseTickMs : Infinity;
-    return Math.min(tickMs, nextSweepMs(transaction) + sweepDelayMs);
+    const { timeMs, steadyMs } = this.reading();
+    const sweepMs = nextSweepMs(transaction) + sweepDelayMs;
+    return Math.min(tickMs, sweepMs - (steadyMs - timeMs));
   }
 
   async #sweep(): Promise<boolean> {

@@ -8,6 +8,8 @@
 import { sleep } from '../../common/call-scope.js';
 import type { CallTurn } from '../../host/call-order.js';
 import { LogLogError } from '../../proto/errors.js';
+import type { BatchedCall } from '../command.js';
+import { batchedCall, encodeCommand, lengthOf } from '../command.js';
 import { operationsMax } from '../core/limits.js';
 import type { Call } from '../operations.js';
 import { featureOf } from '../operations.js';
@@ -51,7 +53,7 @@ export interface SessionOptions {
 
 interface Waiting {
   readonly name: string;
-  readonly json: string;
+  readonly call: BatchedCall;
   readonly demand: SpaceDemand | undefined;
   readonly source: object | undefined;
   readonly turn: CallTurn | undefined;
@@ -66,6 +68,8 @@ export class Session {
   readonly #onNoSpace: (reason: string) => void;
   readonly #id: string;
   #sequence = 0;
+  /** The version of the machine according to the last reply. */
+  #version = 1;
   #waiting: Waiting[] = [];
   /** By source, a result that was refused for disk space, and the operations after it. */
   readonly #postponed = new Map<object | undefined, Waiting[]>();
@@ -100,8 +104,9 @@ export class Session {
   ): Promise<Outcome> {
     let isQueued = false;
     const outcome = new Promise<Outcome>((resolve, reject) => {
-      const json = JSON.stringify(call);
-      if (3 * json.length > callBytesMax && Buffer.byteLength(json) > callBytesMax) {
+      const batched = batchedCall(call);
+      const mayBeLarge = typeof batched === 'string' && 3 * batched.length > callBytesMax;
+      if (mayBeLarge && Buffer.byteLength(batched) > callBytesMax) {
         const message = `a job or flow may take at most ${callBytesMax} bytes as JSON; store large data elsewhere`;
         throw new LogLogError('INVALID_ARGUMENT', message, { limit: callBytesMax });
       }
@@ -110,7 +115,7 @@ export class Session {
         throw new LogLogError('RESOURCE_EXHAUSTED', message, { limit: waitingMax });
       }
       const demand = demandOf(call, expectedBytes);
-      this.#enqueue({ name: call[0], json, demand, source, turn, resolve, reject });
+      this.#enqueue({ name: call[0], call: batched, demand, source, turn, resolve, reject });
       isQueued = true;
       this.#sending ??= this.#sendAll();
     });
@@ -157,10 +162,10 @@ export class Session {
 
   #nextBatch(): Waiting[] {
     let [count, length] = [0, 0];
-    for (const { json, turn } of this.#waiting) {
+    for (const { call, turn } of this.#waiting) {
       if (turn !== undefined && (turn.blocked !== undefined || this.#failsWith(turn) !== undefined))
         break;
-      length += json.length;
+      length += lengthOf(call);
       if (count === operationsMax || (count > 0 && length > batchLengthMax)) break;
       count += 1;
     }
@@ -180,13 +185,18 @@ export class Session {
     return this.#timeoutMs === Infinity ? undefined : failure;
   }
 
-  #write(batch: readonly Waiting[], demand: SpaceDemand | undefined): Promise<WriteReply> {
+  async #write(batch: readonly Waiting[], demand: SpaceDemand | undefined): Promise<WriteReply> {
+    const calls = batch.map(({ call }) => call);
     this.#sequence += 1;
-    const calls = batch.map(({ json }) => json).join();
-    const command = Buffer.from(
-      `{"session":"${this.#id}","sequence":${this.#sequence},"calls":[${calls}]}`,
-    );
-    return this.#endpoint.write(command, demand, this.#timeoutMs);
+    for (;;) {
+      const assumed = this.#version;
+      const command = encodeCommand(this.#id, this.#sequence, calls, assumed);
+      const reply = await this.#endpoint.write(command, demand, this.#timeoutMs);
+      if ('noSpace' in reply) return reply;
+      this.#version = reply.version ?? 1;
+      // After a restore, the machine may have an earlier version, which takes binary sets for a malformed command.
+      if (reply.outcomes.length > 0 || this.#version >= assumed) return reply;
+    }
   }
 
   /** Only the operations that are the reason for the refusal fail or wait. The others are sent again. */

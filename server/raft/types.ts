@@ -8,7 +8,7 @@
 export type NodeId = string;
 
 /** The versions of peer.proto that this release speaks: two neighbouring releases share one. */
-export const peerVersions = { min: 7, max: 12 } as const;
+export const peerVersions = { min: 7, max: 13 } as const;
 
 /**
  * The version of a cluster that was never upgraded. Logs do not mention it, so it stays the same in later

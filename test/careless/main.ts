@@ -78,7 +78,7 @@ async function take(step: Step): Promise<void> {
 }
 
 try {
-  await site.bootstrap();
+  await site.bootstrap(seed % 3 !== 0);
   for (let round = 0; round < 2; round += 1) {
     for (let count = 0; count < 5; count += 1) {
       await take(dice.pick(ordinary));

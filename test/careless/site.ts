@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import type { OpenOptions } from '../../index.js';
+import { loadIdentity, systemDisk } from '../../server/index.js';
 import { verifyDirectory } from '../../index.js';
 import type { Dice } from '../../testing/seeded-random.js';
 import { UserProcess } from '../directory/user-process.js';
@@ -44,19 +45,37 @@ export class Site implements Stage {
     this.hasShards = parts.hasShards;
   }
 
-  async bootstrap(): Promise<void> {
-    const { nodes, volumes } = this.parts;
+  /** With `isUpgraded`, the last release creates the cluster. */
+  async bootstrap(isUpgraded: boolean): Promise<void> {
+    const { nodes, volumes, lastRelease } = this.parts;
     if (nodes.length > 1) {
       const ports = await freePorts(nodes.length);
       this.#peers = Object.fromEntries(nodes.map((id, i) => [id, `127.0.0.1:${ports[i]}`]));
     }
-    if (this.hasShards) await this.createShards(volumes.dataOf('n1'));
+    const release = isUpgraded ? lastRelease : undefined;
+    if (this.hasShards) await this.createShards(volumes.dataOf('n1'), release);
+    else if (release !== undefined) {
+      const creators = nodes.map((node) => this.start(node, 'application', {}, release));
+      await this.opened(creators);
+      await Promise.all(creators.map((actor) => actor.end('SIGTERM')));
+    }
     await this.heal();
   }
 
+  /** An earlier release cannot serve the keys of a cluster that the current code has created. */
+  async admitsLastRelease(): Promise<boolean> {
+    const { nodes, volumes } = this.parts;
+    const identities = nodes.map((node) =>
+      loadIdentity(systemDisk, volumes.dataOf(node)).catch(() => undefined),
+    );
+    return (await Promise.all(identities)).some(
+      (identity) => identity?.bootstrapRelease === '0.9.1',
+    );
+  }
+
   /** Before any process writes to the prefix. */
-  async createShards(directory: string): Promise<void> {
-    const user = await UserProcess.open(this.t, { directory });
+  async createShards(directory: string, release?: string): Promise<void> {
+    const user = await UserProcess.open(this.t, { directory }, release);
     await user.call('shard', 'sharded/');
     await user.end('close');
   }

@@ -90,7 +90,7 @@ export async function upgradesToLargeWrites(t: Test, previous: Release): Promise
   await appendAll();
   await t.rejects(loglog(current, 'upgrade', 'finalize', ...target), /n1 supports peer protocol 8/);
   await switchNode(cluster, client, 'n1', current);
-  t.match(await loglog(current, 'upgrade', 'finalize', ...target), 'version is 12');
+  t.match(await loglog(current, 'upgrade', 'finalize', ...target), 'version is 13');
   await until('all six replicas to append', async () => {
     await appendAll();
     return (await filesNamed(cluster, 'durable-end')).flat().length === 6;
@@ -120,7 +120,7 @@ export async function upgradesToLargeWrites(t: Test, previous: Release): Promise
   for (const [i, source] of [url, backup].entries()) {
     const data = join(root, `restored-${i}`);
     const refused = ['restore', source, '--data', `${data}-old`, '--id=n1', '--cluster-name=copy'];
-    await t.rejects(loglog(previous, ...refused), /upgraded to peer protocol 12/);
+    await t.rejects(loglog(previous, ...refused), /upgraded to peer protocol 13/);
     await loglog(current, 'restore', source, '--data', data, '--id=n1', '--cluster-name=copy');
     await using node = await Node.start({
       id: 'n1',

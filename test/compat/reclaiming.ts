@@ -210,7 +210,7 @@ export async function reclaimsOnRequest(t: Test, previous: Release): Promise<voi
     await using rolledBack = await run(previous, 'newer');
     await rolledBack.check(t, model, '0.3.0 opens the stores that 0.4.0 has written to');
   }
-  t.match(await shell.lines('upgrade', 'finalize'), [/version is 12/]);
+  t.match(await shell.lines('upgrade', 'finalize'), [/version is 13/]);
   await deletesNothing(t, site, 'finalizing');
   await restoreKeepsHistory(t, site);
 

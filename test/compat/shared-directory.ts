@@ -69,15 +69,21 @@ async function end(t: Test, { name, child }: Writer, how: 'close' | 'kill'): Pro
  * The releases alternate as the owner, and each leaves once by closing and once by SIGKILL. Only one other process is
  * attached at that time, so the successor does not depend on a race.
  */
-export async function takeTurns(t: Test, creator: Release, other: Release): Promise<void> {
+export async function takeTurns(
+  t: Test,
+  creator: Release,
+  first: Release,
+  other: Release,
+): Promise<void> {
   const root = await temporaryDirectory(t);
   const site = { directory: join(root, 'data'), journal: join(root, 'journal') };
   writeFileSync(site.journal, '');
   const killed = new Set<string>();
-  let owner = startWriter(t, site, creator, 0);
+  await (await creator.library.open({ directory: site.directory, handleSignals: false })).close();
+  let owner = startWriter(t, site, first, 0);
   await untilProgress(site, owner);
   for (const [turn, how] of (['close', 'close', 'kill', 'kill'] as const).entries()) {
-    const attached = startWriter(t, site, turn % 2 === 0 ? other : creator, turn + 1);
+    const attached = startWriter(t, site, turn % 2 === 0 ? other : first, turn + 1);
     await untilProgress(site, owner, attached);
     t.equal(await ownerSeenBy(attached), owner.child.pid, `${owner.name} serves ${attached.name}`);
     await end(t, owner, how);

@@ -1,5 +1,11 @@
-/** The last release and the current code on one data directory, each as its owner. */
+/** The last release and the current code on one data directory of that release, each as its owner. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import t from 'tap';
+import type { Keys } from '../../index.js';
+import { temporaryDirectory } from '../harness/temporary.js';
+import { all } from '../streams/simulated-streams.js';
+import type { Release } from './releases.js';
 import { buildLastRelease, current } from './releases.js';
 import { takeTurns } from './shared-directory.js';
 
@@ -7,9 +13,35 @@ const previous = await buildLastRelease(t);
 
 // Each test waits for the leases of the processes that it kills.
 t.jobs = 2;
-t.test('handovers and kills keep every write once, in a directory of the last release', (t) =>
-  takeTurns(t, previous, current),
+t.test('handovers and kills keep every write once, if the last release starts', (t) =>
+  takeTurns(t, previous, previous, current),
 );
-t.test('handovers and kills keep every write once, in a directory of the current code', (t) =>
-  takeTurns(t, current, previous),
+t.test('handovers and kills keep every write once, if the current code starts', (t) =>
+  takeTurns(t, previous, current, previous),
 );
+
+t.test('a saved index is not used after the last release has written', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const model = new Map<string, unknown>();
+  const turn = async ({ library }: Release, change: (keys: Keys) => Promise<unknown>) => {
+    await using loglog = await library.open({ directory, handleSignals: false });
+    const entries = await all(loglog.keys.list());
+    const isEqual = entries.every(({ key, value }) => model.get(key) === value);
+    t.same([entries.length, isEqual], [model.size, true]);
+    await change(loglog.keys);
+  };
+  const set = (keys: Keys, key: string, value: number) => (
+    model.set(key, value),
+    keys.set(key, value)
+  );
+  await turn(previous, (keys) =>
+    Promise.all(Array.from({ length: 10_000 }, (_, at) => set(keys, `k${at}`, at))),
+  );
+  await turn(current, (keys) => set(keys, 'k1', -1));
+  t.ok(existsSync(join(directory, 'jobs', 'index')));
+  await turn(previous, (keys) => {
+    model.delete('k2');
+    return Promise.all([keys.delete('k2'), set(keys, 'k3', -3), set(keys, 'new', 0)]);
+  });
+  await turn(current, async () => {});
+});

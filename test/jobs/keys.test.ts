@@ -170,14 +170,32 @@ t.test('bad input is rejected, and no message shows a key or a value', async (t)
   t.equal(await keys.get('secret'), undefined);
 });
 
+/** The versions up to one that only finalizing enables. */
+function withUnreleased(version: number) {
+  return [
+    ...jobsVersions.slice(0, version - 1),
+    { version, release: '99.0.0', peerVersion: peerVersions.max },
+  ];
+}
+
+t.test('keepTtl names the upgrade step, and works right after it', async (t) => {
+  const cluster = await SimulatedCluster.start({ seed: firstSeed });
+  const [{ clock }, client] = [cluster, cluster.client()];
+  const host = new HostedRecords(client, { logger: quiet, versions: withUnreleased(4) });
+  const { keys } = new JobProcess('host', new ProcessClock(clock, 0), client, host);
+  await clock.run(keys.set('a', 1, { ttlMs: 60_000 }));
+  const keeping = () => clock.run(keys.set('a', 2, { keepTtl: true }));
+  await t.rejects(keeping(), { code: 'PROTOCOL_VERSION', message: /keepTtl.*upgrade finalize/ });
+  t.match(await clock.run(keys.get('a')), { value: 1 });
+  await clock.run(client.changeMembers({ type: 'finalize' }));
+  await keeping();
+  t.match(await clock.run(keys.get('a')), { value: 2, ttlMs: Number });
+});
+
 t.test('an older cluster names the upgrade step, and has keys right after it', async (t) => {
   const cluster = await SimulatedCluster.start({ seed: firstSeed });
   const [{ clock }, client] = [cluster, cluster.client()];
-  const versions = jobsVersions.with(2, {
-    version: 3,
-    release: '99.0.0',
-    peerVersion: peerVersions.max,
-  });
+  const versions = withUnreleased(3);
   const host = new HostedRecords(client, { logger: quiet, versions });
   const { keys } = new JobProcess('host', new ProcessClock(clock, 0), client, host);
   const refusal = { code: 'PROTOCOL_VERSION', message: /loglog upgrade finalize/ };

@@ -174,6 +174,7 @@ export class RandomCalls {
         ttlMs,
         expect,
       }),
+      setKeyValue: () => ({ key, json: text, ttlMs, expect }),
       incrementKey: () => ({ key, by: below(5) - 2, ttlMs }),
       deleteKey: () => ({ key, expect }),
       getKey: () => ({ key }),

@@ -1,6 +1,6 @@
 /**
- * Version 1 of the jobs machine does exactly what LogLog 0.5.0 has recorded in test/vectors/jobs, version 2 what 0.8.0 has, and version 3 what 0.9.0 has. If a change makes this
- * fail, it needs a new version of the machine; see records/core/versions.ts.
+ * Version 1 of the jobs machine does exactly what LogLog 0.5.0 has recorded in test/vectors/jobs, and each later version what its
+ * first release has. If a change makes this fail, it needs a new version of the machine; see records/core/versions.ts.
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -169,6 +169,34 @@ function stepsOfVersion3(): Pick<Step, 'timeMs' | 'term' | 'command'>[] {
   }));
 }
 
+/** Binary sets, a kept expiry, and steady time that passes while the time of the log stands still. */
+function stepsOfVersion4(): Pick<Step, 'timeMs' | 'term' | 'command'>[] {
+  const timeMs = 1_700_000_000_000;
+  const sets =
+    '\0\0\0\0\0\0\0\0\x44\x40\x01\0\x03\0\0\0a"x"' + '\x01\0\0\0\0\0\0\0\0\x01\0\x02\0\0\0b\0\x7f';
+  const keeping = ['a', 'c'].map((key) => ['setKeyValue', { key, json: '1', ttlMs: 70 }]);
+  const commands = [
+    JSON.stringify({ session: 's', sequence: 1, calls: [0, ['deleteKey', { key: 'a0' }], 0] }) +
+      sets,
+    JSON.stringify({ steadyMs: timeMs + 30, wallMs: 5, session: 's', sequence: 2, calls: keeping }),
+    JSON.stringify({ steadyMs: timeMs + 40 }),
+    JSON.stringify({ steadyMs: timeMs }),
+  ];
+  return [
+    ...commands.map((command) => ({ timeMs, term: 1, command })),
+    { timeMs: timeMs + 100, term: 1, command: '{}' },
+  ];
+}
+
+t.test('the vector of version 4 sets, keeps and expires its keys', async (t) => {
+  const store = await KeyValueStore.open(null);
+  const keysAfter = stepsOfVersion4().map(({ command, timeMs, term }) => {
+    store.transact(() => applyCommand(store, Buffer.from(command), timeMs, 4, term));
+    return Array.from(store.entries({ prefix: 'k' }), ([key]) => key).join();
+  });
+  t.same(keysAfter, ['ka,kb', 'ka,kb,kc', 'kb,kc', 'kb,kc', 'kb']);
+});
+
 for (const [version, release, own] of [
   [2, '0.8.0', [{ name: 'version 2', steps: stepsOfVersion2() }]],
   [
@@ -177,6 +205,15 @@ for (const [version, release, own] of [
     [
       { name: 'version 2', steps: stepsOfVersion2() },
       { name: 'version 3', steps: stepsOfVersion3() },
+    ],
+  ],
+  [
+    4,
+    '0.10.0',
+    [
+      { name: 'version 2', steps: stepsOfVersion2() },
+      { name: 'version 3', steps: stepsOfVersion3() },
+      { name: 'version 4', steps: stepsOfVersion4() },
     ],
   ],
 ] as const) {

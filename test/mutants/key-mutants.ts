@@ -10,7 +10,7 @@ export const keyMutations: readonly Mutation[] = [
     expiry,
     'key-expires-by-estimate',
     "lets a read trust its replica's estimate of the time",
-    ['record.untilMs > transaction.root.lastMs', 'false', 'liveKey'],
+    ['record.untilMs > steadyTimeOf(transaction.root)', 'false', 'liveKey'],
   ),
   breaks(expiry, 'key-expiry-entry-kept', 'deletes a renewed key at its earlier expiry', [
     'remainingMs === 0',
@@ -27,10 +27,25 @@ export const keyMutations: readonly Mutation[] = [
     'Infinity',
     'RecordReplica',
   ]),
-  breaks(versions, 'key-expect-ignored', 'sets a key whose version is not the expected one', [
-    'options.expect !== actual',
+  breaks(expiry, 'key-time-stands-still', 'stops TTLs while the time of the log stands still', [
+    'Math.max(this.timeMs, steadyTimeOf(last), steadyMs)',
+    'this.timeMs',
+    'Transaction',
+  ]),
+  breaks(expiry, 'key-time-jumps', 'ends the TTLs of a replica that has just started', [
+    'offsetMs < this.#offsetMs - lagMsMax',
     'false',
-    'setKey',
+    'SteadyTime',
+  ]),
+  breaks(expiry, 'key-end-not-kept', 'ignores keepTtl', [
+    'keepsEnd ? record?.untilMs : undefined',
+    'undefined',
+    'set',
+  ]),
+  breaks(versions, 'key-expect-ignored', 'sets a key whose version is not the expected one', [
+    'request.expect !== actual',
+    'false',
+    'set',
   ]),
   breaks(versions, 'key-version-counted', 'counts versions, and so repeats them after a restore', [
     'this.timeMs * fencesPerMs',

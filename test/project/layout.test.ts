@@ -58,12 +58,12 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^records\/(keys|locks)\/operations\.ts$/, /^records\/core\//],
   [/^records\/jobs\/state\//, /^records\/(core|jobs\/state)\//],
   [
-    /^records\/(machine|operations|operation-traits)\.ts$/,
-    /^(machine\/|records\/(core\/|jobs\/state\/|(\w+\/)?operation))/,
+    /^records\/(machine|command|operations|operation-traits)\.ts$/,
+    /^(machine\/|records\/(core\/|jobs\/state\/|command|(\w+\/)?operation))/,
   ],
   [
     /^records\/service\//,
-    /^((proto|common|client|machine|host)\/|records\/(core\/|jobs\/state\/|service\/|machine|operation))/,
+    /^((proto|common|client|machine|host)\/|records\/(core\/|jobs\/state\/|service\/|machine|command|operation))/,
   ],
   [/^records\/keys\//, /^((proto|common|client|machine)\/|records\/(?!jobs\/))/],
   [/^records\/locks\//, /^((proto|common|client)\/|records\/(?!jobs\/|keys\/))/],

@@ -49,7 +49,7 @@ t.test('an upgraded cluster appends once it is finalized, and not as a side effe
   for (const log of logs) t.same(await versionOf(cluster, log), [8], 'a rollback is possible');
   await clock.run(client.changeMembers({ type: 'finalize' }));
   t.equal(await appendingReplicas(cluster, logs), 6);
-  t.same(await versionOf(cluster, client), [12]);
+  t.same(await versionOf(cluster, client), [13]);
 });
 
 t.test('a disk that another program fills is preallocated in time for a trim', async (t) => {

@@ -87,7 +87,7 @@ function adopt(parent: Located, child: Located, given: NewJob): void {
 function deduplicate(queue: Queue, id: string, given: NewJob): string | undefined {
   if (given.deduplication === undefined) return undefined;
   const { id: key, ttl, extend, replace, reschedule, keepLastIfActive } = given.deduplication;
-  const freshUntilMs = ttl && !keepLastIfActive ? queue.transaction.timeMs + ttl : undefined;
+  const freshUntilMs = ttl && !keepLastIfActive ? queue.transaction.steadyMs + ttl : undefined;
   const entry = deduplicationOf(queue, key);
   const current = entry && queue.find(entry.jobId);
   const isVersion1 = queue.transaction.version < secondVersion;

@@ -58,7 +58,7 @@ function isOpen(queue: Queue): boolean {
 }
 
 export function windowLeftMs({ record, transaction }: Queue): number {
-  return Math.max(0, record.window.untilMs - transaction.timeMs);
+  return Math.max(0, record.window.untilMs - transaction.steadyMs);
 }
 
 /** How long a limit of `max` jobs per window holds claims back. */
@@ -71,7 +71,7 @@ function countClaim(queue: Queue, durationMs: number): void {
   queue.change().window =
     windowLeftMs(queue) > 0
       ? { count: count + 1, untilMs }
-      : { count: 1, untilMs: queue.transaction.timeMs + Math.min(Math.abs(durationMs), msMax) };
+      : { count: 1, untilMs: queue.transaction.steadyMs + Math.min(Math.abs(durationMs), msMax) };
 }
 
 /** `nowMs` is the worker's time, like the times of delayed jobs. */

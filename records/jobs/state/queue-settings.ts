@@ -38,7 +38,7 @@ export const setRateLimit = queueOperation(
   { durationMs: milliseconds },
   (queue, { durationMs }): boolean => {
     const wasOpen = windowLeftMs(queue) > 0;
-    const untilMs = queue.transaction.timeMs + durationMs;
+    const untilMs = queue.transaction.steadyMs + durationMs;
     queue.change().window = { count: Number.MAX_SAFE_INTEGER, untilMs };
     return wasOpen;
   },

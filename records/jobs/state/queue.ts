@@ -17,7 +17,7 @@ export interface QueueRecord {
   /** The size of the event ring. */
   events: number;
   eventBytes: number;
-  /** The current rate limit window; `untilMs` is in log time. */
+  /** The current rate limit window; `untilMs` is in steady time. */
   window: { readonly count: number; readonly untilMs: number };
   /** BullMQ's queue metadata, which includes `paused`, `concurrency`, `max` and `duration`. */
   meta: Readonly<Record<string, string>>;
