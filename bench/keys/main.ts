@@ -2,8 +2,10 @@
 import { mkdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { countRange, number } from '../../test/harness/command-line.js';
+import { repositoryRoot } from '../../test/project/repository.js';
+import { findBaseline } from '../compare/baseline.js';
 import { invocation, names, runProgram, tell } from '../command.js';
 import { repeat } from '../driving.js';
 import type { Defer } from '../jobs/backends.js';
@@ -12,6 +14,8 @@ import { median, pairedRatio, ratioText } from '../ratio.js';
 import { rate, table } from '../report.js';
 import { inDirectory, inTurns } from '../run.js';
 import { measureMany } from './many.js';
+import type { Task } from './many-process.js';
+import { measureReloads } from './reloads.js';
 import type { Store, SystemName } from './stores.js';
 import { operationNames, rateOf, systems } from './stores.js';
 
@@ -19,12 +23,14 @@ interface Flags {
   readonly systems?: readonly SystemName[];
   readonly concurrency?: readonly string[];
   readonly rounds: number;
-  readonly keys?: number;
+  readonly fill?: number;
+  readonly with: Task['kind'] | 'sessions';
+  readonly baseline?: string;
   readonly directory: string;
 }
 
 const script = 'bench:keys';
-const concurrencies = ['64', '1'];
+const concurrencies = ['256', '64', '16', '1'];
 const keyCount = 10_000;
 const turnMs = 400;
 const warmUpRounds = 4;
@@ -35,11 +41,17 @@ const command = new Command(script)
   .addOption(names('--concurrency <count,...>', 'concurrencies', concurrencies))
   .addOption(number('--rounds <count>', 'turns of each store', countRange, 9))
   .addOption(
-    number('--keys <count>', 'instead, measure an embedded node with this many keys', {
-      min: 100_000,
-      max: 3_000_000,
+    number('--fill <count>', 'instead, measure an embedded node with this many records', {
+      min: 10_000,
+      max: 4_990_000,
     }),
   )
+  .addOption(
+    new Option('--with <kind>', 'the records; sessions are served under PM2')
+      .choices(['keys', 'jobs', 'streams', 'sessions'])
+      .default('keys'),
+  )
+  .option('--baseline <commit>', 'with --fill, also measure this git revision or built checkout')
   .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 
 async function compare(
@@ -78,6 +90,22 @@ async function compare(
   return table([['calls per second; ÷ Redis', ...started], ...rows]);
 }
 
+async function measureFilled(
+  directory: string,
+  defer: Defer,
+  flags: Flags,
+  count: number,
+): Promise<string[]> {
+  if (flags.with === 'sessions') return measureReloads(defer, count, flags.rounds);
+  const baselines = flags.baseline === undefined ? [] : [await findBaseline(flags.baseline)];
+  return measureMany(
+    directory,
+    [{ name: 'this checkout', path: repositoryRoot }, ...baselines],
+    flags.with,
+    count,
+  );
+}
+
 await runProgram(
   command,
   async (flags: Flags, signal) => {
@@ -87,9 +115,9 @@ await runProgram(
       const stops: Parameters<Defer>[0][] = [];
       const defer: Defer = (stop) => stops.unshift(stop);
       try {
-        return await (flags.keys === undefined
+        return await (flags.fill === undefined
           ? compare(directory, defer, flags, signal)
-          : measureMany(directory, defer, flags.keys, flags.rounds));
+          : measureFilled(directory, defer, flags, flags.fill));
       } finally {
         for (const stop of stops) await stop();
       }

@@ -1,77 +1,88 @@
-/** What many keys cost an embedded node: memory, the speed of calls, and pauses while all of them expire. */
+/** What many keys, waiting jobs or streams cost an embedded node. Each phase runs in a new process; Linux only. */
+import { execFile, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Keys } from '../../index.js';
-import { repeat } from '../driving.js';
-import type { Defer } from '../jobs/backends.js';
-import { pairedRatio, ratioText } from '../ratio.js';
+import { promisify } from 'node:util';
+import type { Checkout } from '../compare/baseline.js';
 import { rate, table } from '../report.js';
-import { inTurns } from '../run.js';
-import { keyOf, openKeys, operationNames, rateOf, storeOn, value } from './stores.js';
+import type { Figures, Task } from './many-process.js';
 
-const concurrency = 64;
-const turnMs = 400;
-const hourMs = 3_600_000;
+const rows: Readonly<Record<string, string>> = {
+  openMs: 'start to the first read, ms',
+  recoverMs: 'the same after `kill -9` under writes, ms',
+  openedMib: 'anonymous memory after opening, MiB',
+  usedMib: 'after 130,000 further calls, MiB',
+  filledMib: 'right after filling, MiB',
+  readUs: 'CPU time per read, µs',
+  writeUs: 'CPU time per write, µs',
+  fillPerSecond: 'written per second while filling',
+  fillLongestMs: 'longest call while filling, ms',
+  overwriteLongestMs: 'longest call while overwriting, with snapshots, ms',
+  expireLongestMs: 'longest call while all expire at once, ms',
+  storeMib: 'size of the store after filling, MiB',
+  diskMib: 'peak size of the data directory, MiB',
+};
 
-/** An idle V8 heap may wait 100 s before it collects the garbage of a burst. */
-const settleMs = 150_000;
+const twoDaysMs = 2 * 86_400_000;
+
+export async function runPhase(task: Task, env: NodeJS.ProcessEnv = {}): Promise<Figures> {
+  const program = new URL('many-process.js', import.meta.url);
+  const child = fork(program, [JSON.stringify(task)], { env: { ...process.env, ...env } });
+  const exited = once(child, 'exit');
+  const failed = exited.then(() => Promise.reject(new Error(`the phase ${task.phase} has failed`)));
+  const [figures] = (await Promise.race([once(child, 'message'), failed])) as [Figures];
+  if (task.phase === 'use') await sleep(1500);
+  child.kill('SIGKILL');
+  await exited;
+  return figures;
+}
+
+/** Files that are deleted meanwhile make `du` fail, but it still prints the sum. */
+async function usedMib(path: string): Promise<number> {
+  const { stdout } = await promisify(execFile)('du', ['-sm', path]).catch(
+    (error: { stdout: string }) => error,
+  );
+  return parseInt(stdout) || 0;
+}
+
+async function measureOne(task: Omit<Task, 'phase'>): Promise<Figures> {
+  const { directory, kind } = task;
+  const figures: Figures = {};
+  let diskMib = 0;
+  const sample = async (): Promise<number> =>
+    (diskMib = Math.max(await usedMib(directory), diskMib));
+  const sampling = setInterval(() => void sample(), 250).unref();
+  Object.assign(figures, await runPhase({ ...task, phase: 'fill' }));
+  figures['storeMib'] = await usedMib(join(directory, kind === 'streams' ? kind : 'jobs'));
+  for (const phase of ['use', 'recover'] as const)
+    Object.assign(figures, await runPhase({ ...task, phase }));
+  if (kind === 'keys') {
+    Object.assign(figures, await runPhase({ ...task, phase: 'overwrite' }));
+    const file = `${directory}.shift`;
+    await writeFile(file, String(twoDaysMs));
+    const clock = new URL('../../test/harness/shifted-clock.js', import.meta.url);
+    const env = { CLOCK_SHIFT_FILE: file, NODE_OPTIONS: `--import=${clock.href}` };
+    Object.assign(figures, await runPhase({ ...task, phase: 'expire' }, env));
+  }
+  clearInterval(sampling);
+  return { ...figures, diskMib };
+}
 
 export async function measureMany(
   directory: string,
-  defer: Defer,
+  checkouts: readonly Checkout[],
+  kind: Task['kind'],
   count: number,
-  rounds: number,
 ): Promise<string[]> {
-  const residentMib = (): number => process.memoryUsage.rss() / 2 ** 20;
-  const many = await openKeys(join(directory, 'many'), defer);
-  await many.get('loads the store');
-  const [emptyMib, startMs] = [residentMib(), Date.now()];
-  await fill(many, count, () => hourMs);
-  const [loadedMib, fillMs] = [residentMib(), Date.now() - startMs];
-  await sleep(settleMs);
-  const rows = [
-    ['new keys per second, at concurrency 256', rate((1000 * count) / fillMs)],
-    [`added resident memory, right after writing them`, `${rate(loadedMib - emptyMib)} MiB`],
-    [`after ${settleMs / 1000} s without calls`, `${rate(residentMib() - emptyMib)} MiB`],
-  ];
-
-  const few = await openKeys(join(directory, 'few'), defer);
-  await fill(few, count / 10, () => hourMs);
-  const sides = [[storeOn(few), count / 10] as const, [storeOn(many), count] as const];
-  for (const name of operationNames) {
-    const [fewRates = [], manyRates = []] = await inTurns(
-      sides,
-      { rounds, warmUpRounds: 2 },
-      ([store, keyCount]) => rateOf(store[name], keyCount, concurrency, turnMs),
+  const columns: Figures[] = [];
+  for (const [index, { path }] of checkouts.entries())
+    columns.push(
+      await measureOne({ checkout: path, directory: join(directory, String(index)), kind, count }),
     );
-    const title = `time per \`${name}\` ÷ with a tenth of the keys`;
-    rows.push([title, ratioText(pairedRatio(fewRates, manyRates))]);
-  }
-
-  const expiring = await openKeys(join(directory, 'expiring'), defer);
-  const endMs = Date.now() + 2 * fillMs;
-  await fill(expiring, count, () => endMs - Date.now());
-  await sleep(endMs - Date.now());
-  rows.push(['longest call while all of them expire at once', await longestCall(expiring, count)]);
-  return table([[`${rate(count)} keys with an expiry`, 'measured'], ...rows]);
-}
-
-/** The order is scattered, like that of session IDs. */
-function fill(keys: Keys, count: number, ttlMs: () => number): Promise<void> {
-  const prime = 7919;
-  let next = 0;
-  return repeat(count, 256, async () => {
-    await keys.set(keyOf((prime * next++) % count), value, { ttlMs: ttlMs() });
-  });
-}
-
-/** Each write removes 250 keys, so these calls outlast the removal. */
-async function longestCall(keys: Keys, count: number): Promise<string> {
-  let longestMs = 0;
-  for (let call = 0; call < count / 125; call += 1) {
-    const calledMs = performance.now();
-    await (call % 2 === 0 ? keys.increment('probe') : keys.get('probe'));
-    longestMs = Math.max(longestMs, performance.now() - calledMs);
-  }
-  return `${rate(longestMs)} ms`;
+  const lines = Object.entries(rows)
+    .filter(([name]) => columns[0]?.[name] !== undefined)
+    .map(([name, title]) => [title, ...columns.map((figures) => rate(figures[name] ?? 0))]);
+  return table([[`${rate(count)} ${kind}`, ...checkouts.map(({ name }) => name)], ...lines]);
 }

@@ -13,14 +13,14 @@ export const operationNames = ['get', 'set', 'increment'] as const;
 export type Store = Record<(typeof operationNames)[number], (key: number) => Promise<unknown>>;
 
 /** 100 bytes as JSON. */
-export const value = { text: 'x'.repeat(89) };
+const value = { text: 'x'.repeat(89) };
 
 const ttlMs = 3_600_000;
 
 /** As long as the key of a session. */
-export const keyOf = (number: number): string => `session/${String(number).padStart(32, '0')}`;
+const keyOf = (number: number): string => `session/${String(number).padStart(32, '0')}`;
 
-export function storeOn(keys: Keys): Store {
+function storeOn(keys: Keys): Store {
   return {
     get: (key) => keys.get(keyOf(key)),
     set: (key) => keys.set(keyOf(key), value, { ttlMs }),
@@ -28,7 +28,7 @@ export function storeOn(keys: Keys): Store {
   };
 }
 
-export async function openKeys(directory: string, defer: Defer): Promise<Keys> {
+async function openKeys(directory: string, defer: Defer): Promise<Keys> {
   const { keys, close } = await open({ directory, handleSignals: false });
   defer(close);
   return keys;
