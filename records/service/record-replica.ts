@@ -162,9 +162,8 @@ export class RecordReplica {
       leases,
       logger,
     });
-    steady.opened(replica.reading(0).root, privateSinceMs !== undefined);
-    if (privateSinceMs !== undefined)
-      await replica.#limitOutage(privateSinceMs).catch(() => undefined);
+    // This may be the first read of the store. If it finds damage, the machine rebuilds that.
+    await replica.#resumeClocks(privateSinceMs).catch(() => undefined);
     const upgraded = replica.#upgrade();
     await replica.#fullLog.unlessFull(() => upgraded);
     return replica;
@@ -320,10 +319,12 @@ export class RecordReplica {
     return machine.version > before;
   }
 
-  /** Only the first command of a term can limit the outage. Version 1 ignores the field. */
-  async #limitOutage(sinceMs: number): Promise<void> {
-    if (!this.#parts.leases.existIn(this.reading(0))) return;
-    const outageMsMax = Math.ceil(this.#clock.monotonicMs() - sinceMs);
+  /** Only the first command of a term can limit the outage of leases. Version 1 ignores the field. */
+  async #resumeClocks(privateSinceMs: number | undefined): Promise<void> {
+    const transaction = this.reading(0);
+    this.#parts.steady.opened(transaction.root, privateSinceMs !== undefined);
+    if (privateSinceMs === undefined || !this.#parts.leases.existIn(transaction)) return;
+    const outageMsMax = Math.ceil(this.#clock.monotonicMs() - privateSinceMs);
     const command = Buffer.from(JSON.stringify({ outageMsMax }));
     await this.#fullLog.unlessFull(() => this.write(command, undefined));
   }

@@ -54,6 +54,20 @@ t.test('a flipped bit in a table is noticed, and the stream is rebuilt', async (
   }
 });
 
+t.test('keys are rebuilt if the first read behind a saved index finds damage', async (t) => {
+  const options = { directory: await temporaryDirectory(t), logger: quiet, handleSignals: false };
+  const first = await open(options);
+  await Promise.all(Array.from({ length: 10_000 }, (_, at) => first.keys.set(`k${at}`, at)));
+  await first.close();
+  const store = join(options.directory, 'jobs');
+  t.ok((await readdir(store)).includes('index'));
+  const database = new ClassicLevel(store);
+  await database.del('k:root');
+  await database.close();
+  await using again = await open(options);
+  t.equal((await again.keys.get('k7'))?.value, 7);
+});
+
 t.test('no damage to any file changes what a store returns', async (t) => {
   const root = await temporaryDirectory(t);
   const original = join(root, 'original');
