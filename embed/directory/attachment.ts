@@ -70,7 +70,6 @@ export class Attachment implements LocalRelay {
   #handover: Deferred<void> | undefined;
   /** Whether other processes are attached to this one. An earlier release does not count: this one's reservation blocks it. */
   #hasSuccessors = false;
-  #isWatching = false;
   #isLost = false;
   /** The link of the owner that has reported a full disk. */
   #degradedBy: LinkToOwner | undefined;
@@ -332,8 +331,7 @@ export class Attachment implements LocalRelay {
       case 'kept':
         return this.#endHandover();
       case 'leaving':
-        this.#detach(owner.route);
-        return void this.#watch();
+        return this.#detach(owner.route);
       case 'failed':
         // Only the owner's own path may be gone, as when its container unmounts the volume.
         if (message.loss === 'path' && !owner.isOwn && this.#parts.hold.loss() === undefined)
@@ -402,27 +400,29 @@ export class Attachment implements LocalRelay {
     link.send({ call: 0, type: isPrepared ? 'prepared' : 'declined' });
   }
 
-  /** Runs while this process is not the owner, whose node watches the directory itself. */
   async #watch(): Promise<void> {
-    if (this.#isWatching) return;
-    this.#isWatching = true;
     const watch = new OwnerWatch(this.#parts);
-    for (await this.#pause(beatMs); this.isUsable && !this.isOwner; await this.#pause(beatMs)) {
+    for (await this.#pause(beatMs); this.isUsable; await this.#pause(beatMs)) {
       const owner = this.#current;
-      const isOpen = this.#state !== 'opening';
-      const fatal = this.#parts.hold.loss() ?? (isOpen ? undefined : watch.whileOpening(owner));
-      if (fatal !== undefined) this.#fail(fatal);
-      if (watch.isVacant(owner)) void this.#parts.hold.cancelReservation();
-      const reason = isOpen ? watch.whileOpen(owner) : undefined;
+      if (owner === undefined || !this.isOwner) this.#checkOwner(watch, owner);
+      // The node of this process watches the directory itself, and no other can replace it while it holds the lock.
+      else watch.whileOwning(owner);
       const overdue = watch.forOverdue(owner);
       if (overdue !== undefined) this.#route.failOverdue(overdue);
-      if (reason === undefined) continue;
-      const route = this.#route;
-      this.#detach(route);
-      route.abandon(reason);
-      if (owner?.state === 'serving') owner.link.close();
     }
-    this.#isWatching = false;
+  }
+
+  #checkOwner(watch: OwnerWatch, owner: OwnerLink | undefined): void {
+    const isOpen = this.#state !== 'opening';
+    const fatal = this.#parts.hold.loss() ?? (isOpen ? undefined : watch.whileOpening(owner));
+    if (fatal !== undefined) this.#fail(fatal);
+    if (watch.isVacant(owner)) void this.#parts.hold.cancelReservation();
+    const reason = isOpen ? watch.whileOpen(owner) : undefined;
+    if (reason === undefined) return;
+    const route = this.#route;
+    this.#detach(route);
+    route.abandon(reason);
+    if (owner?.state === 'serving') owner.link.close();
   }
 
   #pause(delayMs: number): Promise<void> {

@@ -16,6 +16,8 @@ const prepareMsMax = 3000;
 /** A process that is blocked or stopped does not answer `prepare`. After this long, another is asked as well. */
 const nextCandidateMs = 500;
 
+const beat = { call: 0, type: 'beat' } as const;
+
 interface Attached {
   readonly link: LinkToProcess;
   readonly isOwn: boolean;
@@ -49,12 +51,12 @@ export class LinkServer {
   readonly #events = new Map<boolean, OwnerControl>();
   readonly #yieldRequested = deferred<void>();
   #state: State = { name: 'starting' };
-  #isBeating = false;
 
   constructor(clock: Clock, owner: Pick<Greeting, 'pid' | 'release' | 'yields'>) {
     this.#clock = clock;
     this.#greeting = { call: 0, type: 'greeting', versions: [linkVersion], ...owner };
     this.#scope = new Scope(clock, 'the links', {});
+    void this.#beat();
   }
 
   get closed(): AbortSignal {
@@ -72,8 +74,7 @@ export class LinkServer {
     this.#attached.add(attached);
     // The owner's own application may be blocked, so it is served without a version handshake.
     if (isOwn) attached.hasSaidHello = true;
-    else if (!this.#isBeating) void this.#beat();
-    for (const message of [this.#greeting, ...this.#events.values()]) link.send(message);
+    for (const message of [this.#greeting, ...this.#events.values(), beat]) link.send(message);
     link.listen(
       (message) => this.#received(attached, message),
       () => {
@@ -195,14 +196,10 @@ export class LinkServer {
     }
   }
 
-  /** Runs while other processes are attached. */
   async #beat(): Promise<void> {
-    this.#isBeating = true;
-    while (!this.closed.aborted && [...this.#attached].some(({ isOwn }) => !isOwn)) {
+    while (!this.closed.aborted) {
       await sleep(this.#clock, beatMs, this.closed).catch(() => undefined);
-      for (const { link, isOwn } of this.#attached)
-        if (!isOwn) link.send({ call: 0, type: 'beat' });
+      for (const { link } of this.#attached) link.send(beat);
     }
-    this.#isBeating = false;
   }
 }

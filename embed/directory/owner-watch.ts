@@ -23,6 +23,8 @@ const vacancyBeats = 2;
 const causes =
   'its owner may be waiting for disk space or a quorum, or be suspended; check the warnings of its processes';
 
+const ownCause = 'the node of this process does not respond; check the disk';
+
 export class OwnerWatch {
   readonly #parts: Pick<AttachmentParts, 'directory' | 'logger'>;
   #heldBeats = 0;
@@ -60,10 +62,24 @@ export class OwnerWatch {
     return unserved(this.#parts.directory, causes);
   }
 
+  /** One beat while the node of this process serves. Its thread writes synchronously, so a hung disk blocks it. */
+  whileOwning(owner: OwnerLink): void {
+    const { directory, logger } = this.#parts;
+    this.#heldBeats = this.#vacantBeats = 0;
+    // After a downgrade of the package, the thread may run a release that sends no beats to its own process.
+    if (owner.sendsBeats && (owner.silentBeats += 1) === warnAfterBeats)
+      logger.warn(
+        { directory },
+        'the node of this process does not respond; check the disk of the data directory',
+      );
+  }
+
   /** Returns the reason to fail the calls that are overdue, unless the owner is responding. */
   forOverdue(owner: OwnerLink | undefined): LogLogError | undefined {
     const isResponding = owner?.state === 'serving' && owner.silentBeats < overdueBeats;
-    return isResponding ? undefined : unserved(this.#parts.directory, causes);
+    if (isResponding) return undefined;
+    const isBlocked = owner?.state === 'serving' && owner.isOwn;
+    return unserved(this.#parts.directory, isBlocked ? ownCause : causes);
   }
 
   /** One beat. Whether no process has become the owner for too long. */

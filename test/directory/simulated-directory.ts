@@ -152,6 +152,11 @@ export class SharingProcess {
   /** As by SIGSTOP. */
   stop(durationMs: number): void {
     this.clock.pause(durationMs);
+    this.blockWorker(durationMs);
+  }
+
+  /** As by a synchronous write to a hung disk. */
+  blockWorker(durationMs: number): void {
     this.#workerClock.pause(durationMs);
     const node = this.#world.cluster.node('n1');
     if (this.isOwner && node.isRunning) node.pause(durationMs);

@@ -52,6 +52,35 @@ for (const delayMs of [0, 10_000, 40_000])
     }
   });
 
+t.test('the calls of an owner whose disk hangs fail within 31 s, and work afterward', async (t) => {
+  const world = await SimulatedDirectory.start(firstSeed, 1);
+  const test = async () => {
+    const owner = await world.open();
+    await owner.streams.create('s', text);
+    await owner.jobs.keys.set('k', 0);
+    await world.cluster.sleep(60_000);
+    t.same(world.warnings, [], 'an idle node is not taken for a blocked one');
+    owner.process.blockWorker(100_000);
+    for (const round of [1, 2]) {
+      const [codes, seconds] = await outcomeOf(owner, () => world.nowMs);
+      t.same(codes, ['UNAVAILABLE']);
+      t.ok(seconds > 28 && seconds <= 31.1, `round ${round}: ${seconds} s`);
+    }
+    t.match(world.warnings, [/does not respond; check the disk/]);
+    await world.cluster.sleep(30_000);
+    await Promise.all([owner.jobs.keys.set('k', 'last'), owner.streams.append('s', 'z')]);
+    await world.cluster.sleep(5000);
+    t.equal(
+      (await owner.jobs.keys.get('k'))?.value,
+      'last',
+      'no failed write overtakes a later one',
+    );
+    t.match(await textOf(owner.streams.read('s')), /^x*z$/);
+    t.ok(owner.process.isOwner);
+  };
+  await world.cluster.clock.run(test());
+});
+
 t.test('calls to a cluster whose nodes have stopped responding fail within 31 s', async (t) => {
   const cluster = await JobCluster.start(firstSeed);
   const test = async () => {
