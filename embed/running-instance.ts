@@ -1,4 +1,6 @@
 /** Attaches to the data directory or connects to the cluster behind `open`, and closes everything in order. */
+import { hostname } from 'node:os';
+import { basename } from 'node:path';
 import type { Client } from '../client/client.js';
 import type { ConnectOptions } from '../client/connect.js';
 import { connect } from '../client/connect.js';
@@ -78,7 +80,11 @@ export async function startInstance(
     const streams = await Streams.open(client, { ...settings.streams, replica: false, logger });
     cleanup.add(() => streams.close());
     cleanup.add(() => streams[internal].drain(drainMs));
-    const records = openRecords(client, logger);
+    const records = openRecords(client, logger, {
+      host: hostname(),
+      pid: process.pid,
+      program: programName(),
+    });
     cleanup.add(() => records.close());
     const close = (): Promise<void> => {
       const closing = cleanup.run();
@@ -97,7 +103,10 @@ export async function startInstance(
         await attached?.attachment.close();
         await removeTemporary?.();
       },
-      endFollowers: streams[internal].endFollowers,
+      endFollowers() {
+        streams[internal].endFollowers();
+        records.endFollowers();
+      },
     };
     const instance: RunningInstance = { node, client, streams, records, logger, departure, close };
     if (attached !== undefined) void closeIfLost(instance, attached.directory, attached.attachment);
@@ -107,6 +116,11 @@ export async function startInstance(
     await cleanup.run().catch(() => undefined);
     throw error;
   }
+}
+
+/** PM2 starts an application through a wrapper of its own. */
+function programName(): string {
+  return basename(process.env['pm_exec_path'] ?? process.argv[1] ?? '');
 }
 
 /** After any other failure of the node, the client still reaches the rest of its cluster. */

@@ -31,7 +31,7 @@ export interface Departure {
   flush(): Promise<unknown>;
   /** Stops the node if it runs here. Later calls wait until their deadlines. */
   leave(): Promise<void>;
-  /** Fails the application's own live readers with CLOSED. */
+  /** Fails the application's own live readers with CLOSED, and ends its watches of keys. */
   endFollowers(): void;
 }
 

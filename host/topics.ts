@@ -1,4 +1,4 @@
-/** Wakes the calls that wait for a change of a stream, a group, a queue or a lock. */
+/** Wakes the calls that wait for a change of a stream, a group, a queue, a lock or some keys. */
 import { deferred } from '../common/call-scope.js';
 import type { Clock } from '../common/clock.js';
 
@@ -15,6 +15,10 @@ export class Topics {
   /** The number of subscriptions. */
   get size(): number {
     return this.#size;
+  }
+
+  has(topic: string): boolean {
+    return this.#listeners.has(topic);
   }
 
   /** Returns a function that ends the subscription. */

@@ -17,6 +17,9 @@ const pollMs = 1000;
 const deferralMsMin = 100;
 const deferralMsMax = 1000;
 
+/** Urgent work shortens the longest sleep and the random wait to this share. */
+const urgentShare = 0.1;
+
 /** After a permanent failure or a command without effect, the pause doubles up to this. */
 const retryMsMax = 60_000;
 
@@ -33,6 +36,8 @@ export interface UpkeepParts {
 export interface UpkeepTask {
   /** The log time from which a command has something to do. */
   dueMs(): number;
+  /** Whether a caller is waiting for the work. */
+  isUrgent?(): boolean;
   /** Submits the commands that are due. Resolves with false if nothing was due by the leader's clock. */
   run(): Promise<boolean>;
 }
@@ -93,14 +98,15 @@ export class Upkeep {
     const { machine, client, time } = this.#parts;
     for (;;) {
       const { nowMs } = time;
+      const share = this.#task.isUrgent?.() === true ? urgentShare : 1;
       const leftMs = this.canSubmit ? this.#task.dueMs() - nowMs : Infinity;
       if (leftMs > 0) {
-        await this.#sleep(Math.ceil(Math.min(leftMs, pollMs)));
+        await this.#sleep(Math.ceil(Math.min(leftMs, share * pollMs)));
         continue;
       }
       const { commands } = this;
       const fraction = client.environment.random.fraction();
-      await this.#sleep(deferralMsMin + fraction * (deferralMsMax - deferralMsMin));
+      await this.#sleep(share * (deferralMsMin + fraction * (deferralMsMax - deferralMsMin)));
       if (this.#task.dueMs() > nowMs) continue;
       // A replica that is behind would repeat what the others have done.
       await machine.barrier({ signal: this.#scope.signal });

@@ -35,6 +35,7 @@ export interface Applied {
   /** Empty if the command is malformed, or older than the session's last. */
   readonly outcomes: readonly Outcome[];
   readonly topics: ReadonlySet<string>;
+  readonly changedKeys: readonly string[];
   readonly root: Root;
 }
 
@@ -51,7 +52,8 @@ export function applyCommand(
   const outcomes = session === undefined ? [] : applyOnce(transaction, session, sequence, calls);
   sweep(transaction, calls.length);
   transaction.putRecord(rootKey, transaction.root);
-  return { outcomes, topics: transaction.topics, root: transaction.root };
+  const { topics, changedKeys, root } = transaction;
+  return { outcomes, topics, changedKeys, root };
 }
 
 function applyOnce(

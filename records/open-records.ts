@@ -3,6 +3,7 @@ import { withinLimits } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
 import type { Logger } from '../common/logger.js';
 import { Keys } from './keys/keys.js';
+import type { LockProcess } from './locks/lock-presence.js';
 import { Locks } from './locks/locks.js';
 import { RecordClient } from './service/record-client.js';
 
@@ -20,14 +21,16 @@ export interface Records {
   finish(signal: AbortSignal): Promise<void>;
   /** Waits briefly for the writes in progress. */
   drain(): Promise<void>;
+  /** Ends the watches of keys. */
+  endFollowers(): void;
   close(): Promise<void>;
 }
 
 /** The client must outlive the result. */
-export function openRecords(client: Client, logger: Logger): Records {
+export function openRecords(client: Client, logger: Logger, owner: LockProcess): Records {
   const records = new RecordClient(client, logger);
   return {
-    locks: new Locks(records),
+    locks: new Locks(records, owner),
     keys: new Keys(records),
     async finish(signal) {
       const { running, caller } = records;
@@ -39,6 +42,7 @@ export function openRecords(client: Client, logger: Logger): Records {
       } while (running.hasAwaitedJobs && !signal.aborted);
     },
     drain: () => records.drain(drainMs),
+    endFollowers: () => records.endFollowers(),
     close: () => records.close(drainMs),
   };
 }

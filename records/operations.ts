@@ -51,8 +51,8 @@ export const operations = { ...jobOperations, ...lockOperations, ...keyOperation
 
 /** The subject of an error message about the operation. */
 export function featureOf(name: string): 'keys' | 'locks' | 'jobs' {
-  if (Object.hasOwn(keyOperations, name)) return 'keys';
-  return Object.hasOwn(lockOperations, name) ? 'locks' : 'jobs';
+  if (Object.hasOwn(keyOperations, name) || name === 'keyChanges') return 'keys';
+  return Object.hasOwn(lockOperations, name) || name === 'listLocks' ? 'locks' : 'jobs';
 }
 
 export type OperationName = keyof typeof operations;
@@ -72,7 +72,7 @@ export const largeReads: ReadonlySet<unknown> = new Set<OperationName>([
 ]);
 
 /** Their results depend on the time of the log. */
-export const keyReads: ReadonlySet<unknown> = new Set<OperationName>(['getKey', 'listKeys']);
+export const keyReads: ReadonlySet<unknown> = new Set(['getKey', 'listKeys', 'keyChanges']);
 
 /** An operation as it is sent: its name and its request. */
 export type Call = readonly [name: string, request: object];

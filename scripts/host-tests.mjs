@@ -113,6 +113,7 @@ export const hostTests = {
     ...below('records', [
       'command.',
       'core/',
+      'inspector.',
       'jobs/state/',
       'locks/',
       'machine.',

@@ -5,7 +5,7 @@
 import type { CachedValue } from '../../machine/store/decoded-values.js';
 import { DecodedJson, encoded } from '../../machine/store/decoded-values.js';
 import type { RawKeyValues } from '../../machine/store/key-values.js';
-import { endOf, rootKey, textHash } from './store-keys.js';
+import { endOf, prefixes, rootKey, textHash } from './store-keys.js';
 import { commandBytesMax, readBytesMax, readStepsMax, stepsMax } from './limits.js';
 import { Refusal } from './refusal.js';
 import { fourthVersion, thirdVersion } from './versions.js';
@@ -72,6 +72,8 @@ export class Transaction {
   trustsEstimate = false;
   /** Queues and locks whose waiting readers must look again. */
   readonly topics = new Set<string>();
+  /** The keys of applications that may have changed, for their watchers. */
+  readonly changedKeys: string[] = [];
   /** Work that the operations of a command share, by a key of their choice. It runs after the last operation. */
   readonly deferred = new Map<string, { run(): void }>();
   readonly isRead: boolean;
@@ -211,6 +213,7 @@ export class Transaction {
     this.checkWritable();
     const before = this.#store.swap(key, value);
     this.#journal.push([key, before]);
+    if (key[0] === prefixes.key) this.changedKeys.push(key);
     return before;
   }
 }

@@ -1,7 +1,7 @@
 /** Checks and encodes the arguments of `keys`. No message shows a key or a value, which may be secret. */
 import { types } from 'node:util';
 import type { OptionTypes } from '../../common/option-types.js';
-import { optionTypes } from '../../common/option-types.js';
+import { checkOptions, optionTypes } from '../../common/option-types.js';
 import type { Value } from '../../machine/store/store-values.js';
 import { LogLogError } from '../../proto/errors.js';
 import { msMax, nameBytesMax, valueBytesMax } from '../core/limits.js';
@@ -16,9 +16,11 @@ export interface KeyOptions {
   readonly expect?: number | null;
   /** What `increment` adds; 1 by default. It may be negative. */
   readonly by?: number | undefined;
+  /** Aborting it ends the call. A write that has begun may still take effect. */
+  readonly signal?: AbortSignal | undefined;
 }
 
-const { ttlMs, keepTtl, expect, by }: OptionTypes<KeyOptions> = {
+const { ttlMs, keepTtl, expect, by, signal }: OptionTypes<KeyOptions> = {
   ttlMs: {
     what: 'a positive number of milliseconds',
     accepts: (value) =>
@@ -30,17 +32,31 @@ const { ttlMs, keepTtl, expect, by }: OptionTypes<KeyOptions> = {
     accepts: (value) => value === null || (Number.isSafeInteger(value) && Number(value) > 0),
   },
   by: { what: 'a safe integer', accepts: Number.isSafeInteger },
+  signal: optionTypes.signal,
 };
 
+export type OptionsOf<Name extends keyof KeyOptions = never> = Pick<KeyOptions, Name | 'signal'>;
+
 export const keyOptionTypes: {
-  readonly set: OptionTypes<Pick<KeyOptions, 'ttlMs' | 'keepTtl' | 'expect'>>;
-  readonly increment: OptionTypes<Pick<KeyOptions, 'ttlMs' | 'by'>>;
-  readonly delete: OptionTypes<Pick<KeyOptions, 'expect'>>;
+  readonly set: OptionTypes<OptionsOf<'ttlMs' | 'keepTtl' | 'expect'>>;
+  readonly increment: OptionTypes<OptionsOf<'ttlMs' | 'by'>>;
+  readonly update: OptionTypes<OptionsOf<'ttlMs'>>;
+  readonly delete: OptionTypes<OptionsOf<'expect'>>;
+  readonly watch: OptionTypes<OptionsOf>;
 } = {
-  set: { ttlMs, keepTtl, expect },
-  increment: { ttlMs, by },
-  delete: { expect },
+  set: { ttlMs, keepTtl, expect, signal },
+  increment: { ttlMs, by, signal },
+  update: { ttlMs, signal },
+  delete: { expect, signal },
+  watch: { signal },
 };
+
+/** For the calls that have ignored a second argument in earlier releases, such as the index that `Array.map` passes. */
+export function signalIn(call: string, options: OptionsOf | undefined): AbortSignal | undefined {
+  const given = options?.signal;
+  if (given !== undefined) checkOptions(call, { signal: given }, { signal });
+  return given;
+}
 
 export function wholeTtlMs({ ttlMs = Infinity }: KeyOptions): number | undefined {
   return ttlMs === Infinity ? undefined : Math.ceil(ttlMs);

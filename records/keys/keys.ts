@@ -1,30 +1,27 @@
 /** A linearizable key-value store for all processes of a cluster. */
+import { Scope, untilAborted } from '../../common/call-scope.js';
 import { checkOptions } from '../../common/option-types.js';
 import type { Value } from '../../machine/store/store-values.js';
-import { LogLogError } from '../../proto/errors.js';
-import type { KeyOptions } from './key-arguments.js';
-import { checkKey, decodeValue, encodeValue, expectedVersion } from './key-arguments.js';
-import { keyOptionTypes, wholeTtlMs } from './key-arguments.js';
-import { isUnknown } from '../service/protocol.js';
+import { LogLogError, withOutcome } from '../../proto/errors.js';
+import type { KeyOptions, OptionsOf } from './key-arguments.js';
+import { checkKey, encodeValue, expectedVersion } from './key-arguments.js';
+import { keyOptionTypes, signalIn, wholeTtlMs } from './key-arguments.js';
+import type { KeyEntry } from './key-results.js';
+import { entryOf, KeyResults } from './key-results.js';
+import type { Update } from './key-updates.js';
+import { KeyUpdates } from './key-updates.js';
+import type { GoneKey } from './key-watch.js';
+import { KeyWatch } from './key-watch.js';
+import { failureOf, outageIn } from '../service/failures.js';
 import type { RecordClient } from '../service/record-client.js';
-import { callOf, resultOf } from '../service/record-client.js';
-import type { OperationName, RequestOf, ResultOf } from '../operations.js';
+import { callOf } from '../service/record-client.js';
+import type { RequestOf } from '../operations.js';
 import type { Derivation } from '../service/record-order.js';
 import { RecordOrder } from '../service/record-order.js';
 import type { Outcome } from '../core/refusal.js';
 import type { FoundKey, Mismatch } from './operations.js';
 
-export type { KeyOptions };
-
-export interface KeyEntry<Kind = Value> {
-  readonly key: string;
-  /** Bytes are a Buffer. */
-  readonly value: Kind;
-  /** Every write gives the key a version that is greater than any earlier one, of any key. */
-  readonly version: number;
-  /** The time until the key expires; undefined if it never does. */
-  readonly ttlMs: number | undefined;
-}
+export type { KeyEntry, KeyOptions };
 
 type KeyWrite = 'setKey' | 'setKeyValue' | 'incrementKey' | 'deleteKey';
 
@@ -41,9 +38,6 @@ const derivations: Readonly<Record<KeyWrite, Derivation | undefined>> = {
   deleteKey: () => null,
 };
 
-const finalizeAdvice =
-  "after upgrading every node, call client.changeMembers({ type: 'finalize' }) once, or run 'loglog upgrade finalize' (for an embedded node, with --data DIRECTORY while the application is running)";
-
 /**
  * Every write is synced on a quorum before it resolves, and takes effect once. The writes of one process take effect in
  * the order of the calls, and so do all of its calls on one key, whether or not they are awaited.
@@ -53,8 +47,8 @@ const finalizeAdvice =
  *
  * const { keys, close } = await open({ directory: './app-data' });
  * await keys.set('session/abc', { user: 7 }, { ttlMs: 86_400_000 });
- * const { value, version } = await keys.get('session/abc');
- * await keys.set('session/abc', { ...value, theme: 'dark' }, { expect: version, keepTtl: true });
+ * await keys.update('session/abc', (session) => ({ ...session, theme: 'dark' }));
+ * console.log((await keys.get('session/abc')).value);
  * console.log(await keys.increment('hits/user-7', { ttlMs: 60_000 }));
  * for await (const { key } of keys.list('session/')) await keys.delete(key);
  * await close();
@@ -63,20 +57,23 @@ const finalizeAdvice =
 export class Keys {
   readonly #client: RecordClient;
   readonly #order: RecordOrder;
-  #isEnabled = false;
-  #checking: Promise<void> | undefined;
+  readonly #results: KeyResults;
+  readonly #updates: KeyUpdates;
 
   /** Use the property `keys` of `open`. */
   constructor(client: RecordClient) {
     this.#client = client;
     this.#order = new RecordOrder(client.keys, client);
+    this.#results = new KeyResults(client);
+    this.#updates = new KeyUpdates(client, this.#results);
   }
 
   /** Resolves with undefined if the key is absent or has expired. */
-  async get<Kind = Value>(key: string): Promise<KeyEntry<Kind> | undefined> {
+  async get<Kind = Value>(key: string, options?: OptionsOf): Promise<KeyEntry<Kind> | undefined> {
     checkKey(key);
-    if (!this.#isEnabled) await this.#enable();
-    const found = this.#resultOf<'getKey'>(await this.#order.read(key, callOf('getKey', { key })));
+    const read = (): Promise<Outcome> => this.#order.read(key, callOf('getKey', { key }));
+    const outcome = await this.#start(read, signalIn('keys.get', options), 'none');
+    const found = this.#results.of<'getKey'>(outcome);
     return found === null ? undefined : entryOf(key, found);
   }
 
@@ -84,57 +81,76 @@ export class Keys {
   async set(
     key: string,
     value: Value,
-    options: Pick<KeyOptions, 'ttlMs' | 'keepTtl' | 'expect'> = {},
+    options: OptionsOf<'ttlMs' | 'keepTtl' | 'expect'> = {},
   ): Promise<{ readonly version: number }> {
     checkKey(key);
     checkOptions('keys.set', options, keyOptionTypes.set);
     const [ttlMs, expect] = [wholeTtlMs(options), expectedVersion(options)];
     const { json, base64 } = encodeValue(value);
     const name = options.keepTtl === true ? 'setKeyValue' : 'setKey';
-    if (!this.#isEnabled) await this.#enable();
-    const outcome = await this.#write(name, { key, json, base64, ttlMs, expect });
-    if (name === 'setKeyValue' && isUnknown(outcome))
-      throw new LogLogError(
-        'PROTOCOL_VERSION',
-        `the option keepTtl requires a finalized upgrade to LogLog 0.10.0; ${finalizeAdvice}`,
-      );
-    return matched(this.#resultOf<'setKey'>(outcome), expect);
+    const outcome = await this.#write(name, { key, json, base64, ttlMs, expect }, options);
+    if (name === 'setKeyValue') this.#results.checkKeepsTtl(outcome, 'the option keepTtl');
+    return matched(this.#results.of<'setKey'>(outcome), expect);
   }
 
   /** Adds to an integer. An absent key counts as 0. `ttlMs` applies only if the key has no expiry yet. */
-  async increment(
-    key: string,
-    options: Pick<KeyOptions, 'ttlMs' | 'by'> = {},
-  ): Promise<KeyEntry<number>> {
+  async increment(key: string, options: OptionsOf<'ttlMs' | 'by'> = {}): Promise<KeyEntry<number>> {
     checkKey(key);
     checkOptions('keys.increment', options, keyOptionTypes.increment);
     const request = { key, by: options.by ?? 1, ttlMs: wholeTtlMs(options) };
-    if (!this.#isEnabled) await this.#enable();
-    return entryOf(key, this.#resultOf<'incrementKey'>(await this.#write('incrementKey', request)));
+    const outcome = await this.#write('incrementKey', request, options);
+    return entryOf(key, this.#results.of<'incrementKey'>(outcome));
+  }
+
+  /**
+   * Replaces the value atomically with what `change` returns, and resolves with that. `change` gets undefined for an absent
+   * key. It runs again if another process has written meanwhile, so it must be synchronous and have no side effects. The key
+   * keeps its expiry, and `ttlMs` applies only if it has none.
+   */
+  async update<Kind = Value>(
+    key: string,
+    change: (value: Kind | undefined) => Kind,
+    options: OptionsOf<'ttlMs'> = {},
+  ): Promise<Kind> {
+    checkKey(key);
+    if (typeof change !== 'function') {
+      const message =
+        'the second argument of keys.update must be a function that returns the new value';
+      throw new LogLogError('INVALID_ARGUMENT', message);
+    }
+    checkOptions('keys.update', options, keyOptionTypes.update);
+    const update = { change, ttlMs: wholeTtlMs(options), signal: options.signal } as Update;
+    const join = (): Promise<unknown> =>
+      this.#updates.add(key, this.#order.joinUpdates(key), update);
+    return (await this.#start(join, options.signal, 'unknown')) as Kind;
   }
 
   /** Resolves with whether the key existed. Rejects with CONDITION_FAILED if `expect` does not hold. */
-  async delete(key: string, options: Pick<KeyOptions, 'expect'> = {}): Promise<boolean> {
+  async delete(key: string, options: OptionsOf<'expect'> = {}): Promise<boolean> {
     checkKey(key);
     checkOptions('keys.delete', options, keyOptionTypes.delete);
     const expect = expectedVersion(options);
-    if (!this.#isEnabled) await this.#enable();
-    const outcome = await this.#write('deleteKey', { key, expect });
-    return matched(this.#resultOf<'deleteKey'>(outcome), expect).existed;
+    const outcome = await this.#write('deleteKey', { key, expect }, options);
+    return matched(this.#results.of<'deleteKey'>(outcome), expect).existed;
   }
 
   /** Yields the keys with the prefix in order. It reads them in pages, so it may or may not see a later write. */
-  async *list<Kind = Value>(prefix = ''): AsyncGenerator<KeyEntry<Kind>, void> {
+  async *list<Kind = Value>(
+    prefix = '',
+    options?: OptionsOf,
+  ): AsyncGenerator<KeyEntry<Kind>, void> {
     checkKey(prefix, 'a prefix', 0);
-    if (!this.#isEnabled) await this.#enable();
-    await this.#order.afterWrites(prefix);
+    const signal = signalIn('keys.list', options);
+    await this.#start(() => this.#order.afterWrites(prefix), signal, 'none');
     let after: string | undefined;
     do {
-      const outcome = await this.#client.read(callOf('listKeys', { prefix, after }));
-      const page = this.#resultOf<'listKeys'>(outcome);
+      const call = callOf('listKeys', { prefix, after });
+      const outcome = await this.#start(() => this.#client.read(call), signal, 'none');
+      const page = this.#results.of<'listKeys'>(outcome);
       const { clock } = this.#client.caller;
       const readMs = clock.monotonicMs();
       for (const [key, found] of page.items) {
+        if (signal?.aborted) throw this.#scopeOf(signal).reason;
         // The caller's loop may be slow.
         const ttlMs = found.ttlMs && found.ttlMs - Math.floor(clock.monotonicMs() - readMs);
         if (ttlMs === undefined || ttlMs > 0) yield entryOf(key, { ...found, ttlMs });
@@ -143,46 +159,86 @@ export class Keys {
     } while (after !== undefined);
   }
 
+  /**
+   * Yields the keys with the prefix, and then their changes. The value is undefined once a key is deleted or has expired. It
+   * may skip values that were replaced, but never goes back, and always reaches the latest. Aborting the signal or closing
+   * LogLog ends the loop, except that `AbortSignal.timeout()` throws DEADLINE.
+   */
+  async *watch<Kind = Value>(
+    prefix = '',
+    options: OptionsOf = {},
+  ): AsyncGenerator<KeyEntry<Kind> | GoneKey, void> {
+    checkKey(prefix, 'a prefix', 0);
+    checkOptions('keys.watch', options, keyOptionTypes.watch);
+    const { clock, closing } = this.#client.caller;
+    if (closing.aborted) throw failureOf('keyChanges', closing.reason);
+    const scope = new Scope(clock, 'keys.watch', options, this.#client.following);
+    try {
+      // The watch itself waits for the end of an outage.
+      await this.#start(() => this.#order.afterWrites(prefix), options.signal, 'none').catch(
+        (error: unknown) => outageIn(error) ?? Promise.reject(error),
+      );
+      const watch = new KeyWatch<Kind>(this.#client, this.#results, prefix, scope.signal);
+      for await (const change of watch.run()) {
+        if (scope.reason !== undefined) throw scope.reason;
+        yield change;
+      }
+    } catch (error) {
+      if (scope.reason === undefined) throw error;
+      if (scope.reason.code === 'DEADLINE') throw scope.reason;
+    } finally {
+      scope.end();
+    }
+  }
+
   #write<Name extends KeyWrite>(
     name: Name,
     request: RequestOf<Name> & { readonly key: string; readonly expect?: unknown },
+    { signal }: OptionsOf,
   ): Promise<Outcome> {
     // A write whose `expect` does not hold says nothing about the value.
     const derive = request.expect === undefined ? derivations[name] : undefined;
-    return this.#order.write(request.key, callOf(name, request), undefined, derive);
+    const write = (): Promise<Outcome> =>
+      this.#order.write(request.key, callOf(name, request), undefined, derive);
+    return this.#start(write, signal, 'unknown');
   }
 
-  /** Waits for the store to load, and writes nothing if it lacks keys. Every caller awaits the result directly, to keep its place. */
-  #enable(): Promise<void> {
-    if (this.#checking !== undefined) return this.#checking;
-    const checking = this.#client
-      .ready(callOf('getKey', { key: '' }))
-      .then((outcome) => void this.#known(outcome));
-    // These run right before the callers continue, so no later call overtakes those that have waited.
-    const settle = (isEnabled: boolean) => (): void => {
-      [this.#isEnabled, this.#checking] = [isEnabled, undefined];
+  /** Starts calls in their order, once the store has loaded. `outcome` is that of a call which is aborted after its start. */
+  #start<Result>(
+    call: () => Promise<Result>,
+    signal: AbortSignal | undefined,
+    outcome: 'none' | 'unknown',
+  ): Promise<Result> {
+    if (signal !== undefined) return this.#startAbortable(call, signal, outcome);
+    return this.#results.isEnabled ? call() : this.#results.enable().then(call);
+  }
+
+  async #startAbortable<Result>(
+    call: () => Promise<Result>,
+    signal: AbortSignal,
+    outcome: 'none' | 'unknown',
+  ): Promise<Result> {
+    const scope = this.#scopeOf(signal);
+    if (signal.aborted) throw scope.reason;
+    let hasStarted = false;
+    const unlessAborted = (): Promise<Result> => {
+      hasStarted = scope.reason === undefined;
+      return hasStarted ? call() : Promise.reject(scope.reason);
     };
-    checking.then(settle(true), settle(false));
-    return (this.#checking = checking);
+    try {
+      return await untilAborted(this.#start(unlessAborted, undefined, outcome), scope.signal);
+    } catch (error) {
+      throw hasStarted && error === scope.reason
+        ? withOutcome(error as LogLogError, outcome)
+        : error;
+    } finally {
+      scope.end();
+    }
   }
 
-  #resultOf<Name extends OperationName>(outcome: Outcome): ResultOf<Name> {
-    return resultOf<Name>(this.#known(outcome));
+  #scopeOf(signal: AbortSignal): Scope {
+    return new Scope(this.#client.caller.clock, 'the call of keys', { signal });
   }
-
-  #known(outcome: Outcome): Outcome {
-    if (!isUnknown(outcome)) return outcome;
-    // A restore can take the store back to an earlier version.
-    this.#isEnabled = false;
-    throw new LogLogError(
-      'PROTOCOL_VERSION',
-      `keys require a finalized upgrade to LogLog 0.9.0; ${finalizeAdvice}`,
-    );
-  }
-}
-
-function entryOf<Kind>(key: string, found: FoundKey): KeyEntry<Kind> {
-  return { key, value: decodeValue(found) as Kind, version: found.version, ttlMs: found.ttlMs };
 }
 
 function matched<Result extends object>(

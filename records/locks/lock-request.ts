@@ -8,6 +8,7 @@ import type { Deferred } from '../../common/call-scope.js';
 import { deferred, Scope } from '../../common/call-scope.js';
 import type { Timer } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
+import type { LockPresence } from './lock-presence.js';
 import { lockTopic } from './operations.js';
 import type { OperationName, RequestOf, ResultOf } from '../operations.js';
 import type { RecordClient } from '../service/record-client.js';
@@ -39,6 +40,7 @@ interface Ticket {
 export class LockRequest {
   readonly #client: RecordClient;
   readonly #turns: LocalTurns;
+  readonly #presence: LockPresence;
   readonly #name: string;
   readonly #leaseMs: number;
   #ticket: Ticket | undefined;
@@ -47,9 +49,16 @@ export class LockRequest {
   #holding: Scope | undefined;
   #expiry: Timer | undefined;
 
-  constructor(client: RecordClient, turns: LocalTurns, name: string, leaseMs: number) {
+  constructor(
+    client: RecordClient,
+    turns: LocalTurns,
+    presence: LockPresence,
+    name: string,
+    leaseMs: number,
+  ) {
     this.#client = client;
     this.#turns = turns;
+    this.#presence = presence;
     this.#name = name;
     this.#leaseMs = leaseMs;
   }
@@ -118,10 +127,12 @@ export class LockRequest {
     });
     this.#turns.set(this.#name, turn);
     this.#ticket = ticket;
+    this.#presence.add(ticket.fence);
     return earlier;
   }
 
   #leave(): void {
+    if (this.#ticket !== undefined) this.#presence.delete(this.#ticket.fence);
     this.#ticket?.left.resolve();
     this.#ticket = undefined;
   }

@@ -6,6 +6,8 @@ import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { RecordClient } from '../service/record-client.js';
+import type { LockProcess } from './lock-presence.js';
+import { LockPresence } from './lock-presence.js';
 import type { LocalTurns } from './lock-request.js';
 import { LockRequest } from './lock-request.js';
 import { nameBytesMax } from '../core/limits.js';
@@ -50,10 +52,12 @@ export class Locks {
   /** For `createBackend`. */
   readonly [internal]: RecordClient;
   readonly #turns: LocalTurns = new Map();
+  readonly #presence: LockPresence;
 
   /** Use the property `locks` of `open`. */
-  constructor(client: RecordClient) {
+  constructor(client: RecordClient, owner: LockProcess) {
     this[internal] = client;
+    this.#presence = new LockPresence(client, owner);
   }
 
   /**
@@ -89,7 +93,7 @@ export class Locks {
     try {
       if (waiting.reason !== undefined) throw waiting.reason;
       const leaseMs = options.leaseMs ?? leaseMsDefault;
-      const request = new LockRequest(this[internal], this.#turns, name, leaseMs);
+      const request = new LockRequest(this[internal], this.#turns, this.#presence, name, leaseMs);
       return await this.#run(request, options, waiting.signal, (held) =>
         callback(held && { name, mode: 'exclusive', ...held }),
       );

@@ -101,6 +101,11 @@ export function requestIn(payload: Buffer): Request {
   }
 }
 
+/** The topic of a watch of keys. The name of a queue or lock cannot contain a lone surrogate. */
+export function feedTopic(prefix: string): string {
+  return `\ud800 ${prefix}`;
+}
+
 export function isPending(outcome: Outcome): boolean {
   return outcome.refused === undefined && Object(outcome.value).isPending === true;
 }

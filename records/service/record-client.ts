@@ -51,14 +51,16 @@ export class RecordClient {
   readonly locks: Session;
   readonly lockRenewals: Session;
   readonly keys: Session;
+  readonly keyUpdates: Session;
   readonly presence: Presence;
   readonly running = new RunningWork();
   readonly #scope: Scope;
   readonly #endpoint: Endpoint;
   readonly #waits: Waits;
   readonly #logger: Logger | undefined;
+  #following: Scope | undefined;
   #readings: Reading[] = [];
-  /** Batches of reads that are being collected or are in flight, and waits for the store to load. */
+  /** Batches of reads that are being collected or are in flight, waits for the store to load, and updates of keys. */
   #reads = 0;
   #warnedMs = -Infinity;
   #hasReportedJobs = false;
@@ -76,6 +78,7 @@ export class RecordClient {
     this.locks = new Session(endpoint, { timeoutMs: holdMs });
     this.lockRenewals = new Session(endpoint, { timeoutMs: holdMs, isUrgent: true });
     this.keys = new Session(endpoint, { timeoutMs: holdMs });
+    this.keyUpdates = new Session(endpoint, { timeoutMs: holdMs });
     this.#waits = new Waits(endpoint);
     const id = random.bytes(12).toString('base64url');
     this.presence = new Presence(clock, id, (attendance) => endpoint.announce(attendance));
@@ -102,6 +105,24 @@ export class RecordClient {
       this.#reads += 1;
       this.caller.clock.soon(this.#readAll);
     });
+  }
+
+  /** The signal of the watches of keys. It is aborted by `close`, and by `endFollowers`. */
+  get following(): AbortSignal {
+    const { clock, closing } = this.caller;
+    return (this.#following ??= new Scope(clock, 'the watches', {}, closing)).signal;
+  }
+
+  /** A watch may be feeding a response, which would keep a server from closing. Later watches are not affected. */
+  endFollowers(): void {
+    this.#following?.abort(new LogLogError('CLOSED', 'the process is shutting down'));
+    this.#following = undefined;
+  }
+
+  /** Makes `drain` wait for a call that consists of several steps. */
+  async whileBusy(work: Promise<void>): Promise<void> {
+    this.#reads += 1;
+    await work.finally(() => (this.#reads -= 1));
   }
 
   /** Returns the first outcome that is not pending, or undefined when the signal is aborted. */

@@ -1,6 +1,7 @@
 /**
  * Orders the reads and writes of one session on one key or BullMQ connection. A read waits for the writes before it. A
  * write takes its place in the session at once, which keeps the order of all writes, and is sent after the reads before it.
+ * An update is a read and a conditional write that no other call on its name may come between.
  */
 import type { CallTurn } from '../../host/call-order.js';
 import { CallOrder } from '../../host/call-order.js';
@@ -28,7 +29,9 @@ interface LastWrite {
 export class RecordOrder {
   readonly #session: Session;
   readonly #reader: Reader;
-  readonly #order = new CallOrder<'read' | 'write', LastWrite>((one, other) => one !== other);
+  readonly #order = new CallOrder<'read' | 'write' | 'update', LastWrite>(
+    (one, other) => one !== other,
+  );
 
   constructor(session: Session, reader: Reader) {
     this.#session = session;
@@ -47,6 +50,11 @@ export class RecordOrder {
     // A write that has been sent may already have been overwritten by another process.
     if (last?.batches !== this.#session.batches) return this.#readInTurn(name, call);
     return this.#derived(last, name, call);
+  }
+
+  /** Consecutive updates share a turn. Their writes need another session, because later writes of this one wait for them. */
+  joinUpdates(name: string): CallTurn {
+    return this.#order.join(name, 'update');
   }
 
   /** Resolves when the writes so far to the names with the prefix have settled. */

@@ -12,7 +12,7 @@ import { Machine } from '../../machine/machine.js';
 import { LogLogError } from '../../proto/errors.js';
 import { withTimes } from '../command.js';
 import type { Applied } from '../machine.js';
-import { applyCommand, machineName, perform } from '../machine.js';
+import { applyCommand, machineName } from '../machine.js';
 import type { Claim } from '../jobs/state/claiming.js';
 import { nextSweepMs } from '../core/expiry.js';
 import type { NotYet } from '../core/operation.js';
@@ -24,6 +24,9 @@ import { withData } from '../jobs/state/reads.js';
 import type { Outcome } from '../core/refusal.js';
 import { Transaction } from '../core/transaction.js';
 import { fourthVersion, jobsVersions } from '../core/versions.js';
+import { KeyFeeds } from './key-feeds.js';
+import type { Reader } from './queries.js';
+import { readerOf } from './queries.js';
 import type { Wait, WriteReply } from './protocol.js';
 import { isPending, isUnknown, waitMsMax } from './protocol.js';
 import { FullLog } from '../../host/full-log.js';
@@ -89,6 +92,7 @@ interface ReplicaParts extends UpkeepParts {
   readonly topics: Topics;
   readonly leases: RunningLeases;
   readonly steady: SteadyTime;
+  readonly feeds: KeyFeeds;
 }
 
 export class RecordReplica {
@@ -96,6 +100,7 @@ export class RecordReplica {
   readonly watches: Watches;
   readonly #parts: ReplicaParts;
   readonly #clock: Clock;
+  readonly #perform: Reader;
   readonly #fullLog: FullLog;
   readonly #upkeep: Upkeep;
   readonly #scope: Scope;
@@ -105,12 +110,14 @@ export class RecordReplica {
     { privateSinceMs, versions = jobsVersions, ...options }: ReplicaOptions,
     signal: AbortSignal,
   ): Promise<RecordReplica> {
-    const { clock } = client.environment;
+    const { clock, random } = client.environment;
     const topics = new Topics(clock);
     const time = new LogTime(clock);
     const steady = new SteadyTime(clock);
     const leases = new RunningLeases();
+    const feeds = new KeyFeeds(clock, topics, () => random.bytes(12).toString('base64url'));
     const onRebuilt = (): void => {
+      feeds.clear();
       leases.reset();
       steady.reset();
       topics.notifyAll();
@@ -149,19 +156,19 @@ export class RecordReplica {
         steady.applied(applied.root);
         leases.changed(applied.topics);
         topics.notify(applied.topics);
+        feeds.changed(applied.changedKeys);
         return applied;
       },
     });
+    const derived = { topics, time, steady, leases, feeds };
     const replica = new RecordReplica({
       machine,
       client,
       versions,
-      topics,
-      time,
-      steady,
-      leases,
       logger,
+      ...derived,
     });
+
     // This may be the first read of the store. If it finds damage, the machine rebuilds that.
     await replica.#resumeClocks(privateSinceMs).catch(() => undefined);
     const upgraded = replica.#upgrade();
@@ -170,21 +177,27 @@ export class RecordReplica {
   }
 
   private constructor(parts: ReplicaParts) {
-    const { machine, client, topics } = parts;
+    const { machine, client, topics, feeds } = parts;
     const { clock } = client.environment;
     this.machine = machine;
     this.#parts = parts;
     this.#clock = clock;
+    this.#perform = readerOf(feeds);
     this.#fullLog = new FullLog(client);
     this.watches = new Watches({
       clock,
       topics,
       isRebuilding: () => machine[internal].isRebuilding(),
       reading: () => this.reading(),
+      perform: this.#perform,
       barrier: () => machine.barrier(attempt),
     });
     this.#scope = new Scope(clock, 'the replica', {});
-    this.#upkeep = new Upkeep(parts, { dueMs: () => this.#dueMs, run: () => this.#sweep() });
+    this.#upkeep = new Upkeep(parts, {
+      dueMs: () => this.#dueMs,
+      isUrgent: () => feeds.awaitsExpiry,
+      run: () => this.#sweep(),
+    });
   }
 
   async write(command: Buffer, demand: SpaceDemand | undefined): Promise<WriteReply> {
@@ -205,7 +218,7 @@ export class RecordReplica {
 
   async read(calls: readonly Call[]): Promise<Outcome[]> {
     await this.machine.barrier(attempt);
-    const outcomes = performAll(this.reading(), calls);
+    const outcomes = this.#performAll(this.reading(), calls);
     // An application may use a new operation right after it has finalized the upgrade.
     if (outcomes.some(isUnknown) && (await this.#tryUpgrade())) return this.read(calls);
     // A key has expired, but the log does not say so yet (keys/operations.ts), or a slow clock may hide that it has.
@@ -214,11 +227,11 @@ export class RecordReplica {
       keyReads.has(calls[index]?.[0]);
     if (!outcomes.some(needsTime)) return outcomes;
     const written = await this.#fullLog.unlessFull(() => this.write(sweepCommand, undefined));
-    if (written !== undefined) return performAll(this.reading(0), calls);
+    if (written !== undefined) return this.#performAll(this.reading(0), calls);
     // Nothing can be written, so the estimate decides.
     const estimated = this.reading();
     estimated.trustsEstimate = true;
-    return performAll(estimated, calls);
+    return this.#performAll(estimated, calls);
   }
 
   /** Looks at this replica only. After a wait in vain, a barrier confirms that it still follows the log. */
@@ -226,7 +239,7 @@ export class RecordReplica {
     const endMs = this.#clock.monotonicMs() + Math.min(timeoutMs, waitMsMax);
     for (;;) {
       if (this.machine[internal].isRebuilding()) await this.machine.barrier(attempt);
-      const outcome = perform(this.reading(), call);
+      const outcome = this.#perform(this.reading(), call);
       if (!isPending(outcome) || signal?.aborted) return outcome;
       const leftMs = endMs - this.#clock.monotonicMs();
       if (leftMs <= 0) {
@@ -243,6 +256,7 @@ export class RecordReplica {
     this.#upkeep.close();
     this.#parts.topics.notifyAll();
     this.watches.close();
+    this.#parts.feeds.clear();
     await this.machine.close();
   }
 
@@ -336,7 +350,7 @@ export class RecordReplica {
     if (lastMs > 0 && term < this.machine[internal].term()) return 0;
     const tickMs = this.#parts.leases.existIn(transaction) ? lastMs + leaseTickMs : Infinity;
     const { timeMs, steadyMs } = this.reading();
-    const sweepMs = nextSweepMs(transaction) + sweepDelayMs;
+    const sweepMs = nextSweepMs(transaction) + (this.#parts.feeds.awaitsExpiry ? 0 : sweepDelayMs);
     return Math.min(tickMs, sweepMs - (steadyMs - timeMs));
   }
 
@@ -344,14 +358,14 @@ export class RecordReplica {
     while (this.#dueMs <= this.#parts.time.nowMs) await this.write(sweepCommand, undefined);
     return true;
   }
-}
 
-/** Stops when the outcomes fill a reply. */
-function performAll(transaction: Transaction, calls: readonly Call[]): Outcome[] {
-  const outcomes: Outcome[] = [];
-  for (const call of calls) {
-    outcomes.push(perform(transaction, call));
-    if (transaction.isSpent) break;
+  /** Stops when the outcomes fill a reply. */
+  #performAll(transaction: Transaction, calls: readonly Call[]): Outcome[] {
+    const outcomes: Outcome[] = [];
+    for (const call of calls) {
+      outcomes.push(this.#perform(transaction, call));
+      if (transaction.isSpent) break;
+    }
+    return outcomes;
   }
-  return outcomes;
 }

@@ -59,17 +59,17 @@ function busiestFirst(a: RankedQueue, b: RankedQueue): number {
 }
 
 function rankedQueue(transaction: Transaction, name: string): RankedQueue {
+  const summary = queueSummary(transaction, name);
+  const { completed = 0, failed = 0, ...others } = summary.counts;
+  const unfinished = Object.values(others).reduce((sum, count) => sum + count, 0);
+  return { summary, unfinished, finished: completed + failed };
+}
+
+export function queueSummary(transaction: Transaction, name: string): QueueSummary {
   const queue = new Queues(transaction).get(name);
-  const counts: Record<string, number> = {};
-  let [unfinished, finished] = [0, 0];
-  for (const state of jobStates) {
-    const count = (counts[state] = queue.count(state));
-    if (state === 'completed' || state === 'failed') finished += count;
-    else unfinished += count;
-  }
-  const waitMs = unfinished === 0 ? 0 : oldestWaitMs(queue);
-  const summary = { name, paused: queue.isPaused, counts, oldestWaitMs: waitMs };
-  return { summary, unfinished, finished };
+  const counts = Object.fromEntries(jobStates.map((state) => [state, queue.count(state)]));
+  const hasDue = counts['waiting'] || counts['prioritized'] || counts['delayed'];
+  return { name, paused: queue.isPaused, counts, oldestWaitMs: hasDue ? oldestWaitMs(queue) : 0 };
 }
 
 /** The requests of a lock are adjacent, and the first live one holds it. Expired ones stay until a command removes them. */

@@ -6,13 +6,13 @@ import { deferred } from '../../common/call-scope.js';
 import type { Clock, Timer } from '../../common/clock.js';
 import type { Topics } from '../../host/topics.js';
 import { LogLogError } from '../../proto/errors.js';
-import { perform } from '../machine.js';
 import type { NotYet } from '../core/operation.js';
 import type { Call } from '../operations.js';
 import type { Outcome } from '../core/refusal.js';
 import type { Transaction } from '../core/transaction.js';
 import type { KeyedWait, WatchReply, WatchRequest } from './protocol.js';
 import { isPending, waitMsMax } from './protocol.js';
+import type { Reader } from './queries.js';
 
 /** A watch that has not been polled for this long is forgotten. */
 const silenceMsMax = 3 * waitMsMax;
@@ -29,6 +29,7 @@ export interface WatchParts {
   readonly isRebuilding: () => boolean;
   /** Throws once the replica is closed. */
   readonly reading: () => Transaction;
+  readonly perform: Reader;
   /** Rejects unless the replica follows the log. */
   readonly barrier: () => Promise<unknown>;
 }
@@ -123,7 +124,7 @@ export class Watches {
       if (transaction.isSpent) break;
       watch.changed.delete(waiting);
       transaction.spend();
-      const outcome = perform(transaction, waiting.call);
+      const outcome = this.#parts.perform(transaction, waiting.call);
       if (!isPending(outcome) || waiting.isOverLimit) {
         ended.push([waiting.key, outcome]);
         this.#remove(watch, waiting.key);

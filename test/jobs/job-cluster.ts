@@ -37,7 +37,7 @@ export class JobProcess {
     this.name = name;
     this.clock = clock;
     this.jobs = new RecordClient(client, undefined, host?.relay);
-    this.locks = new Locks(this.jobs);
+    this.locks = new Locks(this.jobs, { host: 'host', pid: 1, program: name });
     this.keys = new Keys(this.jobs);
   }
 

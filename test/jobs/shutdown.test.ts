@@ -12,7 +12,11 @@ async function signalledDuringJob() {
   const jobs = await JobCluster.start(firstSeed);
   const warnings: unknown[] = [];
   const logger = { ...quiet, warn: (...warning: unknown[]) => void warnings.push(warning) };
-  const opened = openRecords(jobs.cluster.client(), logger);
+  const opened = openRecords(jobs.cluster.client(), logger, {
+    host: 'host',
+    pid: 1,
+    program: 'test',
+  });
   const client = opened.locks[internal];
   const connection = new OrderedConnection(client, client.workers);
   const worker = new Backend(connection, 'work', { lockDuration: 600_000 }, true);

@@ -79,7 +79,7 @@ t.test('Prometheus accepts metrics, alerts and dashboard', { skip }, async (t) =
   await (await streams.consume('billing', { prefix: 'orders/', from: 'now' }, () => {})).close();
   const jobsClient = cluster.node('n2').client();
   new RecordHost(streams[internal].service().host);
-  const jobs = openRecords(jobsClient, quiet);
+  const jobs = openRecords(jobsClient, quiet, { host: 'host', pid: 1, program: 'test' });
   t.teardown(() => jobs.close());
   const backend = await createBackend(jobs);
   const queue = new Queue('emails', { connection: {} }, backend as never);

@@ -75,9 +75,12 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   ],
   [
     /^cli\//,
-    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|embed\/(machines|salvage|salvage\/stored-state|directory\/connect)|index)\.ts$)/,
+    /^((cli|console|client|proto|common)\/|(server\/index|streams\/entry-decoder|records\/inspector|embed\/(machines|salvage|salvage\/stored-state|directory\/connect)|index)\.ts$)/,
   ],
-  [/^console\//, /^((proto|common|client|streams|console\/backend)\/|server\/index\.ts$)/],
+  [
+    /^console\//,
+    /^((proto|common|client|streams|console\/backend)\/|(server\/index|records\/inspector)\.ts$)/,
+  ],
   // Not only server/index.ts: a process or thread that runs no node must not load one.
   [/^embed\//, /^(proto|common|client|machine|host|streams|records|embed|server)\//],
   [/^index\.ts$/, /^(proto|common|server|client|machine|host|streams|records|embed)\//],

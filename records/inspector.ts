@@ -1,0 +1,284 @@
+/**
+ * What the command line and the console see of keys, locks and jobs, and the repairs of jobs. It needs no BullMQ, and
+ * never creates the machine in a log that does not have it.
+ */
+import { sleep } from '../common/call-scope.js';
+import type { Client } from '../client/client.js';
+import { LogLogError } from '../proto/errors.js';
+import type { QueueSummary } from '../proto/job-summary.js';
+import { tombstoneOf } from '../proto/protective-cursors.js';
+import type { JobState } from './core/store-keys.js';
+import { jobStates } from './core/store-keys.js';
+import type { JobWithData } from './jobs/state/reads.js';
+import { checkKey } from './keys/key-arguments.js';
+import { Keys } from './keys/keys.js';
+import type { FoundKey } from './keys/operations.js';
+import type { LockProcess } from './locks/lock-presence.js';
+import { listingDelayMs, processesByFence } from './locks/lock-presence.js';
+import { machineName } from './machine.js';
+import type { OperationName, RequestOf, ResultOf } from './operations.js';
+import type { JobRow, Listing, LockRequestRow, LockRow } from './service/listings.js';
+import { jobRow } from './service/listings.js';
+import { isUnknown } from './service/protocol.js';
+import type { QueryName, QueryRequest, QueryResult } from './service/queries.js';
+import { callOf, RecordClient, resultOf } from './service/record-client.js';
+
+export type { JobRow, JobState, Listing, LockProcess };
+export { jobStates };
+
+const shownLogRowsMax = 100;
+const removedPerCommandMax = 1000;
+
+export interface KeyRow extends FoundKey {
+  readonly key: string;
+  readonly bytes: number;
+}
+
+export interface LockRequester extends LockRequestRow {
+  /** Undefined if the process has exited, or runs a release before 0.10.0. */
+  readonly process: LockProcess | undefined;
+}
+
+export type HeldLock = LockRow<LockRequester>;
+
+export interface JobDetails extends JobRow {
+  readonly queue: string;
+  /** JSON, like `options`, `progress` and `returnValue`. */
+  readonly data: string;
+  readonly options: string;
+  readonly progress: string | undefined;
+  readonly returnValue: string | undefined;
+  readonly attemptsMax: number;
+  readonly processedBy: string | undefined;
+  readonly parent: { readonly queue: string; readonly id: string } | undefined;
+  readonly children: number;
+  /** One for each failed attempt, the latest last. */
+  readonly stacktrace: readonly string[];
+  /** The last rows of `logCount`. */
+  readonly logs: readonly string[];
+  readonly logCount: number;
+}
+
+export class Inspector {
+  readonly keys: Keys;
+  readonly #client: Client;
+  readonly #records: RecordClient;
+  #isReady = false;
+
+  /** The client must outlive it. */
+  constructor(client: Client) {
+    this.#client = client;
+    this.#records = new RecordClient(client);
+    this.keys = new Keys(this.#records);
+  }
+
+  /** Whether the log has keys, locks or jobs at all. If so, it waits for their store to load. */
+  async hasRecords(): Promise<boolean> {
+    if (this.#isReady) return true;
+    const name = `machine/${machineName}`;
+    const exists = async (cursor: string): Promise<boolean> =>
+      (await this.#client.cursor(cursor).position()) !== undefined;
+    if (!(await exists(name)) && !(await exists(tombstoneOf(name)))) return false;
+    await this.#records.ready();
+    return (this.#isReady = true);
+  }
+
+  /** The rows include the values, which may be secret. */
+  async listKeys(prefix: string, after?: string): Promise<Listing<KeyRow>> {
+    checkKey(prefix, 'a prefix', 0);
+    if (!(await this.hasRecords())) return { items: [] };
+    const outcome = await this.#records.read(callOf('listKeys', { prefix, after }));
+    // The machine has a version without keys.
+    if (isUnknown(outcome)) return { items: [] };
+    const page = resultOf<'listKeys'>(outcome);
+    return { items: page.items.map(([key, found]) => keyRow(key, found)), after: page.after };
+  }
+
+  async key(key: string): Promise<KeyRow | undefined> {
+    checkKey(key);
+    if (!(await this.hasRecords())) return undefined;
+    const outcome = await this.#records.read(callOf('getKey', { key }));
+    const found = isUnknown(outcome) ? null : resultOf<'getKey'>(outcome);
+    return found === null ? undefined : keyRow(key, found);
+  }
+
+  /** The names include BullMQ's prefix, as in `bull:mail`. */
+  listQueues(prefix = '', after?: string): Promise<Listing<QueueSummary>> {
+    return this.#list('listQueues', { prefix, after });
+  }
+
+  async queue(name: string): Promise<QueueSummary | undefined> {
+    const [first] = (await this.listQueues(name)).items;
+    return first?.name === name ? first : undefined;
+  }
+
+  listJobs(queue: string, state: JobState, after?: string): Promise<Listing<JobRow>> {
+    return this.#list('listJobs', { queue, state, after });
+  }
+
+  async job(queue: string, id: string): Promise<JobDetails | undefined> {
+    if (!(await this.hasRecords())) return undefined;
+    const attached = <Kind>(kind: Kind): { attachment: { id: string; kind: Kind } } => ({
+      attachment: { id, kind },
+    });
+    const children = (['unprocessed', 'processed', 'ignored', 'failed'] as const).map(attached);
+    const lastRows = { of: attached('logs' as const), start: 0, end: shownLogRowsMax - 1 };
+    const [found, counts, logs] = await Promise.all([
+      this.#read('job', { queue, id }),
+      this.#read('count', { queue, of: children }),
+      this.#read('page', { queue, ...lastRows, isReversed: true }),
+    ]);
+    if (found === null) return undefined;
+    return {
+      queue,
+      ...detailsOf(found),
+      children: counts.reduce((sum, count) => sum + count, 0),
+      logs: logs.items.map((row) => String(JSON.parse(row))).reverse(),
+      logCount: logs.total,
+    };
+  }
+
+  async listLocks(prefix = '', after?: string): Promise<Listing<HeldLock>> {
+    const page = await this.#list('listLocks', { prefix, after });
+    if (page.items.length === 0) return { items: [], after: page.after };
+    const requests = page.items.flatMap(({ holder, waiters }) => [holder, ...waiters]);
+    let processes = processesByFence(await this.#records.clientLines());
+    if (!requests.every(({ fence }) => processes.has(fence))) {
+      const { clock, closing } = this.#records.caller;
+      await sleep(clock, 2.5 * listingDelayMs, closing);
+      processes = new Map([...processes, ...processesByFence(await this.#records.clientLines())]);
+    }
+    const named = (request: LockRequestRow): LockRequester => ({
+      ...request,
+      process: processes.get(request.fence),
+    });
+    const items = page.items.map((lock) => ({
+      ...lock,
+      holder: named(lock.holder),
+      waiters: lock.waiters.map(named),
+    }));
+    return { items, after: page.after };
+  }
+
+  /** Like BullMQ's `job.retry()`. Rejects with CONDITION_FAILED if the job is no longer in `state`. */
+  async retryJob(job: JobDetails, state: 'failed' | 'completed'): Promise<void> {
+    const lifo = Boolean(optionsOf(job)['lifo']);
+    await this.#write('retryFinished', { queue: job.queue, id: job.id, state, lifo });
+  }
+
+  /** Retries the jobs that had failed by `beforeMs`, so that it ends even if they fail again. */
+  async retryFailedJobs(queue: string, beforeMs: number): Promise<void> {
+    const request = { queue, state: 'failed', beforeMs } as const;
+    while (!(await this.#write('retryAllFinished', request)).isDone);
+  }
+
+  /** Removes its descendants too. Rejects with CONDITION_FAILED if one of them is running, or it is a scheduler's next job. */
+  async removeJob(queue: string, id: string): Promise<void> {
+    for (;;) {
+      const { isDone, isLocked } = await this.#write('remove', { queue, id, withChildren: true });
+      if (isLocked) throw conflict('the job or one of its children is running; wait for it to end');
+      if (isDone) return;
+    }
+  }
+
+  /** Like BullMQ's `queue.clean()`, it skips running jobs and the next job of a scheduler. Resolves with the number removed. */
+  async removeJobs(queue: string, state: JobState, beforeMs: number): Promise<number> {
+    const request = { queue, state, beforeMs, limit: removedPerCommandMax };
+    for (let [count, after]: [number, string | undefined] = [0, undefined]; ;) {
+      const cleaned: ResultOf<'clean'> = await this.#write('clean', { ...request, after });
+      count += cleaned.ids.length;
+      if (cleaned.after === undefined && cleaned.ids.length < request.limit) return count;
+      after = cleaned.after ?? after;
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#records.close(1);
+  }
+
+  async #list<Name extends Exclude<QueryName, 'keyChanges'>>(
+    name: Name,
+    request: QueryRequest<Name>,
+  ): Promise<QueryResult<Name> | Listing<never>> {
+    if (!(await this.hasRecords())) return { items: [] };
+    const outcome = await this.#records.read([name, request]);
+    if (!isUnknown(outcome)) return resultOf(outcome) as QueryResult<Name>;
+    throw new LogLogError(
+      'PROTOCOL_VERSION',
+      'listing queues, jobs and locks requires LogLog 0.10.0 on the nodes; upgrade them, or the application',
+    );
+  }
+
+  async #read<Name extends OperationName>(
+    name: Name,
+    request: RequestOf<Name>,
+  ): Promise<ResultOf<Name>> {
+    return resultOf<Name>(await this.#records.read(callOf(name, request)));
+  }
+
+  async #write<Name extends OperationName>(
+    name: Name,
+    request: RequestOf<Name>,
+  ): Promise<ResultOf<Name>> {
+    const outcome = await this.#records.producers.send(callOf(name, request));
+    if (outcome.refused === 'scheduled')
+      throw conflict('the job is the next one of a scheduler; call queue.removeJobScheduler()');
+    if (outcome.refused === 'missingJob' || outcome.refused === 'wrongState')
+      throw conflict('another process has just changed the job; look at it again');
+    return resultOf<Name>(outcome);
+  }
+}
+
+/** The items of all pages. */
+export async function* itemsOf<Item>(
+  pageAfter: (after: string | undefined) => Promise<Listing<Item>>,
+): AsyncGenerator<Item, void> {
+  let after: string | undefined;
+  do {
+    const page = await pageAfter(after);
+    yield* page.items;
+    after = page.after;
+  } while (after !== undefined);
+}
+
+function keyRow(key: string, found: FoundKey): KeyRow {
+  const { json, base64 = '' } = found;
+  const bytes = json === undefined ? Buffer.byteLength(base64, 'base64') : Buffer.byteLength(json);
+  return { key, ...found, bytes };
+}
+
+function detailsOf({
+  job,
+  data,
+}: JobWithData): Omit<JobDetails, 'queue' | 'children' | 'logs' | 'logCount'> {
+  const { options, progress, returnValue, processedBy, parent } = job;
+  const traces = parsedOrNull(job.stacktrace ?? '');
+  return {
+    ...jobRow(job),
+    attemptsMax: Number(optionsOf(job)['attempts']) || 1,
+    processedBy,
+    parent: parent && { queue: parent.queue, id: parent.id },
+    data,
+    options,
+    progress,
+    returnValue,
+    stacktrace: Array.isArray(traces) ? traces.map(String) : [],
+  };
+}
+
+function optionsOf({ options }: { readonly options: string }): Record<string, unknown> {
+  return Object(parsedOrNull(options)) as Record<string, unknown>;
+}
+
+/** The machine stores these fields without interpreting them. */
+function parsedOrNull(json: string): unknown {
+  try {
+    return JSON.parse(json);
+  } catch {
+    return null;
+  }
+}
+
+function conflict(message: string): LogLogError {
+  return new LogLogError('CONDITION_FAILED', message);
+}

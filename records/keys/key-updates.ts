@@ -1,0 +1,153 @@
+/**
+ * Atomic updates of keys, by compare and set. The updates of one key that a process has waiting form a round: one read, their
+ * functions in the order of the calls, and one conditional write. If another process has written meanwhile, the round is
+ * repeated after a random pause, together with the updates that have arrived since.
+ */
+import { types } from 'node:util';
+import { Backoff, sleep } from '../../common/call-scope.js';
+import type { CallTurn } from '../../host/call-order.js';
+import { LogLogError, withOutcome } from '../../proto/errors.js';
+import { failureOf, outageIn } from '../service/failures.js';
+import type { RecordClient } from '../service/record-client.js';
+import { callOf } from '../service/record-client.js';
+import { decodeValue, encodeValue } from './key-arguments.js';
+import type { KeyResults } from './key-results.js';
+import type { EncodedValue, FoundKey } from './operations.js';
+
+/** An update fails when other processes have won every round for this long. */
+export const contentionMsMax = 20_000;
+const pauseMsMax = 250;
+
+export interface Update {
+  readonly change: (value: unknown) => unknown;
+  readonly ttlMs: number | undefined;
+  readonly signal: AbortSignal | undefined;
+}
+
+interface Waiting extends Update {
+  /** Monotonic; set when it first loses a round. */
+  lostAtMs?: number;
+  readonly resolve: (value: unknown) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+type Attempt = { readonly value: EncodedValue } | { readonly error: unknown };
+
+export class KeyUpdates {
+  readonly #client: RecordClient;
+  readonly #results: KeyResults;
+  /** By the turn that they share, in the order of the calls. */
+  readonly #waiting = new Map<CallTurn, Waiting[]>();
+
+  constructor(client: RecordClient, results: KeyResults) {
+    this.#client = client;
+    this.#results = results;
+  }
+
+  /** Resolves with the value that the update has stored, and leaves `turn`. */
+  add(key: string, turn: CallTurn, update: Update): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const waiting = this.#waiting.get(turn) ?? [];
+      this.#waiting.set(turn, waiting);
+      if (waiting.push({ ...update, resolve, reject }) === 1)
+        void this.#client.whileBusy(this.#runAll(key, turn, waiting));
+    });
+  }
+
+  async #runAll(key: string, turn: CallTurn, waiting: Waiting[]): Promise<void> {
+    const { clock, random, closing } = this.#client.caller;
+    const backoff = new Backoff(random, pauseMsMax);
+    while (waiting.length > 0) {
+      let round: Waiting[] = [];
+      try {
+        if (turn.blocked !== undefined) await turn.blocked;
+        if (turn.failure !== undefined) throw turn.failure;
+        // The calls of this turn of the event loop join the round. A later one must not rely on an earlier read.
+        await new Promise<void>((resolve) => clock.soon(resolve));
+        const count = waiting.length;
+        const read = await this.#client.read(callOf('getKey', { key }));
+        round = waiting.slice(0, count);
+        if (await this.#runRound(key, this.#results.of<'getKey'>(read), round)) {
+          for (const _ of waiting.splice(0, count)) turn.leave();
+          backoff.reset();
+        } else {
+          round = [];
+          await sleep(clock, backoff.next(), closing);
+          this.#giveUp(turn, waiting, count);
+        }
+      } catch (error) {
+        const failure = failureOf('setKey', error);
+        // Only an outage or the end of the client fails those that came too late for the round.
+        const count = round.length === 0 || outageIn(failure) ? waiting.length : round.length;
+        waiting.splice(0, count).forEach(({ reject }, index) => {
+          reject(index < round.length ? failure : withOutcome(failure, 'none'));
+          turn.leave(outageIn(failure));
+        });
+      }
+    }
+    this.#waiting.delete(turn);
+  }
+
+  /** Settles the updates and returns true, unless another process has written first. */
+  async #runRound(
+    key: string,
+    found: FoundKey | null,
+    round: readonly Waiting[],
+  ): Promise<boolean> {
+    let value: EncodedValue | undefined = found ?? undefined;
+    let ttlMs: number | undefined;
+    const attempts = round.map((update) => {
+      const attempt = attemptOf(update, value);
+      if ('value' in attempt) [value, ttlMs] = [attempt.value, ttlMs ?? update.ttlMs];
+      return attempt;
+    });
+    const hasEnd = found?.ttlMs !== undefined;
+    const { json, base64 }: EncodedValue = value ?? {};
+    const isSame = json === found?.json && base64 === found?.base64;
+    if (!isSame || (!hasEnd && ttlMs !== undefined)) {
+      const request = { key, json, base64, ttlMs, expect: found?.version ?? null };
+      const call = callOf(hasEnd ? 'setKeyValue' : 'setKey', request);
+      const outcome = await this.#client.keyUpdates.send(call);
+      if (hasEnd) this.#results.checkKeepsTtl(outcome, 'updating a key that expires');
+      if ('actual' in this.#results.of<'setKey'>(outcome)) return false;
+    }
+    attempts.forEach((attempt, index) => {
+      if ('value' in attempt) round[index]?.resolve(decodeValue(attempt.value));
+      else round[index]?.reject(attempt.error);
+    });
+    return true;
+  }
+
+  /** After a lost round of the first `count` updates. */
+  #giveUp(turn: CallTurn, waiting: Waiting[], count: number): void {
+    const nowMs = this.#client.caller.awake.nowMs();
+    for (const update of waiting.slice(0, count)) update.lostAtMs ??= nowMs;
+    const late = waiting.filter(({ lostAtMs = nowMs }) => nowMs - lostAtMs >= contentionMsMax);
+    const message = `keys.update changed nothing, because other processes kept writing the key for ${contentionMsMax / 1000} s; spread the writes over several keys, or hold a lock around them`;
+    for (const { reject } of waiting.splice(0, late.length)) {
+      reject(new LogLogError('CONDITION_FAILED', message));
+      turn.leave();
+    }
+  }
+}
+
+/** Each function gets a copy of its own, so one that changes its argument and then throws affects no other. */
+function attemptOf({ change, signal }: Update, before: EncodedValue | undefined): Attempt {
+  try {
+    signal?.throwIfAborted();
+    const after = change(before && decodeValue(before));
+    if (types.isPromise(after)) {
+      after.catch(() => undefined);
+      throw invalid('must not be async, because it may run again; await what it needs first');
+    }
+    if (after === undefined)
+      throw invalid('returned undefined; return the new value, or call keys.delete');
+    return { value: encodeValue(after) };
+  } catch (error) {
+    return { error };
+  }
+}
+
+function invalid(problem: string): LogLogError {
+  return new LogLogError('INVALID_ARGUMENT', `the function of keys.update ${problem}`);
+}
