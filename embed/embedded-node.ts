@@ -22,6 +22,7 @@ import { clientOf } from './directory/connect.js';
 import type { NodeFacts } from './link/link.js';
 import { grow } from './grow.js';
 import { localClientOptions, transportAs } from './local-client.js';
+import { evictingCommand } from './directory/stopped.js';
 import { processWarnings } from './process-warnings.js';
 import { checkNotInNodeThread } from './thread/worker-thread.js';
 
@@ -145,9 +146,11 @@ export class Node extends EventEmitter<NodeEvents> {
     const onEvent = (event: NodeEvent) => {
       if (node !== undefined) node.#tell(event);
     };
-    const server = await (options?.thread === false
-      ? ServerNode.start(options, onEvent)
-      : startNodeThread(options, onEvent));
+    const server = await evictingCommand(options?.directory, async () =>
+      options?.thread === false
+        ? ServerNode.start(options, onEvent)
+        : startNodeThread(options, onEvent),
+    );
     const { service, failed } = server;
     const { tls, directory, peers } = options;
     const logger = options.logger && isolatedLogger(options.logger);

@@ -7,6 +7,7 @@ import type { Client } from '../client/client.js';
 import { LogLogError } from '../proto/errors.js';
 import type { QueueSummary } from '../proto/job-summary.js';
 import { tombstoneOf } from '../proto/protective-cursors.js';
+import { valueBytesMax } from './core/limits.js';
 import type { JobState } from './core/store-keys.js';
 import { jobStates } from './core/store-keys.js';
 import type { JobWithData } from './jobs/state/reads.js';
@@ -24,7 +25,7 @@ import type { QueryName, QueryRequest, QueryResult } from './service/queries.js'
 import { callOf, RecordClient, resultOf } from './service/record-client.js';
 
 export type { JobRow, JobState, Listing, LockProcess };
-export { jobStates };
+export { jobStates, valueBytesMax };
 
 const shownLogRowsMax = 100;
 const removedPerCommandMax = 1000;
@@ -160,16 +161,24 @@ export class Inspector {
     return { items, after: page.after };
   }
 
-  /** Like BullMQ's `job.retry()`. Rejects with CONDITION_FAILED if the job is no longer in `state`. */
-  async retryJob(job: JobDetails, state: 'failed' | 'completed'): Promise<void> {
+  /** Like BullMQ's `job.retry()`. Rejects with CONDITION_FAILED if the job is no longer failed. */
+  async retryJob(job: JobDetails): Promise<void> {
     const lifo = Boolean(optionsOf(job)['lifo']);
-    await this.#write('retryFinished', { queue: job.queue, id: job.id, state, lifo });
+    await this.#write('retryFinished', { queue: job.queue, id: job.id, state: 'failed', lifo });
   }
 
-  /** Retries the jobs that had failed by `beforeMs`, so that it ends even if they fail again. */
-  async retryFailedJobs(queue: string, beforeMs: number): Promise<void> {
-    const request = { queue, state: 'failed', beforeMs } as const;
-    while (!(await this.#write('retryAllFinished', request)).isDone);
+  /**
+   * Resolves with the number of jobs that had failed at the start. The time of the last failure bounds the work, so it ends
+   * even if they fail again, and does not depend on this host's clock.
+   */
+  async retryFailedJobs(queue: string): Promise<number> {
+    const [summary, { items }] = await Promise.all([
+      this.queue(queue),
+      this.listJobs(queue, 'failed'),
+    ]);
+    const request = { queue, state: 'failed', beforeMs: items[0]?.finishedOn ?? 0 } as const;
+    while (items.length > 0 && !(await this.#write('retryAllFinished', request)).isDone);
+    return summary?.counts['failed'] ?? 0;
   }
 
   /** Removes its descendants too. Rejects with CONDITION_FAILED if one of them is running, or it is a scheduler's next job. */

@@ -1,5 +1,4 @@
 /** What commands share: their options, and a client for the time of one command. */
-import { resolve } from 'node:path';
 import { Command, Option } from 'commander';
 import { splitList } from '../../common/parse/address.js';
 import { lacksUnit } from '../../common/parse/duration.js';
@@ -13,21 +12,17 @@ import {
 } from '../../common/parse/setting-values.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
 import type { Client } from '../../index.js';
-import { connect } from '../../client/connect.js';
 import type { DirectoryClient } from '../../embed/directory/connect.js';
 import { LogLogError } from '../../proto/errors.js';
 import { checkLogName } from '../../proto/logs.js';
-import type { IdentityOptions } from './identity-options.js';
-import { identityOf } from './identity-options.js';
-import { RefusalWatch } from './refusal.js';
+import type { TargetOptions } from './target.js';
+import { callTimeoutMs, targetOf } from './target.js';
 
 export * from '../../common/parse/setting-values.js';
+export { callTimeoutMs };
 
 /** The nodes of `loglog dev`. All three, so that commands work while one of them is down. */
 export const defaultCluster = ['127.0.0.1:7600', '127.0.0.1:7610', '127.0.0.1:7620'];
-
-/** How long a command waits for the first node to answer, and for the reply to a single request. */
-export const callTimeoutMs = 10_000;
 
 /** After a command has failed, its client gets this long to close. */
 const closeTimeoutMs = 1000;
@@ -35,12 +30,8 @@ const closeTimeoutMs = 1000;
 /** A day. */
 const secondsMax = 86_400;
 
-export interface ClusterOptions extends IdentityOptions {
-  readonly cluster: readonly string[];
-  /** Takes precedence over `cluster`. */
-  readonly data?: string | undefined;
+export interface ClusterOptions extends TargetOptions {
   readonly log?: string | undefined;
-  readonly timeout?: number;
 }
 
 export interface JsonOption {
@@ -145,9 +136,7 @@ export async function withClient<T>(
   options: ClusterOptions,
   work: (client: Client, attached?: DirectoryClient) => Promise<T>,
 ): Promise<T> {
-  const { data, timeout } = options;
-  const attached = data === undefined ? undefined : await attachTo(resolve(data), timeout);
-  const client = attached?.client ?? (await connectTo(options));
+  const { client, attached } = await targetOf(options);
   try {
     if (options.log === undefined) return await work(client, attached);
     const named = client.log(options.log);
@@ -157,44 +146,6 @@ export async function withClient<T>(
     await client.close({ timeoutMs: closeTimeoutMs });
     await attached?.detach();
   }
-}
-
-/** Without `--timeout`, a command fails at once if the application is not running. */
-async function attachTo(
-  directory: string,
-  timeoutMs: number | undefined,
-): Promise<DirectoryClient> {
-  const { absenceIn, connectToDirectory } = await import('../../embed/directory/connect.js');
-  const absence = timeoutMs === undefined ? await absenceIn(directory) : undefined;
-  if (absence === undefined) return connectToDirectory(directory, timeoutMs ?? callTimeoutMs);
-  const advice =
-    "check --data, start the application, or wait for it with --timeout 30s; for 'loglog serve' and Node.start, use --cluster";
-  throw new LogLogError('UNAVAILABLE', `${absence}; ${advice}`);
-}
-
-async function connectTo({ cluster, timeout, ...identity }: ClusterOptions): Promise<Client> {
-  // Without `--timeout`, a command fails at once if no cluster is running.
-  const refusal = timeout === undefined ? new RefusalWatch(cluster) : undefined;
-  const signal = refusal?.signal;
-  try {
-    const timeoutMs = timeout ?? callTimeoutMs;
-    const given = { ...identityOf(identity), ...(signal !== undefined && { signal }) };
-    return await connect(cluster, { ...given, timeoutMs });
-  } catch (error) {
-    const reason = `connection refused by ${cluster.join(', ')}`;
-    throw withAdvice(signal?.aborted ? new LogLogError('UNAVAILABLE', reason) : error);
-  } finally {
-    refusal?.stop();
-  }
-}
-
-/** Most first-time users get here because no cluster is running. */
-function withAdvice(error: unknown): unknown {
-  if (!(error instanceof LogLogError) || error.code !== 'UNAVAILABLE') return error;
-  const advice =
-    "start a cluster with 'loglog dev', select a running one with --cluster or an application with --data, " +
-    'or wait for one with --timeout 30s';
-  return new LogLogError('UNAVAILABLE', `${error.message}; ${advice}`, { cause: error });
 }
 
 /** For work without a deadline of its own: aborts the signal after `timeoutMs`, if given. */

@@ -14,6 +14,7 @@ import { SystemHold } from './directory-hold.js';
 import type { FromOwner, ToOwner } from '../link/link.js';
 import type { Plan, SharedOptions } from './plan.js';
 import { nodeOptionsOf } from './plan.js';
+import { evictingCommand } from './stopped.js';
 import { linkPair } from '../link/port-link.js';
 
 export interface DirectorySettings {
@@ -30,6 +31,11 @@ export async function attach(settings: DirectorySettings, logger: Logger): Promi
   resolveOptions(nodeOptionsOf(settings));
   // By the time of a takeover, the files may belong to another release, which only a new thread could load.
   if (!settings.hasThread) await loadNodeCode();
+  const start = (): Promise<Attachment> => openAttachment(settings, logger);
+  return settings.isExclusive ? evictingCommand(settings.directory, start) : start();
+}
+
+async function openAttachment(settings: DirectorySettings, logger: Logger): Promise<Attachment> {
   const attachment = new Attachment({
     ...settings,
     clock: systemClock,

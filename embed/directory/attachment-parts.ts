@@ -39,8 +39,10 @@ export interface AttachmentParts {
   readonly hold: DirectoryHold;
   /** Undefined if no owner listens. */
   connect(): Promise<LinkToOwner | undefined>;
-  /** Absent in a process that never takes over, such as a command. It waits for another to do so. */
+  /** Absent in a command, which never replaces an owner, and is never a successor. */
   readonly contend?: (plan: Plan) => Contender;
+  /** Set for a command that runs the node itself while no application does. Any other command waits for an owner. */
+  readonly contendAsCommand?: ((plan: Plan) => Contender) | undefined;
   /** Rejects unless the node may belong to the cluster that `options` names. */
   readonly checkCluster?: (owner: Ready) => Promise<void>;
 }

@@ -33,6 +33,9 @@ const takeoverRetryMs = 1000;
 const successorMs = 500;
 const connectPollMs = 20;
 
+/** How long a command leaves the lock to the processes of the application. */
+const applicationMs = 3000;
+
 /** How long a successor that could not start waits for the previous owner to return. */
 const returnMs = 3000;
 
@@ -206,15 +209,15 @@ export class Attachment implements LocalRelay {
     for (let waitMs = 0; this.isUsable;) {
       const link = this.#contender || isExclusive ? undefined : await this.#connect(waitMs);
       if (link !== undefined) {
-        const { departure, route } = await this.#use(link, false);
-        waitMs = departure?.hasSuccessor === true ? successorMs : 0;
-        if (route !== undefined) failingSinceMs = undefined;
+        const other = await this.#use(link, false);
+        waitMs = this.#waitMsAfter(other);
+        if (other.route !== undefined) failingSinceMs = undefined;
         continue;
       }
       // Only `#prepare` starts a contender in advance.
       const isSuccessor = this.#contender !== undefined;
       const { owner, problem } = await this.#runContender();
-      waitMs = owner?.departure?.hasSuccessor === true ? successorMs : 0;
+      waitMs = owner === undefined ? 0 : this.#waitMsAfter(owner);
       if (owner?.route !== undefined) {
         failingSinceMs = undefined;
         if (owner.departure !== undefined && this.isUsable) continue;
@@ -230,6 +233,14 @@ export class Attachment implements LocalRelay {
       else throw problem;
     }
     return undefined;
+  }
+
+  /** How long this process looks for the next owner before it competes for the lock. */
+  #waitMsAfter({ greeting, departure }: OwnerLink): number {
+    const hasSuccessor = departure?.hasSuccessor === true;
+    if (this.#parts.contend !== undefined) return hasSuccessor ? successorMs : 0;
+    const wasApplication = greeting !== undefined && greeting.isCommand !== true;
+    return hasSuccessor || wasApplication ? applicationMs : 0;
   }
 
   /** Waits after a failed takeover. Returns the time of the first failure, or throws `problem` after `takeoverMsMax`. */
@@ -266,7 +277,7 @@ export class Attachment implements LocalRelay {
   }
 
   async #connect(waitMs: number): Promise<LinkToOwner | undefined> {
-    const { clock, contend } = this.#parts;
+    const { clock, contendAsCommand, contend = contendAsCommand } = this.#parts;
     const endMs = contend === undefined ? Infinity : clock.monotonicMs() + waitMs;
     while (this.isUsable) {
       const link = await this.#parts.connect();
@@ -278,7 +289,8 @@ export class Attachment implements LocalRelay {
 
   /** Throws if the directory is lost, because a takeover would start the node of its replacement. */
   #contend(kind: Plan['kind']): Contender | undefined {
-    const { directory, hold, contend } = this.#parts;
+    const { directory, hold, contendAsCommand } = this.#parts;
+    const contend = this.#parts.contend ?? (kind === 'successor' ? undefined : contendAsCommand);
     if (this.#contender !== undefined || !this.isUsable || contend === undefined)
       return this.#contender;
     const loss = hold.loss();
@@ -366,7 +378,8 @@ export class Attachment implements LocalRelay {
     hold.watch('directory');
     if (isOwn && !isExclusive) hold.sharers = 0;
     if (yields !== true && !isOwn) this.#reserve();
-    link.send({ call: 0, type: 'hello', version: linkVersion, release: this.#parts.release });
+    const own = { release: this.#parts.release, isCommand: this.#parts.contend === undefined };
+    link.send({ call: 0, type: 'hello', version: linkVersion, ...own });
   }
 
   async #admit(owner: OwnerLink, ready: Ready): Promise<void> {

@@ -1,4 +1,4 @@
-/** Clients of an attachment, and the attachment of a command, which never takes over. */
+/** Clients of an attachment, and the attachment of a command. */
 import { existsSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,6 +16,7 @@ import { systemClock } from '../../common/system.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { packageVersion } from '../../proto/generated.js';
 import type { LocalRelay } from '../../proto/local-relay.js';
+import type { AttachmentParts } from './attachment-parts.js';
 import { Attachment } from './attachment.js';
 import { SystemHold } from './directory-hold.js';
 import { connectToOwner, socketName } from './directory-socket.js';
@@ -98,9 +99,36 @@ export interface DirectoryClient {
   detach(): Promise<void>;
 }
 
+interface Opening {
+  /** For attaching to an application, and for running the node. */
+  readonly timeoutMs: number;
+  readonly openTimeoutMs: number;
+  /** Whether `absenceIn` has already waited for a takeover. */
+  readonly isAbsent: boolean;
+}
+
+/** Like `connectToDirectory`, but if the application is stopped, the command runs the node itself; see stopped.ts. */
+export async function openDirectory(
+  directory: string,
+  { timeoutMs, openTimeoutMs, isAbsent }: Opening,
+): Promise<DirectoryClient & { readonly isStopped: boolean }> {
+  const { checkOpenable, contendAsCommand, isOwnedByCommand } = await import('./stopped.js');
+  const isStopped = isAbsent || (await absenceIn(directory)) !== undefined || (await isOwnedByCommand(directory));
+  if (!isStopped) return { ...(await connectToDirectory(directory, timeoutMs)), isStopped };
+  await checkOpenable(directory);
+  try {
+    return { ...(await connectToDirectory(directory, openTimeoutMs, contendAsCommand)), isStopped };
+  } catch (error) {
+    if (asLogLogError(error).code !== 'DIRECTORY_IN_USE') throw error;
+    const message = `data directory ${directory} is held by a process that does not share it; for 'loglog serve' and Node.start, use --cluster`;
+    throw new LogLogError('UNAVAILABLE', message, { cause: error });
+  }
+}
+
 export async function connectToDirectory(
   directory: string,
   timeoutMs: number,
+  contendAsCommand?: AttachmentParts['contendAsCommand'],
 ): Promise<DirectoryClient> {
   const attachment = new Attachment({
     clock: systemClock,
@@ -111,6 +139,7 @@ export async function connectToDirectory(
     isExclusive: false,
     hold: new SystemHold(realPathOf(directory)),
     connect: () => linkTo(directory),
+    contendAsCommand,
   });
   try {
     await withinLimits(systemClock, 'attaching', { timeoutMs }, () => attachment.opened);

@@ -50,6 +50,7 @@ export async function contend(
   const links = new LinkServer(system.clock, {
     ...system.identity,
     yields: plan.canYield === true,
+    isCommand: plan.isCommand,
   });
   try {
     if (plan.kind === 'successor') await system.preload().then(onPrepared);

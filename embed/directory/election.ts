@@ -10,6 +10,9 @@ import type { Plan } from './plan.js';
 /** How long `open` waits for a holder without a socket, such as an earlier release during a deployment. */
 export const lockWaitMsMax = 15_000;
 
+/** A command waits only for an owner that is starting or closing. */
+const commandWaitMsMax = 2000;
+
 /** An owner listens right after it has taken the lock, and stops shortly before it releases it. */
 const explainAfterMs = 5000;
 
@@ -28,7 +31,7 @@ export interface ElectionParts {
 
 /** Resolves with undefined if another process is the owner, or this one is stopping. */
 export async function runElection(
-  { directory, kind }: Pick<Plan, 'directory' | 'kind'>,
+  { directory, kind, isCommand }: Pick<Plan, 'directory' | 'kind' | 'isCommand'>,
   parts: ElectionParts,
 ): Promise<DirectoryLock | undefined> {
   const { clock, logger, stopping } = parts;
@@ -50,7 +53,7 @@ export async function runElection(
       reason = `${refusal.message.replace(/; stop that first$/, '')}; ${explanationOf(error)}`;
     }
     const waitedMs = clock.monotonicMs() - beganMs;
-    if (kind === 'first' && waitedMs >= lockWaitMsMax)
+    if (kind === 'first' && waitedMs >= (isCommand ? commandWaitMsMax : lockWaitMsMax))
       throw new LogLogError('DIRECTORY_IN_USE', reason);
     if (waitedMs >= explainAfterMs && !hasWarned) {
       logger.warn({ directory, reason }, 'waiting for the lock of the data directory');

@@ -42,7 +42,7 @@ export class LinkServer {
   /** Set by `leave`. */
   hasSuccessor = false;
   readonly #clock: Clock;
-  readonly #greeting: OwnerControl;
+  readonly #greeting: Greeting;
   readonly #scope: Scope;
   /** The newest comes last. */
   readonly #attached = new Set<Attached>();
@@ -51,8 +51,10 @@ export class LinkServer {
   readonly #events = new Map<boolean, OwnerControl>();
   readonly #yieldRequested = deferred<void>();
   #state: State = { name: 'starting' };
+  /** Set once an application wants the directory that this command has. */
+  #isEvicted = false;
 
-  constructor(clock: Clock, owner: Pick<Greeting, 'pid' | 'release' | 'yields'>) {
+  constructor(clock: Clock, owner: Pick<Greeting, 'pid' | 'release' | 'yields' | 'isCommand'>) {
     this.#clock = clock;
     this.#greeting = { call: 0, type: 'greeting', versions: [linkVersion], ...owner };
     this.#scope = new Scope(clock, 'the links', {});
@@ -111,9 +113,10 @@ export class LinkServer {
     this.hasSuccessor = await this.#findSuccessor();
     assert(this.#state.name === 'serving', 'only an owner that serves hands over');
     this.#state = { ...this.#state, name: 'leaving' };
-    const leaving = { call: 0, type: 'leaving', hasSuccessor: this.hasSuccessor } as const;
-    for (const { link, isOwn } of this.#attached)
-      if (!isOwn || reason === 'yielding') link.send(leaving);
+    for (const { link, isOwn, hasSaidHello } of this.#attached) {
+      const hasSuccessor = this.hasSuccessor || (this.#isEvicted && hasSaidHello);
+      if (!isOwn || reason === 'yielding') link.send({ call: 0, type: 'leaving', hasSuccessor });
+    }
   }
 
   async close(): Promise<void> {
@@ -136,12 +139,20 @@ export class LinkServer {
     else if (message.type === 'yield') {
       attached.isClaiming = true;
       this.#yieldRequested.resolve();
-    } else if (message.type === 'hello') {
-      attached.hasSaidHello = true;
-      attached.release = typeof message.release === 'string' ? message.release : undefined;
-      this.#tellAttached();
-      this.#admit(attached);
-    } else attached.calls?.receive(message);
+    } else if (message.type === 'hello') this.#hello(attached, message);
+    else attached.calls?.receive(message);
+  }
+
+  #hello(attached: Attached, { release, isCommand }: Extract<ToOwner, { type: 'hello' }>): void {
+    // The application is never served by a node without its options. Its link closes when the lock is free.
+    if (this.#greeting.isCommand === true && isCommand !== true) {
+      this.#isEvicted = true;
+      return this.#yieldRequested.resolve();
+    }
+    attached.hasSaidHello = true;
+    attached.release = typeof release === 'string' ? release : undefined;
+    this.#tellAttached();
+    this.#admit(attached);
   }
 
   async #offer(own: LinkToProcess): Promise<void> {

@@ -32,11 +32,16 @@ export async function withStoredNames(plan: Plan, disk: Disk): Promise<Plan> {
 }
 
 /** A node without a port for its peers would hold the directory forever, waiting for a quorum. Throws CONFIG_INVALID. */
-export function checkAlone(directory: string, id: string, { nodes }: NodeStatus): void {
+export function checkAlone(
+  { directory, isCommand }: Plan,
+  id: string,
+  { nodes }: NodeStatus,
+): void {
   const others = nodes.filter((node) => node.votes && node.id !== id).map((node) => node.id);
   if (others.length === 0) return;
-  const message =
-    `data directory ${directory} belongs to ${id} of a cluster with ${others.join(', ')}, and no process with the ` +
-    'option peers has it open; start the application first, or pass its options, such as LOGLOG_ID and LOGLOG_PEERS';
+  const advice = isCommand
+    ? 'start the application, or reach the other nodes with --cluster'
+    : 'start the application first, or pass its options, such as LOGLOG_ID and LOGLOG_PEERS';
+  const message = `data directory ${directory} belongs to ${id} of a cluster with ${others.join(', ')}, and no process with the option peers has it open; ${advice}`;
   throw new LogLogError('CONFIG_INVALID', message);
 }

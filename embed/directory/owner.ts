@@ -57,7 +57,7 @@ export async function own(given: Plan, parts: OwnerParts): Promise<void> {
       scope.signal,
     );
     try {
-      if (server.peerAddress === undefined) checkAlone(directory, id, await status());
+      if (server.peerAddress === undefined) checkAlone(plan, id, await status());
       await serveMachines(node, {
         ...parts,
         clock: systemClock,

@@ -14,6 +14,8 @@ export interface Plan {
   readonly contentsId?: string | undefined;
   /** Unset if the application's thread has a release before 0.10.0, and has loaded this one after a reinstallation. */
   readonly canYield?: boolean;
+  /** See stopped.ts. */
+  readonly isCommand?: boolean;
   /**
    * - `exclusive`: fails if the lock is held, and lets no other process attach.
    * - `first`: the call of `open`. It may create the directory.

@@ -17,7 +17,8 @@ export function systemDirectory(plan: Plan): DirectorySystem {
     clock: systemClock,
     identity: { pid: process.pid, release: packageVersion },
     async lock() {
-      if (kind === 'first' || kind === 'exclusive') await systemDisk.makeDirectory(directory);
+      const mayCreate = (kind === 'first' || kind === 'exclusive') && plan.isCommand !== true;
+      if (mayCreate) await systemDisk.makeDirectory(directory);
       else await checkNotDeleted(directory);
       const lock = await systemDisk.lock(directory);
       // The files may have been replaced since this process last saw them, or be in the middle of that.

@@ -41,6 +41,8 @@ export type OwnerControl = { readonly call: 0 } & (
       readonly pid: number;
       /** Whether it obeys `yield`. Releases before 0.10.0 do not. */
       readonly yields?: boolean;
+      /** Set by a command that has opened a stopped application's directory; see directory/stopped.ts. */
+      readonly isCommand?: boolean | undefined;
     }
   | { readonly type: 'ready'; readonly node: NodeFacts; readonly options: SharedOptions }
   | { readonly type: 'beat' }
@@ -60,7 +62,12 @@ export type OwnerControl = { readonly call: 0 } & (
 export type ProcessControl = { readonly call: 0 } &
   /** Releases before 0.10.0 do not send `release`. */
   (
-    | { readonly type: 'hello'; readonly version: number; readonly release?: string }
+    | {
+        readonly type: 'hello';
+        readonly version: number;
+        readonly release?: string;
+        readonly isCommand?: boolean;
+      }
     | { readonly type: 'yield' }
     /** From the owner's own process, which is about to exit. */
     | { readonly type: 'offer' }

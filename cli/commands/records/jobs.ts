@@ -1,0 +1,239 @@
+/** `loglog jobs`: inspects, retries and removes the jobs of BullMQ. */
+import { Command, Option } from 'commander';
+import { LogLogError } from '../../../proto/errors.js';
+import type { QueueSummary } from '../../../proto/job-summary.js';
+import type { Inspector, JobDetails, JobRow, JobState } from '../../../records/inspector.js';
+import { itemsOf } from '../../../records/inspector.js';
+import { examples, invalid } from '../../shared/command-options.js';
+import type { YesOption } from '../../shared/confirmation.js';
+import { confirmLoss, yesOption } from '../../shared/confirmation.js';
+import { printLines, printResult } from '../../shared/output.js';
+import { jobJson, jobLines, jobTable, queueTable, shownName, storedName } from './job-report.js';
+import type { ListOptions, RecordOptions } from './record-command.js';
+import {
+  counted,
+  limitOption,
+  notFound,
+  printTable,
+  recordCommand,
+  withInspector,
+} from './record-command.js';
+
+/** The states that each flag selects, in the order of a list. */
+const stateFlags = {
+  failed: ['failed'],
+  active: ['active'],
+  waiting: ['waiting', 'prioritized', 'waiting-children'],
+  delayed: ['delayed'],
+  completed: ['completed'],
+} as const satisfies Record<string, readonly JobState[]>;
+
+type StateFlag = keyof typeof stateFlags;
+type StateOptions = { readonly [Flag in StateFlag]?: true };
+
+const allFlags = Object.keys(stateFlags) as StateFlag[];
+const queueHelp = "the queue; with a prefix other than BullMQ's default, PREFIX:NAME";
+
+export function jobsCommand(): Command {
+  return new Command('jobs')
+    .summary('inspect, retry and remove BullMQ jobs')
+    .description('Inspect, retry and remove the jobs of BullMQ.')
+    .addCommand(queuesCommand())
+    .addCommand(listCommand())
+    .addCommand(showCommand())
+    .addCommand(retryCommand())
+    .addCommand(removeCommand())
+    .addHelpText(
+      'after',
+      examples(
+        'loglog jobs queues',
+        'loglog jobs list mail --failed',
+        'loglog jobs show mail 42',
+        'loglog jobs retry mail 42',
+      ),
+    );
+}
+
+function queuesCommand(): Command {
+  return recordCommand('queues', 'loglog jobs queues')
+    .summary('list the queues with their jobs by state')
+    .description('Print the number of jobs in each state, for every queue.')
+    .addOption(limitOption('queues'))
+    .action((options: ListOptions) =>
+      withInspector(options, (inspector) =>
+        printTable(
+          itemsOf((after) => inspector.listQueues('', after)),
+          options,
+          queueTable,
+        ),
+      ),
+    );
+}
+
+function listCommand(): Command {
+  const command = recordCommand('list', 'loglog jobs list mail --failed')
+    .summary('list the jobs of a queue')
+    .description(
+      'Print the jobs of a queue by state. Finished jobs come newest first. ' +
+        'The time is when a job finished, is due, started or was added.',
+    )
+    .argument('<queue>', queueHelp);
+  for (const flag of allFlags) command.option(`--${flag}`, `list the ${flag} jobs`);
+  return command
+    .addOption(limitOption('jobs'))
+    .action((name: string, options: ListOptions & StateOptions) =>
+      withQueue(name, options, (inspector, queue) => {
+        const flags = allFlags.filter((flag) => options[flag]);
+        async function* jobs(): AsyncGenerator<JobRow> {
+          for (const state of statesOf(flags.length === 0 ? allFlags : flags))
+            yield* itemsOf((after) => inspector.listJobs(queue.name, state, after));
+        }
+        const none = `queue ${name} has no ${flags.length === 0 ? '' : `${flags.join(' or ')} `}jobs`;
+        return printTable(jobs(), options, jobTable(none));
+      }),
+    );
+}
+
+function showCommand(): Command {
+  return recordCommand('show', 'loglog jobs show mail 42')
+    .summary('show the data, attempts and failure of a job')
+    .description('Print the state, data, attempts, stack trace and log of a job.')
+    .argument('<queue>', queueHelp)
+    .argument('<id>', 'the job')
+    .action((name: string, id: string, options: RecordOptions) =>
+      withQueue(name, options, async (inspector, queue) => {
+        const job = await existingJob(inspector, queue, id);
+        await printLines(...(options.json ? [jobJson(job)] : jobLines(job)));
+      }),
+    );
+}
+
+function retryCommand(): Command {
+  return recordCommand('retry', 'loglog jobs retry mail 42', 'loglog jobs retry mail --failed')
+    .summary('run failed jobs again')
+    .description(
+      "Queue failed jobs again, as BullMQ's job.retry() does. A job that has used up its attempts gets one more.",
+    )
+    .argument('<queue>', queueHelp)
+    .argument('[ids...]', 'the jobs')
+    .option('--failed', 'retry all failed jobs')
+    .action((name: string, ids: string[], options: RecordOptions & StateOptions) => {
+      if (ids.length > 0 === (options.failed === true))
+        throw invalid('give either the IDs of jobs or --failed');
+      return withQueue(name, options, async (inspector, queue) => {
+        const retried = await (options.failed
+          ? inspector.retryFailedJobs(queue.name)
+          : retryEach(inspector, await existingJobs(inspector, queue, ids)));
+        await printResult(options, { retried }, `queued ${counted(retried, 'job')} again`);
+      });
+    });
+}
+
+async function retryEach(inspector: Inspector, jobs: readonly JobDetails[]): Promise<number> {
+  const other = jobs.find(({ state }) => state !== 'failed');
+  if (other !== undefined) {
+    const message = `job ${other.id} is ${other.state}, and only failed jobs can be retried; nothing was changed`;
+    throw new LogLogError('CONDITION_FAILED', message);
+  }
+  for (const job of jobs) await inspector.retryJob(job);
+  return jobs.length;
+}
+
+function removeCommand(): Command {
+  const flags = allFlags.filter((flag) => flag !== 'active');
+  const command = recordCommand(
+    'remove',
+    'loglog jobs remove mail 42',
+    'loglog jobs remove mail --failed',
+  )
+    .summary('remove jobs permanently')
+    .description(
+      'Remove jobs with their children, or all jobs in a state. Running jobs and the next job of a scheduler remain.',
+    )
+    .argument('<queue>', queueHelp)
+    .argument('[ids...]', 'the jobs');
+  for (const flag of flags) command.addOption(new Option(`--${flag}`, `remove all ${flag} jobs`));
+  return command
+    .addOption(yesOption())
+    .action((name: string, ids: string[], options: RecordOptions & StateOptions & YesOption) => {
+      const states = statesOf(flags.filter((flag) => options[flag]));
+      if (ids.length > 0 === states.length > 0)
+        throw invalid('give either the IDs of jobs or a state, such as --failed');
+      return withQueue(name, options, async (inspector, queue) => {
+        const confirm = (what: string): Promise<void> =>
+          confirmLoss(`removing ${what} of queue`, name, options);
+        const removed = await (ids.length > 0
+          ? removeEach(inspector, await existingJobs(inspector, queue, ids), confirm)
+          : removeStates(inspector, queue, states, confirm));
+        await printResult(options, { removed }, `removed ${counted(removed, 'job')}`);
+      });
+    });
+}
+
+async function removeEach(
+  inspector: Inspector,
+  jobs: readonly JobDetails[],
+  confirm: (what: string) => Promise<void>,
+): Promise<number> {
+  const hasChildren = jobs.some(({ children }) => children > 0);
+  if (jobs.length > 1 || hasChildren)
+    await confirm(counted(jobs.length, 'job') + (hasChildren ? ' and all descendants' : ''));
+  for (const { queue, id } of jobs) await inspector.removeJob(queue, id);
+  return jobs.length;
+}
+
+/** Jobs that arrive while the user is being asked remain. */
+async function removeStates(
+  inspector: Inspector,
+  { name, counts }: QueueSummary,
+  states: readonly JobState[],
+  confirm: (what: string) => Promise<void>,
+): Promise<number> {
+  const askedMs = Date.now();
+  const count = states.reduce((sum, state) => sum + (counts[state] ?? 0), 0);
+  if (count === 0) return 0;
+  await confirm(counted(count, 'job'));
+  let removed = 0;
+  // Parents go first. The removal of their last child would otherwise take them along uncounted.
+  for (const state of states.toReversed())
+    removed += await inspector.removeJobs(name, state, askedMs);
+  return removed;
+}
+
+function statesOf(flags: readonly StateFlag[]): JobState[] {
+  return flags.flatMap((flag) => stateFlags[flag]);
+}
+
+function withQueue(
+  name: string,
+  options: RecordOptions,
+  work: (inspector: Inspector, queue: QueueSummary) => Promise<void>,
+): Promise<void> {
+  return withInspector(options, async (inspector) => {
+    const queue = await inspector.queue(storedName(name));
+    if (queue === undefined) throw notFound(`there is no queue ${name}; see 'loglog jobs queues'`);
+    await work(inspector, queue);
+  });
+}
+
+async function existingJob(
+  inspector: Inspector,
+  { name }: QueueSummary,
+  id: string,
+): Promise<JobDetails> {
+  const job = await inspector.job(name, id);
+  if (job !== undefined) return job;
+  const queue = shownName(name);
+  throw notFound(`queue ${queue} has no job ${id}; see 'loglog jobs list ${queue}'`);
+}
+
+/** A mistyped ID changes none of the others. */
+async function existingJobs(
+  inspector: Inspector,
+  queue: QueueSummary,
+  ids: readonly string[],
+): Promise<JobDetails[]> {
+  const jobs: JobDetails[] = [];
+  for (const id of new Set(ids)) jobs.push(await existingJob(inspector, queue, id));
+  return jobs;
+}
