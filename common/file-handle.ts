@@ -54,15 +54,25 @@ export async function writeSyncedFile(
   try {
     let position = 0;
     for await (const piece of pieces) {
-      // A write may stop early. Only the next one reports the error.
-      for (let done = 0; done < piece.length;) {
-        done += (await handle.writev([piece.subarray(done)], position + done)).bytesWritten;
-      }
+      await writeAll(handle, [piece], position);
       position += piece.length;
     }
     await handle.sync();
   } finally {
     await handle.close();
+  }
+}
+
+/** A write may stop early, as on a full disk. Only the next one reports the error. */
+export async function writeAll(
+  handle: FileHandle,
+  parts: readonly Buffer[],
+  position: number,
+): Promise<void> {
+  const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+  for (let done = 0; done < bytes;) {
+    const rest = done === 0 ? parts : [Buffer.concat(parts).subarray(done)];
+    done += (await handle.writev(rest, position + done)).bytesWritten;
   }
 }
 

@@ -1,7 +1,7 @@
 /** The real files of a store that LevelDB does not manage. */
 import { rename, unlink } from 'node:fs/promises';
 import type { FileHandle } from '../../common/file-handle.js';
-import { openHandle } from '../../common/file-handle.js';
+import { openHandle, writeAll } from '../../common/file-handle.js';
 import { spaceOf } from '../../common/file-system-space.js';
 import type { IndexFile } from '../index/index-file.js';
 import type { IndexFiles } from '../index/saved-index.js';
@@ -41,12 +41,7 @@ export async function writeDurably(
   parts: readonly Buffer[],
   position: number,
 ): Promise<void> {
-  const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-  // After a partial write, only the next one reports the error.
-  for (let done = 0; done < bytes;) {
-    const rest = done === 0 ? parts : [Buffer.concat(parts).subarray(done)];
-    done += (await handle.writev(rest, position + done)).bytesWritten;
-  }
+  await writeAll(handle, parts, position);
   await handle.datasync();
 }
 
