@@ -11,7 +11,6 @@ import { median, pairedRatio, ratioText } from '../ratio.js';
 import { inDirectory, rotated, settle } from '../run.js';
 import type { Backend, Defer, SystemName } from './backends.js';
 import { systems } from './backends.js';
-import { measureBacklogs } from './backlog.js';
 import { measureIdle } from './idle.js';
 import type { Rates } from './turn.js';
 import { takeTurn } from './turn.js';
@@ -20,7 +19,6 @@ interface Flags {
   readonly systems?: readonly SystemName[];
   readonly concurrency?: readonly string[];
   readonly rounds: number;
-  readonly backlog?: number;
   readonly idle?: number;
   readonly checkout?: string;
   readonly directory: string;
@@ -45,13 +43,6 @@ const command = new Command(script)
   .addOption(names('--systems <name,...>', 'backends', Object.keys(systems)))
   .addOption(names('--concurrency <count,...>', 'concurrencies', concurrencies))
   .addOption(number('--rounds <count>', 'turns of each backend', countRange, 9))
-  .addOption(
-    number(
-      '--backlog <count>',
-      'instead, measure an embedded node with this backlog, and a tenth of it',
-      { min: 10_000, max: 3_000_000 },
-    ),
-  )
   .addOption(
     number('--idle <count>', 'instead, measure this many idle queues', { min: 1, max: 100_000 }),
   )
@@ -124,9 +115,7 @@ async function run(
   flags: Flags,
   signal: AbortSignal,
 ): Promise<string[][]> {
-  const { backlog, systems: wanted = Object.keys(systems) as SystemName[] } = flags;
-  if (backlog !== undefined)
-    return [await measureBacklogs(directory, defer, [Math.round(backlog / 10), backlog])];
+  const { systems: wanted = Object.keys(systems) as SystemName[] } = flags;
   const backends = new Map<SystemName, Backend>();
   await chmod(directory, 0o755);
   for (const name of wanted) {
