@@ -13,18 +13,21 @@ import { checkDisk, idleMachine } from '../machine.js';
 import { median, pairedRatio, ratioText } from '../ratio.js';
 import { rate, table } from '../report.js';
 import { inDirectory, inTurns } from '../run.js';
+import { measureLists } from './lists.js';
 import { measureMany } from './many.js';
 import type { Task } from './many-process.js';
 import { measureReloads } from './reloads.js';
 import type { Store, SystemName } from './stores.js';
 import { operationNames, rateOf, systems } from './stores.js';
+import { measureWatches } from './watches.js';
 
 interface Flags {
   readonly systems?: readonly SystemName[];
   readonly concurrency?: readonly string[];
   readonly rounds: number;
   readonly fill?: number;
-  readonly with: Task['kind'] | 'sessions';
+  readonly with: Task['kind'] | 'sessions' | 'lists';
+  readonly watch?: true;
   readonly baseline?: string;
   readonly directory: string;
 }
@@ -47,10 +50,14 @@ const command = new Command(script)
     }),
   )
   .addOption(
-    new Option('--with <kind>', 'the records; sessions are served under PM2')
-      .choices(['keys', 'jobs', 'streams', 'sessions'])
+    new Option(
+      '--with <kind>',
+      'the records; sessions are served under PM2, and lists are printed by the command line',
+    )
+      .choices(['keys', 'jobs', 'streams', 'sessions', 'lists'])
       .default('keys'),
   )
+  .option('--watch', 'instead, measure watches')
   .option('--baseline <commit>', 'with --fill, also measure this git revision or built checkout')
   .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 
@@ -97,6 +104,7 @@ async function measureFilled(
   count: number,
 ): Promise<string[]> {
   if (flags.with === 'sessions') return measureReloads(defer, count, flags.rounds);
+  if (flags.with === 'lists') return measureLists(directory, defer, count, flags.rounds);
   const baselines = flags.baseline === undefined ? [] : [await findBaseline(flags.baseline)];
   return measureMany(
     directory,
@@ -115,6 +123,7 @@ await runProgram(
       const stops: Parameters<Defer>[0][] = [];
       const defer: Defer = (stop) => stops.unshift(stop);
       try {
+        if (flags.watch) return await measureWatches(directory, defer, flags.rounds);
         return await (flags.fill === undefined
           ? compare(directory, defer, flags, signal)
           : measureFilled(directory, defer, flags, flags.fill));

@@ -20,7 +20,7 @@ const ttlMs = 3_600_000;
 /** As long as the key of a session. */
 const keyOf = (number: number): string => `session/${String(number).padStart(32, '0')}`;
 
-function storeOn(keys: Keys): Store {
+export function storeOn(keys: Keys): Store {
   return {
     get: (key) => keys.get(keyOf(key)),
     set: (key) => keys.set(keyOf(key), value, { ttlMs }),
