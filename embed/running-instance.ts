@@ -10,6 +10,7 @@ import { withinLimits } from '../common/call-scope.js';
 import type { Logger } from '../common/logger.js';
 import { systemClock } from '../common/system.js';
 import { loadTracing } from '../common/tracing.js';
+import type { LockProcess } from '../records/locks/lock-presence.js';
 import type { Records } from '../records/open-records.js';
 import { openRecords } from '../records/open-records.js';
 import type { LogLogError } from '../proto/errors.js';
@@ -80,34 +81,19 @@ export async function startInstance(
     const streams = await Streams.open(client, { ...settings.streams, replica: false, logger });
     cleanup.add(() => streams.close());
     cleanup.add(() => streams[internal].drain(drainMs));
-    const records = openRecords(client, logger, {
-      host: hostname(),
-      pid: process.pid,
-      program: programName(),
-    });
+    const records = openRecords(client, logger, thisProcess());
     cleanup.add(() => records.close());
     const close = (): Promise<void> => {
       const closing = cleanup.run();
       // Nothing can be saved to a deleted directory.
       return instance.failure === undefined ? closing : closing.catch(() => undefined);
     };
-    const flushClient = (): Promise<unknown> =>
-      withinLimits(systemClock, 'flushing', { timeoutMs: drainMs }, () =>
-        client[internal].settled(),
-      );
-    const departure: Departure = {
-      handOver: async () => attached?.attachment.handOver(),
-      flush: () =>
-        Promise.allSettled([records.drain(), streams[internal].drain(drainMs), flushClient()]),
-      async leave() {
-        await attached?.attachment.close();
-        await removeTemporary?.();
-      },
-      endFollowers() {
-        streams[internal].endFollowers();
-        records.endFollowers();
-      },
+    const leave = async (): Promise<void> => {
+      await attached?.attachment.close();
+      await removeTemporary?.();
     };
+    const handOver = async (): Promise<void> => attached?.attachment.handOver();
+    const departure = { handOver, leave, ...windingDown({ client, streams, records }) };
     const instance: RunningInstance = { node, client, streams, records, logger, departure, close };
     if (attached !== undefined) void closeIfLost(instance, attached.directory, attached.attachment);
     return instance;
@@ -118,9 +104,30 @@ export async function startInstance(
   }
 }
 
-/** PM2 starts an application through a wrapper of its own. */
-function programName(): string {
-  return basename(process.env['pm_exec_path'] ?? process.argv[1] ?? '');
+function windingDown({
+  client,
+  streams,
+  records,
+}: Pick<RunningInstance, 'client' | 'streams' | 'records'>): Pick<
+  Departure,
+  'flush' | 'endFollowers'
+> {
+  const flushClient = (): Promise<unknown> =>
+    withinLimits(systemClock, 'flushing', { timeoutMs: drainMs }, () => client[internal].settled());
+  return {
+    flush: () =>
+      Promise.allSettled([records.drain(), streams[internal].drain(drainMs), flushClient()]),
+    endFollowers() {
+      streams[internal].endFollowers();
+      records.endFollowers();
+    },
+  };
+}
+
+function thisProcess(): LockProcess {
+  // PM2 starts an application through a wrapper of its own.
+  const program = basename(process.env['pm_exec_path'] ?? process.argv[1] ?? '');
+  return { host: hostname(), pid: process.pid, program };
 }
 
 /** After any other failure of the node, the client still reaches the rest of its cluster. */

@@ -61,7 +61,11 @@ async function attachTo(
     await import('../../embed/directory/connect.js');
   try {
     if (opensStopped && existsSync(join(directory, 'identity'))) {
-      const attached = await openDirectory(directory, { timeoutMs: timeout ?? callTimeoutMs, openTimeoutMs: timeout ?? openTimeoutMs, isAbsent: stoppedData !== undefined });
+      const attached = await openDirectory(directory, {
+        timeoutMs: timeout ?? callTimeoutMs,
+        openTimeoutMs: timeout ?? openTimeoutMs,
+        isAbsent: stoppedData !== undefined,
+      });
       if (attached.isStopped && process.stderr.isTTY)
         process.stderr.write(`note: the application of ${printable(directory)} is stopped\n`);
       return { client: attached.client, attached };

@@ -113,7 +113,8 @@ export async function openDirectory(
   { timeoutMs, openTimeoutMs, isAbsent }: Opening,
 ): Promise<DirectoryClient & { readonly isStopped: boolean }> {
   const { checkOpenable, contendAsCommand, isOwnedByCommand } = await import('./stopped.js');
-  const isStopped = isAbsent || (await absenceIn(directory)) !== undefined || (await isOwnedByCommand(directory));
+  const isStopped =
+    isAbsent || (await absenceIn(directory)) !== undefined || (await isOwnedByCommand(directory));
   if (!isStopped) return { ...(await connectToDirectory(directory, timeoutMs)), isStopped };
   await checkOpenable(directory);
   try {

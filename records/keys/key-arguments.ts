@@ -35,14 +35,12 @@ const { ttlMs, keepTtl, expect, by, signal }: OptionTypes<KeyOptions> = {
   signal: optionTypes.signal,
 };
 
-export type OptionsOf<Name extends keyof KeyOptions = never> = Pick<KeyOptions, Name | 'signal'>;
-
 export const keyOptionTypes: {
-  readonly set: OptionTypes<OptionsOf<'ttlMs' | 'keepTtl' | 'expect'>>;
-  readonly increment: OptionTypes<OptionsOf<'ttlMs' | 'by'>>;
-  readonly update: OptionTypes<OptionsOf<'ttlMs'>>;
-  readonly delete: OptionTypes<OptionsOf<'expect'>>;
-  readonly watch: OptionTypes<OptionsOf>;
+  readonly set: OptionTypes<Pick<KeyOptions, 'ttlMs' | 'keepTtl' | 'expect' | 'signal'>>;
+  readonly increment: OptionTypes<Pick<KeyOptions, 'ttlMs' | 'by' | 'signal'>>;
+  readonly update: OptionTypes<Pick<KeyOptions, 'ttlMs' | 'signal'>>;
+  readonly delete: OptionTypes<Pick<KeyOptions, 'expect' | 'signal'>>;
+  readonly watch: OptionTypes<Pick<KeyOptions, 'signal'>>;
 } = {
   set: { ttlMs, keepTtl, expect, signal },
   increment: { ttlMs, by, signal },
@@ -52,7 +50,10 @@ export const keyOptionTypes: {
 };
 
 /** For the calls that have ignored a second argument in earlier releases, such as the index that `Array.map` passes. */
-export function signalIn(call: string, options: OptionsOf | undefined): AbortSignal | undefined {
+export function signalIn(
+  call: string,
+  options: Pick<KeyOptions, 'signal'> | undefined,
+): AbortSignal | undefined {
   const given = options?.signal;
   if (given !== undefined) checkOptions(call, { signal: given }, { signal });
   return given;

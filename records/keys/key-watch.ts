@@ -23,7 +23,7 @@ import type { FoundKey } from './operations.js';
 const pollMs = 1000;
 
 /** A key that was deleted, or has expired. */
-export interface GoneKey {
+interface GoneKey {
   readonly key: string;
   readonly value: undefined;
   readonly version: undefined;

@@ -1,16 +1,15 @@
 /** A linearizable key-value store for all processes of a cluster. */
-import { Scope, untilAborted } from '../../common/call-scope.js';
+import { reasonOf, Scope, untilAborted } from '../../common/call-scope.js';
 import { checkOptions } from '../../common/option-types.js';
 import type { Value } from '../../machine/store/store-values.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
-import type { KeyOptions, OptionsOf } from './key-arguments.js';
+import type { KeyOptions } from './key-arguments.js';
 import { checkKey, encodeValue, expectedVersion } from './key-arguments.js';
 import { keyOptionTypes, signalIn, wholeTtlMs } from './key-arguments.js';
 import type { KeyEntry } from './key-results.js';
 import { entryOf, KeyResults } from './key-results.js';
 import type { Update } from './key-updates.js';
 import { KeyUpdates } from './key-updates.js';
-import type { GoneKey } from './key-watch.js';
 import { KeyWatch } from './key-watch.js';
 import { failureOf, outageIn } from '../service/failures.js';
 import type { RecordClient } from '../service/record-client.js';
@@ -39,8 +38,8 @@ const derivations: Readonly<Record<KeyWrite, Derivation | undefined>> = {
 };
 
 /**
- * Every write is synced on a quorum before it resolves, and takes effect once. The writes of one process take effect in
- * the order of the calls, and so do all of its calls on one key, whether or not they are awaited.
+ * Every write is synced on a quorum before it resolves, and takes effect once. The calls of one process on one key take
+ * effect in their order, whether or not they are awaited, and so do all of its writes except updates.
  *
  * ```js
  * import { open } from '@loglog/loglog';
@@ -69,7 +68,10 @@ export class Keys {
   }
 
   /** Resolves with undefined if the key is absent or has expired. */
-  async get<Kind = Value>(key: string, options?: OptionsOf): Promise<KeyEntry<Kind> | undefined> {
+  async get<Kind = Value>(
+    key: string,
+    options?: Pick<KeyOptions, 'signal'>,
+  ): Promise<KeyEntry<Kind> | undefined> {
     checkKey(key);
     const read = (): Promise<Outcome> => this.#order.read(key, callOf('getKey', { key }));
     const outcome = await this.#start(read, signalIn('keys.get', options), 'none');
@@ -81,7 +83,7 @@ export class Keys {
   async set(
     key: string,
     value: Value,
-    options: OptionsOf<'ttlMs' | 'keepTtl' | 'expect'> = {},
+    options: Pick<KeyOptions, 'ttlMs' | 'keepTtl' | 'expect' | 'signal'> = {},
   ): Promise<{ readonly version: number }> {
     checkKey(key);
     checkOptions('keys.set', options, keyOptionTypes.set);
@@ -94,7 +96,10 @@ export class Keys {
   }
 
   /** Adds to an integer. An absent key counts as 0. `ttlMs` applies only if the key has no expiry yet. */
-  async increment(key: string, options: OptionsOf<'ttlMs' | 'by'> = {}): Promise<KeyEntry<number>> {
+  async increment(
+    key: string,
+    options: Pick<KeyOptions, 'ttlMs' | 'by' | 'signal'> = {},
+  ): Promise<KeyEntry<number>> {
     checkKey(key);
     checkOptions('keys.increment', options, keyOptionTypes.increment);
     const request = { key, by: options.by ?? 1, ttlMs: wholeTtlMs(options) };
@@ -110,7 +115,7 @@ export class Keys {
   async update<Kind = Value>(
     key: string,
     change: (value: Kind | undefined) => Kind,
-    options: OptionsOf<'ttlMs'> = {},
+    options: Pick<KeyOptions, 'ttlMs' | 'signal'> = {},
   ): Promise<Kind> {
     checkKey(key);
     if (typeof change !== 'function') {
@@ -126,7 +131,7 @@ export class Keys {
   }
 
   /** Resolves with whether the key existed. Rejects with CONDITION_FAILED if `expect` does not hold. */
-  async delete(key: string, options: OptionsOf<'expect'> = {}): Promise<boolean> {
+  async delete(key: string, options: Pick<KeyOptions, 'expect' | 'signal'> = {}): Promise<boolean> {
     checkKey(key);
     checkOptions('keys.delete', options, keyOptionTypes.delete);
     const expect = expectedVersion(options);
@@ -137,7 +142,7 @@ export class Keys {
   /** Yields the keys with the prefix in order. It reads them in pages, so it may or may not see a later write. */
   async *list<Kind = Value>(
     prefix = '',
-    options?: OptionsOf,
+    options?: Pick<KeyOptions, 'signal'>,
   ): AsyncGenerator<KeyEntry<Kind>, void> {
     checkKey(prefix, 'a prefix', 0);
     const signal = signalIn('keys.list', options);
@@ -150,7 +155,7 @@ export class Keys {
       const { clock } = this.#client.caller;
       const readMs = clock.monotonicMs();
       for (const [key, found] of page.items) {
-        if (signal?.aborted) throw this.#scopeOf(signal).reason;
+        if (signal?.aborted) throw reasonOf(this.#scopeOf(signal).signal);
         // The caller's loop may be slow.
         const ttlMs = found.ttlMs && found.ttlMs - Math.floor(clock.monotonicMs() - readMs);
         if (ttlMs === undefined || ttlMs > 0) yield entryOf(key, { ...found, ttlMs });
@@ -166,8 +171,11 @@ export class Keys {
    */
   async *watch<Kind = Value>(
     prefix = '',
-    options: OptionsOf = {},
-  ): AsyncGenerator<KeyEntry<Kind> | GoneKey, void> {
+    options: Pick<KeyOptions, 'signal'> = {},
+  ): AsyncGenerator<
+    KeyEntry<Kind> | { key: string; value: undefined; version: undefined; ttlMs: undefined },
+    void
+  > {
     checkKey(prefix, 'a prefix', 0);
     checkOptions('keys.watch', options, keyOptionTypes.watch);
     const { clock, closing } = this.#client.caller;
@@ -194,7 +202,7 @@ export class Keys {
   #write<Name extends KeyWrite>(
     name: Name,
     request: RequestOf<Name> & { readonly key: string; readonly expect?: unknown },
-    { signal }: OptionsOf,
+    { signal }: Pick<KeyOptions, 'signal'>,
   ): Promise<Outcome> {
     // A write whose `expect` does not hold says nothing about the value.
     const derive = request.expect === undefined ? derivations[name] : undefined;
@@ -219,7 +227,7 @@ export class Keys {
     outcome: 'none' | 'unknown',
   ): Promise<Result> {
     const scope = this.#scopeOf(signal);
-    if (signal.aborted) throw scope.reason;
+    if (signal.aborted) throw reasonOf(scope.signal);
     let hasStarted = false;
     const unlessAborted = (): Promise<Result> => {
       hasStarted = scope.reason === undefined;

@@ -4,6 +4,8 @@ import { breaks } from './mutation.js';
 
 const expiry = 'a key expires by the time of the log';
 const versions = 'a version names one write';
+const watch = 'a watch never goes back';
+const update = 'an update is atomic';
 
 export const keyMutations: readonly Mutation[] = [
   breaks(
@@ -23,7 +25,7 @@ export const keyMutations: readonly Mutation[] = [
     'incrementKey',
   ]),
   breaks(expiry, 'key-never-swept', 'leaves an expired key in the store of an idle log', [
-    'nextSweepMs(transaction) + sweepDelayMs',
+    'nextSweepMs(transaction) + (this.#parts.feeds.awaitsExpiry ? 0 : sweepDelayMs)',
     'Infinity',
     'RecordReplica',
   ]),
@@ -51,5 +53,45 @@ export const keyMutations: readonly Mutation[] = [
     'this.timeMs * fencesPerMs',
     '0',
     'Transaction',
+  ]),
+  breaks(watch, 'watch-cursor-of-any-feed', "continues another replica's cursor", [
+    'cursor?.feed !== feed.id',
+    'cursor === undefined',
+    'KeyFeeds',
+  ]),
+  breaks(watch, 'watch-skips-dropped-changes', 'continues a cursor behind the dropped changes', [
+    'feed.start += dropped.length',
+    '',
+    'KeyFeeds',
+  ]),
+  breaks(watch, 'watch-misses-deletions', 'reports no key that a new list lacks', [
+    'for (const key of unlisted.keys()) yield gone(key)',
+    '',
+    'KeyWatch',
+  ]),
+  breaks(watch, 'watch-repeats-versions', 'reports every key of a new list', [
+    'this.#versions.get(key) === found.version',
+    'false',
+    'KeyWatch',
+  ]),
+  breaks(watch, 'watch-expiry-late', 'leaves expired keys to the ordinary sweep', [
+    'this.#hasExpiring ||= found.ttlMs !== undefined',
+    '',
+    'KeyWatch',
+  ]),
+  breaks(update, 'update-unconditional', "overwrites another process's write", [
+    'expect: found?.version ?? null',
+    'expect: undefined',
+    'KeyUpdates',
+  ]),
+  breaks(update, 'update-renews', 'drops the expiry of the key', [
+    "hasEnd ? 'setKeyValue' : 'setKey'",
+    "'setKey'",
+    'KeyUpdates',
+  ]),
+  breaks(update, 'update-out-of-turn', 'passes the earlier calls on its key', [
+    'if (turn.blocked !== undefined) await turn.blocked',
+    '',
+    'KeyUpdates',
   ]),
 ];

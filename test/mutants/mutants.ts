@@ -323,7 +323,14 @@ export const areas: readonly Area[] = [
     name: 'keys',
     mutations: keyMutations,
     isCore: false,
-    tests: ['jobs/key-restore.test.js', 'jobs/key-clocks.test.js', 'jobs/key-expiry.slow.js'],
+    tests: [
+      'jobs/key-restore.test.js',
+      'jobs/key-clocks.test.js',
+      'jobs/key-updates.test.js',
+      'jobs/key-watch.test.js',
+      'jobs/watch-faults.test.js',
+      'jobs/key-expiry.slow.js',
+    ],
   },
   {
     name: 'embedding',

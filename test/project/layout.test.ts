@@ -65,7 +65,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
     /^records\/service\//,
     /^((proto|common|client|machine|host)\/|records\/(core\/|jobs\/state\/|service\/|machine|command|operation))/,
   ],
-  [/^records\/keys\//, /^((proto|common|client|machine)\/|records\/(?!jobs\/))/],
+  [/^records\/keys\//, /^((proto|common|client|machine|host)\/|records\/(?!jobs\/))/],
   [/^records\/locks\//, /^((proto|common|client)\/|records\/(?!jobs\/|keys\/))/],
   [/^records\//, /^(proto|common|client|machine|host|records)\//],
   // Not server/index.ts: an HTTP thread runs no node, and must not load one.

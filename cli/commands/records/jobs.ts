@@ -15,7 +15,7 @@ import {
   limitOption,
   notFound,
   printTable,
-  recordCommand,
+  recordsSubcommand,
   withInspector,
 } from './record-command.js';
 
@@ -55,7 +55,7 @@ export function jobsCommand(): Command {
 }
 
 function queuesCommand(): Command {
-  return recordCommand('queues', 'loglog jobs queues')
+  return recordsSubcommand('queues', 'loglog jobs queues')
     .summary('list the queues with their jobs by state')
     .description('Print the number of jobs in each state, for every queue.')
     .addOption(limitOption('queues'))
@@ -71,7 +71,7 @@ function queuesCommand(): Command {
 }
 
 function listCommand(): Command {
-  const command = recordCommand('list', 'loglog jobs list mail --failed')
+  const command = recordsSubcommand('list', 'loglog jobs list mail --failed')
     .summary('list the jobs of a queue')
     .description(
       'Print the jobs of a queue by state. Finished jobs come newest first. ' +
@@ -95,7 +95,7 @@ function listCommand(): Command {
 }
 
 function showCommand(): Command {
-  return recordCommand('show', 'loglog jobs show mail 42')
+  return recordsSubcommand('show', 'loglog jobs show mail 42')
     .summary('show the data, attempts and failure of a job')
     .description('Print the state, data, attempts, stack trace and log of a job.')
     .argument('<queue>', queueHelp)
@@ -109,7 +109,7 @@ function showCommand(): Command {
 }
 
 function retryCommand(): Command {
-  return recordCommand('retry', 'loglog jobs retry mail 42', 'loglog jobs retry mail --failed')
+  return recordsSubcommand('retry', 'loglog jobs retry mail 42', 'loglog jobs retry mail --failed')
     .summary('run failed jobs again')
     .description(
       "Queue failed jobs again, as BullMQ's job.retry() does. A job that has used up its attempts gets one more.",
@@ -141,7 +141,7 @@ async function retryEach(inspector: Inspector, jobs: readonly JobDetails[]): Pro
 
 function removeCommand(): Command {
   const flags = allFlags.filter((flag) => flag !== 'active');
-  const command = recordCommand(
+  const command = recordsSubcommand(
     'remove',
     'loglog jobs remove mail 42',
     'loglog jobs remove mail --failed',

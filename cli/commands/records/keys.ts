@@ -17,7 +17,7 @@ import {
   limitOption,
   notFound,
   printEach,
-  recordCommand,
+  recordsSubcommand,
   withInspector,
 } from './record-command.js';
 
@@ -44,7 +44,11 @@ export function keysCommand(): Command {
 }
 
 function listCommand(): Command {
-  return recordCommand('list', 'loglog keys list session/', 'loglog keys list --values | grep ada')
+  return recordsSubcommand(
+    'list',
+    'loglog keys list session/',
+    'loglog keys list --values | grep ada',
+  )
     .summary('list keys')
     .description('Print each key, the size of its value and its remaining time, separated by tabs.')
     .argument('[prefix]', 'list only keys that start with it')
@@ -72,7 +76,7 @@ function keyJson({ key, version, ttlMs, bytes, json, base64 }: KeyRow, hasValue:
 }
 
 function getCommand(): Command {
-  return recordCommand('get', 'loglog keys get flag/search')
+  return recordsSubcommand('get', 'loglog keys get flag/search')
     .summary('print the value of a key')
     .description(
       'Print the value of a key as JSON, or its bytes. --json adds its version and remaining time.',
@@ -100,7 +104,7 @@ async function printBytes(bytes: Buffer): Promise<void> {
 }
 
 function setCommand(): Command {
-  return recordCommand(
+  return recordsSubcommand(
     'set',
     'loglog keys set flag/search true',
     'loglog keys set banner --text "Back at noon" --ttl 2h',
@@ -162,7 +166,7 @@ function valueOf(input: Buffer, { text, bytes }: SetOptions): Value {
 }
 
 function deleteCommand(): Command {
-  return recordCommand(
+  return recordsSubcommand(
     'delete',
     'loglog keys delete session/abc',
     'loglog keys delete --prefix session/',

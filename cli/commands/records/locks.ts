@@ -4,10 +4,10 @@ import { formatElapsed } from '../../../common/wording.js';
 import type { HeldLock, LockRequester } from '../../../records/inspector.js';
 import { itemsOf } from '../../../records/inspector.js';
 import type { ListOptions } from './record-command.js';
-import { limitOption, printTable, recordCommand, withInspector } from './record-command.js';
+import { limitOption, printTable, recordsSubcommand, withInspector } from './record-command.js';
 
 export function locksCommand(): Command {
-  return recordCommand('locks', 'loglog locks', 'loglog locks migrate')
+  return recordsSubcommand('locks', 'loglog locks', 'loglog locks migrate')
     .summary('show who holds and awaits each lock')
     .description(
       'Print the holder and the waiters of each lock, with their processes. ' +

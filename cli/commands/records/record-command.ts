@@ -31,7 +31,7 @@ export interface Table<Item> {
   rows(item: Item): readonly (readonly string[])[];
 }
 
-export function recordCommand(name: string, ...usages: readonly string[]): Command {
+export function recordsSubcommand(name: string, ...usages: readonly string[]): Command {
   return new Command(name)
     .addOption(jsonOption())
     .addOption(clusterOption())
@@ -49,7 +49,11 @@ export function withInspector(
 ): Promise<void> {
   return withClient(options, async (client) => {
     const inspector = new Inspector(client);
-    await work(inspector).finally(() => inspector.close());
+    try {
+      await work(inspector);
+    } finally {
+      await inspector.close();
+    }
   });
 }
 
