@@ -259,10 +259,12 @@ export class Streams {
 
   /**
    * Reads everything that was acknowledged before the loop starts. With `follow`, continues until the stream is closed.
+   * With `last`, reads only the newest appends; pass the first chunk's `offset` as `before` to get the page before them.
    *
    * ```js
    * await streams.append('orders', { item: 'tea' });
    * for await (const { messages, nextOffset } of streams.read('orders')) console.log(messages, nextOffset);
+   * for await (const { messages, offset } of streams.read('orders', { last: 50 })) console.log(messages, offset);
    * ```
    */
   read<Message = unknown>(

@@ -2,13 +2,14 @@
 import { types } from 'node:util';
 import { checkAttached } from '../../client/arguments.js';
 import type { OptionTypes } from '../../common/option-types.js';
-import { optionTypes, shown } from '../../common/option-types.js';
+import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { isPlainName, normalizedName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ConsumerInfo, ListedStream } from '../service/lookup-operations.js';
 import {
   appendBytesMax,
   isLimit,
+  lastMax,
   limitsMax,
   nameBytesMax,
   textBytesMax,
@@ -82,6 +83,10 @@ export interface StreamAppendOptions extends StreamWriteOptions {
 export interface StreamReadOptions {
   /** An offset, or `now` for the tail; the start by default. */
   readonly from?: string | undefined;
+  /** Reads only this many appends, the newest ones, in their usual order. It excludes `from`. */
+  readonly last?: number | undefined;
+  /** With `last`: reads the appends before this offset, such as the `offset` of a read's first chunk. It excludes `follow`. */
+  readonly before?: string | undefined;
   /** Waits for new data until the stream is closed. */
   readonly follow?: boolean | undefined;
   /** Yields one chunk for each append, exactly as it was written. */
@@ -114,6 +119,8 @@ export interface StreamAppended extends StreamPosition {
 
 /** The data of one or more appends. */
 export interface StreamChunk<Message = unknown> extends StreamPosition {
+  /** Where the chunk starts. `read` sets it if the option `last` is given. */
+  readonly offset?: string;
   /** Whole UTF-8 characters for a text stream; the text of an array for a JSON stream. */
   readonly data: Buffer;
   /** The messages of a JSON stream, parsed on first use. Empty for other streams. */
@@ -234,10 +241,26 @@ export const appendTypes: OptionTypes<StreamAppendOptions> = {
 
 export const readTypes: OptionTypes<StreamReadOptions> = {
   from: offset,
+  last: {
+    what: `an integer from 0 to ${lastMax}`,
+    accepts: (value) => isCount(value) && Number(value) <= lastMax,
+  },
+  before: offset,
   follow: optionTypes.flag,
   perAppend: optionTypes.flag,
   signal: optionTypes.signal,
 };
+
+export function checkReadOptions(options: StreamReadOptions): void {
+  checkOptions('read', options, readTypes);
+  const { from, last, before, follow } = options;
+  if (last !== undefined && from !== undefined)
+    throw invalid('options last and from of read both say where to start; pass only one');
+  if (before !== undefined && last === undefined)
+    throw invalid('option before of read requires last, the number of appends to read');
+  if (before !== undefined && follow === true)
+    throw invalid('option before of read ends the read at an offset; omit it or follow');
+}
 
 export const listTypes: OptionTypes<StreamListOptions> = {
   prefix: optionTypes.text,

@@ -6,18 +6,18 @@ import { asArray } from '../state/json-messages.js';
 import { hasCode, Rejected } from '../state/rejected.js';
 import type { Follower, Followers } from '../service/followers.js';
 import type { ListedWithUsage } from '../service/lookup-operations.js';
-import type { Located, StreamPage } from '../service/read-operations.js';
+import type { StreamPage } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import { listedMax } from '../state/stream-limits.js';
 import { pageBytesMax } from '../state/stream-page.js';
 import { isJson } from '../state/stream-record.js';
 import type { StreamChunk, StreamListOptions, StreamReadOptions } from './call-arguments.js';
-import { checkedPath, endsOnSignal, listTypes, readTypes } from './call-arguments.js';
+import { checkedPath, checkReadOptions, endsOnSignal, listTypes } from './call-arguments.js';
 import { callError } from './call-errors.js';
+import type { Page, ReadRange } from './read-range.js';
+import { locateRange, pageBefore } from './read-range.js';
 
 const retryMs = 500;
-
-type Page = Omit<StreamPage, 'isInsideLineBreak'>;
 
 export async function* read<Message>(
   service: StreamService,
@@ -25,50 +25,50 @@ export async function* read<Message>(
   options: StreamReadOptions,
   isLasting = false,
 ): AsyncGenerator<StreamChunk<Message>, void> {
-  checkOptions('read', options, readTypes);
-  const { from = '-1', follow = false, perAppend = false, signal } = options;
+  checkReadOptions(options);
+  const { last, follow = false, perAppend = false, signal } = options;
   let path = checkedPath(name);
   let follower: Follower | undefined;
   const scope = new Scope(service.clock, 'read', { signal });
   const stop = (): void => follower?.stop();
   scope.onAbort(stop);
-  const locate = (): Promise<Located> =>
+  const locate = (): Promise<ReadRange | undefined> =>
     inReadTurn(service, path, async () => {
       path = await service.resolve(path);
-      return service.perform('locate', {
-        path,
-        offset: from,
-        isRead: true,
-        ...(!follow && { withRest: { perAppend } }),
-      });
+      return locateRange(service, path, options);
     });
   try {
-    const start = await (signal === undefined ? locate() : untilAborted(locate(), scope.signal));
-    if (scope.reason !== undefined) throw scope.reason;
-    const whole = wholePage(start);
+    const range = await (signal === undefined ? locate() : untilAborted(locate(), scope.signal));
+    if (scope.reason !== undefined || range === undefined) throw reasonOf(scope.signal);
+    const { start, end, whole } = range;
+    const bytesMax = Math.min(pageBytesMax, (end?.position ?? Infinity) - start.position);
     if (whole === undefined)
-      follower = followersFor(service, options, isLasting).open(path, start, pageBytesMax);
+      follower = followersFor(service, options, isLasting).open(path, start, bytesMax);
+    let { offset } = start;
     for (let isUpToDate = false; ;) {
       // A read that is up to date before the tail has an incomplete character left.
-      const page: Page | undefined =
+      const found: Page | undefined =
         follower === undefined
           ? whole
           : await (follow
               ? nextLive(service, follower, perAppend)
               : follower.next(isUpToDate ? 'last' : 'now', { perAppend }));
-      if (page === undefined) break;
+      if (found === undefined) break;
+      const page: Page = end === undefined ? found : pageBefore(found, end);
       const { stream, position } = page;
       for (const chunk of chunksIn<Message>(page, perAppend)) {
         if (signal?.aborted === true) throw reasonOf(scope.signal);
-        yield chunk;
+        const startOffset = offset;
+        offset = chunk.nextOffset;
+        yield last === undefined ? chunk : Object.assign(chunk, { offset: startOffset });
       }
       if (stream.error !== undefined && position === stream.tail)
         throw new Rejected(
           'STREAM_CLOSED',
           `the stream is incomplete, because its writer stopped (${stream.error})`,
         );
-      if (follow ? stream.isClosed && position === stream.tail : position >= start.stream.tail)
-        return;
+      const endPosition = end?.position ?? start.stream.tail;
+      if (follow ? stream.isClosed && position === stream.tail : position >= endPosition) return;
       isUpToDate = page.isUpToDate;
       if (!isUpToDate) await service.nextTurn();
     }
@@ -97,7 +97,7 @@ function followersFor(
 }
 
 /** Unlike `onStream`, it passes a rejection on unchanged. */
-async function inReadTurn(
+async function inReadTurn<Located>(
   { order }: StreamService,
   path: string,
   locate: () => Promise<Located>,
@@ -112,10 +112,6 @@ async function inReadTurn(
     order.leave(entered, callError(error));
     throw error;
   }
-}
-
-function wholePage({ stream, rest, bytes }: Located): Page | undefined {
-  return rest && bytes && { ...rest, stream, bytes, position: stream.tail, isUpToDate: true };
 }
 
 /** A stream with a saved state is resumed from that state, not from its start. */

@@ -13,6 +13,7 @@ export const allowedMethods = 'GET, HEAD, PUT, POST, DELETE, OPTIONS';
 
 const exposedHeaders = [
   'Stream-Next-Offset',
+  'Stream-Offset',
   'Stream-Cursor',
   'Stream-Up-To-Date',
   'Stream-Closed',

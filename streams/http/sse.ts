@@ -84,7 +84,7 @@ export class SseReader {
     this.#cursor = nextCursor(context.service.clock, context.service.random, cursor);
   }
 
-  start(): void {
+  start(headers: Headers): void {
     const place = this.#place;
     // The client may have left during `authorize`, and then no `close` event follows.
     if (isAbandoned(this.#response)) return;
@@ -95,6 +95,7 @@ export class SseReader {
     const isBinary = !isText(place.stream) && !isJson(place.stream.contentType);
     writeHead(this.#response, 200, {
       ...sseHeaders,
+      ...headers,
       ...closeConnection(this.#response.req),
       ...(isBinary && { 'stream-sse-data-encoding': 'base64' }),
     });

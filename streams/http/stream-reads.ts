@@ -1,17 +1,26 @@
 /** GET and HEAD of a stream: catch-up reads, long polls, and the start of Server-Sent Events. */
 import type { IncomingMessage } from 'node:http';
-import { hasCode, Rejected } from '../state/rejected.js';
+import { hasCode } from '../state/rejected.js';
+import { findLast, startOfRange } from '../service/last-appends.js';
 import { isText } from '../service/live-page.js';
-import type { ResolvedOffset, StreamPage } from '../service/read-operations.js';
+import type {
+  CatchUp,
+  LastRange,
+  LastRequest,
+  ResolvedOffset,
+  StreamPage,
+} from '../service/read-operations.js';
 import { pageBytesMax } from '../state/stream-page.js';
 import { isJson, isOffsetOf } from '../state/stream-record.js';
 import { cacheHeaders, isNotModified, prefersGzip } from './caching.js';
 import { catchUpBody, nextPage, pageStart, pieceBytes, rangeOf } from './catch-up-body.js';
 import { fetchRequestOf } from './fetch-request.js';
 import type { HttpContext, Permission, StreamAccess } from './http-context.js';
+import type { FromEnd, ReadStart } from './read-query.js';
+import { parseReadQuery } from './read-query.js';
 import { header } from './request-headers.js';
 import type { Answer, Headers, Responder } from './responses.js';
-import { answerOf, nextCursor, positionHeaders } from './responses.js';
+import { answerOf, isAbandoned, nextCursor, positionHeaders } from './responses.js';
 import { finalIdSuffix, SseReader } from './sse.js';
 
 export interface ReadRequest {
@@ -51,19 +60,10 @@ async function state({ context, access }: ReadRequest): Promise<Answer> {
 }
 
 function readData(given: ReadRequest): Promise<Answer | undefined> {
-  const { query } = given;
-  const offset = offsetIn(query);
-  const live = query.get('live');
-  if (live === null) return catchUp(given, offset ?? '-1');
-  if (live !== 'long-poll' && live !== 'sse') {
-    throw new Rejected('INVALID_ARGUMENT', `live must be long-poll or sse, got '${live}'`);
-  }
-  if (offset === undefined)
-    throw new Rejected(
-      'INVALID_ARGUMENT',
-      `live=${live} requires the offset parameter; use -1 or now`,
-    );
-  return live === 'sse' ? follow(given, offset) : longPoll(given, offset);
+  const { start, live } = parseReadQuery(given.query);
+  if (live === 'sse') return follow(given, start);
+  if (live === 'long-poll') return longPoll(given, start);
+  return typeof start === 'string' ? catchUp(given, start) : catchUpLast(given, start);
 }
 
 export async function head(given: ReadRequest): Promise<Answer> {
@@ -83,36 +83,66 @@ export async function head(given: ReadRequest): Promise<Answer> {
   };
 }
 
-async function follow(given: ReadRequest, requested: string): Promise<Answer | undefined> {
+async function follow(given: ReadRequest, requested: ReadStart): Promise<Answer | undefined> {
   const { context, request, response, query, access } = given;
   // An EventSource reconnects to its original URL, and sends its position in this header.
   const lastId = header(request, 'last-event-id') || requested;
-  const offset = lastId.replace(finalIdSuffix, '');
-  const place = await locate(given, offset, true);
+  const start = typeof lastId === 'string' ? lastId.replace(finalIdSuffix, '') : lastId;
+  const place = await locateLive(given, start);
+  if (place === undefined) return undefined;
   // 204 tells an EventSource to stop reconnecting.
-  if (lastId !== offset && place.stream.isClosed && place.position === place.stream.tail) {
+  if (lastId !== start && place.stream.isClosed && place.position === place.stream.tail) {
     return { status: 204, headers: positionHeaders(place) };
   }
-  new SseReader(context, response, access, query.get('cursor'), place).start();
+  const reader = new SseReader(context, response, access, query.get('cursor'), place);
+  reader.start(startHeaders(start, place.offset));
   return undefined;
 }
 
 async function catchUp(given: ReadRequest, offset: string): Promise<Answer> {
-  const { service, catchUpBytesMax } = given.context;
-  const { path } = given.access;
+  const request = { path: given.access.path, offset, ...catchUpLimits(given) };
+  return rangeAnswer(given, offset, await given.context.service.perform('catchUp', request));
+}
+
+/** Returns undefined if the client has disconnected. */
+async function catchUpLast(given: ReadRequest, start: FromEnd): Promise<Answer | undefined> {
+  const range = await lastRange(given, start, catchUpLimits(given));
+  if (range === undefined) return undefined;
+  const answer = rangeAnswer(given, anchorOf(start), range);
+  return { ...answer, headers: { ...answer.headers, ...startHeaders(start, range.startOffset) } };
+}
+
+function catchUpLimits({ context }: ReadRequest): { bytesMax: number; firstBytesMax: number } {
   // JSON has no Infinity.
-  const bytesMax = Math.min(catchUpBytesMax, Number.MAX_SAFE_INTEGER);
-  const range = await service.perform('catchUp', {
-    path,
-    offset,
-    bytesMax,
-    firstBytesMax: pieceBytes,
-  });
+  const bytesMax = Math.min(context.catchUpBytesMax, Number.MAX_SAFE_INTEGER);
+  return { bytesMax, firstBytesMax: pieceBytes };
+}
+
+function lastRange(
+  { context, access, response }: ReadRequest,
+  { last, before = 'now' }: FromEnd,
+  limits: Pick<LastRequest, 'bytesMax' | 'firstBytesMax'>,
+): Promise<LastRange | undefined> {
+  const request = { path: access.path, last, before, perAppend: false, ...limits };
+  return findLast(context.service, request, () => isAbandoned(response));
+}
+
+/** The offset that decides how a response is cached. Like the start, the last appends move, so caches must revalidate them. */
+function anchorOf(start: ReadStart): string {
+  return typeof start === 'string' ? start : (start.before ?? '-1');
+}
+
+/** A read from the end reports where it starts, which is `before` for the previous page. */
+function startHeaders(start: ReadStart, offset: string): Headers {
+  return typeof start === 'string' ? {} : { 'stream-offset': offset };
+}
+
+function rangeAnswer(given: ReadRequest, offset: string, range: CatchUp): Answer {
   const { stream, from, position: to } = range;
   const isCompressible = to - from > pieceBytes && (isText(stream) || isJson(stream.contentType));
   return dataAnswer(given, offset, range, {
     from,
-    body: catchUpBody(service, path, range),
+    body: catchUpBody(given.context.service, given.access.path, range),
     isUpToDate: to === stream.tail,
     isReusable: to < stream.tail || stream.isClosed,
     // Hosts of the Fetch API compress responses themselves, and Next.js drops Content-Encoding.
@@ -129,11 +159,22 @@ function locate(
   return context.service.perform('locate', { path: access.path, offset, isRead });
 }
 
-async function longPoll(given: ReadRequest, offset: string): Promise<Answer | undefined> {
+/** Returns undefined if the client has disconnected. */
+async function locateLive(
+  given: ReadRequest,
+  start: ReadStart,
+): Promise<ResolvedOffset | undefined> {
+  if (typeof start === 'string') return locate(given, start, true);
+  const range = await lastRange(given, start, { firstBytesMax: 0 });
+  return range && startOfRange(range);
+}
+
+async function longPoll(given: ReadRequest, requested: ReadStart): Promise<Answer | undefined> {
   const { service, memory } = given.context;
   const { clock, random } = service;
   const endMs = clock.monotonicMs() + given.context.longPollMs;
-  const start = await locate(given, offset, true);
+  const start = await locateLive(given, requested);
+  if (start === undefined) return undefined;
   const page = await waitForPage(given, start, Math.max(0, endMs - clock.monotonicMs()));
   if (page === undefined) return undefined;
   const { stream, bytes, isUpToDate } = page;
@@ -143,7 +184,7 @@ async function longPoll(given: ReadRequest, offset: string): Promise<Answer | un
           status: 204,
           headers: { 'content-type': stream.contentType, ...rangeHeaders(page, isUpToDate) },
         }
-      : dataAnswer(given, offset, page, {
+      : dataAnswer(given, anchorOf(requested), page, {
           from: pageStart(page),
           body: () => catchUpBody(service, given.access.path, rangeOf(memory, page)),
           isUpToDate,
@@ -151,7 +192,8 @@ async function longPoll(given: ReadRequest, offset: string): Promise<Answer | un
           isGzip: false,
         });
   const cursor = nextCursor(clock, random, given.query.get('cursor'));
-  return { ...answer, headers: { ...answer.headers, 'stream-cursor': cursor } };
+  const headers = { ...answer.headers, ...startHeaders(requested, start.offset) };
+  return { ...answer, headers: { ...headers, 'stream-cursor': cursor } };
 }
 
 /** Resolves when there is data, the stream is closed or the time is up; with undefined if the client has disconnected. */
@@ -213,17 +255,4 @@ function rangeHeaders(end: ResolvedOffset, isUpToDate: boolean): Headers {
     ...positionHeaders(end),
     ...(isUpToDate && { 'stream-up-to-date': 'true' }),
   };
-}
-
-/** Returns undefined if the query has no offset. */
-function offsetIn(query: URLSearchParams): string | undefined {
-  const [offset, ...others] = query.getAll('offset');
-  if (others.length > 0)
-    throw new Rejected('INVALID_ARGUMENT', 'the offset parameter must not be repeated');
-  if (offset === '')
-    throw new Rejected(
-      'INVALID_ARGUMENT',
-      'the offset parameter is empty; use -1 to read from the start',
-    );
-  return offset;
 }

@@ -5,7 +5,7 @@
 import type { StreamData } from '../state/chunks.js';
 import { assert } from '../../proto/errors.js';
 import type { DataPage } from '../state/stream-page.js';
-import { readPage } from '../state/stream-page.js';
+import { readBytes, readPage } from '../state/stream-page.js';
 import type { StreamRecord } from '../state/stream-record.js';
 import { mediaType } from '../state/stream-record.js';
 
@@ -41,6 +41,15 @@ export function readLivePage(
     bytes = Buffer.concat([bytes, more.bytes]);
     next = more.next;
   }
+}
+
+/** The start of the UTF-8 sequence that a position divides, or else the position itself. */
+export function characterStart(store: StreamData, stream: StreamRecord, position: number): number {
+  const from = Math.max(stream.start, position - (characterBytesMax - 1));
+  if (!isText(stream) || from === position) return position;
+  const bytes = readBytes(store, stream, from, position + 1);
+  const isContinuation = ((bytes[position - from] ?? 0) & 0xc0) === 0x80;
+  return isContinuation ? position - incompleteBytes(stream, bytes.subarray(0, -1)) : position;
 }
 
 /** The length of the incomplete UTF-8 sequence at the end of `bytes`; 0 unless the stream is UTF-8 text. */

@@ -1,14 +1,17 @@
-/** Operations that read stream data. A read starts with `locate` or `catchUp`, and may continue on any replica. */
+/** Operations that read stream data. A read starts with `locate`, `locateLast` or `catchUp`, and may continue on any replica. */
 import { isDeepStrictEqual } from 'node:util';
 import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { StreamData } from '../state/chunks.js';
 import { Rejected } from '../state/rejected.js';
+import type { BackwardScan } from '../state/stream-page.js';
 import {
+  endPositionOf,
   issuedOffset,
   pageBytesMax,
   positionOf,
   readBytes,
   readPage,
+  scanBackward,
   trimmed,
 } from '../state/stream-page.js';
 import type { StreamRecord } from '../state/stream-record.js';
@@ -21,7 +24,13 @@ import {
   streamAt,
 } from '../state/stream-record.js';
 import type { AtPath, Gateway } from './gateway.js';
-import { characterBytesMax, incompleteBytes, isText, readLivePage } from './live-page.js';
+import {
+  characterBytesMax,
+  characterStart,
+  incompleteBytes,
+  isText,
+  readLivePage,
+} from './live-page.js';
 
 /** How long one `page` waits for data. */
 const waitMs = 15_000;
@@ -43,7 +52,7 @@ export interface ResolvedOffset {
   readonly stream: StreamRecord;
   readonly position: number;
   readonly offset: string;
-  /** The reader asked for the start of a stream with limits, which may move before its first page. */
+  /** The reader asked for the last appends, or for the start of a stream with limits. Its first page skips what is trimmed meanwhile. */
   readonly isAtStart?: boolean | undefined;
 }
 
@@ -94,6 +103,78 @@ export async function locate(
     const rest = { offset: first.offset, ...(first.appends && { appends: first.appends }) };
     return { ...start, rest, bytes: first.bytes };
   });
+}
+
+export interface LastRequest extends AtPath {
+  readonly last: number;
+  /** An offset, `-1` or `now`. */
+  readonly before: string;
+  /** Otherwise a range of text starts with a whole character. */
+  readonly perAppend: boolean;
+  /** The range has fewer appends if they reach this size. */
+  readonly bytesMax?: number;
+  readonly firstBytesMax: number;
+  /** The `unfinished` of the previous result. */
+  readonly resumed?: UnfinishedScan;
+}
+
+export interface UnfinishedScan extends BackwardScan, Pick<Continued, 'id' | 'tail'> {
+  /** The end of the range. */
+  readonly to: number;
+}
+
+/** A range of a stream's last appends. */
+export interface LastRange extends CatchUp {
+  /** The offset at `from`. */
+  readonly startOffset: string;
+}
+
+/** One step of the search for the last appends; see `findLast`. Releases before 0.10.0 lack this operation. */
+export async function locateLast(
+  gateway: Gateway,
+  request: LastRequest,
+): Promise<LastRange | { readonly unfinished: UnfinishedScan }> {
+  const { path, last, before, bytesMax = Infinity, resumed } = request;
+  const step = (data: StreamData, stream: StreamRecord, to: number, scan: BackwardScan) => {
+    const next = scanBackward(data, stream, scan, to - bytesMax);
+    return next.left === 0
+      ? lastRange(data, stream, next.position, to, request)
+      : { unfinished: { ...next, id: stream.id, tail: stream.tail, to } };
+  };
+  if (resumed !== undefined) {
+    const { id, tail, to } = resumed;
+    // A trim shortens the range. If nothing were left, the stream would look empty, so the read then fails.
+    return continueRead(gateway, { path, id, tail, from: to - 1 }, (data, stream) =>
+      step(data, stream, to, resumed),
+    );
+  }
+  await gateway.current(path, true);
+  return gateway.read(path, (data, stream) => {
+    const to = endPositionOf(data, stream, before);
+    return last === 0
+      ? lastRange(data, stream, to, to, request)
+      : step(data, stream, to, { position: to - 1, left: last });
+  });
+}
+
+function lastRange(
+  data: StreamData,
+  stream: StreamRecord,
+  boundary: number,
+  to: number,
+  { before, perAppend, firstBytesMax }: LastRequest,
+): LastRange {
+  const from = perAppend || boundary === to ? boundary : characterStart(data, stream, boundary);
+  const firstEnd = Math.min(to, from + firstBytesMax);
+  return {
+    stream,
+    from,
+    startOffset: issuedOffset(data, stream, from),
+    position: to,
+    offset: issuedOffset(data, stream, to, before),
+    // An empty range must not depend on tiered data.
+    bytes: firstEnd > from ? readBytes(data, stream, from, firstEnd) : Buffer.alloc(0),
+  };
 }
 
 export interface CatchUpRequest extends AtOffset {

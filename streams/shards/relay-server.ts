@@ -115,6 +115,7 @@ function isBounded(name: Operation, request: object): boolean {
   };
   switch (name) {
     case 'catchUp':
+    case 'locateLast':
       return field('firstBytesMax') <= pageBytesMax;
     case 'slice':
       return field('to') - field('from') <= pageBytesMax;

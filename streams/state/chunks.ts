@@ -86,6 +86,22 @@ export function* chunksBetween(
     yield chunkOf(startIn(key), unpacked(store, key, value));
 }
 
+/** Like `chunksBetween`, but the last chunk comes first. */
+export function* chunksBackward(
+  store: StreamData,
+  id: number,
+  from: number,
+  to: number,
+): Generator<Chunk, void> {
+  if (from >= to) return;
+  const range = { prefix: chunkPrefix(id), to: chunkKey(id, to), reverse: true };
+  for (const [key, value] of store.entries<Buffer>(range)) {
+    const start = startIn(key);
+    yield chunkOf(start, unpacked(store, key, value));
+    if (start <= from) return;
+  }
+}
+
 function unpacked(store: StreamData, key: string, value: Buffer): Buffer {
   const extent = extentIn(value);
   if (extent === undefined) return value;

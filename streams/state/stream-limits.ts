@@ -22,5 +22,8 @@ export function isLimit(name: keyof typeof limitsMax, value: unknown): boolean {
 /** An append must fit into one entry of the log. */
 export const appendBytesMax = 15 * 2 ** 20;
 
+/** The most appends that one read from the end can ask for. */
+export const lastMax = 100_000;
+
 /** The most streams in one page of a listing. */
 export const listedMax = 1000;

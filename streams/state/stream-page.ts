@@ -1,13 +1,16 @@
 /** Reading a stream. A fork has no copy of its source: what is before the cut is read there. */
 import { streamPages } from '../../proto/buffer-owners.js';
-import type { StreamData } from './chunks.js';
-import { chunksBetween } from './chunks.js';
+import type { Chunk, StreamData } from './chunks.js';
+import { chunksBackward, chunksBetween } from './chunks.js';
 import { Rejected } from './rejected.js';
 import type { StreamRecord } from './stream-record.js';
 import { hasLimits, isJson, isOffsetOf, offsetToken, streamAt } from './stream-record.js';
 
 /** A page is longer only if a single append is. */
 export const pageBytesMax = 2 ** 20;
+
+/** One step of a backward scan reads this many chunks, which bounds its duration and the tiered data that it holds. */
+const scannedChunksMax = 32;
 
 export interface DataPage {
   readonly bytes: Buffer;
@@ -59,6 +62,37 @@ export function appendEndFrom(store: StreamData, stream: StreamRecord, position:
   return stream.tail;
 }
 
+/** The state of a search for the start of a stream's last appends. */
+export interface BackwardScan {
+  /** While `left` is positive, the highest position that has not been examined. Then it is the result. */
+  readonly position: number;
+  /** The number of append boundaries that remain to be passed. */
+  readonly left: number;
+}
+
+/** Advances a scan by one step. It ends early at the start of the stream, and at the first boundary at or before `floor`. */
+export function scanBackward(
+  store: StreamData,
+  stream: StreamRecord,
+  { position, left }: BackwardScan,
+  floor: number,
+): BackwardScan {
+  let chunks = 0;
+  for (const part of partsOf(store, stream).reverse()) {
+    const [from, to] = [Math.max(part.from, stream.start), Math.min(part.to, position)];
+    for (const chunk of chunksBackward(store, part.id, from, to)) {
+      for (const end of withinPart(chunk, part).ends.toReversed()) {
+        if (end > position || end <= stream.start) continue;
+        left -= 1;
+        if (left === 0 || end <= floor) return { position: end, left: 0 };
+      }
+      chunks += 1;
+      if (chunks === scannedChunksMax) return { position: chunk.start, left };
+    }
+  }
+  return { position: stream.start, left: 0 };
+}
+
 /** The bytes between two positions, regardless of where appends end. */
 export function readBytes(
   store: StreamData,
@@ -100,6 +134,26 @@ export function issuedOffset(
  * stream at the same path are rejected with 410: their bytes were other ones.
  */
 export function positionOf(store: StreamData, stream: StreamRecord, token: string): number {
+  const position = namedPosition(store, stream, token);
+  if (position < stream.start) throw trimmed(stream, token);
+  if (isJson(stream.contentType) && !isBetweenAppends(store, stream, position)) {
+    throw new Rejected(
+      'INVALID_ARGUMENT',
+      `offset ${token} is inside a message; use an offset that the server returned`,
+    );
+  }
+  return position;
+}
+
+/** Like `positionOf`, for the end of a range. Nothing precedes a trimmed offset, so it means the start. */
+export function endPositionOf(store: StreamData, stream: StreamRecord, token: string): number {
+  if (token === 'now') return stream.tail;
+  const isTrimmed = namedPosition(store, stream, token) < stream.start;
+  return isTrimmed ? stream.start : positionOf(store, stream, token);
+}
+
+/** The position in a token of this stream, which may be trimmed or inside a message. */
+function namedPosition(store: StreamData, stream: StreamRecord, token: string): number {
   if (token === '-1') return stream.start;
   const [, id, digits] = /^(\d{16})_(\d{16})$/.exec(token) ?? [];
   const position = Number(digits);
@@ -120,13 +174,6 @@ export function positionOf(store: StreamData, stream: StreamRecord, token: strin
   }
   if (position > part.to)
     throw new Rejected('INVALID_ARGUMENT', `offset ${token} is beyond the end of the stream`);
-  if (position < stream.start) throw trimmed(stream, token);
-  if (isJson(stream.contentType) && !isBetweenAppends(store, stream, position)) {
-    throw new Rejected(
-      'INVALID_ARGUMENT',
-      `offset ${token} is inside a message; use an offset that the server returned`,
-    );
-  }
   return position;
 }
 
@@ -153,21 +200,23 @@ function partsOf(store: StreamData, stream: StreamRecord): Part[] {
   return parts;
 }
 
-/** Yields chunks, truncated at the cut of a fork. The fork begins there, so the cut counts as the end of an append. */
 function* piecesFrom(
   store: StreamData,
   stream: StreamRecord,
   from: number,
-): Generator<{ bytes: Buffer; start: number; ends: readonly number[] }, void> {
+): Generator<Chunk, void> {
   for (const part of partsOf(store, stream)) {
-    for (const chunk of chunksBetween(store, part.id, Math.max(from, part.from), part.to)) {
-      if (chunk.end < part.to) yield chunk;
-      else {
-        const ends = [...chunk.ends.filter((end) => end < part.to), part.to];
-        yield { ...chunk, bytes: chunk.bytes.subarray(0, part.to - chunk.start), ends };
-      }
-    }
+    for (const chunk of chunksBetween(store, part.id, Math.max(from, part.from), part.to))
+      yield withinPart(chunk, part);
   }
+}
+
+/** Truncates a chunk at the cut of a fork. The fork begins there, so the cut counts as the end of an append. */
+function withinPart(chunk: Chunk, { to }: Part): Chunk {
+  if (chunk.end < to) return chunk;
+  const { start, bytes } = chunk;
+  const ends = [...chunk.ends.filter((end) => end < to), to];
+  return { start, end: to, bytes: bytes.subarray(0, to - start), ends };
 }
 
 function isBetweenAppends(store: StreamData, stream: StreamRecord, position: number): boolean {

@@ -193,7 +193,12 @@ export const areas: readonly Area[] = [
     name: 'streams',
     mutations: streamMutations,
     isCore: false,
-    tests: ['streams/shards.test.js', 'streams/reducers.test.js', 'streams/sessions.test.js'],
+    tests: [
+      'streams/shards.test.js',
+      'streams/reducers.test.js',
+      'streams/sessions.test.js',
+      'streams/last-appends.test.js',
+    ],
   },
   {
     name: 'takeover',

@@ -112,6 +112,7 @@ export const rules = {
   'growth is admitted': 'for every machine of a log, unless the command is marked as freeing space',
   'a store returns what was written': 'or an error; damage never reaches a snapshot',
   'shards are invisible': 'each stream is on one log, and behaves the same through every gateway',
+  'pages from the end are exact': 'they have the last appends, and join without gaps or repeats',
   'a stream has one worker at a time': 'only its current lease moves a position',
   'every append is delivered': 'promptly and in order, until its group has acknowledged it',
   'no work vanishes silently': 'it is acknowledged, a dead letter, or counted as missed',

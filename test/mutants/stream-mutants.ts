@@ -1,9 +1,10 @@
-/** Faults in shards and reducers. */
+/** Faults in shards, reducers and reads from the end. */
 import type { Mutation } from './mutation.js';
 import { breaks } from './mutation.js';
 
 const shards = 'shards are invisible';
 const reducers = 'trims preserve reduced state';
+const pages = 'pages from the end are exact';
 
 export const streamMutations: readonly Mutation[] = [
   breaks(
@@ -62,5 +63,21 @@ export const streamMutations: readonly Mutation[] = [
     'isServed && (await anyStreamIn(client, name)) !== undefined',
     'false',
     'deleteUnusedShard',
+  ]),
+  breaks(
+    pages,
+    'last-counts-trimmed',
+    'counts the trimmed appends of a chunk that is still stored',
+    ['end > position || end <= stream.start', 'end > position', 'scanBackward'],
+  ),
+  breaks(pages, 'last-skips-boundary', 'misses the append that ends between two steps of a scan', [
+    'return { position: chunk.start, left };',
+    'return { position: chunk.start - 1, left };',
+    'scanBackward',
+  ]),
+  breaks(pages, 'page-passes-before', 'returns appends after the end of a backward page', [
+    'page.position <= end.position',
+    'true',
+    'pageBefore',
   ]),
 ];
