@@ -144,3 +144,24 @@ t.test('limits are set at creation and shown, and a consumer that is behind is t
     t.match(await shell.run([...flags, 'e']), { stderr });
   t.same(await shell.lines('streams', 'tail', 'recent', '--no-follow'), ['c', 'd']);
 });
+
+t.test('tail -n prints the last appends, and follows only on request', async (t) => {
+  await using streams = await Streams.open(node);
+  await streams.create('chat/7', { content: [1] });
+  await streams.append('chat/7', [2, 3]);
+  const { nextOffset } = await streams.append('chat/7', [4]);
+  const command = ['streams', 'tail', 'chat/7'];
+  t.same(await shell.lines(...command, '-n', '2'), ['2', '3', '4']);
+  t.same(await shell.json(...command, '-n', '1'), { nextOffset, messages: [4] });
+  const tail = shell.start([...command, '--last', '1', '--follow']);
+  t.teardown(() => void tail.kill());
+  const result = resultOf(tail);
+  await new Printed(tail).match(/^4$/);
+  await streams.append('chat/7', [5], { close: true });
+  t.equal((await result).stdout.toString(), '4\n5\n');
+  for (const [flags, stderr] of [
+    [['-n', '100001'], 'to 100000'],
+    [['-n', '1', '--consumer', 'c'], 'cannot be used with'],
+  ] as const)
+    t.match(await shell.run([...command, ...flags]), { status: 2, stderr });
+});

@@ -35,7 +35,8 @@ interface AppendOptions extends StreamsCommandOptions {
 interface TailOptions extends StreamsCommandOptions {
   readonly from?: string;
   readonly consumer?: string;
-  readonly follow: boolean;
+  readonly last?: number;
+  readonly follow?: boolean;
 }
 
 export function streamsSubcommand(name: string, ...usages: readonly string[]): Command {
@@ -150,19 +151,25 @@ export function tailSubcommand(): Command {
   return streamsSubcommand(
     'tail',
     'loglog streams tail notes',
+    'loglog streams tail chat/7 -n 50',
     'loglog streams tail orders --consumer billing --no-follow',
   )
     .summary('print a stream and follow it')
     .description(
-      'Print a stream, and follow it until it is closed. A JSON stream is printed as one message per line.',
+      'Print a stream, and follow it until it is closed. With --last, print its newest appends and exit. A JSON stream is printed as one message per line.',
     )
     .argument('<path>', 'the stream')
     .option('--from <offset>', "an offset, 'start' or 'end' (default: start)")
+    .addOption(
+      new Option('-n, --last <count>', 'start this many appends before the end')
+        .argParser(parseLimit)
+        .conflicts(['from', 'consumer']),
+    )
     .option(
       '--consumer <name>',
       'resume at the position of this consumer if it has one, and save it',
     )
-    .option('-f, --follow', 'wait for new data', true)
+    .option('-f, --follow', 'wait for new data (default: true, unless --last is given)')
     .option('--no-follow', 'stop at the tail')
     .action((path: string, options: TailOptions) =>
       withStreams(options, (streams) => tail(streams, path, options)),
@@ -240,7 +247,7 @@ async function append(
 }
 
 async function tail(streams: Streams, path: string, options: TailOptions): Promise<void> {
-  const { from: given = 'start', follow } = options;
+  const { from: given = 'start', last, follow = last === undefined } = options;
   const stream = await existing(streams, path, "see 'loglog streams list'");
   const consumer =
     options.consumer === undefined ? undefined : streams.consumer(path, options.consumer);
@@ -249,7 +256,8 @@ async function tail(streams: Streams, path: string, options: TailOptions): Promi
   // Otherwise the next run would skip to a later end.
   if (saved === undefined) await consumer?.save(from);
   const output = new Output();
-  for await (const chunk of streams.read(path, { from, follow })) {
+  const start = last === undefined ? { from } : { last };
+  for await (const chunk of streams.read(path, { ...start, follow })) {
     const data = options.json
       ? jsonLine(stream, chunk)
       : isJson(stream)
