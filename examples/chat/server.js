@@ -44,16 +44,18 @@ async function writeReply(streams, { path, prompt }, signal) {
 }
 
 /**
- * Each prompt has its own stream, so that replies are written in parallel.
+ * Each prompt has its own stream, so that replies are written in parallel. The history of a chat has one append per prompt.
  * @param {import('@loglog/loglog').Streams} streams
+ * @param {string} chat
  * @param {string} prompt
  */
-async function ask(streams, prompt) {
+async function ask(streams, chat, prompt) {
   const id = crypto.randomUUID();
   const path = `replies/${id}`;
-  for (const name of [path, `prompts/${id}`])
+  for (const name of [path, `prompts/${id}`, `history/${chat}`])
     await streams.create(name, { contentType: 'application/json', ttlSeconds: 3600 });
   await streams.append(`prompts/${id}`, { path, prompt });
+  await streams.append(`history/${chat}`, { path, prompt });
   return path;
 }
 
@@ -66,8 +68,8 @@ async function serve() {
     directory: `chat-data/${NODE_ID}`,
     listen: address(NODE_ID, 0),
     peers: Object.fromEntries(ids.map((id) => [id, address(id, 1)])),
-    // Pages may read a reply whose path they know. Direct calls need no authorization.
-    authorize: ({ action, path }) => action === 'read' && path.startsWith('replies/'),
+    // Pages may read a reply or a history whose path they know. Direct calls need no authorization.
+    authorize: ({ action, path }) => action === 'read' && /^(replies|history)\//.test(path),
   });
   await streams.consume(
     'replies',
@@ -84,7 +86,9 @@ async function serve() {
     if (path.startsWith('/v1/stream/')) return handle(request, response);
     if (request.method !== 'POST')
       return void response.writeHead(200, { 'content-type': 'text/html' }).end(page);
-    ask(streams, new URLSearchParams(query).get('prompt') ?? '').then(
+    const { chat = '', prompt = '' } = Object.fromEntries(new URLSearchParams(query));
+    if (!/^[\da-f-]{36}$/.test(chat)) return void response.writeHead(400).end();
+    ask(streams, chat, prompt).then(
       (reply) => response.end(reply),
       () => response.writeHead(503).end(),
     );

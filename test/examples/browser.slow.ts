@@ -63,7 +63,7 @@ t.test(
     await page.goto(url);
     const send = async (text: string) => {
       await page.getByLabel('Message').fill(text);
-      await page.getByRole('button').click();
+      await page.getByRole('button', { name: 'Send' }).click();
     };
     const reply = async () => (await page.locator('#reply').textContent()) ?? '';
     const more = async () => {
@@ -88,5 +88,20 @@ t.test(
     await send('Hello.');
     await page.getByText('complete', { exact: true }).waitFor({ timeout: 60_000 });
     t.match(await reply(), /^You wrote: Hello\. Now reload .* where it stopped\.$/, 'in parallel');
+
+    const history = page.getByRole('listitem');
+    const later = ['3', '4', '5', '<b>6</b>'];
+    for (const [i, text] of later.entries()) {
+      await send(text);
+      await history.nth(2 + i).waitFor();
+    }
+    await page.reload();
+    const earlier = page.getByRole('button', { name: 'Show earlier' });
+    await earlier.waitFor();
+    t.same(await history.allTextContents(), ['Hello.', ...later], 'the last five messages');
+    await earlier.click();
+    await history.nth(5).waitFor();
+    t.same(await history.allTextContents(), [prompt, 'Hello.', ...later]);
+    t.equal(await earlier.count(), 0);
   },
 );
