@@ -1,4 +1,4 @@
-/** Peak memory and restart time of an application that calls `open` with default options. */
+/** Peak memory and restart time of an application that calls `open` with default options, or its reads from the end. */
 import { Command } from 'commander';
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
@@ -12,6 +12,7 @@ import { parseCount } from '../../cli/shared/command-options.js';
 import type { Streams } from '../../index.js';
 import { open } from '../../index.js';
 import { table } from '../report.js';
+import { measureLastAppends } from './last-appends.js';
 
 const paths = Array.from({ length: 8 }, (_, i) => `stream-${i}`);
 const appendBytes = 2 ** 20;
@@ -74,9 +75,15 @@ async function run(directory: string, appends: number, signal: NodeJS.Signals): 
   return result as Run;
 }
 
-async function measure({ mebibytes }: { readonly mebibytes: number }): Promise<void> {
+interface Flags {
+  readonly mebibytes: number;
+  readonly lastOf?: number;
+}
+
+async function measure({ mebibytes, lastOf }: Flags): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'loglog-bench-'));
   try {
+    if (lastOf !== undefined) return console.log(await measureLastAppends(directory, lastOf));
     const appends = Math.ceil(mebibytes / paths.length);
     const written = await run(directory, appends, 'SIGKILL');
     const runs = new Map([
@@ -111,6 +118,11 @@ else {
       'stream data to write',
       (text) => parseCount('mebibytes', text, 2 ** 20),
       1000,
+    )
+    .option(
+      '--last-of <appends>',
+      'instead, compare reading the last 50 of this many appends with the last 50 of 100',
+      (text) => parseCount('last-of', text, 10 ** 8),
     )
     .action(measure)
     .parseAsync();
