@@ -46,7 +46,9 @@ export async function own(given: Plan, parts: OwnerParts): Promise<void> {
       if (event.type === 'degraded') diskWait.noteFullDisk();
       links.tell(event);
     };
-    const server = await ServerNode.start({ ...options, logger }, onEvent, lock);
+    const server = await ServerNode.start({ ...options, logger }, onEvent, lock, {
+      onlyReadsArchive: plan.isCommand,
+    });
     const node = hostedNode(server, others, logger);
     const scope = new Scope(systemClock, 'growing the cluster', {});
     const status = () => server.service.status({}, scope.signal);

@@ -1,6 +1,6 @@
 /**
- * Lets a command open the directory of a stopped application. It runs the node without options, so nothing listens, and
- * nothing is archived or trimmed. It serves only other commands. Any other process that connects evicts it: the command
+ * Lets a command open the directory of a stopped application. It runs the node without options, so nothing listens and
+ * no retention applies, and it only reads the archive. It serves only other commands. Any other process that connects evicts it: the command
  * closes the node, and attaches to that process once it is the owner.
  */
 import { existsSync } from 'node:fs';

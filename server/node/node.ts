@@ -80,9 +80,10 @@ export class ServerNode {
     options: NodeOptions,
     onEvent?: OnNodeEvent,
     lock?: DirectoryLock,
+    { onlyReadsArchive }: Pick<NodeSettings, 'onlyReadsArchive'> = {},
   ): Promise<ServerNode> {
     const resolved = resolveOptions(options);
-    const settings = { ...resolved, logger: isolatedLogger(resolved.logger) };
+    const settings = { ...resolved, onlyReadsArchive, logger: isolatedLogger(resolved.logger) };
     const { logger, isExposed } = settings;
     if (isExposed)
       logger.warn({}, 'insecure mode: this node accepts connections without TLS or authentication');

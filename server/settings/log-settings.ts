@@ -37,4 +37,6 @@ export interface LogSettings {
   readonly archive: string | undefined;
   readonly archiveIntervalMs: number;
   readonly archiveRetainAgeMs: number;
+  /** Set for the node of a command, whose directory may be a copy. Its entries would give the archive another history. */
+  readonly onlyReadsArchive?: boolean | undefined;
 }

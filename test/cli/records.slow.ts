@@ -1,9 +1,11 @@
 /** `loglog keys`, `jobs` and `locks`, on a running application and on the directory of a stopped one. */
 import assert from 'node:assert/strict';
-import { chown, readdir } from 'node:fs/promises';
+import { chown, cp, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import t from 'tap';
 import { Node, open } from '../../index.js';
+import { contentsOf } from '../directory/user-process.js';
 import { until } from '../harness/embedded-cluster.js';
 import { owned } from '../harness/processes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
@@ -150,6 +152,28 @@ t.test('a command never keeps the application from starting', async (t) => {
     );
   }
   t.same(warnings, []);
+});
+
+t.test('a command on a copy leaves the archive of the original alone', async (t) => {
+  const parent = await temporaryDirectory(t);
+  const [directory, copy, bucket] = [
+    join(parent, 'data'),
+    join(parent, 'copy'),
+    join(parent, 'bucket'),
+  ];
+  const app = await open({ directory, handleSignals: false, archive: pathToFileURL(bucket).href });
+  await app.streams.shard('s/', { logs: 1 });
+  await app.keys.set('k', 1);
+  await until(
+    'the archive',
+    async () => (await app.node?.status())?.archive?.archivedOffset !== undefined,
+  );
+  await app.close();
+  await cp(directory, copy, { recursive: true });
+  const archived = await contentsOf(bucket);
+  await commandsOn(copy).text('keys', 'set', 'k', '2');
+  t.not(Object.keys(archived).length, 0);
+  t.same(await contentsOf(bucket), archived);
 });
 
 t.test('a command creates no directory, and no files of another user', async (t) => {

@@ -16,7 +16,10 @@ import type { ArchivePolicy } from './archive-policy.js';
 import type { History } from './history.js';
 
 export interface ArchiveContext {
-  readonly settings: Pick<LogSettings, 'archive' | 'archiveIntervalMs' | 'name' | 'logger'>;
+  readonly settings: Pick<
+    LogSettings,
+    'archive' | 'archiveIntervalMs' | 'onlyReadsArchive' | 'name' | 'logger'
+  >;
   readonly policy: ArchivePolicy;
   readonly limits: Pick<RetentionLimits, 'confirmed'>;
   readonly identity: Identity;

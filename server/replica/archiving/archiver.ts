@@ -166,6 +166,7 @@ export class Archiver {
   /** Tasks start once the first batch of the term is committed: the recorded archive is final then. */
   #review(): Leadership | undefined {
     if (this.#leadership === undefined && !this.isEnabled) return undefined;
+    if (this.#context.settings.onlyReadsArchive === true) return undefined;
     const { driver, store } = this.#context;
     const term = this.isEnabled ? driver.leadingTerm : null;
     if (this.#leadership?.term === term) return this.#leadership;
