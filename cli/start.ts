@@ -10,6 +10,7 @@ import type { Readable, Writable } from 'node:stream';
 import type { Client } from '../index.js';
 import { connect } from '../client/connect.js';
 import { assert, LogLogError } from '../proto/errors.js';
+import { checkDevDirectory } from './serve/dev-directory.js';
 import { defaultDirectory, defaultPort, runUntilInterrupted } from './serve/dev.js';
 import {
   firstPortInUse,
@@ -42,6 +43,7 @@ async function runStart(output: Output): Promise<void> {
 }
 
 async function runCluster(output: Output, basePort: number, directory: string): Promise<void> {
+  checkDevDirectory(directory, 'move it, or start the cluster in another directory');
   await output.line(`starting ${nodeCount} nodes, data in ${directory}`);
   const options = {
     directory,

@@ -21,6 +21,7 @@ import {
   parsePort,
   retentionOptions,
 } from '../shared/command-options.js';
+import { checkDevDirectory } from './dev-directory.js';
 import type { NodeProcess } from './local-cluster.js';
 import {
   commandLine,
@@ -118,6 +119,7 @@ export function devCommand(): Command {
 
 async function runDev(given: DevCommandOptions): Promise<void> {
   const { nodes: count, data, port, http, logLevel, timeout } = given;
+  checkDevDirectory(data, "choose a directory outside it, as in 'loglog dev --data loglog-dev'");
   const used = await firstPortInUse(port, count);
   if (used !== undefined) {
     const message = `${localHost}:${used} is in use; stop the process that uses it or set --port`;

@@ -347,6 +347,13 @@ export async function checkEmpty(
       !/^lock\.(sibling|[0-9a-f]{16})$|^socket$|\.unfinished$|^lost\+found$/.test(name),
   );
   if (stranger === undefined) return;
+  if (
+    names.includes('n1') &&
+    (await loadIdentity(disk, join(directory, 'n1')).catch(() => undefined))
+  ) {
+    const reason = `${directory} contains n1, the data directory of a node, as 'loglog dev' creates it; choose another directory with --data, LOGLOG_DATA or the option directory`;
+    throw new LogLogError('DIRECTORY_NOT_EMPTY', reason);
+  }
   const kept = names.includes(replicasDirectoryName)
     ? `, and keep ${replicasDirectoryName}/ if it holds named logs`
     : '';
