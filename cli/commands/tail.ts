@@ -38,7 +38,7 @@ export function tailCommand(): Command {
     .summary('print entries, one per line')
     .description(
       'Print entries, one per line, from an offset to the end of the log. On a terminal, ' +
-        'control characters are escaped.',
+        'control characters are escaped, and the records of streams, keys, jobs and state machines are decoded.',
     )
     .addOption(
       new Option('--from <offset>', "start offset, 'start' or 'end'")
@@ -60,7 +60,7 @@ export function tailCommand(): Command {
     )
     .option('-f, --follow', 'keep printing new entries until interrupted')
     .addOption(new Option('--limit <count>', 'stop after this many entries').argParser(parseLimit))
-    .addOption(recordsOption())
+    .addOption(recordsOption().default('raw', 'decode on a terminal without --json, otherwise raw'))
     .addOption(jsonOption())
     .addOption(lineageOption())
     .addOption(nodeOption())
@@ -75,11 +75,14 @@ export function tailCommand(): Command {
         'loglog tail --records decode --last 20',
       ),
     )
-    .action((options: TailCommandOptions) =>
-      withClient(options, (client) =>
+    .action((given: TailCommandOptions, command: Command) => {
+      const isForPerson = process.stdout.isTTY && !given.json;
+      const decodes = isForPerson && command.getOptionValueSource('records') === 'default';
+      const options: TailCommandOptions = decodes ? { ...given, records: 'decode' } : given;
+      return withClient(options, (client) =>
         withinDeadline(options.timeout, (signal) => tail(client, options, signal)),
-      ),
-    );
+      );
+    });
 }
 
 async function tail(
