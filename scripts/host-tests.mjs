@@ -37,6 +37,12 @@ export const hostTests = {
     '.taprc',
     ...below('scripts', ['plain-', 'run-tap.', 'test-arguments.', 'test-fast.', 'test-process.']),
   ],
+  'hosts/outbox': [
+    hostProcess,
+    'docs/guide/recipes.md',
+    'test/hosts/outbox-',
+    'test/hosts/postgres.ts',
+  ],
   'hosts/pm2': [...pm2, 'embed/shutdown-signals.ts', 'examples/nestjs/', 'docs/guide/processes.md'],
   'hosts/pm2-redis': [
     ...pm2,

@@ -102,6 +102,7 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'processes.md: seed.mjs': { kind: 'script', output: '' },
   'processes.md: processor.mjs': excluded('runs as a part of reports.mjs'),
   'processes.md: reports.mjs': { kind: 'worker' },
+  'recipes.md: relay.mjs': excluded('needs PostgreSQL; hosts/outbox.slow.ts runs it'),
   'replace-redis.md: report.mjs': excluded('runs as a part of main.mjs'),
   'replace-redis.md: main.mjs': { kind: 'script', output: '1\n' },
   'replace-redis.md: Socket.IO': { kind: 'server', ask: connectAndLeave, answer: /^connected$/ },
