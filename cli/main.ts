@@ -65,7 +65,7 @@ async function createProgram([name = '']: readonly string[] = []): Promise<Comma
     .exitOverride()
     // main() reports errors, all in one form.
     .configureOutput({ outputError: () => undefined })
-    .addHelpText('after', examples('loglog dev', 'loglog append hello', 'loglog tail'))
+    .addHelpText('after', examples('loglog status', 'loglog console', 'loglog dev'))
     .addHelpText('after', exitHelp);
   if (name === '--version' || name === '-V') return program;
   // Without the name of a command, the user is shown all of them.

@@ -46,7 +46,7 @@ import {
   Writer,
   writerOptionTypes,
 } from './write/writer.js';
-import type { ReportStateReply, ReportStateRequest } from '../proto/space.js';
+import type { ReclaimReply, ReportStateReply, ReportStateRequest } from '../proto/space.js';
 
 /** Framed bytes of all appends of a client; further appends wait. */
 const appendsBytesInFlightMax = 16 * 2 ** 20;
@@ -87,6 +87,8 @@ export function defaultLogView({ seeds, clusterId, ...environment }: ClientOptio
 
 /** What machines and sharded streams need beyond the public API. */
 export interface ClientInternals {
+  /** Like `Client.reclaim`, with what still holds the default log. */
+  reclaim(limits: CallOptions): Promise<ReclaimReply>;
   isClosed(): boolean;
   /** Resolves when the appends so far have settled, also those of writers and named logs. */
   settled(): Promise<unknown>;
@@ -168,6 +170,12 @@ export class Client {
         this.#within('deleting the log', limits, (signal) => deleteLog(root, name, owner, signal)),
       relay: (call, limits = {}) =>
         this.#inScope('relaying a call', limits, (signal) => relay(root, cluster, call, signal)),
+      reclaim: (limits) =>
+        this.#askLeader(named.root, limits, {
+          what: 'turning reclaiming on',
+          attemptTimeoutMs: reclaimAttemptMs,
+          ask: (service, attempt) => service.reclaim(named.root.identity(), attempt),
+        }),
       reportState: (request, limits) =>
         this.#askLeader(cluster, limits, {
           what: 'reporting the size of the state',
@@ -449,12 +457,7 @@ export class Client {
    */
   async reclaim(options: CallOptions = {}): Promise<void> {
     checkOptions('reclaim', options, callOptionTypes);
-    const { root } = this.#named;
-    await this.#askLeader(root, options, {
-      what: 'turning reclaiming on',
-      attemptTimeoutMs: reclaimAttemptMs,
-      ask: (service, attempt) => service.reclaim(root.identity(), attempt),
-    });
+    await this[internal].reclaim(options);
   }
 
   /**

@@ -6,7 +6,13 @@
 import type { Chain } from './batch.js';
 import type { ChainPoint } from './chain-point.js';
 import type { LeaderHint, LogLogError } from './errors.js';
-import type { ReclaimedRange, ReportStateReply, ReportStateRequest, SpaceStatus } from './space.js';
+import type {
+  ReclaimedRange,
+  ReclaimReply,
+  ReportStateReply,
+  ReportStateRequest,
+  SpaceStatus,
+} from './space.js';
 
 /** A version is added when an older client or node would misunderstand a newer one. */
 export const protocolVersions: VersionRange = { min: 1, max: 1 };
@@ -440,7 +446,7 @@ export interface LogLogService {
   /** Discards everything before an offset, in whole segments. Only the leader accepts it. */
   trim(request: TrimRequest, signal: AbortSignal): Promise<TrimReply>;
   /** Turns reclaiming on for the cluster. Only the leader of the default log accepts it. */
-  reclaim(request: { clusterId?: string }, signal: AbortSignal): Promise<object>;
+  reclaim(request: { clusterId?: string }, signal: AbortSignal): Promise<ReclaimReply>;
   /** Only the leader accepts it. */
   reportState(request: ReportStateRequest, signal: AbortSignal): Promise<ReportStateReply>;
   /** Only the leader accepts it. */

@@ -32,6 +32,14 @@ export interface SpaceStatus {
   readonly heldBy?: string;
 }
 
+/** What still stops reclaiming in the default log after it is turned on. */
+export interface ReclaimReply {
+  /** The first entry of an application, unless retention will remove it. */
+  readonly entryOffset?: number;
+  /** A trim here deletes that entry, and is safe once no cursor is lower. Absent if the log has an archive. */
+  readonly trimOffset?: number;
+}
+
 /** From a replica of a state machine to the leader. */
 export interface ReportStateRequest {
   readonly machine: string;
@@ -65,7 +73,7 @@ export interface ReportStateReply {
   readonly isTrimming: boolean;
   /** Whether a node with little free space still keeps a removed part of the log, so that writes should slow down. */
   readonly isTrimLate: boolean;
-  /** The age at which retention trims entries. Absent if there is none. */
+  /** The age at which retention trims entries, or 1 while the leader asks for a snapshot. Otherwise absent. */
   readonly retainAgeMs?: number;
   /** The cluster cannot be rolled back to a release before 0.4.0, so stores may use its formats. */
   readonly allowsValueFiles: boolean;

@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
+import { internal } from '../../client/internal.js';
 import type { Client, Position, Ticket, Writer } from '../../index.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
 import { bodyBytesMax, entryLengthBytes } from '../../proto/limits.js';
@@ -41,7 +42,8 @@ export function appendCommand(): Command {
   return new Command('append')
     .summary('append entries and print their offsets')
     .description(
-      'Append entries. The offset of each entry is printed once a quorum has synced it to disk.',
+      'Append entries. The offset of each entry is printed once a quorum has synced it to disk. ' +
+        "Beside streams, keys or jobs, use a named log ('loglog logs create'): an entry in the default log stops the reclaiming of their disk space.",
     )
     .argument('[entries...]', 'entries as text (default: read standard input)')
     .option('--file <paths...>', 'read entries from these files')
@@ -70,7 +72,10 @@ export function appendCommand(): Command {
     .addOption(timeoutOption('each entry', '30s'))
     .addHelpText(
       'after',
-      examples('loglog append hello', 'loglog append --split 64KiB --file backup.tar'),
+      examples(
+        'loglog append --log notes hello',
+        'loglog append --log files --split 64KiB --file backup.tar',
+      ),
     )
     .action(appendArguments);
 }
@@ -110,17 +115,31 @@ async function runAppend(texts: readonly string[], options: AppendCommandOptions
   const entries = texts.length > 0 ? entriesOfTexts(texts) : entriesIn(files, framing);
   const { expect, timeout: timeoutMs = entryTimeoutMs } = options;
   const output = new Output();
-  const print: Print = ({ offset, end }) =>
-    output.line(options.json ? JSON.stringify({ offset, end }) : String(offset));
   try {
-    await withClient(options, (client) =>
-      expect === undefined
-        ? appendEach(client, entries, { timeoutMs, totalBytes, print })
-        : appendTogether(client, entries, { timeoutMs, expect, print }),
-    );
+    await withClient(options, async (client) => {
+      let checked: Promise<void> | undefined;
+      const print: Print = ({ offset, end }) => {
+        if (options.log === undefined) checked ??= warnIfShared(client);
+        return output.line(options.json ? JSON.stringify({ offset, end }) : String(offset));
+      };
+      if (expect === undefined) await appendEach(client, entries, { timeoutMs, totalBytes, print });
+      else await appendTogether(client, entries, { timeoutMs, expect, print });
+      await checked;
+    });
   } finally {
     await output.flush();
   }
+}
+
+/** Never rejects. The status needs no permission, and an acknowledgement has shown which node leads. */
+async function warnIfShared(client: Client): Promise<void> {
+  const node = client[internal].view.leader.id;
+  const status = await client.status(node === undefined ? {} : { node }).catch(() => undefined);
+  // Only a log with state machines has `space`.
+  if (!status?.nodes.some((each) => each.reachable && each.space?.reclaims)) return;
+  warn(
+    "without a retention limit, an entry in the default log stops the reclaiming of disk space for streams, keys and jobs; use --log with a named log; to undo a mistake, run 'loglog reclaim'",
+  );
 }
 
 /** Entries acknowledged before a failure stay in the log. After one, no more input is read. */

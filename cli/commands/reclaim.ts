@@ -1,15 +1,24 @@
-/** `loglog reclaim`: turns reclaiming on in a cluster that predates it, or that has kept its history. */
+/** `loglog reclaim`: turns reclaiming on, and says how to delete an application's entry that stops it. */
 import type { Command } from 'commander';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { internal } from '../../client/internal.js';
+import type { Client } from '../../index.js';
+import type { ReclaimReply } from '../../proto/space.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
+  callTimeoutMs,
   commandOnCluster,
   examples,
   timeoutOption,
   withClient,
 } from '../shared/command-options.js';
-import { printResult } from '../shared/output.js';
+import { printResult, warn } from '../shared/output.js';
+import { commandOnTarget } from '../shared/suggested-command.js';
 
 const timeoutMsDefault = 30_000;
+const cursorPollMs = 250;
+
+type ReclaimOptions = ClusterOptions & JsonOption;
 
 export function reclaimCommand(): Command {
   return commandOnCluster(
@@ -19,14 +28,67 @@ export function reclaimCommand(): Command {
     .description(
       'From now on, let all logs delete the entries of streams and state machines that snapshots have ' +
         'superseded. Your own entries are kept. New clusters do this from the start. The command finalizes ' +
-        'the upgrade to this release, which rules out a rollback.',
+        'the upgrade to this release, which rules out a rollback. If an entry of your own stops reclaiming ' +
+        "in the default log, it waits for new snapshots, and prints the 'loglog trim' that deletes the entry safely.",
     )
-    .addOption(timeoutOption('the request', '30s'))
+    .addOption(timeoutOption('the request, and again for the snapshots', '30s'))
     .addHelpText('after', examples('loglog reclaim'))
-    .action((options: ClusterOptions & JsonOption) =>
-      withClient(options, async (client) => {
-        await client.reclaim({ timeoutMs: options.timeout ?? timeoutMsDefault });
-        await printResult(options, { reclaims: true }, 'reclaiming is on');
-      }),
+    .action((options: ReclaimOptions) => withClient(options, (client) => reclaim(client, options)));
+}
+
+async function reclaim(client: Client, options: ReclaimOptions): Promise<void> {
+  const timeoutMs = options.timeout ?? timeoutMsDefault;
+  const reply = await client[internal].reclaim({ timeoutMs });
+  await printResult(options, { reclaims: true }, 'reclaiming is on');
+  if (reply.entryOffset === undefined) return warnOfEarlierLeader(client);
+  const list = commandOnTarget(['tail', '--records', 'hide'], options);
+  warn(
+    `your own entry at offset ${reply.entryOffset} stops reclaiming in the default log; list your entries with: ${list}`,
+  );
+  warn(await remedy(client, reply, options));
+}
+
+/** A leader before 0.10.0 reports no entry even if there is one. Only the leader's status has `space`. */
+async function warnOfEarlierLeader(client: Client): Promise<void> {
+  const status = await client.status({ timeoutMs: callTimeoutMs }).catch(() => undefined);
+  const isEarlier = status?.nodes.some(
+    (node) => node.reachable && node.space !== undefined && /^0\.\d\./.test(node.version),
+  );
+  if (isEarlier)
+    warn(
+      'the leader cannot report whether an entry of your own stops reclaiming; upgrade it to 0.10.0 or later',
     );
+}
+
+async function remedy(
+  client: Client,
+  { trimOffset }: ReclaimReply,
+  options: ReclaimOptions,
+): Promise<string> {
+  if (trimOffset === undefined)
+    return 'set retainBytes (--retain-bytes); with an archive, it removes only the local copies of your entries';
+  const [cursor] = await cursorsBefore(client, trimOffset, options.timeout ?? timeoutMsDefault);
+  if (cursor === undefined) {
+    return (
+      `to delete your entries before offset ${trimOffset} permanently, but no stream, key, job or state, ` +
+      `run: ${commandOnTarget(['trim', String(trimOffset)], options)}`
+    );
+  }
+  const action = isOfMachine(cursor)
+    ? 'keep a replica of that state machine running until it has written a snapshot, which in an idle log can take one more write'
+    : 'let its consumer catch up, or remove it with client.cursor(name).remove()';
+  return `the entry cannot be deleted safely while cursor ${JSON.stringify(cursor)} is before offset ${trimOffset}; ${action}, then repeat this command`;
+}
+
+/** Waits for the cursors of machines, which the leader has asked for snapshots. Consumers are not asked. */
+async function cursorsBefore(client: Client, offset: number, waitMs: number): Promise<string[]> {
+  for (const endMs = performance.now() + waitMs; ; await sleep(cursorPollMs)) {
+    const cursors = await client.cursors({ timeoutMs: callTimeoutMs });
+    const names = cursors.filter((each) => each.offset < offset).map(({ name }) => name);
+    if (!names.some(isOfMachine) || performance.now() >= endMs) return names;
+  }
+}
+
+function isOfMachine(cursor: string): boolean {
+  return cursor.startsWith('machine/');
 }

@@ -28,7 +28,8 @@ import { nodeOptionsOf } from './plan.js';
 
 const entryRemedy =
   'append your own entries to a named log (client.logs.create), which leaves this log to streams and jobs; ' +
-  'to release the space behind this entry, set retainBytes, which deletes your oldest entries but no stream or job';
+  'to release the space behind this entry, set retainBytes, which deletes your oldest entries but no stream or job; ' +
+  "if the entry was a mistake, run 'loglog reclaim' to learn how to delete it";
 
 /** Resolves when everything is closed, except the lock and the links. */
 export async function own(given: Plan, parts: OwnerParts): Promise<void> {

@@ -53,7 +53,7 @@ import { StageSession } from './write/stage-session.js';
 import type { StagingPool } from './write/staging-pool.js';
 import { nameProblemOf, UnaryAppends } from './write/unary-appends.js';
 import { WriteSession } from './write/write-session.js';
-import type { ReportStateReply, ReportStateRequest } from '../../proto/space.js';
+import type { ReclaimReply, ReportStateReply, ReportStateRequest } from '../../proto/space.js';
 import type { SpaceRequests } from './space/space-requests.js';
 import type { SpaceUsage } from './space/space-usage.js';
 
@@ -267,10 +267,9 @@ export class Service implements LogLogService {
     return this.#parts.archiver.trim(before);
   }
 
-  async reclaim({ clusterId }: { clusterId?: string }, signal: AbortSignal): Promise<object> {
+  async reclaim({ clusterId }: { clusterId?: string }, signal: AbortSignal): Promise<ReclaimReply> {
     this.#check(clusterId);
-    await this.#parts.spaceRequests.reclaim(signal);
-    return {};
+    return this.#parts.spaceRequests.reclaim(signal);
   }
 
   async reportState(request: ReportStateRequest, signal: AbortSignal): Promise<ReportStateReply> {

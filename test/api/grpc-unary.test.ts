@@ -34,7 +34,7 @@ const calls = {
   },
   status: { request: {}, reply: status },
   trim: { request: { before: 17 }, reply: { firstOffset: 12 } },
-  reclaim: { request: {}, reply: {} },
+  reclaim: { request: {}, reply: { entryOffset: 0, trimOffset: 4096 } },
   reportState: {
     request: {
       machine: 'm',

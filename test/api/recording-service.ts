@@ -191,7 +191,7 @@ export class RecordingService implements NodeApi, LogNames {
   }
 
   reclaim(request: unknown, signal: AbortSignal) {
-    return this.#answer(request, signal, {});
+    return this.#answer(request, signal, { entryOffset: 0, trimOffset: 4096 });
   }
 
   appendMany(request: unknown, signal: AbortSignal) {

@@ -38,7 +38,7 @@ t.test('help lists the commands and has examples', async (t) => {
   const names = 'dev serve append tail cat end status transfer verify bench'.split(' ');
   for (const name of names) t.match(help, new RegExp(`^  ${name} `, 'm'));
   const ofAppend = (await shell.output(['append', '--help'])).toString();
-  t.match(ofAppend, /^Examples:\n {2}loglog append hello$/m);
+  t.match(ofAppend, /^Examples:\n {2}loglog append --log notes hello$/m);
   t.match(await shell.lines('--version'), [/^\d+\.\d+\.\d+/]);
 });
 

@@ -1,6 +1,7 @@
 /** The log follows the live data of streams and machines, and keeps everything else. */
 import t from 'tap';
 import type { Test } from 'tap';
+import { internal } from '../../client/internal.js';
 import type { Command, LogLogError } from '../../index.js';
 import { Machine } from '../../index.js';
 import { CommandCodec, sessionBytes } from '../../machine/command.js';
@@ -117,6 +118,51 @@ t.test(
     await cluster.sleep(60_000);
     t.ok(small.usedBytes() < MiB, 'the remedy works');
     t.equal((await small.space())?.heldBy, undefined);
+  }),
+);
+
+for (const size of [1, 3]) {
+  t.test(
+    `reclaim prepares a safe trim of an application's entry, on ${size} nodes`,
+    simulated({ size }, async (t, small) => {
+      const { admin, cluster } = small;
+      await put(small.on(), 'kept', 20 * KiB);
+      await cluster.sleep(60_000);
+      t.same(await admin[internal].reclaim({}), {});
+      const { offset } = await admin.append('mine');
+      const reply = await admin[internal].reclaim({});
+      const { entryOffset, trimOffset = 0 } = reply;
+      t.equal(entryOffset, offset);
+      t.same(await admin[internal].reclaim({}), reply, 'a repetition has the same answer');
+      await cluster.sleep(15_000);
+      t.same(
+        (await admin.cursors()).filter((cursor) => cursor.offset < trimOffset),
+        [],
+      );
+      const cursors = await admin.cursors();
+      await put(small.on(), 'later', KiB);
+      t.same(await admin[internal].reclaim({}), reply);
+      await cluster.sleep(60_000);
+      t.same(await admin.cursors(), cursors, 'one snapshot is enough');
+      t.same(await ownEntries(small), ['mine'], 'only a trim deletes the entry');
+
+      await admin.trim(trimOffset);
+      await churn(small.on(), 6 * MiB);
+      await cluster.sleep(60_000);
+      t.same(await ownEntries(small), []);
+      t.ok(small.usedBytes() < MiB, 'reclaiming has resumed');
+      for (const id of small.ids) t.ok(await isIntact(small.on(id), 'kept', 20 * KiB));
+      t.same(small.logged, []);
+    }),
+  );
+}
+
+t.test(
+  'reclaim proposes no trim of an entry that retention will remove',
+  simulated({ node: { retainBytes: 100 * MiB } }, async (t, small) => {
+    await put(small.on(), 'kept', KiB);
+    await small.admin.append('mine');
+    t.same(await small.admin[internal].reclaim({}), {});
   }),
 );
 

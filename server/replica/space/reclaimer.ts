@@ -26,6 +26,9 @@ const scanBytesMin = 2 ** 20;
 /** A scan that is behind records its progress after this share of a segment. */
 const recordedShare = 1 / 4;
 
+/** `findApplicationEntry` reads at most this many pages beyond the scan. */
+const lookaheadPagesMax = 16;
+
 /** The first thing in the log that must not be reclaimed. */
 export type Hold = { readonly offset: number } & (
   | { readonly type: 'entry' | 'archive' }
@@ -80,6 +83,22 @@ export class Reclaimer implements RemovalPolicy {
       found.offset >= log.firstOffset &&
       !isKnownMachine(tip.cursors, found.machine);
     return isCurrent ? found.offset : undefined;
+  }
+
+  /** Like `applicationEntry`, but also finds one that the scan is about to reach. */
+  async findApplicationEntry(): Promise<number | undefined> {
+    const { store } = this.#parts;
+    if (!this.#isEnabled) return undefined;
+    let offset = 0;
+    for (let page = 0; page < lookaheadPagesMax; page += 1) {
+      offset = Math.max(offset, this.#scanOffset);
+      if (this.applicationEntry !== undefined || offset >= store.readableOffset) break;
+      // The scan reports a damaged page, and a trimmed one no longer matters.
+      const scanned = await scanPage(store, offset).catch(() => undefined);
+      if (scanned?.found !== undefined) return scanned.found.offset;
+      offset = scanned?.next ?? offset;
+    }
+    return this.applicationEntry;
   }
 
   /** What holds the log, in ascending order. */

@@ -260,7 +260,11 @@ function describe(hold: Hold, log: string | undefined): string {
         log === undefined
           ? 'retainBytes or retainAgeMs (--retain-bytes, --retain-age)'
           : `retention with 'loglog logs retain ${log}'`;
-      return `the application's own entry at offset ${offset} holds the log; set ${retention}, or trim up to the lowest cursor, and keep such entries in a log of their own`;
+      const trim =
+        log === undefined
+          ? "run 'loglog reclaim' to learn how to delete it"
+          : 'trim up to the lowest cursor';
+      return `the application's own entry at offset ${offset} holds the log; set ${retention}, or ${trim}, and keep such entries in a log of their own`;
     }
     case 'cursor':
       return `cursor ${JSON.stringify(hold.name)} at offset ${offset} holds the log; let its consumer catch up, or remove it with client.cursor(name).remove()`;
