@@ -53,6 +53,8 @@ export class Locks {
   readonly [internal]: RecordClient;
   readonly #turns: LocalTurns = new Map();
   readonly #presence: LockPresence;
+  /** The number of unsettled requests, by name. */
+  readonly #requests = new Map<string, number>();
 
   /** Use the property `locks` of `open`. */
   constructor(client: RecordClient, owner: LockProcess) {
@@ -90,6 +92,7 @@ export class Locks {
     const [options, callback] = checked(name, rest);
     const { clock, closing } = this[internal].caller;
     const waiting = new Scope(clock, 'the request for the lock', options, closing);
+    const leave = this.#enter(name);
     try {
       if (waiting.reason !== undefined) throw waiting.reason;
       const leaseMs = options.leaseMs ?? leaseMsDefault;
@@ -99,7 +102,26 @@ export class Locks {
       );
     } finally {
       waiting.end();
+      leave();
     }
+  }
+
+  /**
+   * A shutdown waits for holders. It also waits for a request behind another of this process, which would otherwise get
+   * the lock just as the process exits. Returns a function for the end of the request.
+   */
+  #enter(name: string): () => void {
+    const { running } = this[internal];
+    const earlier = this.#requests.get(name) ?? 0;
+    const isAwaited = earlier > 0 && !running.isStopping;
+    this.#requests.set(name, earlier + 1);
+    if (isAwaited) running.add(1);
+    return () => {
+      const others = (this.#requests.get(name) ?? 0) - 1;
+      if (others > 0) this.#requests.set(name, others);
+      else this.#requests.delete(name);
+      if (isAwaited) running.add(-1);
+    };
   }
 
   async #run(

@@ -50,3 +50,25 @@ t.test('otherwise it closes after 30 seconds, and names the job', async (t) => {
     [{ jobs: ['bull:work:long'], count: 1 }, 'closing while jobs are running; they will run again'],
   ]);
 });
+
+t.test(
+  'it waits for the lock requests behind a holder of its process, but for no other',
+  async (t) => {
+    const jobs = await JobCluster.start(firstSeed);
+    const { locks, ...records } = openRecords(jobs.cluster.client(), quiet, {
+      host: 'host',
+      pid: 1,
+      program: 'test',
+    });
+    const ended: number[] = [];
+    void jobs.outside().locks.request('leader', () => new Promise(() => {}));
+    await jobs.cluster.clock.pass(1000);
+    void locks.request('leader', () => {});
+    for (const turn of [1, 2, 3])
+      void locks.request('work', () => jobs.cluster.sleep(2000).then(() => ended.push(turn)));
+    await jobs.cluster.clock.pass(1000);
+    const startMs = jobs.nowMs;
+    await jobs.run(records.finish(new AbortController().signal));
+    t.same([ended, Math.round((jobs.nowMs - startMs) / 1000)], [[1, 2, 3], 5]);
+  },
+);
