@@ -2,7 +2,8 @@
 import { join } from 'node:path';
 import { internal } from '../client/internal.js';
 import { timeoutMsMax } from '../common/call-scope.js';
-import type { Host } from '../host/host.js';
+import type { Logger } from '../common/logger.js';
+import { Host } from '../host/host.js';
 import { isDiskFull } from '../machine/failures.js';
 import { opening } from '../machine/machine-options.js';
 import type { MachineLog } from '../machine/machine.js';
@@ -27,6 +28,13 @@ export interface MachineSettings {
   readonly privateSinceMs?: number | undefined;
   /** The signal of a scope. It ends the wait. */
   readonly signal?: AbortSignal;
+}
+
+/** For a node that serves no streams. The machine opens at its first use, and is closed with the host. */
+export function hostRecords(node: MachineLog, directory: string, logger: Logger): Host {
+  const host = new Host(node, logger);
+  new RecordHost(host, { directory: join(directory, 'jobs') });
+  return host;
 }
 
 /**

@@ -1,5 +1,6 @@
 /** The built-in machines of `loglog serve`, from the start of the node to its shutdown. */
 import { consoleHost } from '../../client/internal.js';
+import { hostRecords } from '../../embed/machines.js';
 import type { Logger, Node, NodeOptions, Streams } from '../../index.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { asLogLogError } from '../../proto/errors.js';
@@ -48,6 +49,7 @@ export function startStreams(
 ): NodeStreams {
   const { streamsOrigins: origins, longPoll, data } = flags;
   const store = { directory: data, hotBytes: flags.streamsHotBytes, logger };
+  const records = flags.streams === undefined ? hostRecords(node, data, logger) : undefined;
   let served: ServedStreams | undefined;
   let denials = 0;
   node[consoleHost]?.access.includeStreamDenials(() => listening?.threads.denials ?? denials);
@@ -77,6 +79,7 @@ export function startStreams(
       .catch(fail);
   });
   const close = async (): Promise<void> => {
+    await records?.close();
     if (served === undefined) return;
     await listening?.threads.close();
     await served.streams.close();

@@ -26,7 +26,7 @@ const policy: ServicePolicy = {
   service: recordsService,
   prefersLeader: true,
   unservedMessage:
-    'no node serves keys, locks and jobs; check that a quorum is running, with --streams and LogLog 0.5.0 or later',
+    'no node serves keys, locks and jobs; check that a quorum is running, with LogLog 0.10.0 or later, or with --streams',
 };
 
 /** The store cannot be opened, which only an operator can change. */
