@@ -185,7 +185,10 @@ export class Inspector {
   async removeJob(queue: string, id: string): Promise<void> {
     for (;;) {
       const { isDone, isLocked } = await this.#write('remove', { queue, id, withChildren: true });
-      if (isLocked) throw conflict('the job or one of its children is running; wait for it to end');
+      if (isLocked)
+        throw conflict(
+          'the job or one of its children is running; wait until it ends, or until the lock of its dead worker has expired',
+        );
       if (isDone) return;
     }
   }

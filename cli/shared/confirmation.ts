@@ -37,7 +37,7 @@ export async function confirmLoss(action: string, name: string, { yes }: YesOpti
 async function isConfirmed(action: string, prompt: string, name: string): Promise<boolean> {
   if (!process.stdin.isTTY)
     throw new LogLogError('CONFIG_INVALID', `${action} cannot be undone; add --yes to confirm`);
-  process.stderr.write(`${printable(prompt)} Type its name to confirm: `);
+  process.stderr.write(printable(`${prompt} Type '${name}' to confirm: `));
   for await (const line of createInterface({ input: process.stdin })) return line.trim() === name;
   return false;
 }

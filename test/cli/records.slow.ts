@@ -59,6 +59,12 @@ t.test('an operator inspects and repairs a running application, and a stopped on
   );
   t.equal(await text('jobs', 'retry', 'jobs', '1'), 'queued 1 job again\n');
   t.equal(await queue.getJobState('1'), 'waiting');
+  const running = await app.worker(null).getNextJob('token');
+  t.match(
+    await failure('jobs', 'remove', 'jobs', '2', '1', '--yes'),
+    /^6 .*job 1: .*is running[^:]*$/,
+  );
+  await running.moveToWait('token');
 
   const refusals = await Promise.all([
     failure('jobs', 'retry', 'jobs', '2', '99'),

@@ -58,7 +58,7 @@ export function jobLines(job: JobDetails): string[] {
     queue: shownName(job.queue),
     name: job.name,
     state: job.state,
-    attempts: `${job.attemptsMade} of ${job.attemptsMax}`,
+    attempts: `${job.attemptsMade} (limit ${job.attemptsMax})`,
     added: time(job.timestamp),
     due: time(job.dueOn),
     started: time(job.processedOn),

@@ -1,6 +1,6 @@
 /** `loglog jobs`: inspects, retries and removes the jobs of BullMQ. */
 import { Command, Option } from 'commander';
-import { LogLogError } from '../../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import type { QueueSummary } from '../../../proto/job-summary.js';
 import type { Inspector, JobDetails, JobRow, JobState } from '../../../records/inspector.js';
 import { itemsOf } from '../../../records/inspector.js';
@@ -132,10 +132,28 @@ function retryCommand(): Command {
 async function retryEach(inspector: Inspector, jobs: readonly JobDetails[]): Promise<number> {
   const other = jobs.find(({ state }) => state !== 'failed');
   if (other !== undefined) {
-    const message = `job ${other.id} is ${other.state}, and only failed jobs can be retried; nothing was changed`;
+    const hint =
+      other.state === 'active' ? '; if its worker has died, the next worker runs it again' : '';
+    const message = `job ${other.id} is ${other.state}, and only failed jobs can be retried; nothing was changed${hint}`;
     throw new LogLogError('CONDITION_FAILED', message);
   }
-  for (const job of jobs) await inspector.retryJob(job);
+  return changeEach(jobs, 'retried', (job) => inspector.retryJob(job));
+}
+
+/** Stops at the first failure, and says which jobs came before it. */
+async function changeEach(
+  jobs: readonly JobDetails[],
+  verb: string,
+  change: (job: JobDetails) => Promise<void>,
+): Promise<number> {
+  for (const [index, job] of jobs.entries()) {
+    await change(job).catch((cause: unknown) => {
+      const { code, message, outcome } = asLogLogError(cause);
+      const earlier = jobs.slice(0, index).map(({ id }) => id);
+      const done = index === 0 ? '' : `; already ${verb}: ${earlier.join(', ')}`;
+      throw new LogLogError(code, `job ${job.id}: ${message}${done}`, { outcome, cause });
+    });
+  }
   return jobs.length;
 }
 
@@ -178,8 +196,11 @@ async function removeEach(
   const hasChildren = jobs.some(({ children }) => children > 0);
   if (jobs.length > 1 || hasChildren)
     await confirm(counted(jobs.length, 'job') + (hasChildren ? ' and all descendants' : ''));
-  for (const { queue, id } of jobs) await inspector.removeJob(queue, id);
-  return jobs.length;
+  // Active jobs go first, so that a running one fails the command before it has removed the others.
+  const ordered = jobs.toSorted(
+    (a, b) => Number(b.state === 'active') - Number(a.state === 'active'),
+  );
+  return changeEach(ordered, 'removed', ({ queue, id }) => inspector.removeJob(queue, id));
 }
 
 /** Jobs that arrive while the user is being asked remain. */

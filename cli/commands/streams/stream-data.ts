@@ -11,6 +11,7 @@ import {
   clusterOption,
   examples,
   jsonOption,
+  parseCount,
   parseLimit,
   timeoutOption,
   withClient,
@@ -20,6 +21,9 @@ import { confirmDeletion, yesOption } from '../../shared/confirmation.js';
 import { entriesOf } from '../../shared/frames.js';
 import { formatTable, Output, printResult, warn } from '../../shared/output.js';
 import { messagesOf } from './stream-messages.js';
+
+/** As for `streams.read`. */
+const lastMax = 100_000;
 
 export type StreamsCommandOptions = ClusterOptions & JsonOption;
 
@@ -162,7 +166,7 @@ export function tailSubcommand(): Command {
     .option('--from <offset>', "an offset, 'start' or 'end' (default: start)")
     .addOption(
       new Option('-n, --last <count>', 'start this many appends before the end')
-        .argParser(parseLimit)
+        .argParser((text) => (text === '0' ? 0 : parseCount('--last', text, lastMax)))
         .conflicts(['from', 'consumer']),
     )
     .option(
