@@ -27,7 +27,7 @@ const commands = new Map<string, () => Promise<Command>>([
   ['trim', async () => (await import('./commands/status/status.js')).trimCommand()],
   ['reclaim', async () => (await import('./commands/reclaim.js')).reclaimCommand()],
   ['cursors', async () => (await import('./commands/status/status.js')).cursorsCommand()],
-  ['upgrade', async () => (await import('./commands/status/status.js')).upgradeCommand()],
+  ['upgrade', async () => (await import('./commands/upgrade.js')).upgradeCommand()],
   ['streams', async () => (await import('./commands/streams/streams.js')).streamsCommand()],
   ['groups', async () => (await import('./commands/groups/groups.js')).groupsCommand()],
   ['keys', async () => (await import('./commands/records/keys.js')).keysCommand()],
@@ -65,7 +65,10 @@ async function createProgram([name = '']: readonly string[] = []): Promise<Comma
     .exitOverride()
     // main() reports errors, all in one form.
     .configureOutput({ outputError: () => undefined })
-    .addHelpText('after', examples('loglog status', 'loglog console', 'loglog dev'))
+    .addHelpText(
+      'after',
+      examples('loglog status', 'loglog jobs queues', 'loglog console', 'loglog dev'),
+    )
     .addHelpText('after', exitHelp);
   if (name === '--version' || name === '-V') return program;
   // Without the name of a command, the user is shown all of them.

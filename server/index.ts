@@ -4,6 +4,7 @@ export { quiet } from '../common/logger.js';
 export { systemDisk } from './disk/system-disk.js';
 export type { CopiedLog } from './offline/backup.js';
 export { LogCopy, restoreBackup } from './offline/backup.js';
+export { backupOrigin } from './offline/backup-origin.js';
 export type { BackupSource } from './offline/backup-update.js';
 export { updateBackup } from './offline/backup-update.js';
 export type { Coverage } from './log/machine-coverage.js';

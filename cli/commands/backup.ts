@@ -42,9 +42,9 @@ const baseAttemptsMax = 5;
 
 export function backupCommand(): Command {
   return new Command('backup')
-    .summary('back up a running cluster')
+    .summary('back up an application or a running cluster')
     .description(
-      'Back up the log of a running cluster to a directory. Later runs are incremental. All ' +
+      'Back up all logs of an application, or the selected ones of a running cluster, to a directory. Later runs are incremental. All ' +
         'data is verified against its digests and the hash chain. A named log is kept in logs/NAME.',
     )
     .argument('<directory>', 'empty directory, or an existing backup to update')
@@ -53,13 +53,11 @@ export function backupCommand(): Command {
     .addOption(logOption())
     .addOption(allOption())
     .addOption(timeoutOption('each request', '10s'))
-    .addHelpText(
-      'after',
-      examples('loglog backup /backup/orders', 'loglog backup /backup/shop --all'),
-    )
+    .addHelpText('after', examples('loglog backup ./backup', 'loglog backup /backup/shop --all'))
     .action((directory: string, options: BackupOptions) =>
-      withClient(options, async (client) => {
-        if (options.all) await backUpAll(client, directory, options);
+      withClient(options, async (client, attached) => {
+        // The streams of an application may have shards, which it does not think of as logs.
+        if (options.all ?? attached !== undefined) await backUpAll(client, directory, options);
         else warnOfOmitted(await backUpAndReport(client, directory, options), 'were not backed up');
       }),
     );

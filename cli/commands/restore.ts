@@ -1,9 +1,11 @@
 /** `loglog restore`: bootstraps a new cluster from a backup or an archive. */
 import { Command } from 'commander';
+import { existsSync } from 'node:fs';
 import { access } from 'node:fs/promises';
+import { join } from 'node:path';
 import { isUrl } from '../../common/parse/archive-url.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
-import { LogLogError } from '../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type {
   RestoreObserver,
   RestorePoint,
@@ -11,6 +13,7 @@ import type {
   RestoreResult,
 } from '../../server/index.js';
 import {
+  backupOrigin,
   restoreAll,
   restoreDefaultLog,
   restoreNamedLog,
@@ -21,7 +24,7 @@ import type { JsonOption } from '../shared/command-options.js';
 import { examples, jsonOption, logOption, parseOffset } from '../shared/command-options.js';
 import type { LogSelection } from '../shared/log-selection.js';
 import { adoptionAdvice, allOption, LogFailures, warnOfOmitted } from '../shared/log-selection.js';
-import { printLines, warn, withProgress } from '../shared/output.js';
+import { printLines, printResult, warn, withProgress } from '../shared/output.js';
 import { sourceEnvironment } from '../shared/stored-logs.js';
 import { parsePath } from '../../common/paths.js';
 
@@ -38,18 +41,21 @@ export function restoreCommand(): Command {
   return new Command('restore')
     .summary('restore a backup or an archive as a new cluster')
     .description(
-      'Create a single-node cluster from a backup or an archive. Offsets are preserved, and the ' +
-        'source is not modified. After an interruption, run the command again. With --log, add ' +
-        'one named log to the data directory of a stopped node instead.',
+      'Restore everything in a backup or an archive into an empty data directory, ready for the application to start. ' +
+        'The source is not modified. With all of --data, --id and --cluster-name, it only writes the logs that you select, ' +
+        'and you adopt and finalize them. With --log, add one named log to the data directory of a stopped node instead.',
     )
     .argument('<source>', "directory written by 'loglog backup', or archive URL")
-    .requiredOption(
+    .option(
       '--data <directory>',
-      'new data directory; must be empty, except with --log',
+      'new data directory; must be empty, except with --log (default: LOGLOG_DATA or loglog-data)',
       parsePath,
     )
-    .requiredOption('--id <id>', 'node id')
-    .requiredOption('--cluster-name <name>', 'name of the new cluster')
+    .option('--id <id>', 'node id (default: LOGLOG_ID, that of the backup, or n1)')
+    .option(
+      '--cluster-name <name>',
+      'name of the new cluster (default: LOGLOG_CLUSTER_NAME, that of the backup, or loglog)',
+    )
     .option(
       '--until <offset|time>',
       'restore an archive up to an offset, an ISO 8601 time or an age such as 10m',
@@ -67,41 +73,105 @@ export function restoreCommand(): Command {
     .addHelpText(
       'after',
       examples(
+        'loglog restore ./backup',
         'loglog restore /backup/orders --data data --id n1 --cluster-name orders-2',
         'loglog restore s3://bucket/orders --data data --id n1 --cluster-name orders-2',
       ),
     )
-    .action(async (source: string, options: RestoreCommandOptions) => {
-      checkFlags(source, options);
+    .action(async (source: string, given: Partial<RestoreCommandOptions>) => {
+      const isWhole = [given.data, given.id, given.clusterName].includes(undefined);
+      if (isWhole && given.log !== undefined)
+        throw new LogLogError('CONFIG_INVALID', '--log requires --data, --id and --cluster-name');
+      checkFlags(source, isWhole ? { ...given, all: true } : given);
       if (!isUrl(source)) await access(source);
-      await restoreSelected(source, options);
+      if (isWhole) await restoreWhole(source, given);
+      else await restoreSelected(source, given as RestoreCommandOptions);
     });
 }
 
-function checkFlags(source: string, options: RestoreCommandOptions): void {
+function checkFlags(source: string, options: Partial<RestoreCommandOptions>): void {
   for (const flag of ['until', 'from', 'lineage'] as const) {
     if (options[flag] === undefined || isUrl(source)) continue;
     throw new LogLogError('CONFIG_INVALID', `--${flag} requires an archive URL (s3:// or file://)`);
   }
   if (options.all && (options.from ?? options.until?.point.offset) !== undefined) {
     const reason =
-      'an offset belongs to one log; with --all, omit --from and give --until as a time';
+      'an offset belongs to one log; to restore all logs, omit --from and give --until as a time; for the default log alone, give --data, --id and --cluster-name without --all';
     throw new LogLogError('CONFIG_INVALID', reason);
   }
 }
 
-async function restoreSelected(source: string, options: RestoreCommandOptions): Promise<void> {
-  const { log, all, json, until, ...target } = options;
-  const request: RestoreRequest = {
-    ...target,
-    source,
-    ...(until && { until: until.point, untilText: until.text }),
-  };
-  const failures = new LogFailures();
-  const observer: RestoreObserver = {
+function requestOf(source: string, options: RestoreCommandOptions): RestoreRequest {
+  const { log: _log, all: _all, json: _json, until, ...target } = options;
+  return { ...target, source, ...(until && { until: until.point, untilText: until.text }) };
+}
+
+function observerOf(failures: LogFailures): RestoreObserver {
+  return {
     track: (work) => withProgress('restoring', work),
     onWarning: warn,
     onFailure: ({ log, error }) => failures.add(log, error),
+  };
+}
+
+/** The names default as for `open`, which takes those that it is not given from the directory. */
+async function restoreWhole(source: string, given: Partial<RestoreCommandOptions>): Promise<void> {
+  const origin = isUrl(source) ? undefined : await backupOrigin(systemDisk, source);
+  const { LOGLOG_DATA, LOGLOG_ID, LOGLOG_CLUSTER_NAME } = process.env;
+  const {
+    data = parsePath(LOGLOG_DATA ?? 'loglog-data'),
+    id = LOGLOG_ID?.trim() ?? origin?.nodeId ?? 'n1',
+    clusterName = LOGLOG_CLUSTER_NAME?.trim() ?? origin?.clusterName ?? 'loglog',
+  } = given;
+  if (existsSync(join(data, 'streams'))) {
+    const message = `${data} has the data of an application; stop the application, move that directory aside, and repeat the command`;
+    throw new LogLogError('DIRECTORY_NOT_EMPTY', message);
+  }
+  const request = requestOf(source, { ...given, data, id, clusterName });
+  const failures = new LogFailures();
+  const { restored } = await restoreAll(sourceEnvironment, request, observerOf(failures));
+  failures.check(
+    'restore',
+    'see the warnings above, and repeat the command before starting the application',
+  );
+  const { completeRestore, countedMax } = await import('../../embed/restored.js');
+  const contents = await completeRestore({ directory: data, id, clusterName }).catch(
+    (cause: unknown) => {
+      const { code, message } = asLogLogError(cause);
+      const advice = `the restore is incomplete; remove the cause, move ${data} aside, and repeat the command`;
+      throw new LogLogError(code, `${message}; ${advice}`, { cause });
+    },
+  );
+  const timeMs = 'lastTimeMs' in restored ? restored.lastTimeMs : origin?.lastTimeMs;
+  const time = timeMs === undefined ? undefined : new Date(timeMs).toISOString();
+  const counts = Object.entries({ ...contents.application, 'named logs': contents.logs }).map(
+    ([kind, count]) => `${kind}: ${count === countedMax ? 'at least ' : ''}${count}`,
+  );
+  await printResult(
+    given,
+    {
+      ...restored,
+      directory: data,
+      id,
+      clusterName,
+      time,
+      logs: contents.logs,
+      ...contents.application,
+    },
+    `restored ${data} as node ${id} of cluster ${clusterName}, as of ${time ?? 'the last backup'}`,
+    counts.join(', '),
+    ...archiveLines(source, restored).slice(1),
+    'later changes are undone: deleted keys and sessions are back, and jobs that have finished since run again',
+    'start the application, and give future backups a new directory',
+  );
+}
+
+async function restoreSelected(source: string, options: RestoreCommandOptions): Promise<void> {
+  const { log, all, json, ...target } = options;
+  const request = requestOf(source, options);
+  const failures = new LogFailures();
+  const observer: RestoreObserver = {
+    ...observerOf(failures),
     onRestored({ name, location }, restored) {
       const lines = [
         `restored log ${name} up to offset ${restored.endOffset}`,

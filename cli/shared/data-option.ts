@@ -11,14 +11,14 @@ import { LogLogError } from '../../proto/errors.js';
  * `status` and `health` do.
  */
 const dataCommands =
-  /^(keys|jobs|locks|groups|console|cat|tail|end)( |$)|^streams (list|show|append|tail|delete)$/;
+  /^(keys|jobs|locks|groups|console|backup|cat|tail|end)( |$)|^streams (list|show|append|tail|delete)$/;
 
 /** Adds it to every command that connects to a cluster, including subcommands. */
 export function addDataOption(command: Command, path = command.name()): void {
   for (const part of command.commands) addDataOption(part, `${path} ${part.name()}`);
   if (!command.options.some(({ long }) => long === '--cluster')) return;
   const opensStopped = dataCommands.test(path);
-  const what = `data directory of a running${opensStopped ? ' or stopped' : ''} application, in place of --cluster`;
+  const what = `data directory of a running${opensStopped ? ' or stopped' : ''} application, in place of --cluster (default: LOGLOG_DATA or ./loglog-data, if that exists)`;
   command.setOptionValue('opensStopped', opensStopped);
   command.addOption(new Option('--data <directory>', what).argParser(parsePath));
   command.hook('preAction', (_hooked, running) =>

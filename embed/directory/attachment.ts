@@ -53,6 +53,8 @@ export class Attachment implements LocalRelay {
   readonly failed: Promise<LogLogError>;
   /** Resolves when an owner serves this process. Rejects if the first attempt to start one fails. */
   readonly opened: Promise<void>;
+  /** Whether a process of a release before 0.10.0 was attached when the owner last reported its processes. */
+  hasEarlier = false;
   readonly #parts: AttachmentParts;
   readonly #scope: Scope;
   readonly #failed = deferred<LogLogError>();
@@ -336,6 +338,7 @@ export class Attachment implements LocalRelay {
       case 'attached':
         if (owner.isOwn) this.#parts.hold.sharers = message.count;
         this.#hasSuccessors = owner.isOwn && message.count > 0 && !message.hasEarlier;
+        this.hasEarlier = message.hasEarlier;
         if (message.hasEarlier) this.#reserve();
         return;
       case 'prepare':

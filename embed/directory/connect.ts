@@ -95,6 +95,8 @@ function checkAllowed(directory: string, error: unknown): void {
 export interface DirectoryClient {
   readonly client: Client;
   readonly options: SharedOptions;
+  /** Whether a process of a release before 0.10.0 is attached. */
+  readonly hasEarlier: boolean;
   /** Follows the closing of the client. */
   detach(): Promise<void>;
 }
@@ -145,7 +147,8 @@ export async function connectToDirectory(
   try {
     await withinLimits(systemClock, 'attaching', { timeoutMs }, () => attachment.opened);
     const { options } = attachment.owner;
-    return { client: clientOf(attachment), options, detach: () => attachment.close() };
+    const { hasEarlier } = attachment;
+    return { client: clientOf(attachment), options, hasEarlier, detach: () => attachment.close() };
   } catch (error) {
     await attachment.close();
     if (asLogLogError(error).code !== 'DEADLINE') throw error;

@@ -19,12 +19,15 @@ import { DiskWait } from '../disk-wait.js';
 import { growFromOne } from '../grow.js';
 import { factsOf } from '../link/link.js';
 import { localClientOptions, transportAs } from '../local-client.js';
+import { isUpgradePending } from '../pending-upgrade.js';
 import type { OwnerParts } from './contender.js';
 import type { HostedNode } from './hosting.js';
 import { serveMachines } from './hosting.js';
 import { checkAlone, withStoredNames } from './node-names.js';
 import type { Plan } from './plan.js';
 import { nodeOptionsOf } from './plan.js';
+
+const upgradeCheckMs = 30_000;
 
 const entryRemedy =
   'append your own entries to a named log (client.logs.create), which leaves this log to streams and jobs; ' +
@@ -70,7 +73,10 @@ export async function own(given: Plan, parts: OwnerParts): Promise<void> {
         privateSinceMs: isPrivate(node.facts) && !isTakeover(plan) ? startedMs : undefined,
         loss: () => lock.guard?.lossKind,
         onFullDisk: () => diskWait.noteFullDisk(),
-        onReady: () => diskWait.end(),
+        onReady({ client }) {
+          diskWait.end();
+          void warnOfPendingUpgrade(client, directory, logger);
+        },
       });
     } finally {
       scope.abort(new LogLogError('CLOSED', 'the instance is closed'));
@@ -80,6 +86,18 @@ export async function own(given: Plan, parts: OwnerParts): Promise<void> {
   } finally {
     diskWait.end();
   }
+}
+
+async function warnOfPendingUpgrade(
+  client: Client,
+  directory: string,
+  logger: Logger,
+): Promise<void> {
+  if (await isUpgradePending(client, upgradeCheckMs).catch(() => false))
+    logger.warn(
+      { directory },
+      "an upgrade is pending; when every process runs this release and you will not roll back, run 'loglog upgrade'",
+    );
 }
 
 function isPrivate({ address, peerAddress }: HostedNode['facts']): boolean {

@@ -4,6 +4,7 @@ import { skipFileAtQuickSize } from '../harness/sizes.js';
 import { opensWhole, rollsUnderLoad } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
 import { enablesKeys, keepsMachines, rollsWithMachines } from './machines-upgrade.js';
+import { upgradesInOneStep } from './one-upgrade.js';
 import { waitsForPrevious } from './overlapping-deployment.js';
 import { runsGuides } from './public-surface.js';
 import { buildRelease } from './releases.js';
@@ -31,6 +32,9 @@ t.test('a rolling upgrade and rollback lose no job, command or append of either 
 
 t.test('a new process waits for the directory of an old one, which can return', (t) =>
   waitsForPrevious(t, previous),
+);
+t.test('one command upgrades its directory, and one restores its backup', (t) =>
+  upgradesInOneStep(t, previous),
 );
 t.test('its groups and schedules continue', (t) => keepsBackgroundWork(t, previous));
 t.test('a rolling upgrade and rollback lose nothing of an archive with tiering and shards', (t) =>

@@ -7,6 +7,7 @@ import { atQuickSize } from '../harness/sizes.js';
 import { opensWhole, rollsUnderLoad } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
 import { keepsMachines, rollsWithMachines } from './machines-upgrade.js';
+import { upgradesInOneStep } from './one-upgrade.js';
 import { runsGuides } from './public-surface.js';
 import { buildLastRelease } from './releases.js';
 
@@ -25,6 +26,9 @@ t.test(
   (t) => rollsWithMachines(t, previous),
 );
 
+t.test('one command upgrades its directory, and one restores its backup', (t) =>
+  upgradesInOneStep(t, previous),
+);
 t.test('its groups and schedules continue', (t) => keepsBackgroundWork(t, previous));
 t.test(
   'a rolling upgrade and rollback lose nothing of an archive with tiering and shards',

@@ -19,7 +19,7 @@ import {
 import { formatTable, printLines } from '../../shared/output.js';
 import { checkGroups } from './status-groups.js';
 import { checkJobs } from './status-jobs.js';
-import { clusterVersionIn, problemIn, statusJson, statusLines } from './status-report.js';
+import { problemIn, statusJson, statusLines } from './status-report.js';
 import { checkShards } from './status-shards.js';
 
 /** A node that takes longer to answer counts as unreachable. */
@@ -27,9 +27,6 @@ const answerTimeoutMs = 3000;
 
 /** The leader reads what is to be removed. */
 const trimTimeoutMs = 30_000;
-
-/** The leader waits 5 s for nodes that have just been restarted. */
-const finalizeTimeoutMs = 30_000;
 
 type QuestionOptions = ClusterOptions & JsonOption;
 
@@ -149,37 +146,6 @@ export function cursorsCommand(): Command {
         return { json: { cursors }, lines: formatTable([['name', 'offset', 'lag'], ...rows]) };
       }),
     );
-}
-
-export function upgradeCommand(): Command {
-  const finalize = commandOnCluster('finalize', 'enable features that require the new release')
-    .description(
-      'Enable features that require the new release on all nodes. Downgrading is not possible ' +
-        'afterwards. Fails without changes if a node is unreachable or still runs the old ' +
-        'release.',
-    )
-    .addOption(timeoutOption('the change', '30s'))
-    .addHelpText('after', examples('loglog upgrade finalize'))
-    .action((options: QuestionOptions) =>
-      ask(options, async (client) => {
-        await client.changeMembers(
-          { type: 'finalize' },
-          { timeoutMs: options.timeout ?? finalizeTimeoutMs },
-        );
-        const clusterVersion = clusterVersionIn(await client.status());
-        return {
-          json: { clusterVersion },
-          lines: [`the cluster protocol version is ${clusterVersion}`],
-        };
-      }),
-    );
-  return new Command('upgrade')
-    .summary('complete a rolling upgrade')
-    .description(
-      'Complete a rolling upgrade after all nodes have been restarted with the new release.',
-    )
-    .addCommand(finalize)
-    .addHelpText('after', examples('loglog upgrade finalize'));
 }
 
 function logClientCommand(name: string, summary: string): Command {

@@ -1,0 +1,90 @@
+/**
+ * Completes the restore of all logs into a new directory. It runs the node once, without a port and excluding other
+ * processes, so that the application finds nothing to adopt, finalize or rebuild.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Client } from '../client/client.js';
+import { internal } from '../client/internal.js';
+import { quiet } from '../common/logger.js';
+import { systemClock } from '../common/system.js';
+import { LogLogError } from '../proto/errors.js';
+import { Inspector, itemsOf } from '../records/inspector.js';
+import { storedReplicas, systemDisk } from '../server/index.js';
+import type { Streams } from '../streams/streams.js';
+import { Node } from './embedded-node.js';
+import { openMachines } from './machines.js';
+
+const timeoutMs = 60_000;
+const listPollMs = 50;
+
+/** Counting more streams or keys would prolong the outage. */
+export const countedMax = 100_000;
+
+export interface RestoredContents {
+  readonly logs: number;
+  /** Absent if the log has no built-in machines. Streams and keys are counted up to `countedMax`. */
+  readonly application?: { readonly streams: number; readonly keys: number; readonly jobs: number };
+}
+
+export async function completeRestore(names: {
+  readonly directory: string;
+  readonly id: string;
+  readonly clusterName: string;
+}): Promise<RestoredContents> {
+  const { directory } = names;
+  const replicas = await storedReplicas(systemDisk, directory);
+  const node = await Node.start({ ...names, thread: false, logger: quiet });
+  const client = node.client();
+  try {
+    await client.changeMembers({ type: 'finalize' }, { timeoutMs });
+    for (const { key, isRegistered } of replicas)
+      if (key !== undefined && !isRegistered) await adopt(client, key);
+    const cursors = await client.cursors({ timeoutMs });
+    if (!cursors.some(({ name }) => name === 'machine/streams')) return { logs: replicas.length };
+    const opened = await openMachines(node, {
+      directory,
+      streams: { logger: quiet },
+      reportsFailedStore: true,
+    });
+    await using streams = opened.streams;
+    await streams[internal].restoreRoutes();
+    await streams.upgrade();
+    return { logs: replicas.length, application: await contentsOf(client, streams) };
+  } finally {
+    await client.close();
+    await node.stop();
+  }
+}
+
+/** A replica is listed once it has elected itself. */
+async function adopt(client: Client, key: string): Promise<void> {
+  for (const endMs = systemClock.monotonicMs() + timeoutMs; ; await pause(listPollMs)) {
+    const { unregistered } = await client.logs.list({ timeoutMs });
+    if (unregistered.some((replica) => replica.key === key)) break;
+    if (systemClock.monotonicMs() >= endMs)
+      throw new LogLogError('UNAVAILABLE', `the restored replica ${key} has not started`);
+  }
+  await client.logs.adopt(key, { replace: true, timeoutMs });
+}
+
+async function contentsOf(
+  client: Client,
+  streams: Streams,
+): Promise<NonNullable<RestoredContents['application']>> {
+  const inspector = new Inspector(client);
+  try {
+    let jobs = 0;
+    for await (const { counts } of itemsOf((after) => inspector.listQueues('', after)))
+      for (const count of Object.values(counts)) jobs += count;
+    const keys = await countOf(itemsOf((after) => inspector.listKeys('', after)));
+    return { streams: await countOf(streams.list()), keys, jobs };
+  } finally {
+    await inspector.close();
+  }
+}
+
+async function countOf(items: AsyncIterable<unknown>): Promise<number> {
+  let count = 0;
+  for await (const _ of items) if ((count += 1) === countedMax) break;
+  return count;
+}
