@@ -48,7 +48,7 @@ export function consoleCommand(): Command {
           client,
           clusterName,
           streams: () => streams,
-          retention: { retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs },
+          retention: attached && { retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs },
           access: (await openSecurity({ clusterName, logger: quiet })).access,
           addresses: [],
           origins: [],

@@ -5,16 +5,17 @@ import { printable } from '../../common/printable.js';
 import type { Client, ClusterStatus } from '../../index.js';
 import { readinessOf } from '../../common/node-checks.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { LogsCheck } from './status/cluster-check.js';
+import type { LogsCheck } from '../../console/backend/checks/catalogue-checks.js';
 import {
   availabilityProblems,
-  checkLogs,
-  checkSelectedLog,
   dataProblems,
   noLogs,
   notes,
   zoneProblems,
-} from './status/cluster-check.js';
+} from '../../console/backend/checks/catalogue-checks.js';
+import { severityOf, textsOf } from '../../console/backend/checks/finding-kinds.js';
+import { spaceFindings } from '../../console/backend/checks/space-findings.js';
+import { checkLogs, checkSelectedLog } from './status/cluster-check.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
   commandOnCluster,
@@ -24,7 +25,6 @@ import {
   withClient,
 } from '../shared/command-options.js';
 import { printLines, warn } from '../shared/output.js';
-import { spaceProblems } from './status/status-space.js';
 
 /** A node that takes longer to answer is not ready. */
 const answerTimeoutMs = 3000;
@@ -68,13 +68,13 @@ export function healthCommand(): Command {
       const warnings = [
         ...dataProblems(status, logs),
         ...zoneProblems(status, logs),
-        ...spaceProblems(status, logs),
+        ...spaceFindings(status, logs).filter((finding) => severityOf(finding) === 'problem'),
         ...notes(logs),
       ];
-      for (const problem of warnings) warn(problem);
+      for (const { text } of warnings) warn(text);
       const unready = nodes.flatMap(({ id, ready }) => (ready ? [] : [id]));
       // An unregistered replica serves no clients, and may be a leftover.
-      const faults = availabilityProblems({ ...logs, unregistered: [] });
+      const faults = textsOf(availabilityProblems({ ...logs, unregistered: [] }));
       const reason = unready.length > 0 ? unready.join(', ') : faults.join('; ');
       if (reason !== '') throw new LogLogError('UNAVAILABLE', `not ready: ${reason}`);
     });

@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream';
 import { consoleHost } from '../../client/internal.js';
 import { listen } from '../../common/listen.js';
 import { quiet } from '../../common/logger.js';
-import type { Sources } from '../../console/backend/console-queries.js';
+import type { Sources } from '../../console/backend/cluster-overview.js';
 import type { ConsoleOptions } from '../../console/backend/web-console.js';
 import type { Node, NodeOptions } from '../../index.js';
 import { assert, LogLogError } from '../../proto/errors.js';

@@ -1,23 +1,28 @@
 /** Collects the state of all nodes and logs. */
 import type { ClusterStatus } from '../../client/calls.js';
 import type { Client } from '../../client/client.js';
-import type { LeaderCheck } from './checks/log-checks.js';
-import { archiveIn, checkLeader, spaceIn } from './checks/log-checks.js';
-import {
-  defaultLogRisks,
-  namedLogRisks,
-  nodesWithoutZone,
-  riskLines,
-  withZones,
-} from './checks/zone-checks.js';
 import type { Retention } from '../../common/wording.js';
 import { conditionOf, roleOf } from '../../common/wording.js';
 import type { LogInfo } from '../../proto/logs.js';
 import type { Route } from '../../streams/state/stream-command.js';
-import { problemsOf } from './cluster-problems.js';
-import type { ArchiveLag, LogRow, NodeRow, Overview } from './console-messages.js';
+import type { Streams } from '../../streams/streams.js';
+import type { CheckedLog, LogsCheck } from './checks/catalogue-checks.js';
+import { commitOffsetOf, replicaLagBytes } from './checks/catalogue-checks.js';
+import type { Finding } from './checks/finding-kinds.js';
+import { findingKinds } from './checks/finding-kinds.js';
+import { findingsOf } from './checks/findings.js';
+import { checkGroups } from './checks/group-checks.js';
+import { checkJobs } from './checks/job-checks.js';
+import type { LeaderCheck } from './checks/log-checks.js';
+import { archiveIn, checkLeader, spaceIn } from './checks/log-checks.js';
+import { checkShards } from './checks/shard-checks.js';
+import { defaultLogRisks, namedLogRisks, withZones } from './checks/zone-checks.js';
+import type { ArchiveLag, FindingGroup, LogRow, NodeRow, Overview } from './console-messages.js';
 
 const timeoutMs = 2000;
+
+/** As in `loglog status`, so that both find the same shards unavailable. */
+const machinesTimeoutMs = 3000;
 
 /** All pages share a survey for this long. */
 const surveyAgeMsMax = 500;
@@ -25,7 +30,36 @@ const surveyAgeMsMax = 500;
 /** Archive lag and space take a request to the leader of each log, so they are refreshed less often. */
 const leaderAgeMsMax = 5000;
 
-type Survey = Omit<Overview, 'problems'>;
+/** The previous check of the machines is shown during the next one, unless it is older than this. */
+const machinesAgeMsMax = 15_000;
+
+/** The findings of one kind that are listed. */
+const textsMax = 5;
+
+interface Survey {
+  readonly timeMs: number;
+  readonly status: ClusterStatus;
+  readonly check: LogsCheck;
+}
+
+type MachinesCheck = Required<Pick<LogsCheck, 'shards' | 'groups' | 'jobs'>>;
+
+export interface Sources {
+  /** Has every permission. */
+  readonly client: Client;
+  /** The retention of the default log, if this process knows it. */
+  readonly retention: Retention | undefined;
+  /** Absent without `--streams`. Returns undefined until the streams are open. */
+  readonly streams?: (() => Streams | undefined) | undefined;
+}
+
+/** What one caller may know. */
+export interface Visibility {
+  /** The name and status of a named log. */
+  sees(log: string): boolean;
+  /** The content of a log. The default log is undefined. */
+  reads(log: string | undefined): boolean;
+}
 
 /** Shares a result while it is loading, and for `ageMsMax` afterwards. */
 class Cached<Value> {
@@ -41,71 +75,90 @@ class Cached<Value> {
 
 export class ClusterSurvey {
   readonly #client: Client;
-  readonly #retention: Retention;
+  readonly #sources: Sources;
   readonly #survey = new Cached<Survey>();
   readonly #leaders = new Cached<ReadonlyMap<string, LeaderCheck>>();
+  readonly #machines = new Cached<MachinesCheck>();
+  #lastMachines: { readonly check: MachinesCheck; readonly atMs: number } | undefined;
   /** The commit offsets of named logs in the previous survey, by key. */
   #earlier = new Map<string, number>();
 
-  constructor(client: Client, retention: Retention) {
-    this.#client = client;
-    this.#retention = retention;
+  constructor(sources: Sources) {
+    this.#client = sources.client;
+    this.#sources = sources;
   }
 
   /** Includes the default log, whose status every client may request, and the named logs that are visible. */
-  async overview(isVisible: (log: string) => boolean, routes: readonly Route[]): Promise<Overview> {
-    const survey = await this.#survey.get(surveyAgeMsMax, () => this.#load());
-    const visible = {
-      ...survey,
-      logs: survey.logs
-        .filter(({ name }) => name === '' || isVisible(name))
-        .map((log) => ({
-          ...log,
-          prefix: routes.find(({ logs }) => logs.includes(log.name))?.prefix,
-        })),
+  async overview({ sees, reads }: Visibility, routes: readonly Route[]): Promise<Overview> {
+    const { timeMs, status, check } = await this.#survey.get(surveyAgeMsMax, () => this.#load());
+    const visible: LogsCheck = {
+      ...check,
+      logs: check.logs.filter(({ log }) => sees(log.name)),
+      unregistered: check.unregistered.filter(({ name }) => sees(name)),
+      zoneRisks: check.zoneRisks.filter(({ log }) => log === '' || sees(log)),
     };
-    return { ...visible, problems: problemsOf(visible) };
+    const first = defaultLogRow(status, this.#sources.retention);
+    const hasArchive = first.archive !== undefined;
+    const findings = findingsOf(status, visible, timeMs);
+    return {
+      timeMs,
+      term: status.term,
+      nodes: status.nodes.map((node) => nodeRow(node, first.leader)),
+      logs: [first, ...visible.logs.map((log) => namedLogRow(log, hasArchive))].map((log) => ({
+        ...log,
+        prefix: routes.find(({ logs }) => logs.includes(log.name))?.prefix,
+      })),
+      findings: groupedByKind(findings.filter(({ sourceLogs = [] }) => sourceLogs.every(reads))),
+    };
   }
 
   async #load(): Promise<Survey> {
     const timeMs = Date.now();
     const status = await this.#client.status({ timeoutMs });
     const isReachable = status.nodes.some(({ reachable }) => reachable);
-    const { logs, nodes: hosts } = isReachable
+    const {
+      logs,
+      unregistered,
+      nodes: hosts,
+      hiddenCount = 0,
+    } = isReachable
       ? await this.#client.logs.list({ linearizable: false })
-      : { logs: [], nodes: [] };
-    const first = defaultLogRow(status, this.#retention);
+      : { logs: [], unregistered: [], nodes: [] };
     const url = archiveIn(status)?.url;
     const leaders = await this.#leaders.get(leaderAgeMsMax, () => this.#askLeaders(logs, url));
     const earlier = this.#earlier;
     this.#earlier = new Map(logs.map((log) => [log.key, commitOffsetOf(log.replicas)]));
-    const risks = [
-      ...defaultLogRisks(status.nodes),
-      ...namedLogRisks(logs, withZones(hosts, status.nodes)),
-    ];
-    const rows = [
-      first,
-      ...logs.map((log) => {
-        const { archive, problem, space } = leaders.get(log.key) ?? {};
-        const lag = url === undefined ? undefined : { lagMs: archive?.lagMs, problem };
-        return { ...namedLogRow(log, earlier.get(log.key), lag), space };
-      }),
-    ];
-    const unzoned = nodesWithoutZone(status.nodes);
-    return {
-      timeMs,
-      term: status.term,
-      nodes: status.nodes.map((node) => ({
-        ...nodeRow(node, first.leader),
-        zone: node.zone,
-        lacksZone: unzoned.includes(node.id),
+    const check: LogsCheck = {
+      logs: logs.map((log) => ({
+        log,
+        ...leaders.get(log.key),
+        earlierOffset: earlier.get(log.key),
       })),
-      logs: rows.map((row) => ({
-        ...row,
-        liveBytesOnDisk: liveBytesOn(row.leader, rows),
-        zoneProblem: riskLines(risks.filter(({ log }) => log === row.name))[0],
-      })),
+      unregistered,
+      hiddenCount,
+      zoneRisks: [
+        ...defaultLogRisks(status.nodes),
+        ...namedLogRisks(logs, withZones(hosts, status.nodes)),
+      ],
     };
+    return { timeMs, status, check: { ...check, ...(await this.#checkMachines(status, check)) } };
+  }
+
+  /** During an outage these checks run into their timeouts, which must not delay the state of the nodes. */
+  async #checkMachines(status: ClusterStatus, logs: LogsCheck): Promise<MachinesCheck> {
+    const next = this.#machines.get(leaderAgeMsMax, async () => {
+      const [shards, groups, jobs] = await Promise.all([
+        checkShards(this.#client, status, logs, machinesTimeoutMs),
+        checkGroups(this.#client, status, machinesTimeoutMs, this.#sources.streams?.()),
+        checkJobs(this.#client, status, machinesTimeoutMs),
+      ]);
+      this.#lastMachines = { check: { shards, groups, jobs }, atMs: performance.now() };
+      return this.#lastMachines.check;
+    });
+    const last = this.#lastMachines;
+    return last !== undefined && performance.now() - last.atMs < machinesAgeMsMax
+      ? last.check
+      : next;
   }
 
   async #askLeaders(
@@ -119,26 +172,21 @@ export class ClusterSurvey {
   }
 }
 
-function liveBytesOn(id: string | undefined, logs: readonly LogRow[]): number {
-  return logs
-    .filter(({ replicas }) => replicas.some(({ node }) => node === id))
-    .reduce((sum, { space }) => sum + (space?.liveBytes ?? 0), 0);
+/** Problems come before notices. */
+export function groupedByKind(findings: readonly Finding[]): FindingGroup[] {
+  return Object.entries(findingKinds).flatMap(([name, kind]) => {
+    const texts = findings.filter((finding) => finding.kind === name).map(({ text }) => text);
+    return texts.length === 0
+      ? []
+      : [{ ...kind, texts: texts.slice(0, textsMax), count: texts.length }];
+  });
 }
 
 function nodeRow(node: ClusterStatus['nodes'][number], leader: string | undefined): NodeRow {
-  const { id, address } = node;
-  if (!node.reachable) return { id, address, role: 'unreachable' };
-  const { version, admitted, stalled, repairs, resources } = node;
-  return {
-    ...resources,
-    id,
-    address,
-    version,
-    admitted,
-    stalled,
-    role: roleOf(node, leader ?? null),
-    repairedBytes: repairs.bytes,
-  };
+  const { id, address, zone } = node;
+  if (!node.reachable) return { id, address, zone, role: 'unreachable' };
+  const { version, resources } = node;
+  return { ...resources, id, address, zone, version, role: roleOf(node, leader ?? null) };
 }
 
 function archiveLag(status: ClusterStatus): ArchiveLag | undefined {
@@ -146,9 +194,9 @@ function archiveLag(status: ClusterStatus): ArchiveLag | undefined {
   return archive && { lagMs: archive.lagMs, problem: archive.problem };
 }
 
-function defaultLogRow(status: ClusterStatus, retention: Retention): LogRow {
+function defaultLogRow(status: ClusterStatus, retention: Retention | undefined): LogRow {
   const reachable = status.nodes.filter((node) => node.reachable);
-  const commitOffset = Math.max(0, ...reachable.map((node) => node.commitOffset));
+  const commitOffset = commitOffsetOf(reachable);
   const sizes = reachable.map(
     (node) => node.commitOffset - (node.archive?.localOffset ?? node.firstOffset),
   );
@@ -165,35 +213,26 @@ function defaultLogRow(status: ClusterStatus, retention: Retention): LogRow {
       lagBytes: node.reachable ? Math.max(0, commitOffset - node.durableOffset) : undefined,
     })),
     retention,
-    retentionProblem: reachable.find((node) => node.retentionProblem)?.retentionProblem,
     archive: archiveLag(status),
     space: spaceIn(status),
   };
 }
 
-function commitOffsetOf(replicas: LogInfo['replicas']): number {
-  return Math.max(0, ...replicas.map(({ commitOffset }) => commitOffset));
-}
-
-/** The report of a replica may be a second old. Its lag is measured from `earlierOffset`, so that this age does not count. */
-function namedLogRow(
-  { name, state, leader, replicas, retention }: LogInfo,
-  earlierOffset: number | undefined,
-  archive: ArchiveLag | undefined,
-): LogRow {
-  const commitOffset = commitOffsetOf(replicas);
+function namedLogRow(checked: CheckedLog, hasArchive: boolean): LogRow {
+  const { log, archive, problem, space } = checked;
+  const { name, leader, replicas, retention } = log;
   return {
     name,
-    state: conditionOf({ state, leader, replicas }),
+    state: conditionOf(log),
     leader,
-    commitOffset,
+    commitOffset: commitOffsetOf(replicas),
     bytes: Math.max(0, ...replicas.map((replica) => replica.commitOffset - replica.firstOffset)),
-    replicas: replicas.map(({ node, running, problem, commitOffset: own }) => ({
-      node,
-      problem,
-      lagBytes: running ? Math.max(0, (earlierOffset ?? commitOffset) - own) : undefined,
+    replicas: replicas.map((replica) => ({
+      node: replica.node,
+      lagBytes: replica.running ? replicaLagBytes(checked, replica) : undefined,
     })),
     retention,
-    archive,
+    archive: hasArchive ? { lagMs: archive?.lagMs, problem } : undefined,
+    space,
   };
 }

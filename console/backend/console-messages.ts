@@ -5,7 +5,9 @@
 import type { DataKind } from '../../common/data-kind.js';
 import type { GroupLag } from '../../common/group-lag.js';
 import type { LogCondition, NodeRole, Retention } from '../../common/wording.js';
+import type { QueueSummary } from '../../proto/job-summary.js';
 import type { SpaceStatus } from '../../proto/space.js';
+import type { FindingKind } from './checks/finding-kinds.js';
 
 /** Entries in one view of a log, streams in one page of the list, and matches of one search. */
 export const rowsMax = 100;
@@ -20,6 +22,9 @@ export const searchBytesMax = 64 * 2 ** 20;
 export const letterPreviewBytesMax = 1024;
 
 export const searchTextLengthMax = 256;
+
+/** The machine of keys, locks and jobs. Its entries contain their values. */
+export const recordsMachine = 'loglog/jobs';
 
 /** The server sends a message at least this often. */
 export const heartbeatMs = 1000;
@@ -48,6 +53,18 @@ export interface Queries {
   };
   groups: { input: object; result: GroupList };
   group: { input: { name: string }; result: GroupDetails };
+  queues: { input: ListPosition; result: ListPage<QueueSummary> };
+  jobs: { input: { queue: string; state: string; after?: string | undefined }; result: JobPage };
+  job: { input: { queue: string; id: string }; result: JobView | null };
+  /** Besides `entry`, only `jobValue` and `keyValue` send a value, and the page asks for them only after a click. */
+  jobValue: {
+    input: { queue: string; id: string; field: string; at: number };
+    result: StoredValue | null;
+  };
+  keys: { input: ListPosition; result: ListPage<KeyView> };
+  key: { input: { key: string }; result: KeyView | null };
+  keyValue: { input: { key: string; at: number }; result: StoredValue | null };
+  locks: { input: ListPosition; result: ListPage<LockView> };
 }
 
 export type QueryName = keyof Queries;
@@ -87,21 +104,16 @@ export interface Overview {
   readonly term: number;
   readonly nodes: readonly NodeRow[];
   readonly logs: readonly LogRow[];
-  readonly problems: readonly Problem[];
+  readonly findings: readonly FindingGroup[];
 }
 
 export interface NodeRow {
   readonly id: string;
   readonly address?: string | undefined;
   readonly zone?: string | undefined;
-  /** Set if other nodes have a zone. */
-  readonly lacksZone?: boolean;
   /** In the default log. */
   readonly role: NodeRole;
   readonly version?: string;
-  readonly admitted?: boolean;
-  readonly stalled?: string | undefined;
-  readonly repairedBytes?: number;
   readonly diskFreeBytes?: number;
   readonly diskTotalBytes?: number;
   readonly certificateExpiryMs?: number;
@@ -121,14 +133,10 @@ export interface LogRow {
   /** On the disk of the largest replica. */
   readonly bytes: number;
   readonly replicas: readonly ReplicaRow[];
-  readonly retention: Retention;
-  readonly retentionProblem?: string | undefined;
-  /** Names the zone without which the log has no quorum, and the remedy. */
-  readonly zoneProblem?: string | undefined;
+  /** Absent for the default log if the console does not know the options of the nodes. */
+  readonly retention: Retention | undefined;
   readonly archive?: ArchiveLag | undefined;
   readonly space?: SpaceStatus | undefined;
-  /** The live bytes of all logs on the leader's disk. */
-  readonly liveBytesOnDisk?: number;
 }
 
 export interface ArchiveLag {
@@ -140,15 +148,13 @@ export interface ReplicaRow {
   readonly node: string;
   /** Absent if the replica is not running. */
   readonly lagBytes?: number | undefined;
-  readonly problem?: string | undefined;
 }
 
-export interface Problem {
-  readonly severity: 'critical' | 'warning';
-  readonly title: string;
-  readonly remedy: string;
-  /** A section of the documentation in the package. */
-  readonly runbook: string;
+/** The findings of one kind. */
+export interface FindingGroup extends FindingKind {
+  /** The first ones of `count`. */
+  readonly texts: readonly string[];
+  readonly count: number;
 }
 
 export interface CursorRow {
@@ -182,6 +188,8 @@ export interface EntryRow {
   /** The first bytes, in base64. */
   readonly preview: string;
   readonly record?: RecordView | undefined;
+  /** Set for an entry of `recordsMachine`, whose previews are empty. */
+  readonly isConcealed?: boolean;
 }
 
 export interface EntryDetails extends Slice {
@@ -322,4 +330,78 @@ export interface FailureRow {
   /** Absent for a parked stream. `preview` has the first bytes, in base64. */
   readonly letter?:
     { readonly bytes: number; readonly kind: DataKind; readonly preview: string } | undefined;
+}
+
+export interface ListPosition {
+  readonly prefix: string;
+  readonly after?: string | undefined;
+}
+
+/** A page may be empty although others follow. */
+export interface ListPage<Item> {
+  readonly items: readonly Item[];
+  /** The `after` of the next page. It is opaque, and safe in a URL. */
+  readonly next?: string | undefined;
+}
+
+export interface JobPage extends ListPage<JobLine> {
+  /** Absent if the queue does not exist. */
+  readonly queue?: QueueSummary | undefined;
+  readonly state: string;
+}
+
+export interface JobLine {
+  readonly id: string;
+  readonly name: string;
+  readonly state: string;
+  readonly attemptsMade: number;
+  readonly timestamp: number;
+  readonly dueOn?: number | undefined;
+  readonly processedOn?: number | undefined;
+  readonly finishedOn?: number | undefined;
+  readonly failedReason?: string | undefined;
+}
+
+export interface JobView extends JobLine {
+  readonly attemptsMax: number;
+  readonly processedBy?: string | undefined;
+  readonly parent?: { readonly queue: string; readonly id: string } | undefined;
+  readonly children: number;
+  /** JSON, like `progress`. */
+  readonly options: string;
+  readonly progress?: string | undefined;
+  readonly dataBytes: number;
+  readonly returnValueBytes?: number | undefined;
+  /** The latest is last. */
+  readonly stacktrace: readonly string[];
+  /** The last rows of `logCount`. */
+  readonly logs: readonly string[];
+  readonly logCount: number;
+}
+
+export interface KeyView {
+  readonly key: string;
+  readonly type: 'JSON' | 'bytes';
+  readonly bytes: number;
+  readonly version: number;
+  readonly ttlMs?: number | undefined;
+}
+
+export interface StoredValue extends Slice {
+  readonly kind: DataKind;
+}
+
+export interface LockView {
+  readonly name: string;
+  readonly holder: LockRequestView;
+  /** The first ones of `waiterCount`, in the order of their turns. */
+  readonly waiters: readonly LockRequestView[];
+  readonly waiterCount: number;
+}
+
+export interface LockRequestView {
+  readonly fence: number;
+  readonly leaseLeftMs: number;
+  readonly process?:
+    { readonly host: string; readonly pid: number; readonly program: string } | undefined;
 }

@@ -1,30 +1,22 @@
 /** Each query of the page, with its input and the permission that the equivalent gRPC or HTTP request needs. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
-import type { Retention } from '../../common/wording.js';
 import { LogLogError } from '../../proto/errors.js';
+import type { Inspector } from '../../records/inspector.js';
 import type { Allowed, Principal } from '../../server/index.js';
 import { coversLog, defaultLog, seesLog } from '../../server/index.js';
 import type { Streams } from '../../streams/streams.js';
+import type { Sources } from './cluster-overview.js';
 import { ClusterSurvey } from './cluster-overview.js';
 import type { InputOf, Overview, QueryName, ResultOf } from './console-messages.js';
 import { GroupBrowser } from './group-browser.js';
 import { LogBrowser } from './log-browser.js';
+import { RecordBrowser } from './record-browser.js';
 import { StreamBrowser } from './stream-browser.js';
 
 const refreshMs = 1000;
-
-export interface Sources {
-  /** Has every permission. */
-  readonly client: Client;
-  /** The retention of the default log. */
-  readonly retention: Retention;
-  /** Absent without `--streams`. Returns undefined until the streams are open. */
-  readonly streams?: (() => Streams | undefined) | undefined;
-}
 
 export interface Query<Result = unknown> {
   /** Throws unless the caller has the permission now. */
@@ -68,13 +60,22 @@ const inputTypes: {
   streamSearch: [{ path: text, text, from: text, at: offset }, ['path', 'text', 'from', 'at']],
   groups: [{}, []],
   group: [{ name: text }, ['name']],
+  queues: [{ prefix: text, after: text }, ['prefix']],
+  jobs: [{ queue: text, state: text, after: text }, ['queue', 'state']],
+  job: [{ queue: text, id: text }, ['queue', 'id']],
+  jobValue: [{ queue: text, id: text, field: text, at: offset }, ['queue', 'id', 'field', 'at']],
+  keys: [{ prefix: text, after: text }, ['prefix']],
+  key: [{ key: text }, ['key']],
+  keyValue: [{ key: text, at: offset }, ['key', 'at']],
+  locks: [{ prefix: text, after: text }, ['prefix']],
 };
 
-export function queriesOn(sources: Sources): OpenQuery {
+export function queriesOn(sources: Sources, inspector: Inspector): OpenQuery {
   const table: QueryTable<QueryName> = {
     ...logQueries(sources),
     ...streamQueries(sources),
     ...groupQueries(sources),
+    ...recordQueries(new RecordBrowser(inspector)),
   };
   return <Name extends QueryName>(
     { name, input }: { name: Name; input: InputOf<Name> },
@@ -89,20 +90,18 @@ export function queriesOn(sources: Sources): OpenQuery {
   };
 }
 
-function logQueries({
-  client,
-  retention,
-  streams,
-}: Sources): QueryTable<Exclude<QueryName, `${'stream' | 'group'}${string}`>> {
-  const survey = new ClusterSurvey(client, retention);
+function logQueries(
+  sources: Sources,
+): QueryTable<'overview' | 'cursors' | 'entries' | 'entry' | 'search'> {
+  const { client, streams } = sources;
+  const survey = new ClusterSurvey(sources);
   const overviewFor = async (principal: Principal): Promise<Overview> => {
     const rules = (): Allowed['rules'] => principal.demand('status').rules;
+    const reads = (log = defaultLog): boolean =>
+      rules().rights.has('read') && coversLog(rules(), 'read', log);
     // The routes are stream data.
-    const routes =
-      coversLog(rules(), 'read', defaultLog) && rules().rights.has('read')
-        ? await streams?.()?.[internal].routes()
-        : [];
-    return survey.overview((log) => seesLog(rules(), log), routes ?? []);
+    const routes = reads() ? await streams?.()?.[internal].routes() : [];
+    return survey.overview({ sees: (log) => seesLog(rules(), log), reads }, routes ?? []);
   };
   const onLog = <Result>(
     name: string,
@@ -195,6 +194,27 @@ function groupQueries(sources: Sources): QueryTable<'groups' | 'group'> {
       ...onGroups(principal, (browser) => browser.details(name)),
       isMetered: true,
     }),
+  };
+}
+
+/** Keys, locks and jobs are the content of the default log. */
+function recordQueries(browser: RecordBrowser): QueryTable<keyof RecordBrowser> {
+  const query =
+    <Input, Result>(repeat: typeof polled, read: (input: Input) => Promise<Result>) =>
+    (input: Input, principal: Principal): Query<Result> => ({
+      authorize: () => principal.demand('read', 'read', defaultLog),
+      results: (signal) => repeat(() => read(input), signal),
+      isMetered: true,
+    });
+  return {
+    queues: query(polled, (input) => browser.queues(input)),
+    jobs: query(polled, (input) => browser.jobs(input)),
+    job: query(polled, (input) => browser.job(input)),
+    jobValue: query(single, (input) => browser.jobValue(input)),
+    keys: query(polled, (input) => browser.keys(input)),
+    key: query(polled, (input) => browser.key(input)),
+    keyValue: query(single, (input) => browser.keyValue(input)),
+    locks: query(polled, (input) => browser.locks(input)),
   };
 }
 

@@ -1,22 +1,30 @@
 /** An entry as the page shows it. The records of streams and state machines are decoded. */
 import { kindOf } from '../../common/data-kind.js';
 import type { Entry } from '../../proto/entries.js';
+import { machineNameIn } from '../../proto/machine-entries.js';
 import type { DecodedOperation } from '../../streams/entry-decoder.js';
 import { decodeEntry, summaryOf } from '../../streams/entry-decoder.js';
 import type { EntryDetails, EntryMatch, EntryRow, RecordView } from './console-messages.js';
-import { rowsMax, sliceBytesMax } from './console-messages.js';
+import { recordsMachine, rowsMax, sliceBytesMax } from './console-messages.js';
 import type { TextFinder } from './text-finder.js';
 
 const previewBytesMax = 192;
 
+/** The values of keys and the data of jobs may be secrets, so their entries are sent only when they are opened. */
+function isConcealed(entry: Buffer): boolean {
+  return machineNameIn(entry) === recordsMachine;
+}
+
 export function rowOf({ offset, time, data }: Entry): EntryRow {
+  const shownBytes = isConcealed(data) ? 0 : previewBytesMax;
   return {
     offset,
     timeMs: time.getTime(),
     bytes: data.length,
     kind: kindOf(data),
-    preview: data.toString('base64', 0, previewBytesMax),
-    record: recordView(data, 1, previewBytesMax),
+    preview: data.toString('base64', 0, shownBytes),
+    record: recordView(data, 1, shownBytes),
+    ...(shownBytes === 0 && { isConcealed: true }),
   };
 }
 
@@ -51,7 +59,14 @@ export function matchIn({ offset, time, data }: Entry, finder: TextFinder): Entr
   for (const [index, text] of (operations?.map(searchable) ?? [data]).entries()) {
     const [found] = finder.matchesIn(text);
     if (found === undefined) continue;
-    const match = { offset, timeMs: time.getTime(), at: 0, excerpt: found.excerpt };
+    const excerpt = isConcealed(data)
+      ? {
+          before: `${recordsMachine}: …`,
+          match: found.excerpt.match,
+          after: '… (hidden until opened)',
+        }
+      : found.excerpt;
+    const match = { offset, timeMs: time.getTime(), at: 0, excerpt };
     if (operations === undefined)
       return data.length > sliceBytesMax ? { ...match, at: found.start } : match;
     const summaryBytes = text.length - (operations[index]?.data.length ?? 0);

@@ -3,10 +3,11 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import { WebSocketServer } from 'ws';
+import { Inspector } from '../../records/inspector.js';
 import type { Access, ConsoleHandler } from '../../server/index.js';
 import { consolePath } from '../../server/index.js';
 import { assets } from './assets.js';
-import type { Sources } from './console-queries.js';
+import type { Sources } from './cluster-overview.js';
 import { queriesOn } from './console-queries.js';
 import { ConsoleSession } from './console-session.js';
 import type { SessionParts } from './console-session.js';
@@ -45,15 +46,17 @@ export interface ConsoleOptions extends Sources, TrustedNames {
 export class WebConsole implements ConsoleHandler {
   readonly #trusted: TrustedNames;
   readonly #parts: SessionParts;
+  readonly #inspector: Inspector;
   readonly #sockets = new WebSocketServer({ noServer: true, maxPayload: requestBytesMax });
 
   constructor(options: ConsoleOptions) {
     const { access, clusterName, streams } = options;
     this.#trusted = options;
+    this.#inspector = new Inspector(options.client);
     this.#parts = {
       access,
       welcome: { clusterName, hasStreams: streams !== undefined },
-      queries: queriesOn(options),
+      queries: queriesOn(options, this.#inspector),
       sessions: new Set(),
     };
   }
@@ -104,5 +107,6 @@ export class WebConsole implements ConsoleHandler {
   close(): void {
     this.#sockets.close();
     for (const socket of this.#sockets.clients) socket.terminate();
+    void this.#inspector.close();
   }
 }

@@ -2,13 +2,17 @@
 import type { VNode } from 'preact';
 import { render } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { Problem, Welcome } from '../backend/console-messages.js';
+import type { FindingGroup, Welcome } from '../backend/console-messages.js';
 import { ClusterPage } from './cluster-page.js';
 import { EntriesPage } from './entries-page.js';
 import { GroupInspector, GroupsPage } from './groups-page.js';
+import { JobInspector } from './job-page.js';
+import { KeyInspector, KeysPage } from './keys-page.js';
+import { LocksPage } from './locks-page.js';
 import { LogsPage } from './logs-page.js';
 import type { Address } from './page-address.js';
 import { linkTo, useAddress } from './page-address.js';
+import { QueueInspector, QueuesPage } from './queues-page.js';
 import type { RateHistory } from './rate-history.js';
 import { withOverview } from './rate-history.js';
 import type { LinkState, Loading } from './server-link.js';
@@ -19,7 +23,7 @@ import { StreamsPage } from './streams-page.js';
 import { Badge, Empty, Pending } from './widgets.js';
 
 const themeKey = 'loglog.theme';
-const sections = { cluster: 'Cluster', logs: 'Logs', streams: 'Streams', groups: 'Groups' };
+const sections = { cluster: 'Cluster', logs: 'Logs', streams: 'Streams', groups: 'Groups', queues: 'Queues', keys: 'Keys', locks: 'Locks' };
 
 function App({ state }: { state: LinkState }): VNode {
   const { phase, welcome, reason } = state;
@@ -73,7 +77,7 @@ function Shell({ state, welcome }: { state: LinkState; welcome: Welcome }): VNod
   const view = seesCluster || address.view === 'stream' ? address.view : 'streams';
   const history = useResults('overview', seesCluster ? {} : undefined, withOverview);
   const isConnected = state.phase === 'connected';
-  const problems = history.value?.overview.problems;
+  const findings = history.value?.overview.findings;
   useEffect(() => {
     document.title = `${welcome.clusterName} · LogLog`;
   }, [welcome]);
@@ -90,7 +94,7 @@ function Shell({ state, welcome }: { state: LinkState; welcome: Welcome }): VNod
                 <a
                   key={name}
                   href={linkTo(name)}
-                  aria-current={name.startsWith(view)}
+                  aria-current={name.startsWith(view === 'job' ? 'queue' : view)}
                   aria-keyshortcuts={String(index + 1)}
                 >
                   {title}
@@ -98,7 +102,7 @@ function Shell({ state, welcome }: { state: LinkState; welcome: Welcome }): VNod
               ),
           )}
         </nav>
-        <span role="status">{isConnected && problems && <Health problems={problems} />}</span>
+        <span role="status">{isConnected && findings && <Health findings={findings} />}</span>
         {welcome.client && <span class="muted">{welcome.client}</span>}
         {link.token && (
           <button class="button" onClick={() => link.authenticate(undefined)}>
@@ -123,18 +127,22 @@ function Shell({ state, welcome }: { state: LinkState; welcome: Welcome }): VNod
   );
 }
 
-function Health({ problems }: { problems: readonly Problem[] }): VNode {
-  const [worst] = problems;
-  const count = problems.length === 1 ? '1 problem' : `${problems.length} problems`;
+/** It counts problems exactly when `loglog status` exits with status 3. */
+function Health({ findings }: { findings: readonly FindingGroup[] }): VNode {
+  const worst = findings[0]?.severity;
+  const total = findings.reduce((sum, { severity, count }) => sum + (severity === worst ? count : 0), 0);
   return (
     <a href={linkTo('cluster')}>
-      <Badge tone={worst?.severity ?? 'good'}>{worst === undefined ? 'Healthy' : count}</Badge>
+      {worst === undefined ? <Badge tone="good">Healthy</Badge> : (
+        <Badge tone={worst === 'problem' ? 'critical' : 'warning'}>{total} {total === 1 ? worst : `${worst}s`}</Badge>
+      )}
     </a>
   );
 }
 
 function View(props: Address & { history: Loading<RateHistory>; welcome: Welcome }): VNode {
   const { view, parameters, history, welcome } = props;
+  const { name = '', queue = '', id = '' } = parameters;
   const logs = history.value?.overview.logs;
   if (/^(stream|group)/.test(view) && !welcome.hasStreams) {
     return (
@@ -151,7 +159,7 @@ function View(props: Address & { history: Loading<RateHistory>; welcome: Welcome
       return logs ? <LogsPage logs={logs} /> : <Pending of={history} />;
     case 'log':
       return (
-        <EntriesPage key={parameters['name'] ?? ''} parameters={parameters} logs={logs ?? []} />
+        <EntriesPage key={name} parameters={parameters} logs={logs ?? []} />
       );
     case 'streams':
       return <StreamsPage parameters={parameters} permitted={welcome.streamPrefixes ?? []} />;
@@ -160,7 +168,19 @@ function View(props: Address & { history: Loading<RateHistory>; welcome: Welcome
     case 'groups':
       return <GroupsPage />;
     case 'group':
-      return <GroupInspector key={parameters['name']} name={parameters['name'] ?? ''} />;
+      return <GroupInspector key={name} name={name} />;
+    case 'queues':
+      return <QueuesPage parameters={parameters} />;
+    case 'queue':
+      return <QueueInspector key={name} parameters={parameters} />;
+    case 'job':
+      return <JobInspector key={JSON.stringify([queue, id])} queue={queue} id={id} />;
+    case 'keys':
+      return <KeysPage parameters={parameters} />;
+    case 'key':
+      return <KeyInspector key={name} name={name} />;
+    case 'locks':
+      return <LocksPage parameters={parameters} />;
     default:
       return <Empty title="Page not found" />;
   }

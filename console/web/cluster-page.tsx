@@ -1,7 +1,8 @@
 /** The health of the cluster. */
 import type { VNode } from 'preact';
 import { formatSize } from '../../common/wording.js';
-import type { NodeRow, Overview, Problem } from '../backend/console-messages.js';
+import type { FindingGroup, NodeRow, Overview } from '../backend/console-messages.js';
+import { visibleName } from './data-formats.js';
 import { absent, duration } from './display-units.js';
 import { archiveText } from './logs-page.js';
 import type { RateHistory } from './rate-history.js';
@@ -38,12 +39,12 @@ const roleTones: Readonly<Record<NodeRow['role'], Tone>> = {
 };
 
 export function ClusterPage({ history: { overview, samples } }: { history: RateHistory }): VNode {
-  const { nodes, logs, term, problems } = overview;
+  const { nodes, logs, term, findings } = overview;
   return (
     <>
       <h1>Cluster</h1>
-      {problems.map((problem) => (
-        <ProblemNotice key={problem.title} problem={problem} />
+      {findings.map((group) => (
+        <Findings key={group.title} group={group} />
       ))}
       <dl class="card facts large">
         <Fact name="Reachable nodes">
@@ -92,16 +93,20 @@ function hasZones({ nodes }: Overview): boolean {
 }
 
 /** scripts/build-runbooks.mjs renders the pages. */
-function runbookUrl({ runbook }: Problem): string {
-  return runbook.replace('docs/operations/', 'runbooks/').replace('.md#', '.html#');
+function runbookUrl({ runbook }: FindingGroup): string {
+  return `runbooks/${runbook.replace('.md#', '.html#')}`;
 }
 
-function ProblemNotice({ problem }: { problem: Problem }): VNode {
+function Findings({ group }: { group: FindingGroup }): VNode {
+  const { severity, title, texts, count } = group;
   return (
-    <div class={`notice ${problem.severity}`} role="alert">
-      <strong>{problem.title}</strong>
-      <span class="grow">{problem.remedy}</span>
-      <a class="button" href={runbookUrl(problem)} target="_blank">
+    <div class={`notice ${severity === 'problem' ? 'critical' : 'warning'}`} role="alert">
+      <strong>{title}</strong>
+      <div class="outcome">
+        {texts.map((text, index) => <p key={index}>{visibleName(text)}</p>)}
+        {count > texts.length && <p>and {count - texts.length} more, which <code>loglog status</code> lists</p>}
+      </div>
+      <a class="button" href={runbookUrl(group)} target="_blank">
         Open runbook
       </a>
     </div>

@@ -30,6 +30,11 @@ export function visible(text: string): string {
   );
 }
 
+/** A name stays on one line. */
+export function visibleName(name: string): string {
+  return visible(name).replace(/[\r\n\t]/g, (character) => JSON.stringify(character).slice(1, -1));
+}
+
 export function asText(data: Uint8Array): string {
   return visible(decoder.decode(data));
 }

@@ -7,3 +7,9 @@ export const absent = '–';
 export function timestamp(timeMs: number): string {
   return new Date(timeMs).toISOString().replace('T', ' ').slice(0, -1);
 }
+
+/** An application chooses the times of its jobs, which may be beyond the range of dates. */
+export function timeToSeconds(timeMs: number | undefined): string {
+  if (timeMs === undefined || Number.isNaN(new Date(timeMs).getTime())) return absent;
+  return timestamp(timeMs).slice(0, -'.000'.length);
+}

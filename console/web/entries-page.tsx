@@ -1,6 +1,6 @@
 /** One log: its placement, cursors and entries. */
 import type { VNode } from 'preact';
-import { formatSize, retentionText, shardText } from '../../common/wording.js';
+import { formatSize, shardText } from '../../common/wording.js';
 import type { EntryRange, EntryRow, LogRow } from '../backend/console-messages.js';
 import { rowsMax } from '../backend/console-messages.js';
 import type { Choice, Format } from './data-formats.js';
@@ -12,9 +12,10 @@ import { EntrySearch, linkToEntrySearch } from './entry-search.js';
 import { archiveText, LogState, logTitle, Placement } from './logs-page.js';
 import type { Address, Parameters } from './page-address.js';
 import { linkTo, linkWith, numberOf } from './page-address.js';
+import { LogCursors, Reclaiming, retentionSummary } from './reclaiming.js';
 import { Repeatable, SearchInput } from './search-results.js';
 import { useQuery, useResults } from './server-link.js';
-import { Action, Badge, Cursors, Empty, Fact, Pending, Scroller } from './widgets.js';
+import { Action, Badge, Empty, Fact, Pending, Scroller } from './widgets.js';
 
 /** Keeps the latest entries. They are always consecutive. */
 function withRange(range: EntryRange, previous: EntryRange | undefined): EntryRange {
@@ -43,6 +44,7 @@ export function EntriesPage(
         {log && <LogState log={log} />}
       </h1>
       {log && <LogFacts log={log} />}
+      {log && <Reclaiming log={log} />}
       {find === undefined ? (
         <Entries parameters={parameters} exists={log !== undefined} />
       ) : (
@@ -50,7 +52,7 @@ export function EntriesPage(
           <EntrySearch parameters={parameters} />
         </Repeatable>
       )}
-      <Cursors title="Cursor" rows={cursors.value ?? []} />
+      <LogCursors rows={cursors.value ?? []} />
     </>
   );
 }
@@ -98,7 +100,7 @@ function LogFacts({ log }: { log: LogRow }): VNode {
       )}
       <Fact name="Size">{formatSize(log.bytes)}</Fact>
       <Fact name="Commit offset">{log.commitOffset}</Fact>
-      <Fact name="Retention">{retentionText(log.retention)}</Fact>
+      <Fact name="Retention">{retentionSummary(log)}</Fact>
       <Fact name="Archive lag">{archiveText([log])}</Fact>
     </dl>
   );
@@ -200,6 +202,8 @@ function EntryTable(props: RangeProps<EntryRange> & { selected: number | undefin
 /** A record shows its first operation, unless the user has asked for the bytes. */
 function Preview({ entry, format }: { entry: EntryRow; format: Choice }): VNode {
   const { record, kind, preview, bytes } = entry;
+  if (entry.isConcealed)
+    return <><span class="summary">{record?.operations[0]?.summary}</span> <span class="muted">hidden until opened</span></>;
   const operation = format === 'auto' || format === 'json' ? record?.operations[0] : undefined;
   if (record === undefined || operation === undefined)
     return <>{previewOf(preview, bytes, formatFor(format, kind))}</>;

@@ -6,7 +6,7 @@ import { formatSize, groupStateOf, groupSubject } from '../../common/wording.js'
 import type { FailureRow, GroupDetails, GroupRow } from '../backend/console-messages.js';
 import { letterPreviewBytesMax } from '../backend/console-messages.js';
 import { asHex, asText, fromBase64, visible } from './data-formats.js';
-import { absent, duration, timestamp } from './display-units.js';
+import { absent, duration, timeToSeconds } from './display-units.js';
 import { linkTo } from './page-address.js';
 import { useQuery } from './server-link.js';
 import type { Tone } from './widgets.js';
@@ -181,7 +181,7 @@ function FailureTable({ failures }: { failures: readonly FailureRow[] }): VNode 
                 <Badge tone="critical">parked</Badge>
               )}
             </td>
-            <td>{timestamp(failedMs).slice(0, -'.000'.length)}</td>
+            <td>{timeToSeconds(failedMs)}</td>
             <td class="number">{attempts}</td>
             <td class="name cause">
               <div>{visible(error)}</div>

@@ -1,9 +1,10 @@
 /** The list of logs. */
 import type { VNode } from 'preact';
-import { formatSize, retentionText, shardText } from '../../common/wording.js';
+import { formatSize, shardText } from '../../common/wording.js';
 import type { LogRow } from '../backend/console-messages.js';
 import { absent, duration } from './display-units.js';
 import { linkTo } from './page-address.js';
+import { retentionSummary } from './reclaiming.js';
 import type { Tone } from './widgets.js';
 import { Badge } from './widgets.js';
 
@@ -130,7 +131,7 @@ export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
                 </td>
                 <td class="number">{formatSize(log.bytes)}</td>
                 <td class="number mono">{log.commitOffset}</td>
-                <td>{retentionText(log.retention)}</td>
+                <td>{retentionSummary(log)}</td>
                 <td>{archiveText([log])}</td>
               </tr>
             ))}

@@ -3,6 +3,7 @@ import type { VNode } from 'preact';
 
 const descriptions: readonly (readonly [keys: string, action: string])[] = [
   ['1 2 3 4', 'Cluster, logs, streams, groups'],
+  ['5 6 7', 'Queues, keys, locks'],
   ['j k', 'Next or previous row'],
   ['Enter', 'Open the row'],
   ['Esc', 'Close the entry, or leave a field'],

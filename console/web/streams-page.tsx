@@ -1,15 +1,13 @@
 /** The list of streams, by prefix. */
 import type { VNode } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
 import { formatSize } from '../../common/wording.js';
 import type { ListedRow, StreamRow } from '../backend/console-messages.js';
-import { absent, timestamp } from './display-units.js';
+import { absent, timeToSeconds } from './display-units.js';
+import { PrefixInput } from './list-controls.js';
 import type { Address } from './page-address.js';
 import { linkTo, linkWith } from './page-address.js';
 import { useQuery } from './server-link.js';
 import { Action, Badge, Empty, Pending } from './widgets.js';
-
-const typingPauseMs = 200;
 
 export function StreamState({ stream: { closed } }: { stream: StreamRow }): VNode {
   return closed ? <Badge tone="neutral">closed</Badge> : <Badge tone="good">open</Badge>;
@@ -27,7 +25,7 @@ export function StreamsPage(
       <h1>Streams</h1>
       <section class="card">
         <div class="toolbar">
-          <PrefixInput prefix={prefix} />
+          <PrefixInput view="streams" prefix={prefix} />
           {props.permitted.map((each) => (
             <Action key={each} href={linkTo('streams', { prefix: each })}>
               {each}
@@ -54,29 +52,6 @@ export function StreamsPage(
         )}
       </section>
     </>
-  );
-}
-
-function PrefixInput({ prefix }: { prefix: string }): VNode {
-  const [text, setText] = useState(prefix);
-  useLayoutEffect(() => setText(prefix), [prefix]);
-  useLayoutEffect(() => {
-    if (text === prefix) return undefined;
-    const timer = setTimeout(
-      () => location.replace(linkTo('streams', { prefix: text })),
-      typingPauseMs,
-    );
-    return () => clearTimeout(timer);
-  }, [text]);
-  return (
-    <input
-      aria-label="Search by prefix"
-      aria-keyshortcuts="/"
-      placeholder="Search by prefix"
-      maxLength={1024}
-      value={text}
-      onInput={({ currentTarget }) => setText(currentTarget.value)}
-    />
   );
 }
 
@@ -119,6 +94,6 @@ function StreamTable({ streams }: { streams: readonly ListedRow[] }): VNode {
 /** A stream records one time, which the reads that renew a TTL advance as well. */
 function lastWriteText({ usage }: ListedRow): string {
   if (usage === undefined) return absent;
-  const time = timestamp(usage.usedMs).slice(0, -'.000'.length);
+  const time = timeToSeconds(usage.usedMs);
   return usage.hasTtl ? `${time} (or read)` : time;
 }

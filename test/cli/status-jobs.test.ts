@@ -1,8 +1,8 @@
 /** What `loglog status` says about jobs and locks, on a simulated cluster. */
 import t from 'tap';
-import { noLogs } from '../../cli/commands/status/cluster-check.js';
-import type { JobsCheck } from '../../cli/commands/status/status-jobs.js';
-import { checkJobs } from '../../cli/commands/status/status-jobs.js';
+import { noLogs } from '../../console/backend/checks/catalogue-checks.js';
+import type { JobsCheck } from '../../console/backend/checks/job-checks.js';
+import { checkJobs } from '../../console/backend/checks/job-checks.js';
 import { problemIn, statusJson, statusLines } from '../../cli/commands/status/status-report.js';
 import type { ClusterStatus } from '../../index.js';
 import { keysMax } from '../../records/core/limits.js';
@@ -111,5 +111,8 @@ t.test('the section is omitted with its reason', async (t) => {
     'a leader that is cut off',
   );
   await site.run(site.cluster.sleep(10_000));
-  t.match((await report()).text, /^jobs and locks are not shown: the cluster has no leader$/m);
+  t.match(
+    (await report()).text,
+    /^note: keys, jobs and locks were not checked: the cluster has no leader$/m,
+  );
 });

@@ -2,7 +2,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { checkJobs } from '../../cli/commands/status/status-jobs.js';
+import { checkJobs } from '../../console/backend/checks/job-checks.js';
 import { quiet } from '../../common/logger.js';
 import type { Command, OpenOptions } from '../../index.js';
 import { until } from '../harness/embedded-cluster.js';

@@ -156,7 +156,7 @@ t.test('entries and cursors require the read permission on their log', async (t)
 
 t.test('the overview omits the logs of other clients', async (t) => {
   const socket = await ConsoleSocket.open(t, url, { ca, token: 'shop' });
-  const { logs, nodes, problems } = await socket.ask('overview', {});
+  const { logs, nodes, findings } = await socket.ask('overview', {});
   t.same(
     logs.map(({ name }) => name),
     ['', 'orders'],
@@ -168,7 +168,7 @@ t.test('the overview omits the logs of other clients', async (t) => {
     Date.parse(new X509Certificate(readFileSync(tls.cert)).validTo),
   );
   t.ok(Number(nodes[0]?.diskFreeBytes) > 0 && Number(nodes[0]?.commitMicros) > 0);
-  t.ok(problems.some(({ title }) => title === 'Certificate expires soon: n1'));
+  t.ok(findings.some(({ title }) => title === 'Certificate expires soon'));
 });
 
 t.test('streams are restricted to the prefixes of the client', async (t) => {

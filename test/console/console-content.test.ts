@@ -2,7 +2,6 @@ import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { assets } from '../../console/backend/assets.js';
 import { kindOf } from '../../common/data-kind.js';
-import { problemsOf } from '../../console/backend/cluster-problems.js';
 import type { LogRow, NodeRow, Overview } from '../../console/backend/console-messages.js';
 import { asJson, asText, hexDump } from '../../console/web/data-formats.js';
 import type { RateHistory } from '../../console/web/rate-history.js';
@@ -14,7 +13,7 @@ function overviewOf(node: Partial<NodeRow>, log: Partial<LogRow>, timeMs = 1000)
   return {
     timeMs,
     term: 1,
-    problems: [],
+    findings: [],
     nodes: [{ id: 'n1', role: 'leader', ...node }],
     logs: [
       {
@@ -36,55 +35,6 @@ t.test('the bundle is below 150 KB gzipped and includes the licences', async (t)
   t.ok(bytes < 150_000, `${bytes} bytes`);
   for (const name of ['preact', 'uplot']) {
     t.ok(assets.get('app.js')?.text.includes(readText(`node_modules/${name}/LICENSE`)), name);
-  }
-});
-
-t.test('each problem is detected and names a runbook that exists', async (t) => {
-  t.same(problemsOf(overviewOf({}, {})), []);
-  t.same(problemsOf(overviewOf({}, { state: 'creating', leader: undefined })), []);
-  const space = { reclaims: true, logBytes: 0, liveBytes: 0, reclaimableBytes: 2 ** 30 };
-  const withSpare = (spareBytes: number): Overview =>
-    overviewOf({}, { space: { ...space, spareBytes }, liveBytesOnDisk: 2 ** 30 });
-  t.same(problemsOf(withSpare(0.76 * 2 ** 30)), []);
-  t.same(problemsOf(overviewOf({}, { space: { ...space, reclaims: false, heldBy: 'off' } })), []);
-  const cases: Record<string, Overview> = {
-    'Low spare disk space: orders': withSpare(0.74 * 2 ** 30),
-    'Streams refuse appends: orders': withSpare(2 ** 20),
-    'Disk space is not being reclaimed: orders': overviewOf(
-      {},
-      { space: { ...space, heldBy: 'a cursor' } },
-    ),
-    'Node unreachable: n1': overviewOf({ role: 'unreachable' }, {}),
-    'Disk full: n1': overviewOf({ stalled: 'full', diskFreeBytes: 0, diskTotalBytes: 100 }, {}),
-    'Low disk space: n1': overviewOf({ diskFreeBytes: 9, diskTotalBytes: 100 }, {}),
-    'Certificate expired: n1': overviewOf({ certificateExpiryMs: 999 }, {}),
-    'Certificate expires soon: n1': overviewOf({ certificateExpiryMs: 86_400_000 }, {}),
-    'Node not admitted: n1': overviewOf({ admitted: false }, {}),
-    'Node has no zone: n1': overviewOf({ lacksZone: true }, {}),
-    'Quorum depends on one zone: orders': overviewOf({}, { zoneProblem: 'zone a' }),
-    'Corrupt data was repaired: n1': overviewOf({ repairedBytes: 1 }, {}),
-    'No leader: orders': overviewOf({}, { state: 'no leader' }),
-    'Replica failed: orders': overviewOf({}, { replicas: [{ node: 'n1', problem: 'corrupt' }] }),
-    'Replication is behind: orders': overviewOf(
-      {},
-      { replicas: [{ node: 'n1', lagBytes: 2 ** 27 }] },
-    ),
-    'Archiving fails: orders': overviewOf({}, { archive: { problem: 'denied' } }),
-    'Retention settings differ: orders': overviewOf({}, { retentionProblem: 'n2' }),
-    'Archive is behind: orders': overviewOf({}, { archive: { lagMs: 3_600_000 } }),
-  };
-  for (const [title, overview] of Object.entries(cases)) {
-    const problems = problemsOf(overview);
-    t.same(
-      problems.map((problem) => problem.title),
-      [title],
-    );
-    const [, page, anchor] =
-      /^docs\/operations\/(.+)\.md#(.+)$/.exec(problems[0]?.runbook ?? '') ?? [];
-    t.ok(
-      assets.get(`runbooks/${page}.html`)?.text.includes(` id="${anchor}">`),
-      `${page}#${anchor}`,
-    );
   }
 });
 

@@ -1,5 +1,7 @@
 import t from 'tap';
-import { checkLogs, notes, zoneProblems } from '../../cli/commands/status/cluster-check.js';
+import { checkLogs } from '../../cli/commands/status/cluster-check.js';
+import { notes, zoneProblems } from '../../console/backend/checks/catalogue-checks.js';
+import { textsOf } from '../../console/backend/checks/finding-kinds.js';
 import type { Plan } from '../../cli/commands/logs/plan.js';
 import { planDrain, planRebalance } from '../../cli/commands/logs/plan.js';
 import { problemIn, statusLines } from '../../cli/commands/status/status-report.js';
@@ -24,12 +26,12 @@ async function restart(site: LogsCluster, id: string, zone: string): Promise<voi
 async function checked(site: LogsCluster) {
   const status = await site.run(site.admin.status({ timeoutMs: 500 }));
   const logs = await site.run(checkLogs(site.admin, status, 3000));
-  const [problems, error] = [zoneProblems(status, logs), problemIn(status, logs)];
+  const [problems, error] = [textsOf(zoneProblems(status, logs)), problemIn(status, logs)];
   return {
     status,
     problems,
     error,
-    notes: notes(logs),
+    notes: textsOf(notes(logs)),
     text: statusLines(status, logs).join('\n'),
   };
 }

@@ -62,5 +62,5 @@ export async function freesJobKeys(t: Test, metric: string): Promise<void> {
   await queue.addBulk(bulkOf(200).map((job) => ({ ...job, opts })));
   await drained();
   t.equal((await summary()).queues[0]?.counts['completed'], 10, 'the options prevent a recurrence');
-  t.match(await procedure.run(4), /^jobs and locks: \d+ of 10000000 keys \(0\.0 %\)$/);
+  t.match(await procedure.run(4), /^keys, jobs and locks: \d+ of 10000000 keys \(0\.0 %\)$/);
 }

@@ -32,10 +32,17 @@ t.test('zones are assigned to a running cluster, and its voters are spread', asy
     stderr: 'log orders would',
   });
   await using client = await connect(site.node('n1').address);
-  const { problems, nodes } = await new ClusterSurvey(client, {}).overview(() => true, []);
-  t.strictSame(
-    problems.map(({ title }) => title),
-    ['Quorum depends on one zone: default log, orders'],
+  const survey = new ClusterSurvey({ client, retention: {} });
+  const { findings, nodes } = await survey.overview({ sees: () => true, reads: () => true }, []);
+  t.match(
+    findings.filter(({ severity }) => severity === 'problem'),
+    [
+      {
+        title: 'Quorum depends on one zone',
+        texts: [/^the default log would lose/, advice],
+        count: 2,
+      },
+    ],
   );
   t.equal(nodes[1]?.zone, 'rack-1');
 

@@ -1,6 +1,6 @@
 /** Every append ends as handled, as a dead letter, or as missed data that `status` reports. */
 import t from 'tap';
-import { checkGroups } from '../../cli/commands/status/status-groups.js';
+import { checkGroups } from '../../console/backend/checks/group-checks.js';
 import { internal } from '../../client/internal.js';
 import { Streams } from '../../index.js';
 import { groupsIn } from '../../streams/state/groups.js';
@@ -91,16 +91,18 @@ t.test(
       const streams = sharded.on('n1');
       await (await streams.consume('g', options, () => {})).close();
       await addJob(streams, 'expiring', { ttlSeconds: 2 });
-      t.same(await check(), { problems: [], notices: [] });
+      t.same(await check(), []);
       await cluster.sleep(5000);
-      t.match((await check()).problems, [/^consumer group g has missed data .* 2 B in total/]);
+      t.match(await check(), [
+        { kind: 'groupMissed', text: /^consumer group g has missed data .* 2 B in total/ },
+      ]);
       for (const node of cluster.nodes) node.clock.jump(25 * 3_600_000);
       await cluster.sleep(3000);
       await addJob(streams, 'later');
-      t.same(await check(), {
-        problems: [],
-        notices: ['consumer group g has missed 2 B in the past'],
-      });
+      t.same(
+        (await check()).map(({ kind, text }) => [kind, text]),
+        [['groupMissedEarlier', 'consumer group g has missed 2 B in the past']],
+      );
     };
     await cluster.clock.run(run());
   },

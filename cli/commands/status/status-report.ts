@@ -1,29 +1,18 @@
 /** What `loglog status` prints, and its exit status. */
+import type { CheckedLog, LogsCheck } from '../../../console/backend/checks/catalogue-checks.js';
+import { noLogs, notes } from '../../../console/backend/checks/catalogue-checks.js';
+import type { Severity } from '../../../console/backend/checks/finding-kinds.js';
+import { severityOf, textsOf } from '../../../console/backend/checks/finding-kinds.js';
+import { findingsOf } from '../../../console/backend/checks/findings.js';
 import { archiveIn, spaceIn } from '../../../console/backend/checks/log-checks.js';
 import { printable } from '../../../common/printable.js';
 import { conditionOf, formatSize, roleOf } from '../../../common/wording.js';
 import type { ClusterStatus } from '../../../index.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { ArchiveStatus } from '../../../proto/service.js';
-import type { CheckedLog, LogsCheck } from './cluster-check.js';
-import {
-  availabilityProblems,
-  dataProblems,
-  noLogs,
-  notes,
-  zoneProblems,
-} from './cluster-check.js';
 import { colour, formatTable } from '../../shared/output.js';
-import { jobLines, jobNotices, jobProblems } from './status-jobs.js';
-import { salvageAdvice } from './status-shards.js';
-import {
-  spaceCells,
-  spaceColumns,
-  spaceJson,
-  spaceLines,
-  spaceNotices,
-  spaceProblems,
-} from './status-space.js';
+import { jobLines } from './status-jobs.js';
+import { spaceCells, spaceColumns, spaceJson, spaceLines } from './status-space.js';
 
 type MemberStatus = ClusterStatus['nodes'][number];
 
@@ -34,7 +23,7 @@ export function problemIn(status: ClusterStatus, logs: LogsCheck): LogLogError |
   if (leader === null) return new LogLogError('NO_LEADER', 'the cluster has no leader');
   if (silent.length > 0)
     return new LogLogError('UNAVAILABLE', `no response from ${silent.join(', ')}`);
-  const { length } = problemsOf(status, logs);
+  const { length } = found('problem', status, logs);
   if (length === 0) return undefined;
   return new LogLogError('UNAVAILABLE', `found ${length} ${length === 1 ? 'problem' : 'problems'}`);
 }
@@ -53,7 +42,7 @@ export function statusJson(status: ClusterStatus, logs: LogsCheck = noLogs): obj
     logs: logs.logs.map(logJson),
     jobs: logs.jobs?.summary ?? null,
     jobsError: logs.jobs?.failure ?? null,
-    problems: [...problemsOf(status, logs), ...notes(logs)],
+    problems: [...found('problem', status, logs), ...textsOf(notes(logs))],
   };
 }
 
@@ -131,40 +120,15 @@ export function statusLines(status: ClusterStatus, logs: LogsCheck): string[] {
     ...table,
     ...logLines(logs),
     ...jobLines(logs.jobs),
-    ...[...problemsOf(status, logs), ...notes(logs)].map((problem) =>
-      colour(process.stdout, 'red', printable(problem)),
+    ...found('problem', status, logs).map((text) => colour(process.stdout, 'red', printable(text))),
+    ...found('notice', status, logs).map((text) =>
+      colour(process.stdout, 'yellow', `note: ${printable(text)}`),
     ),
-    ...[
-      ...spaceNotices(status, logs),
-      ...(logs.shards?.notices ?? []),
-      ...salvageAdvice(logs),
-      ...(logs.groups?.notices ?? []),
-      ...jobNotices(logs.jobs),
-    ].map((notice) => colour(process.stdout, 'yellow', printable(notice))),
   ];
 }
 
-function problemsOf(status: ClusterStatus, logs: LogsCheck): string[] {
-  const problems = [
-    ...status.nodes.flatMap(problemOf),
-    ...availabilityProblems(logs),
-    ...(logs.shards?.problems ?? []),
-    ...dataProblems(status, logs),
-    ...zoneProblems(status, logs),
-    ...spaceProblems(status, logs),
-    ...(logs.groups?.problems ?? []),
-    ...jobProblems(logs.jobs),
-  ];
-  const archives = [archiveIn(status), ...logs.logs.map(({ archive }) => archive)];
-  const isStarting = archives.some((each) => each !== undefined && each.lagBytes === undefined);
-  return isStarting && problems.length === 0 ? [startingProblem] : problems;
-}
-
-const startingProblem = 'a new leader is still checking the archive; retry in a few seconds';
-
-function problemOf(node: MemberStatus): string[] {
-  if (!node.reachable) return [`${node.id}: ${node.error.message}`];
-  return node.stalled === undefined ? [] : [`${node.id} is read-only: ${node.stalled}`];
+function found(severity: Severity, status: ClusterStatus, logs: LogsCheck): string[] {
+  return textsOf(findingsOf(status, logs).filter((finding) => severityOf(finding) === severity));
 }
 
 /** The lag is that of all logs together, so "lag 0 bytes" appears only if each of them is archived completely. */

@@ -2,9 +2,12 @@
 import { Command } from 'commander';
 import { printable } from '../../../common/printable.js';
 import { formatSize } from '../../../common/wording.js';
+import type { LogsCheck } from '../../../console/backend/checks/catalogue-checks.js';
+import { checkGroups } from '../../../console/backend/checks/group-checks.js';
+import { checkJobs } from '../../../console/backend/checks/job-checks.js';
+import { checkShards } from '../../../console/backend/checks/shard-checks.js';
 import type { Client, ClusterStatus } from '../../../index.js';
 import type { LogLogError } from '../../../proto/errors.js';
-import type { LogsCheck } from './cluster-check.js';
 import { checkLogs, checkSelectedLog } from './cluster-check.js';
 import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
 import {
@@ -17,10 +20,7 @@ import {
   withClient,
 } from '../../shared/command-options.js';
 import { formatTable, printLines } from '../../shared/output.js';
-import { checkGroups } from './status-groups.js';
-import { checkJobs } from './status-jobs.js';
 import { problemIn, statusJson, statusLines } from './status-report.js';
-import { checkShards } from './status-shards.js';
 
 /** A node that takes longer to answer counts as unreachable. */
 const answerTimeoutMs = 3000;
@@ -34,7 +34,7 @@ export function statusCommand(): Command {
   return logClientCommand('status', 'show the leader and the state of every node')
     .description(
       'Show the leader and the state of every node, and check the replicas, zones, archive and space of every ' +
-        'log, whether every shard serves its streams, and whether consumer groups have missed data. Also shows job queues and held locks. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
+        'log, whether every shard serves its streams, and whether consumer groups have parked streams or missed data. Also shows job queues, held locks and the number of keys. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
     )
     .addOption(timeoutOption('each node', '3s'))
     .addHelpText('after', examples('loglog status', 'loglog status --json | jq .leader'))
@@ -54,7 +54,7 @@ export function statusCommand(): Command {
     });
 }
 
-async function checkCluster(
+export async function checkCluster(
   client: Client,
   status: ClusterStatus,
   timeoutMs: number,

@@ -1,16 +1,17 @@
-/** What `loglog status` reports about sharded streams: routes without a log, and shards that serve no streams. */
+/** The findings about sharded streams: routes without a log, and shards that serve no streams. */
+import type { ClusterStatus } from '../../../client/calls.js';
+import type { Client } from '../../../client/client.js';
 import { internal } from '../../../client/internal.js';
 import { withinLimits } from '../../../common/call-scope.js';
-import type { Client, ClusterStatus, LogInfo, Streams } from '../../../index.js';
 import { asLogLogError } from '../../../proto/errors.js';
-import type { LogsCheck, ShardsCheck } from './cluster-check.js';
+import type { LogInfo } from '../../../proto/logs.js';
+import type { Route } from '../../../streams/state/stream-command.js';
+import type { LogsCheck } from './catalogue-checks.js';
+import type { Finding } from './finding-kinds.js';
+import { servesStreams } from './group-checks.js';
 
 /** Enough of a log id to select its store with a shell pattern. */
 const idPrefixLength = 12;
-
-type Route = Awaited<ReturnType<Streams[typeof internal]['routes']>>[number];
-
-const nothing: ShardsCheck = { problems: [], notices: [] };
 
 /** Asks a node that serves the streams, if there is one. Never rejects. */
 export async function checkShards(
@@ -18,12 +19,10 @@ export async function checkShards(
   { leader }: ClusterStatus,
   check: LogsCheck,
   timeoutMs: number,
-): Promise<ShardsCheck> {
-  if (leader === null || check.failure !== undefined) return nothing;
-  const listed = await client.logs.list({ linearizable: false, timeoutMs }).catch(() => undefined);
-  if (!listed?.nodes.some(({ reachable, services }) => reachable && services.includes('streams')))
-    return nothing;
-  const { Streams } = await import('../../../index.js');
+): Promise<Finding[]> {
+  if (leader === null || check.failure !== undefined) return [];
+  if (!(await servesStreams(client, timeoutMs))) return [];
+  const { Streams } = await import('../../../streams/streams.js');
   const within = <Value>(work: Promise<Value>): Promise<Value> =>
     withinLimits(client.environment.clock, 'the request', { timeoutMs }, () => work);
   try {
@@ -43,18 +42,18 @@ export async function checkShards(
         ),
       );
     const problems = routes.flatMap((route) => missingLogs(route, check));
-    return { problems: [...problems, ...(await Promise.all(probes)).flat()], notices: [] };
+    return [...problems, ...(await Promise.all(probes)).flat()];
   } catch (error) {
     const { code, message } = asLogLogError(error);
-    const finding = `sharded streams were not checked: ${message}`;
-    return code === 'PERMISSION_DENIED'
-      ? { problems: [], notices: [finding] }
-      : { problems: [finding], notices: [] };
+    const kind = code === 'PERMISSION_DENIED' ? 'unchecked' : 'checkFailed';
+    return [
+      { kind, text: `sharded streams were not checked: ${message}`, sourceLogs: [undefined] },
+    ];
   }
 }
 
 /** A log that the client has no permission to see cannot be told from a missing one. */
-function missingLogs({ prefix, logs }: Route, check: LogsCheck): string[] {
+function missingLogs({ prefix, logs }: Route, check: LogsCheck): Finding[] {
   const missing = logs.filter((name) => !check.logs.some(({ log }) => log.name === name));
   if (missing.length <= check.hiddenCount) return [];
   const isWaiting = missing.every((log) => check.unregistered.some(({ name }) => name === log));
@@ -62,19 +61,18 @@ function missingLogs({ prefix, logs }: Route, check: LogsCheck): string[] {
     ? "run 'loglog logs adopt --all --replace'"
     : 'restore or salvage the logs and adopt them; to give their streams up, run ' +
       `'loglog streams shard ${prefix || '""'} --logs ${logs.length}'`;
-  return [
-    `the streams under '${prefix}' are routed to logs that do not exist: ${missing.join(', ')}; ${remedy}`,
-  ];
+  const text = `the streams under '${prefix}' are routed to logs that do not exist: ${missing.join(', ')}; ${remedy}`;
+  return [{ kind: 'shardUnavailable', text, sourceLogs: [undefined, ...missing] }];
 }
 
 /** The log has a leader, so its stores have failed or are still loading. */
-function unserved({ name, nodes, id = '' }: LogInfo, error: unknown): string[] {
+function unserved({ name, nodes, id = '' }: LogInfo, error: unknown): Finding[] {
   const { code, message } = asLogLogError(error);
   if (code === 'PERMISSION_DENIED') return [];
-  return [
+  const text =
     `shard ${name} does not serve its streams: ${message}; unless it is still loading its store in ` +
-      `${storePattern(id)}, see the log messages of ${nodes.join(', ')}`,
-  ];
+    `${storePattern(id)}, see the log messages of ${nodes.join(', ')}`;
+  return [{ kind: 'shardUnavailable', text, sourceLogs: [undefined, name] }];
 }
 
 function storePattern(logId: string): string {
@@ -94,7 +92,7 @@ export function salvageAdvice({ logs }: LogsCheck): string[] {
   }
   return [...byNode].map(
     ([node, stores]) =>
-      `note: if no backup or archive has the shards that have lost all replicas, stop ${node}, run ` +
+      `if no backup or archive has the shards that have lost all replicas, stop ${node}, run ` +
       `'loglog salvage ${stores.join(' ')} --data DATA --id ${node} --cluster-name CLUSTER' with its data directory ` +
       "and cluster name, start it, and run 'loglog logs adopt --all --replace'",
   );

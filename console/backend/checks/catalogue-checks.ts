@@ -1,0 +1,172 @@
+/** The findings about the logs in the catalogue: their replicas, archives and zones. */
+import type { ClusterStatus } from '../../../client/calls.js';
+import { replicaProblems } from '../../../client/catalogue.js';
+import { formatElapsed, formatSize } from '../../../common/wording.js';
+import type { ListLogsReply, LogInfo } from '../../../proto/logs.js';
+import type { Finding } from './finding-kinds.js';
+import { findingsOfKind } from './finding-kinds.js';
+import type { JobsCheck } from './job-checks.js';
+import type { LeaderCheck } from './log-checks.js';
+import { archiveIn } from './log-checks.js';
+import type { ZoneRisk } from './zone-checks.js';
+import { nodesWithoutZone, riskLines } from './zone-checks.js';
+
+/** These match deploy/alerts.yml. */
+const lagBytesMax = 64 * 2 ** 20;
+const archiveLagMsMax = 900_000;
+
+export interface CheckedLog extends LeaderCheck {
+  readonly log: LogInfo;
+  /** The commit offset in the previous check, if there was one. */
+  readonly earlierOffset?: number | undefined;
+}
+
+export interface LogsCheck {
+  readonly logs: readonly CheckedLog[];
+  readonly unregistered: ListLogsReply['unregistered'];
+  /** The logs that the caller has no permission to see. */
+  readonly hiddenCount: number;
+  /** Why the catalogue could not be read. */
+  readonly failure?: string;
+  /** Includes the default log. */
+  readonly zoneRisks: readonly ZoneRisk[];
+  readonly groups?: readonly Finding[];
+  readonly jobs?: JobsCheck;
+  readonly shards?: readonly Finding[];
+}
+
+export const noLogs: LogsCheck = { logs: [], unregistered: [], hiddenCount: 0, zoneRisks: [] };
+
+/** What keeps named logs from serving, or reduces their redundancy. */
+export function availabilityProblems({ logs, unregistered, failure }: LogsCheck): Finding[] {
+  return [
+    ...findingsOfKind(
+      'checkFailed',
+      failure === undefined ? [] : [`named logs were not checked: ${failure}`],
+    ),
+    ...logs.flatMap(({ log }) => [
+      ...findingsOfKind(
+        'noLeader',
+        log.leader === undefined ? [`log ${log.name} has no leader`] : [],
+      ),
+      ...findingsOfKind(
+        'replicaFailed',
+        replicaProblems(log).map((problem) => `log ${log.name} on ${problem}`),
+      ),
+    ]),
+    ...unregistered.map(({ name, key, node }): Finding => ({
+      kind: 'unregistered',
+      text: `log ${name} on ${node}: replica ${key} is unregistered; see 'loglog logs adopt --help'`,
+    })),
+  ];
+}
+
+/** What endangers or suspends archiving and retention. Logs with the same problem share a line. */
+export function dataProblems(status: ClusterStatus, { logs }: LogsCheck): Finding[] {
+  const own = status.nodes
+    .filter((node) => node.reachable)
+    .flatMap(({ id, archive, retentionProblem }) => [
+      ...findingsOfKind(
+        'archiveFails',
+        archive?.problem === undefined ? [] : [`${id} cannot archive: ${archive.problem}`],
+      ),
+      ...findingsOfKind(
+        'retentionDiffers',
+        retentionProblem === undefined ? [] : [retentionProblem],
+      ),
+    ]);
+  const names = new Map<string, string[]>();
+  for (const { log, problem } of logs) {
+    if (problem !== undefined) names.set(problem, [...(names.get(problem) ?? []), log.name]);
+  }
+  const named = [...names].map(
+    ([problem, each]) => `${each.length === 1 ? 'log' : 'logs'} ${each.join(', ')}: ${problem}`,
+  );
+  return [...own, ...findingsOfKind('archiveFails', named)];
+}
+
+/** What lets the loss of one zone stop a replicated log, or hides that. */
+export function zoneProblems({ nodes }: ClusterStatus, { zoneRisks }: LogsCheck): Finding[] {
+  return [
+    ...nodesWithoutZone(nodes).map((id): Finding => ({
+      kind: 'noZone',
+      text: `${id} has no zone, but other nodes do; restart it with --zone, after upgrading it if necessary`,
+    })),
+    ...findingsOfKind(
+      'oneZone',
+      riskLines(zoneRisks.filter(({ isUnreplicated }) => !isUnreplicated)),
+    ),
+  ];
+}
+
+/** A missing permission and a single replica are the operator's choice, so they do not change the exit status. */
+export function notes({ zoneRisks, hiddenCount }: LogsCheck): Finding[] {
+  const logs = hiddenCount === 1 ? '1 named log was' : `${hiddenCount} named logs were`;
+  const hidden = `${logs} not checked, because this client has no permission`;
+  return [
+    ...findingsOfKind(
+      'unreplicated',
+      riskLines(zoneRisks.filter(({ isUnreplicated }) => isUnreplicated)),
+    ),
+    ...findingsOfKind('hiddenLogs', hiddenCount === 0 ? [] : [hidden]),
+  ];
+}
+
+/** Replicas and archives that work, but are far behind their logs. */
+export function lagNotices(status: ClusterStatus, { logs }: LogsCheck): Finding[] {
+  const reachable = status.nodes.filter((node) => node.reachable);
+  const endOffset = commitOffsetOf(reachable);
+  const replicas = [
+    ...reachable.map(({ id, durableOffset }) => ({
+      name: '',
+      node: id,
+      bytes: endOffset - durableOffset,
+    })),
+    // A replica that is being created or moved is expected to lag.
+    ...logs
+      .filter(({ log }) => log.state === 'ready')
+      .flatMap((checked) =>
+        checked.log.replicas
+          .filter(({ running }) => running)
+          .map((replica) => ({
+            name: checked.log.name,
+            node: replica.node,
+            bytes: replicaLagBytes(checked, replica),
+          })),
+      ),
+  ];
+  const archives = [
+    { name: '', lagMs: archiveIn(status)?.lagMs ?? 0 },
+    ...logs.map(({ log, archive }) => ({ name: log.name, lagMs: archive?.lagMs ?? 0 })),
+  ];
+  return [
+    ...replicas
+      .filter(({ bytes }) => bytes > lagBytesMax)
+      .map(({ name, node, bytes }): Finding => ({
+        kind: 'replicationBehind',
+        text: `${node} is ${formatSize(bytes)} behind in ${logName(name)}; if the gap does not shrink, check its disk and network`,
+      })),
+    ...archives
+      .filter(({ lagMs }) => lagMs > archiveLagMsMax)
+      .map(({ name, lagMs }): Finding => ({
+        kind: 'archiveBehind',
+        text: `the archive of ${logName(name)} is ${formatElapsed(lagMs)} behind; check the connection to the object store`,
+      })),
+  ];
+}
+
+export function commitOffsetOf(replicas: readonly { readonly commitOffset: number }[]): number {
+  return Math.max(0, ...replicas.map(({ commitOffset }) => commitOffset));
+}
+
+/** The report of a replica may be a second old. Its lag is measured from `earlierOffset`, so that this age does not count. */
+export function replicaLagBytes(
+  { log, earlierOffset }: CheckedLog,
+  replica: LogInfo['replicas'][number],
+): number {
+  return Math.max(0, (earlierOffset ?? commitOffsetOf(log.replicas)) - replica.commitOffset);
+}
+
+function logName(name: string): string {
+  return name === '' ? 'the default log' : `log ${name}`;
+}

@@ -1,0 +1,88 @@
+/** Everything that `loglog status` and the console report about the health of a cluster. */
+
+/** A problem makes `loglog status` exit with status 3, and a notice does not. Scripts rely on which is which. */
+export type Severity = 'problem' | 'notice';
+
+export interface FindingKind {
+  readonly severity: Severity;
+  readonly title: string;
+  /** A section of docs/operations. */
+  readonly runbook: string;
+}
+
+function problem(title: string, runbook: string): FindingKind {
+  return { severity: 'problem', title, runbook };
+}
+
+function notice(title: string, runbook: string): FindingKind {
+  return { severity: 'notice', title, runbook };
+}
+
+const diskFull = 'troubleshooting.md#disk-full';
+const failedReplica = 'troubleshooting.md#failed-replica-of-a-named-log';
+const groups = 'troubleshooting.md#consumer-group-behind';
+const keyLimit = 'troubleshooting.md#key-limit-of-the-job-store';
+const archive = 'archive.md#monitoring-and-outages';
+const certificates = 'security.md#certificate-renewal';
+const heldSpace = 'retention.md#what-holds-space-back';
+const spareSpace = 'monitoring.md#disk-space';
+const status = 'monitoring.md#status-and-logs';
+const oneZone = 'zones.md#logs-that-depend-on-one-zone';
+
+/** In the order in which the console shows them. */
+export const findingKinds = {
+  noLeader: problem('No leader', 'troubleshooting.md#no-leader'),
+  unreachable: problem('Node unreachable', 'troubleshooting.md#unreachable-node'),
+  readOnly: problem('Disk full', diskFull),
+  noSpareSpace: problem('Streams refuse appends', spareSpace),
+  keyLimit: problem('Key limit reached', keyLimit),
+  certificateExpired: problem('Certificate expired', certificates),
+  replicaFailed: problem('Replica failed', failedReplica),
+  unregistered: problem('Replica is unregistered', failedReplica),
+  shardUnavailable: problem('Shard unavailable', 'named-logs.md#sharded-streams'),
+  groupParked: problem('Consumer group has parked streams', groups),
+  groupMissed: problem('Consumer group has missed data', groups),
+  archiveFails: problem('Archiving fails', archive),
+  archiveStarting: problem('Archive not checked yet', archive),
+  retentionDiffers: problem('Retention settings differ', 'retention.md#automatic-retention'),
+  noZone: problem('Node has no zone', 'zones.md#assign-zones'),
+  oneZone: problem('Quorum depends on one zone', oneZone),
+  spaceHeld: problem('Disk space is not being reclaimed', heldSpace),
+  checkFailed: problem('A check has failed', status),
+
+  archiveBehind: notice('Archive is behind', archive),
+  lowDiskSpace: notice('Low disk space', diskFull),
+  lowSpareSpace: notice('Low spare disk space', spareSpace),
+  keyLimitNear: notice('Key limit is near', keyLimit),
+  certificateExpiring: notice('Certificate expires soon', certificates),
+  notAdmitted: notice('Node not admitted', 'troubleshooting.md#disk-failure-or-replacement'),
+  repaired: notice('Corrupt data was repaired', 'troubleshooting.md#data-corruption'),
+  replicationBehind: notice('Replication is behind', 'troubleshooting.md#replication-lag'),
+  deadLetters: notice('Consumer group has dead letters', groups),
+  groupMissedEarlier: notice('Consumer group has missed data in the past', groups),
+  salvage: notice('Shards have lost all replicas', failedReplica),
+  spaceKept: notice('Superseded entries are kept', heldSpace),
+  unreplicated: notice('Log has one replica', oneZone),
+  hiddenLogs: notice('Logs are hidden', status),
+  unchecked: notice('Not checked', status),
+} satisfies Record<string, FindingKind>;
+
+export interface Finding {
+  readonly kind: keyof typeof findingKinds;
+  /** What was found, and usually the remedy. It may contain stored text. */
+  readonly text: string;
+  /** The logs from whose content it derives, with undefined for the default log. Only their readers may see it. */
+  readonly sourceLogs?: readonly (string | undefined)[] | undefined;
+}
+
+export function severityOf({ kind }: Finding): Severity {
+  return findingKinds[kind].severity;
+}
+
+export function findingsOfKind(kind: Finding['kind'], texts: readonly string[]): Finding[] {
+  return texts.map((text) => ({ kind, text }));
+}
+
+export function textsOf(findings: readonly Finding[]): string[] {
+  return findings.map(({ text }) => text);
+}

@@ -1,0 +1,43 @@
+/** The one judgement of a cluster's health, which `loglog status` and the console both show. */
+import type { ClusterStatus } from '../../../client/calls.js';
+import type { LogsCheck } from './catalogue-checks.js';
+import {
+  availabilityProblems,
+  dataProblems,
+  lagNotices,
+  notes,
+  zoneProblems,
+} from './catalogue-checks.js';
+import type { Finding } from './finding-kinds.js';
+import { findingsOfKind, severityOf } from './finding-kinds.js';
+import { jobFindings } from './job-checks.js';
+import { archiveIn } from './log-checks.js';
+import { nodeFindings } from './node-checks.js';
+import { salvageAdvice } from './shard-checks.js';
+import { spaceFindings } from './space-findings.js';
+
+const archiveStarting = 'a new leader is still checking the archive; retry in a few seconds';
+const noLeader =
+  'the cluster has no leader; writes fail until a majority of the voters is running and connected';
+
+export function findingsOf(status: ClusterStatus, check: LogsCheck, nowMs = Date.now()): Finding[] {
+  const findings = [
+    ...status.nodes.flatMap((node) => nodeFindings(node, nowMs)),
+    ...availabilityProblems(check),
+    ...(check.shards ?? []),
+    ...dataProblems(status, check),
+    ...zoneProblems(status, check),
+    ...spaceFindings(status, check),
+    ...(check.groups ?? []),
+    ...jobFindings(check.jobs),
+    ...notes(check),
+    ...lagNotices(status, check),
+    ...findingsOfKind('salvage', salvageAdvice(check)),
+  ];
+  const archives = [archiveIn(status), ...check.logs.map(({ archive }) => archive)];
+  const isStarting = archives.some((each) => each !== undefined && each.lagBytes === undefined);
+  if (isStarting && !findings.some((finding) => severityOf(finding) === 'problem'))
+    findings.unshift({ kind: 'archiveStarting', text: archiveStarting });
+  if (status.leader === null) findings.push({ kind: 'noLeader', text: noLeader });
+  return findings;
+}

@@ -1,0 +1,46 @@
+/** The findings about single nodes. Thresholds match deploy/alerts.yml. */
+import type { ClusterStatus } from '../../../client/calls.js';
+import { formatElapsed, formatSize } from '../../../common/wording.js';
+import type { Finding } from './finding-kinds.js';
+
+const certificateMsMin = 14 * 86_400_000;
+
+/** Disk space is low if it is below both. */
+const freeFractionMin = 0.1;
+const freeBytesMin = 20 * 2 ** 30;
+
+const certificateRemedy = 'replace its certificate files, which needs no restart';
+
+export function nodeFindings(node: ClusterStatus['nodes'][number], nowMs: number): Finding[] {
+  if (!node.reachable) return [{ kind: 'unreachable', text: `${node.id}: ${node.error.message}` }];
+  const { id, stalled, admitted, repairs, resources } = node;
+  const {
+    diskFreeBytes = Infinity,
+    diskTotalBytes = 0,
+    certificateExpiryMs = Infinity,
+  } = resources ?? {};
+  const findings: Finding[] = [];
+  const add = (kind: Finding['kind'], text: string): void => void findings.push({ kind, text });
+  if (stalled !== undefined) add('readOnly', `${id} is read-only: ${stalled}`);
+  else if (diskFreeBytes < Math.min(freeBytesMin, freeFractionMin * diskTotalBytes))
+    add(
+      'lowDiskSpace',
+      `${id} has ${formatSize(diskFreeBytes)} of free disk space; delete data or add disk space`,
+    );
+  const validMs = certificateExpiryMs - nowMs;
+  if (validMs <= 0)
+    add('certificateExpired', `the certificate of ${id} has expired; ${certificateRemedy}`);
+  else if (validMs < certificateMsMin)
+    add(
+      'certificateExpiring',
+      `the certificate of ${id} expires in ${formatElapsed(validMs)}; ${certificateRemedy}`,
+    );
+  if (!admitted)
+    add('notAdmitted', `${id} does not vote until a quorum of the other nodes has admitted it`);
+  if (repairs.bytes > 0)
+    add(
+      'repaired',
+      `${id} has repaired ${formatSize(repairs.bytes)} of corrupt data; replace its disk if this recurs`,
+    );
+  return findings;
+}
