@@ -133,7 +133,7 @@ function Health({ findings }: { findings: readonly FindingGroup[] }): VNode {
   const total = findings.reduce((sum, { severity, count }) => sum + (severity === worst ? count : 0), 0);
   return (
     <a href={linkTo('cluster')}>
-      {worst === undefined ? <Badge tone="good">Healthy</Badge> : (
+      {worst === undefined ? <Badge tone="good">Cluster healthy</Badge> : (
         <Badge tone={worst === 'problem' ? 'critical' : 'warning'}>{total} {total === 1 ? worst : `${worst}s`}</Badge>
       )}
     </a>

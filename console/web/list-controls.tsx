@@ -51,8 +51,7 @@ export function PagedList<Item>(props: ListProps<Item>): VNode {
     <section class="card">
       <div class="toolbar">
         {filter}
-        <span class="grow" />
-        <div class="group">
+        <div class="group pager">
           <Action href={parameters['after'] && linkWith({ after: '' })}>First page</Action>
           <Action href={page?.next && linkWith({ after: page.next })} shortcut="n">Next page</Action>
         </div>

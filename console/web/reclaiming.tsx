@@ -36,8 +36,7 @@ export function Reclaiming({ log }: { log: LogRow }): VNode | null {
         {space.reclaims ? (
           <>
             The entries of streams, keys, locks, jobs and state machines are {archive ? 'left to the archive' : 'removed'} automatically
-            after the next snapshot. One is due when the reclaimable entries exceed both the live data and a segment (64 MiB by
-            default), or for 30 seconds a sixteenth of a segment.
+            after the next snapshot. A snapshot is due when more is reclaimable than is live, and that is over 64 MiB, or over 4 MiB for 30 seconds (with the default segment size).
           </>
         ) : (
           <>Reclaiming is off, so superseded entries stay. To turn it on, run <code>loglog reclaim</code>.</>

@@ -64,6 +64,7 @@ t.test('jobs that only a follower has loaded are shown at once, with names as te
   t.match(text, /^\\u001b\[2J\\nforged\\u202e +2 +[\d.]+ s$/m);
   t.match(text, /^bull:x{54}… +1 /m);
   t.match(jobs, { queues: [{ name }, { name: long }], locks: [{ name, waiters: 2 }] });
+  t.match(text, /^for details: 'loglog locks'$/m);
   t.ok(isClean);
 });
 

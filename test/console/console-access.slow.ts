@@ -239,6 +239,13 @@ t.test('a group is shown only to clients that may read all of its logs', async (
   await failOn(streams, 'plain', { prefix: 'chats/plain/' }, ['chats/plain/1']);
   const open = (token: string): Promise<ConsoleSocket> => ConsoleSocket.open(t, url, { ca, token });
   const auditor = await open('auditor');
+  // An earlier overview has counted the backlogs, and that count is reused for some seconds.
+  await until(
+    'both failures',
+    async () =>
+      (await auditor.ask('groups', {})).groups.filter(({ lag }) => lag?.parked || lag?.deadLetters)
+        .length === 2,
+  );
   t.has(await auditor.ask('groups', {}), {
     groups: [
       { name: 'plain', lag: { parked: 1 } },
@@ -255,12 +262,45 @@ t.test('a group is shown only to clients that may read all of its logs', async (
   t.has(await reader.ask('group', { name: 'plain' }), { failures: [{ path: 'chats/plain/1' }] });
   for (const name of ['sharded', 'missing'])
     await t.rejects(reader.ask('group', { name }), { code: 'STREAM_NOT_FOUND' });
+  const groupsInHeader = async (socket: ConsoleSocket): Promise<string> => {
+    const { findings } = await socket.ask('overview', {});
+    return findings
+      .flatMap(({ texts }) =>
+        texts.flatMap((text) => /^consumer group (\S+)/.exec(text)?.[1] ?? []),
+      )
+      .join();
+  };
+  await until('the findings', async () => (await groupsInHeader(auditor)) === 'plain,sharded');
+  t.equal(await groupsInHeader(reader), 'plain');
+  t.equal(await groupsInHeader(await open('monitor')), '');
   t.notMatch(reader.transcript, /secret|streams-/);
 
   for (const token of ['chat', 'shop', 'operator', 'monitor']) {
     const socket = await open(token);
     await t.rejects(socket.ask('groups', {}), denied, token);
     await t.rejects(socket.ask('group', { name: 'plain' }), denied, token);
+  }
+});
+
+t.test('queues, keys and locks require the read permission on the default log', async (t) => {
+  const job = { queue: 'bull:mail', id: '1' };
+  for (const token of ['reader', 'chat', 'shop', 'operator', 'monitor']) {
+    const socket = await ConsoleSocket.open(t, url, { ca, token });
+    const outcomes = await Promise.allSettled([
+      socket.ask('queues', { prefix: '' }),
+      socket.ask('jobs', { queue: job.queue, state: 'failed' }),
+      socket.ask('job', job),
+      socket.ask('jobValue', { ...job, field: 'data', at: 0 }),
+      socket.ask('keys', { prefix: 'chats/' }),
+      socket.ask('key', { key: 'chats/1' }),
+      socket.ask('keyValue', { key: 'chats/1', at: 0 }),
+      socket.ask('locks', { prefix: 'chats/' }),
+    ]);
+    t.has(
+      outcomes,
+      Array(8).fill(token === 'reader' ? { status: 'fulfilled' } : { reason: denied }),
+      token,
+    );
   }
 });
 

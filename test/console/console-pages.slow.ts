@@ -11,30 +11,12 @@ import type { Client } from '../../index.js';
 import { connect, Streams } from '../../index.js';
 import { hashOf } from '../access/access-fixture.js';
 import { Printed, resultOf, Shell } from '../cli/shell.js';
-import { launchBrowser, withoutBrowser as skip } from '../harness/browser.js';
+import { withoutBrowser as skip } from '../harness/browser.js';
 import { until } from '../harness/embedded-cluster.js';
 import { ProcessCluster } from '../harness/process-cluster.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { failOn } from '../streams/failed-groups.js';
-
-const timeoutMs = 90_000;
-const markup = '<script>document.title = "run"</script><img src="x">';
-
-/** `errors` collects exceptions, violations of the content security policy, and requests outside the console. */
-async function openPage(t: Test, url: string): Promise<{ page: Page; errors: string[] }> {
-  const page = await (await (await launchBrowser(t)).newContext()).newPage();
-  const errors: string[] = [];
-  page.context().setDefaultTimeout(timeoutMs);
-  page.on('pageerror', ({ message }) => errors.push(message));
-  page.on('console', (message) => {
-    if (/Content.Security.Policy|Trusted/.test(message.text())) errors.push(message.text());
-  });
-  page.context().on('request', (request) => {
-    if (!request.url().startsWith(url)) errors.push(request.url());
-  });
-  await page.goto(url);
-  return { page, errors };
-}
+import { markup, openPage, timeoutMs } from './console-page.js';
 
 /** The pixels between the last letter before a match and the match, if a space separates them. */
 const gapBeforeMatch = `{

@@ -29,7 +29,7 @@ function hintLines({ applicationKeys, queues, locks }: JobSummary): string[] {
     applicationKeys !== undefined && "'loglog keys list'",
     locks.length > 0 && "'loglog locks'",
   ].filter(Boolean);
-  return hints.length === 0 ? [] : ['', `for details, run ${hints.join(' or ')}`];
+  return hints.length === 0 ? [] : ['', `for details: ${hints.join(', ')}`];
 }
 
 function queueRows({ queues, otherQueues }: JobSummary): string[][] {
