@@ -43,12 +43,16 @@ export function consoleCommand(): Command {
           retainFreeBytes,
           archiveRetainAgeMs,
         } = attached?.options ?? {};
+        const isRunning = attached && !('isStopped' in attached && attached.isStopped);
         await using streams = await openStreams(client);
         const handler = await openConsole({
           client,
           clusterName,
           streams: () => streams,
-          retention: attached && { retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs },
+          // Only a running application reports its options.
+          retention: isRunning
+            ? { retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs }
+            : undefined,
           access: (await openSecurity({ clusterName, logger: quiet })).access,
           addresses: [],
           origins: [],
