@@ -56,9 +56,9 @@ export interface Sources {
 /** What one caller may know. */
 export interface Visibility {
   /** The name and status of a named log. */
-  sees(log: string): boolean;
+  readonly sees: (log: string) => boolean;
   /** The content of a log. The default log is undefined. */
-  reads(log: string | undefined): boolean;
+  readonly reads: (log: string | undefined) => boolean;
 }
 
 /** Shares a result while it is loading, and for `ageMsMax` afterwards. */

@@ -23,7 +23,15 @@ import { StreamsPage } from './streams-page.js';
 import { Badge, Empty, Pending } from './widgets.js';
 
 const themeKey = 'loglog.theme';
-const sections = { cluster: 'Cluster', logs: 'Logs', streams: 'Streams', groups: 'Groups', queues: 'Queues', keys: 'Keys', locks: 'Locks' };
+const sections = {
+  cluster: 'Cluster',
+  logs: 'Logs',
+  streams: 'Streams',
+  groups: 'Groups',
+  queues: 'Queues',
+  keys: 'Keys',
+  locks: 'Locks',
+};
 
 function App({ state }: { state: LinkState }): VNode {
   const { phase, welcome, reason } = state;
@@ -130,11 +138,18 @@ function Shell({ state, welcome }: { state: LinkState; welcome: Welcome }): VNod
 /** It counts problems exactly when `loglog status` exits with status 3. */
 function Health({ findings }: { findings: readonly FindingGroup[] }): VNode {
   const worst = findings[0]?.severity;
-  const total = findings.reduce((sum, { severity, count }) => sum + (severity === worst ? count : 0), 0);
+  const total = findings.reduce(
+    (sum, { severity, count }) => sum + (severity === worst ? count : 0),
+    0,
+  );
   return (
     <a href={linkTo('cluster')}>
-      {worst === undefined ? <Badge tone="good">Cluster healthy</Badge> : (
-        <Badge tone={worst === 'problem' ? 'critical' : 'warning'}>{total} {total === 1 ? worst : `${worst}s`}</Badge>
+      {worst === undefined ? (
+        <Badge tone="good">Cluster healthy</Badge>
+      ) : (
+        <Badge tone={worst === 'problem' ? 'critical' : 'warning'}>
+          {total} {total === 1 ? worst : `${worst}s`}
+        </Badge>
       )}
     </a>
   );
@@ -158,9 +173,7 @@ function View(props: Address & { history: Loading<RateHistory>; welcome: Welcome
     case 'logs':
       return logs ? <LogsPage logs={logs} /> : <Pending of={history} />;
     case 'log':
-      return (
-        <EntriesPage key={name} parameters={parameters} logs={logs ?? []} />
-      );
+      return <EntriesPage key={name} parameters={parameters} logs={logs ?? []} />;
     case 'streams':
       return <StreamsPage parameters={parameters} permitted={welcome.streamPrefixes ?? []} />;
     case 'stream':

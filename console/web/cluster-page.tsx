@@ -103,8 +103,14 @@ function Findings({ group }: { group: FindingGroup }): VNode {
     <div class={`notice ${severity === 'problem' ? 'critical' : 'warning'}`} role="alert">
       <strong>{title}</strong>
       <div class="outcome">
-        {texts.map((text, index) => <p key={index}>{visibleName(text)}</p>)}
-        {count > texts.length && <p>and {count - texts.length} more, which <code>loglog status</code> lists</p>}
+        {texts.map((text, index) => (
+          <p key={index}>{visibleName(text)}</p>
+        ))}
+        {count > texts.length && (
+          <p>
+            and {count - texts.length} more, which <code>loglog status</code> lists
+          </p>
+        )}
       </div>
       <a class="button" href={runbookUrl(group)} target="_blank">
         Open runbook

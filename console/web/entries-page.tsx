@@ -203,7 +203,12 @@ function EntryTable(props: RangeProps<EntryRange> & { selected: number | undefin
 function Preview({ entry, format }: { entry: EntryRow; format: Choice }): VNode {
   const { record, kind, preview, bytes } = entry;
   if (entry.isConcealed)
-    return <><span class="summary">{record?.operations[0]?.summary}</span> <span class="muted">hidden until opened</span></>;
+    return (
+      <>
+        <span class="summary">{record?.operations[0]?.summary}</span>{' '}
+        <span class="muted">hidden until opened</span>
+      </>
+    );
   const operation = format === 'auto' || format === 'json' ? record?.operations[0] : undefined;
   if (record === undefined || operation === undefined)
     return <>{previewOf(preview, bytes, formatFor(format, kind))}</>;

@@ -17,8 +17,10 @@ export function JobInspector({ queue, id }: { queue: string; id: string }): VNod
     <>
       <h1>
         <a href={linkTo('queues')}>Queues</a> /{' '}
-        <a href={linkTo('queue', { name: queue, state: job?.state })}>{visibleName(queueName(queue))}</a> / {visibleName(id)}{' '}
-        {job && <JobState state={job.state} />}
+        <a href={linkTo('queue', { name: queue, state: job?.state })}>
+          {visibleName(queueName(queue))}
+        </a>{' '}
+        / {visibleName(id)} {job && <JobState state={job.state} />}
       </h1>
       {job === undefined && <Pending of={loading} />}
       {job === null && <Empty title="No such job">It may have been removed.</Empty>}
@@ -31,7 +33,11 @@ function Details({ queue, job }: { queue: string; job: JobView }): VNode {
   const { id, state, failedReason, stacktrace, logs, logCount, returnValueBytes } = job;
   const operands = [queueName(queue), id];
   const value = (title: string, field: string, bytes: number): VNode => (
-    <Concealed title={title} bytes={bytes} source={{ query: 'jobValue', input: { queue, id, field } }} />
+    <Concealed
+      title={title}
+      bytes={bytes}
+      source={{ query: 'jobValue', input: { queue, id, field } }}
+    />
   );
   return (
     <>
@@ -43,40 +49,73 @@ function Details({ queue, job }: { queue: string; job: JobView }): VNode {
         </div>
       )}
       <div class="repairs">
-        {state === 'failed' && <Repair purpose="To retry this job" command={commandLine('jobs retry', operands)} />}
-        {state !== 'active' && <Repair purpose="To remove it" command={commandLine('jobs remove', operands)} />}
+        {state === 'failed' && (
+          <Repair purpose="To retry this job" command={commandLine('jobs retry', operands)} />
+        )}
+        {state !== 'active' && (
+          <Repair purpose="To remove it" command={commandLine('jobs remove', operands)} />
+        )}
       </div>
       {value('Data', 'data', job.dataBytes)}
       {returnValueBytes !== undefined && value('Return value', 'returnValue', returnValueBytes)}
       {stacktrace.length > 0 && (
-        <Text title="Stack trace" remark={stacktrace.length > 1 && `${stacktrace.length} attempts, the latest first`}>
-          {stacktrace.toReversed().map((trace, index) => <pre key={index}>{visible(trace)}</pre>)}
+        <Text
+          title="Stack trace"
+          remark={stacktrace.length > 1 && `${stacktrace.length} attempts, the latest first`}
+        >
+          {stacktrace.toReversed().map((trace, index) => (
+            <pre key={index}>{visible(trace)}</pre>
+          ))}
         </Text>
       )}
       {logCount > 0 && (
-        <Text title="Log" remark={logCount > logs.length && `the last ${logs.length} of ${logCount} rows`}>
+        <Text
+          title="Log"
+          remark={logCount > logs.length && `the last ${logs.length} of ${logCount} rows`}
+        >
           <pre>{visible(logs.join('\n'))}</pre>
         </Text>
       )}
-      {job.progress !== undefined && <Text title="Progress"><pre>{visible(job.progress)}</pre></Text>}
-      <Text title="Options"><pre>{visible(job.options)}</pre></Text>
+      {job.progress !== undefined && (
+        <Text title="Progress">
+          <pre>{visible(job.progress)}</pre>
+        </Text>
+      )}
+      <Text title="Options">
+        <pre>{visible(job.options)}</pre>
+      </Text>
     </>
   );
 }
 
 function JobFacts({ job }: { job: JobView }): VNode {
   const { parent, processedBy, children } = job;
-  const times = { Added: job.timestamp, Due: job.dueOn, Started: job.processedOn, Finished: job.finishedOn };
+  const times = {
+    Added: job.timestamp,
+    Due: job.dueOn,
+    Started: job.processedOn,
+    Finished: job.finishedOn,
+  };
   return (
     <dl class="card facts">
       <Fact name="Name">{visibleName(job.name)}</Fact>
-      <Fact name="Attempts">{job.attemptsMade} of {job.attemptsMax}</Fact>
-      {Object.entries(times).map(([title, timeMs]) =>
-        timeMs !== undefined && <Fact key={title} name={`${title} (UTC)`}>{timeToSeconds(timeMs)}</Fact>)}
+      <Fact name="Attempts">
+        {job.attemptsMade} of {job.attemptsMax}
+      </Fact>
+      {Object.entries(times).map(
+        ([title, timeMs]) =>
+          timeMs !== undefined && (
+            <Fact key={title} name={`${title} (UTC)`}>
+              {timeToSeconds(timeMs)}
+            </Fact>
+          ),
+      )}
       {processedBy && <Fact name="Worker">{visibleName(processedBy)}</Fact>}
       {parent && (
         <Fact name="Parent">
-          <a href={linkTo('job', parent)}>{visibleName(`${queueName(parent.queue)} / ${parent.id}`)}</a>
+          <a href={linkTo('job', parent)}>
+            {visibleName(`${queueName(parent.queue)} / ${parent.id}`)}
+          </a>
         </Fact>
       )}
       {children > 0 && <Fact name="Children">{children}</Fact>}
@@ -84,7 +123,11 @@ function JobFacts({ job }: { job: JobView }): VNode {
   );
 }
 
-function Text(props: { title: string; remark?: string | false; children: ComponentChildren }): VNode {
+function Text(props: {
+  title: string;
+  remark?: string | false;
+  children: ComponentChildren;
+}): VNode {
   const { title, remark, children } = props;
   return (
     <section class="card" aria-label={title}>
@@ -92,7 +135,9 @@ function Text(props: { title: string; remark?: string | false; children: Compone
         <h2>{title}</h2>
         <span class="muted">{remark}</span>
       </div>
-      <div class="text" tabIndex={0}>{children}</div>
+      <div class="text" tabIndex={0}>
+        {children}
+      </div>
     </section>
   );
 }

@@ -22,7 +22,11 @@ export function KeysPage({ parameters }: Pick<Address, 'parameters'>): VNode {
         parameters={parameters}
         loading={useQuery('keys', { prefix, after })}
         filter={<PrefixInput view="keys" prefix={prefix} />}
-        whenEmpty={<>They appear here when an application calls <code>keys.set</code>, or stores a session.</>}
+        whenEmpty={
+          <>
+            They appear here when an application calls <code>keys.set</code>, or stores a session.
+          </>
+        }
         table={(keys) => <KeyTable keys={keys} />}
       />
     </>
@@ -49,7 +53,9 @@ function KeyTable({ keys }: { keys: readonly KeyView[] }): VNode {
         {keys.map((row) => (
           <tr key={row.key}>
             <th scope="row" class="name stored">
-              <a class="row-link" href={linkTo('key', { name: row.key })}>{visibleName(row.key)}</a>
+              <a class="row-link" href={linkTo('key', { name: row.key })}>
+                {visibleName(row.key)}
+              </a>
             </th>
             <td>{row.type}</td>
             <td class="number">{formatSize(row.bytes)}</td>
@@ -67,7 +73,9 @@ export function KeyInspector({ name: key }: { name: string }): VNode {
   const row = loading.value;
   return (
     <>
-      <h1><a href={linkTo('keys')}>Keys</a> / {visibleName(key)}</h1>
+      <h1>
+        <a href={linkTo('keys')}>Keys</a> / {visibleName(key)}
+      </h1>
       {row === undefined && <Pending of={loading} />}
       {row === null && <Empty title="No such key">It may have expired or been deleted.</Empty>}
       {row && (
@@ -77,7 +85,12 @@ export function KeyInspector({ name: key }: { name: string }): VNode {
             <Fact name="Expires">{expiryText(row)}</Fact>
             <Fact name="Version">{row.version}</Fact>
           </dl>
-          <Concealed title="Value" bytes={row.bytes} version={row.version} source={{ query: 'keyValue', input: { key } }} />
+          <Concealed
+            title="Value"
+            bytes={row.bytes}
+            version={row.version}
+            source={{ query: 'keyValue', input: { key } }}
+          />
           <Repair purpose="To delete this key" command={commandLine('keys delete', [key])} />
         </>
       )}

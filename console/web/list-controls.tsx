@@ -14,10 +14,7 @@ export function PrefixInput({ view, prefix }: { view: string; prefix: string }):
   useLayoutEffect(() => setText(prefix), [prefix]);
   useLayoutEffect(() => {
     if (text === prefix) return undefined;
-    const timer = setTimeout(
-      () => location.replace(linkTo(view, { prefix: text })),
-      typingPauseMs,
-    );
+    const timer = setTimeout(() => location.replace(linkTo(view, { prefix: text })), typingPauseMs);
     return () => clearTimeout(timer);
   }, [text]);
   return (
@@ -31,7 +28,6 @@ export function PrefixInput({ view, prefix }: { view: string; prefix: string }):
     />
   );
 }
-
 
 interface ListProps<Item> extends Pick<Address, 'parameters'> {
   /** In the plural. */
@@ -53,10 +49,18 @@ export function PagedList<Item>(props: ListProps<Item>): VNode {
         {filter}
         <div class="group pager">
           <Action href={parameters['after'] && linkWith({ after: '' })}>First page</Action>
-          <Action href={page?.next && linkWith({ after: page.next })} shortcut="n">Next page</Action>
+          <Action href={page?.next && linkWith({ after: page.next })} shortcut="n">
+            Next page
+          </Action>
         </div>
       </div>
-      {page === undefined ? <Pending of={loading} /> : page.items.length > 0 ? <div class="wide">{table(page.items)}</div> : <NoItems {...props} />}
+      {page === undefined ? (
+        <Pending of={loading} />
+      ) : page.items.length > 0 ? (
+        <div class="wide">{table(page.items)}</div>
+      ) : (
+        <NoItems {...props} />
+      )}
     </section>
   );
 }
@@ -65,5 +69,9 @@ function NoItems<Item>({ noun, loading, parameters, whenEmpty }: ListProps<Item>
   if (loading.value?.next !== undefined)
     return <Empty title={`No ${noun} so far`}>The search continues on the next page.</Empty>;
   if (parameters['after'] !== undefined) return <Empty title={`No more ${noun}`} />;
-  return <Empty title={`No ${noun}`}>{parameters['prefix'] ? 'No name starts with this prefix.' : whenEmpty}</Empty>;
+  return (
+    <Empty title={`No ${noun}`}>
+      {parameters['prefix'] ? 'No name starts with this prefix.' : whenEmpty}
+    </Empty>
+  );
 }

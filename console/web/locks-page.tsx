@@ -19,13 +19,17 @@ export function LocksPage({ parameters }: Pick<Address, 'parameters'>): VNode {
         parameters={parameters}
         loading={loading}
         filter={<PrefixInput view="locks" prefix={prefix} />}
-        whenEmpty={<>A lock appears here while the callback of <code>locks.request</code> runs.</>}
+        whenEmpty={
+          <>
+            A lock appears here while the callback of <code>locks.request</code> runs.
+          </>
+        }
         table={(locks) => <LockTable locks={locks} />}
       />
       {Boolean(loading.value?.items.length) && (
         <p class="muted">
-          To free a lock, stop its holder; the next waiter gets it when the lease ends. A process is unknown if it has exited,
-          has only just made its request, or runs a release before 0.10.0.
+          To free a lock, stop its holder; the next waiter gets it when the lease ends. A process is
+          unknown if it has exited, has only just made its request, or runs a release before 0.10.0.
         </p>
       )}
     </>
@@ -47,21 +51,29 @@ function LockTable({ locks }: { locks: readonly LockView[] }): VNode {
       {locks.map(({ name, holder, waiters, waiterCount }) => (
         <tbody key={name}>
           <tr>
-            <th scope="rowgroup" class="name stored">{visibleName(name)}</th>
-            <td><Badge tone="accent">holder</Badge></td>
+            <th scope="rowgroup" class="name stored">
+              {visibleName(name)}
+            </th>
+            <td>
+              <Badge tone="accent">holder</Badge>
+            </td>
             <RequestCells request={holder} />
           </tr>
           {waiters.map((waiter, index) => (
             <tr key={waiter.fence}>
               <td />
-              <td><Badge tone="neutral">waiter {index + 1}</Badge></td>
+              <td>
+                <Badge tone="neutral">waiter {index + 1}</Badge>
+              </td>
               <RequestCells request={waiter} />
             </tr>
           ))}
           {waiterCount > waiters.length && (
             <tr>
               <td />
-              <td class="muted" colSpan={4}>and {waiterCount - waiters.length} more</td>
+              <td class="muted" colSpan={4}>
+                and {waiterCount - waiters.length} more
+              </td>
             </tr>
           )}
         </tbody>
@@ -70,11 +82,17 @@ function LockTable({ locks }: { locks: readonly LockView[] }): VNode {
   );
 }
 
-function RequestCells({ request: { process, leaseLeftMs, fence } }: { request: LockRequestView }): VNode {
+function RequestCells({
+  request: { process, leaseLeftMs, fence },
+}: {
+  request: LockRequestView;
+}): VNode {
   return (
     <>
       <td class={process ? '' : 'muted'}>
-        {process ? visibleName(`${process.program || 'node'}, pid ${process.pid} on ${process.host}`) : 'unknown'}
+        {process
+          ? visibleName(`${process.program || 'node'}, pid ${process.pid} on ${process.host}`)
+          : 'unknown'}
       </td>
       <td class="number">{duration(leaseLeftMs)}</td>
       <td class="number mono">{fence}</td>

@@ -17,7 +17,10 @@ interface StateView {
   readonly title: string;
   readonly tone: Tone;
   /** The time that matters for a job in this state. */
-  readonly time: readonly [title: string, field: 'timestamp' | 'dueOn' | 'processedOn' | 'finishedOn'];
+  readonly time: readonly [
+    title: string,
+    field: 'timestamp' | 'dueOn' | 'processedOn' | 'finishedOn',
+  ];
 }
 
 const added = ['Added', 'timestamp'] as const;
@@ -64,7 +67,11 @@ function QueueTable({ queues }: { queues: readonly QueueSummary[] }): VNode {
       <thead>
         <tr>
           <th>Queue</th>
-          {[...states].map(([state, { title }]) => <th key={state} class="number">{title}</th>)}
+          {[...states].map(([state, { title }]) => (
+            <th key={state} class="number">
+              {title}
+            </th>
+          ))}
           <th class="number">Oldest wait</th>
         </tr>
       </thead>
@@ -72,7 +79,10 @@ function QueueTable({ queues }: { queues: readonly QueueSummary[] }): VNode {
         {queues.map((queue) => (
           <tr key={queue.name}>
             <th scope="row" class="name stored">
-              <a class="row-link" href={linkTo('queue', { name: queue.name, state: firstState(queue) })}>
+              <a
+                class="row-link"
+                href={linkTo('queue', { name: queue.name, state: firstState(queue) })}
+              >
                 {visibleName(queueName(queue.name))}
               </a>{' '}
               {queue.paused && <Badge tone="warning">paused</Badge>}
@@ -80,11 +90,17 @@ function QueueTable({ queues }: { queues: readonly QueueSummary[] }): VNode {
             {[...states.keys()].map((state) => (
               <td key={state} class="number muted">
                 {queue.counts[state] ? (
-                  <a class={`count ${state}`} href={linkTo('queue', { name: queue.name, state })}>{queue.counts[state]}</a>
-                ) : 0}
+                  <a class={`count ${state}`} href={linkTo('queue', { name: queue.name, state })}>
+                    {queue.counts[state]}
+                  </a>
+                ) : (
+                  0
+                )}
               </td>
             ))}
-            <td class="number">{queue.oldestWaitMs === 0 ? absent : duration(queue.oldestWaitMs)}</td>
+            <td class="number">
+              {queue.oldestWaitMs === 0 ? absent : duration(queue.oldestWaitMs)}
+            </td>
           </tr>
         ))}
       </tbody>
@@ -99,7 +115,12 @@ export function QueueInspector({ parameters }: Pick<Address, 'parameters'>): VNo
   const tabs = (
     <nav class="tabs" aria-label="States">
       {[...states].map(([each, { title }]) => (
-        <a key={each} class="button" href={linkTo('queue', { name, state: each })} aria-current={each === state}>
+        <a
+          key={each}
+          class="button"
+          href={linkTo('queue', { name, state: each })}
+          aria-current={each === state}
+        >
           {title} <b>{queue?.counts[each]}</b>
         </a>
       ))}
@@ -112,7 +133,10 @@ export function QueueInspector({ parameters }: Pick<Address, 'parameters'>): VNo
         {queue?.paused && <Badge tone="warning">paused</Badge>}
       </h1>
       {state === 'failed' && Boolean(queue?.counts[state]) && (
-        <Repair purpose="To retry all failed jobs" command={commandLine('jobs retry', [queueName(name)], ['--failed'])} />
+        <Repair
+          purpose="To retry all failed jobs"
+          command={commandLine('jobs retry', [queueName(name)], ['--failed'])}
+        />
       )}
       {loading.value && queue === undefined ? (
         <Empty title="No such queue" />
@@ -148,7 +172,9 @@ function JobTable(props: { queue: string; state: string; jobs: readonly JobLine[
         {jobs.map((job) => (
           <tr key={job.id}>
             <th scope="row" class="name id">
-              <a class="row-link" href={linkTo('job', { queue, id: job.id })}>{visibleName(job.id)}</a>
+              <a class="row-link" href={linkTo('job', { queue, id: job.id })}>
+                {visibleName(job.id)}
+              </a>
             </th>
             <td class="name stored">{visibleName(job.name)}</td>
             <td>{timeToSeconds(job[timeField])}</td>

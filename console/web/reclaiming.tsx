@@ -16,13 +16,17 @@ const builtInMachines: ReadonlyMap<string, string> = new Map([
 export function retentionSummary({ retention, space }: LogRow): string {
   const limits = retention && retentionText(retention);
   if (space?.reclaims !== true) return limits ?? 'unknown';
-  return limits === undefined || limits === retentionText({}) ? 'until superseded' : `until superseded; ${limits}`;
+  return limits === undefined || limits === retentionText({})
+    ? 'until superseded'
+    : `until superseded; ${limits}`;
 }
 
 function ownEntriesText({ retention }: LogRow): string {
   if (retention === undefined) return 'are kept unless the nodes have a retention limit';
   const limits = retentionText(retention);
-  return limits === retentionText({}) ? 'are kept forever' : `are kept within the limits (${limits})`;
+  return limits === retentionText({})
+    ? 'are kept forever'
+    : `are kept within the limits (${limits})`;
 }
 
 /** Only logs with streams or state machines report their space. */
@@ -32,17 +36,26 @@ export function Reclaiming({ log }: { log: LogRow }): VNode | null {
   return (
     <section class="card explanation" aria-label="Reclaiming">
       <p>
-        <strong>{formatSize(space.liveBytes)} live, {formatSize(space.reclaimableBytes)} reclaimable.</strong>{' '}
+        <strong>
+          {formatSize(space.liveBytes)} live, {formatSize(space.reclaimableBytes)} reclaimable.
+        </strong>{' '}
         {space.reclaims ? (
           <>
-            The entries of streams, keys, locks, jobs and state machines are {archive ? 'left to the archive' : 'removed'} automatically
-            after the next snapshot. A snapshot is due when more is reclaimable than is live, and that is over 64 MiB, or over 4 MiB for 30 seconds (with the default segment size).
+            The entries of streams, keys, locks, jobs and state machines are{' '}
+            {archive ? 'left to the archive' : 'removed'} automatically after the next snapshot. A
+            snapshot is due when more is reclaimable than is live, and that is over 64 MiB, or over
+            4 MiB for 30 seconds (with the default segment size).
           </>
         ) : (
-          <>Reclaiming is off, so superseded entries stay. To turn it on, run <code>loglog reclaim</code>.</>
+          <>
+            Reclaiming is off, so superseded entries stay. To turn it on, run{' '}
+            <code>loglog reclaim</code>.
+          </>
         )}{' '}
         Entries from <code>client.append</code> {ownEntriesText(log)}.{' '}
-        <a href="runbooks/retention.html#reclaiming" target="_blank">Details</a>
+        <a href="runbooks/retention.html#reclaiming" target="_blank">
+          Details
+        </a>
       </p>
       {space.heldBy && <p class="held">Held back: {visibleName(space.heldBy)}</p>}
     </section>
@@ -70,10 +83,15 @@ export function LogCursors({ rows }: { rows: readonly CursorRow[] }): VNode {
               {kept.map(({ name, offset }) => (
                 <tr key={name}>
                   <td class="name stored">
-                    {builtInMachines.get(name.replace(machineCursors, ''))} <span class="muted">{visibleName(name)}</span>
+                    {builtInMachines.get(name.replace(machineCursors, ''))}{' '}
+                    <span class="muted">{visibleName(name)}</span>
                   </td>
                   <td class="number mono">{offset}</td>
-                  <td>{machineCursors.test(name) ? 'its next snapshot' : 'no tiered stream refers to it'}</td>
+                  <td>
+                    {machineCursors.test(name)
+                      ? 'its next snapshot'
+                      : 'no tiered stream refers to it'}
+                  </td>
                 </tr>
               ))}
             </tbody>

@@ -14,14 +14,22 @@ type ValueSource =
   | { readonly query: 'jobValue'; readonly input: Omit<InputOf<'jobValue'>, 'at'> };
 
 /** The value is requested only after a click. The address does not record that, so a shared link reveals nothing. */
-export function Concealed(props: { title: string; bytes: number; source: ValueSource; version?: number }): VNode {
+export function Concealed(props: {
+  title: string;
+  bytes: number;
+  source: ValueSource;
+  version?: number;
+}): VNode {
   const { title, bytes, source, version } = props;
   const [isOpen, setOpen] = useState(false);
   return (
     <section class="card" aria-label={title}>
       <div class="toolbar heading">
         <h2>{title}</h2>
-        <span class="muted grow">{formatSize(bytes)}{!isOpen && ', hidden because it may contain secrets'}</span>
+        <span class="muted grow">
+          {formatSize(bytes)}
+          {!isOpen && ', hidden because it may contain secrets'}
+        </span>
         <button class="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
           {isOpen ? 'Hide' : 'Show'} {title.toLowerCase()}
         </button>
@@ -46,14 +54,24 @@ function ValuePart({ value, onMove }: { value: StoredValue; onMove: (at: number)
   return (
     <>
       <div class="text" tabIndex={0}>
-        <Data data={data} at={at} format={formatFor('auto', kind === 'json' && !isWhole ? 'text' : kind)} />
+        <Data
+          data={data}
+          at={at}
+          format={formatFor('auto', kind === 'json' && !isWhole ? 'text' : kind)}
+        />
       </div>
       {!isWhole && (
         <div class="toolbar">
-          <span class="muted grow">{formatSize(at)} to {formatSize(end)} of {formatSize(bytes)}</span>
+          <span class="muted grow">
+            {formatSize(at)} to {formatSize(end)} of {formatSize(bytes)}
+          </span>
           <div class="group">
-            <button class="button" disabled={at === 0} onClick={() => onMove(at - sliceBytesMax)}>Previous part</button>
-            <button class="button" disabled={end >= bytes} onClick={() => onMove(end)}>Next part</button>
+            <button class="button" disabled={at === 0} onClick={() => onMove(at - sliceBytesMax)}>
+              Previous part
+            </button>
+            <button class="button" disabled={end >= bytes} onClick={() => onMove(end)}>
+              Next part
+            </button>
           </div>
         </div>
       )}
@@ -62,7 +80,17 @@ function ValuePart({ value, onMove }: { value: StoredValue; onMove: (at: number)
 }
 
 /** The console changes nothing, so it shows the command for a repair. One click selects it. */
-export function Repair({ purpose, command }: { purpose: string; command: string | undefined }): VNode | null {
+export function Repair({
+  purpose,
+  command,
+}: {
+  purpose: string;
+  command: string | undefined;
+}): VNode | null {
   if (command === undefined) return null;
-  return <p class="muted">{purpose}: <code class="command">{command}</code></p>;
+  return (
+    <p class="muted">
+      {purpose}: <code class="command">{command}</code>
+    </p>
+  );
 }

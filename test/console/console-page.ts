@@ -11,7 +11,7 @@ interface OpenPage {
   /** Exceptions, violations of the content security policy, and requests outside the console. */
   readonly errors: string[];
   /** What the server has sent over the WebSocket, with its base64 decoded. */
-  received(): string;
+  readonly received: () => string;
 }
 
 export async function openPage(t: Test, url: string): Promise<OpenPage> {
