@@ -114,3 +114,8 @@ export function groupStateOf(
   if (lag.leased > 0) return 'active';
   return lag.pending > 0 ? 'waiting' : 'idle';
 }
+
+/** Commands and pages name a queue without BullMQ's default prefix. The name itself cannot contain a colon. */
+export function queueName(stored: string): string {
+  return /^bull:([^:]+)$/.exec(stored)?.[1] ?? stored;
+}

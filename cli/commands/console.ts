@@ -43,7 +43,7 @@ export function consoleCommand(): Command {
           retainFreeBytes,
           archiveRetainAgeMs,
         } = attached?.options ?? {};
-        const isRunning = attached && !('isStopped' in attached && attached.isStopped);
+        const isRunning = attached?.isStopped === false;
         await using streams = await openStreams(client);
         const handler = await openConsole({
           client,

@@ -7,7 +7,8 @@ import { linkTo } from './page-address.js';
 import { JobState } from './queues-page.js';
 import { Concealed, Repair } from './record-widgets.js';
 import { useQuery } from './server-link.js';
-import { commandLine, queueName } from './shell-commands.js';
+import { queueName } from '../../common/wording.js';
+import { commandLine } from './shell-commands.js';
 import { Empty, Fact, Pending } from './widgets.js';
 
 export function JobInspector({ queue, id }: { queue: string; id: string }): VNode {

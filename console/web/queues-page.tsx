@@ -9,7 +9,8 @@ import type { Address } from './page-address.js';
 import { linkTo } from './page-address.js';
 import { Repair } from './record-widgets.js';
 import { useQuery } from './server-link.js';
-import { commandLine, queueName } from './shell-commands.js';
+import { queueName } from '../../common/wording.js';
+import { commandLine } from './shell-commands.js';
 import type { Tone } from './widgets.js';
 import { Badge, Empty } from './widgets.js';
 

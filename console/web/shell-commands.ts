@@ -3,11 +3,6 @@
 /** The characters that would hide or reorder text, or end a pasted line. */
 const invisible = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u;
 
-/** The name of a queue in the application and on the command line: without BullMQ's default prefix. */
-export function queueName(stored: string): string {
-  return /^bull:([^:]+)$/.exec(stored)?.[1] ?? stored;
-}
-
 /** `loglog WORDS OPERANDS FLAGS`. Undefined if an operand cannot be an argument of a process. */
 export function commandLine(
   words: string,

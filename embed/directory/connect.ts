@@ -97,6 +97,8 @@ export interface DirectoryClient {
   readonly options: SharedOptions;
   /** Whether a process of a release before 0.10.0 is attached. */
   readonly hasEarlier: boolean;
+  /** Whether a command runs the node, so that `options` are not those of the application. */
+  readonly isStopped: boolean;
   /** Follows the closing of the client. */
   detach(): Promise<void>;
 }
@@ -113,14 +115,14 @@ interface Opening {
 export async function openDirectory(
   directory: string,
   { timeoutMs, openTimeoutMs, isAbsent }: Opening,
-): Promise<DirectoryClient & { readonly isStopped: boolean }> {
+): Promise<DirectoryClient> {
   const { checkOpenable, contendAsCommand, isOwnedByCommand } = await import('./stopped.js');
   const isStopped =
     isAbsent || (await absenceIn(directory)) !== undefined || (await isOwnedByCommand(directory));
-  if (!isStopped) return { ...(await connectToDirectory(directory, timeoutMs)), isStopped };
+  if (!isStopped) return connectToDirectory(directory, timeoutMs);
   await checkOpenable(directory);
   try {
-    return { ...(await connectToDirectory(directory, openTimeoutMs, contendAsCommand)), isStopped };
+    return await connectToDirectory(directory, openTimeoutMs, contendAsCommand);
   } catch (error) {
     if (asLogLogError(error).code !== 'DIRECTORY_IN_USE') throw error;
     const message = `data directory ${directory} is held by a process that does not share it; for 'loglog serve' and Node.start, use --cluster`;
@@ -148,7 +150,13 @@ export async function connectToDirectory(
     await withinLimits(systemClock, 'attaching', { timeoutMs }, () => attachment.opened);
     const { options } = attachment.owner;
     const { hasEarlier } = attachment;
-    return { client: clientOf(attachment), options, hasEarlier, detach: () => attachment.close() };
+    return {
+      client: clientOf(attachment),
+      options,
+      hasEarlier,
+      isStopped: contendAsCommand !== undefined,
+      detach: () => attachment.close(),
+    };
   } catch (error) {
     await attachment.close();
     if (asLogLogError(error).code !== 'DEADLINE') throw error;

@@ -2,7 +2,6 @@
  * Tells the command line and the console which process holds or awaits a lock. The stored requests do not say that, so a
  * process lists the fences of its requests among its attendees (service/presence.ts). A short request is never listed.
  */
-import type { Timer } from '../../common/clock.js';
 import type { RecordClient } from '../service/record-client.js';
 
 /** A request is listed after one to two of these. */
@@ -23,7 +22,7 @@ export class LockPresence {
   readonly #identity: string;
   /** By fence, whether the request existed at the last report. */
   readonly #requests = new Map<number, boolean>();
-  #timer: Timer | undefined;
+  #isScheduled = false;
 
   constructor(client: RecordClient, { host, pid, program }: LockProcess) {
     this.#client = client;
@@ -41,11 +40,13 @@ export class LockPresence {
 
   #reportSoon(): void {
     const { clock, closing } = this.#client.caller;
-    if (!closing.aborted) this.#timer ??= clock.after(listingDelayMs, () => this.#report());
+    if (closing.aborted || this.#isScheduled) return;
+    this.#isScheduled = true;
+    clock.after(listingDelayMs, () => this.#report());
   }
 
   #report(): void {
-    this.#timer = undefined;
+    this.#isScheduled = false;
     if (this.#client.caller.closing.aborted) return;
     const fences: number[] = [];
     for (const [fence, isOld] of this.#requests) {

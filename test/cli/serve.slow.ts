@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
 import { freeBasePort, localHost, mainFile } from '../../cli/serve/local-cluster.js';
+import { open } from '../../index.js';
 import { createSlots } from '../../server/disk/slot-file.js';
 import { systemDisk } from '../../server/disk/system-disk.js';
 import { temporaryDirectory } from '../harness/temporary.js';
@@ -99,6 +100,21 @@ t.test('a node serves streams to programs on its machine only', async (t) => {
     2,
     /other machines can reach this node at 0.0.0.0:4437/,
   );
+});
+
+t.test('a node serves keys and locks without --streams', async (t) => {
+  const args = serve(await temporaryDirectory(t));
+  const node = await started(t, args);
+  {
+    await using loglog = await open({ cluster: address(0), handleSignals: false });
+    await loglog.locks.request('lock', () => loglog.keys.set('k', 'kept'));
+  }
+  node.kill('SIGTERM');
+  t.same(await once(node, 'exit'), [0, null]);
+  const again = await started(t, args);
+  t.same(await shell.lines('keys', 'get', 'k'), ['"kept"']);
+  again.kill('SIGTERM');
+  await once(again, 'exit');
 });
 
 t.test('a directory of another node, cluster or format is rejected', async (t) => {

@@ -5,7 +5,8 @@ import type { ListPage } from '../../console/backend/console-messages.js';
 import { rowsMax, sliceBytesMax } from '../../console/backend/console-messages.js';
 import { LogBrowser } from '../../console/backend/log-browser.js';
 import { RecordBrowser } from '../../console/backend/record-browser.js';
-import { commandLine, queueName } from '../../console/web/shell-commands.js';
+import { queueName } from '../../common/wording.js';
+import { commandLine } from '../../console/web/shell-commands.js';
 import { Inspector } from '../../records/inspector.js';
 import { JobCluster } from '../jobs/job-cluster.js';
 

@@ -1,25 +1,18 @@
 /** How `loglog jobs` prints queues and jobs. Names, data and errors are untrusted text. */
 import { printable } from '../../../common/printable.js';
-import { formatElapsed, formatSize } from '../../../common/wording.js';
+import { formatElapsed, formatSize, queueName } from '../../../common/wording.js';
 import type { QueueSummary } from '../../../proto/job-summary.js';
 import type { JobDetails, JobRow } from '../../../records/inspector.js';
 import { jobStates } from '../../../records/inspector.js';
 import { formatTable } from '../../shared/output.js';
 import type { Table } from './record-command.js';
 
-/** BullMQ's default prefix, which commands accept and print without. The name of a queue cannot contain a colon. */
-const defaultPrefix = 'bull:';
-
 /** How much of a job's data or result the text output shows. */
 const previewLengthMax = 2000;
 
+/** The reverse of `queueName`. */
 export function storedName(queue: string): string {
-  return queue.includes(':') ? queue : defaultPrefix + queue;
-}
-
-export function shownName(queue: string): string {
-  const short = queue.slice(defaultPrefix.length);
-  return storedName(short) === queue ? short : queue;
+  return queue.includes(':') ? queue : `bull:${queue}`;
 }
 
 export const queueTable: Table<QueueSummary> = {
@@ -28,7 +21,7 @@ export const queueTable: Table<QueueSummary> = {
   leftCount: 1,
   rows: ({ name, counts, oldestWaitMs, paused }) => [
     [
-      shownName(name),
+      queueName(name),
       ...jobStates.map((state) => String(counts[state] ?? 0)),
       oldestWaitMs === 0 ? '-' : formatElapsed(oldestWaitMs),
       ...(paused ? ['paused'] : []),
@@ -55,7 +48,7 @@ export function jobLines(job: JobDetails): string[] {
     timeMs === undefined ? undefined : timeText(timeMs);
   const facts = {
     job: job.id,
-    queue: shownName(job.queue),
+    queue: queueName(job.queue),
     name: job.name,
     state: job.state,
     attempts: `${job.attemptsMade} (limit ${job.attemptsMax})`,
@@ -64,7 +57,7 @@ export function jobLines(job: JobDetails): string[] {
     started: time(job.processedOn),
     finished: time(job.finishedOn),
     worker: job.processedBy,
-    parent: parent && `${shownName(parent.queue)} ${parent.id}`,
+    parent: parent && `${queueName(parent.queue)} ${parent.id}`,
     children: job.children === 0 ? undefined : String(job.children),
     data: preview(job.data),
     options: preview(job.options),

@@ -1,5 +1,6 @@
 /** `loglog jobs`: inspects, retries and removes the jobs of BullMQ. */
 import { Command, Option } from 'commander';
+import { queueName } from '../../../common/wording.js';
 import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import type { QueueSummary } from '../../../proto/job-summary.js';
 import type { Inspector, JobDetails, JobRow, JobState } from '../../../records/inspector.js';
@@ -8,7 +9,7 @@ import { examples, invalid } from '../../shared/command-options.js';
 import type { YesOption } from '../../shared/confirmation.js';
 import { confirmLoss, yesOption } from '../../shared/confirmation.js';
 import { printLines, printResult } from '../../shared/output.js';
-import { jobJson, jobLines, jobTable, queueTable, shownName, storedName } from './job-report.js';
+import { jobJson, jobLines, jobTable, queueTable, storedName } from './job-report.js';
 import type { ListOptions, RecordOptions } from './record-command.js';
 import {
   counted,
@@ -244,7 +245,7 @@ async function existingJob(
 ): Promise<JobDetails> {
   const job = await inspector.job(name, id);
   if (job !== undefined) return job;
-  const queue = shownName(name);
+  const queue = queueName(name);
   throw notFound(`queue ${queue} has no job ${id}; see 'loglog jobs list ${queue}'`);
 }
 

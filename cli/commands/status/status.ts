@@ -28,6 +28,9 @@ const answerTimeoutMs = 3000;
 /** The leader reads what is to be removed. */
 const trimTimeoutMs = 30_000;
 
+const upgradeNote =
+  "note: an upgrade is pending; when every process runs this release and you will not roll back, run 'loglog upgrade'";
+
 type QuestionOptions = ClusterOptions & JsonOption;
 
 export function statusCommand(): Command {
@@ -48,10 +51,26 @@ export function statusCommand(): Command {
             ? await checkCluster(client, status, timeoutMs)
             : checkSelectedLog(options.log, status);
         problem = problemIn(status, logs);
-        return { json: statusJson(status, logs), lines: statusLines(status, logs) };
+        const upgradePending =
+          options.log === undefined ? await checkUpgrade(client, status, timeoutMs) : null;
+        return {
+          json: { ...statusJson(status, logs), upgradePending },
+          lines: [...statusLines(status, logs), ...(upgradePending ? [upgradeNote] : [])],
+        };
       });
       if (problem !== undefined) throw problem;
     });
+}
+
+/** Null if that is unknown. A node that does not respond would also delay this check. */
+async function checkUpgrade(
+  client: Client,
+  { leader, nodes }: ClusterStatus,
+  timeoutMs: number,
+): Promise<boolean | null> {
+  if (leader === null || nodes.some(({ reachable }) => !reachable)) return null;
+  const { isUpgradePending } = await import('../../../embed/pending-upgrade.js');
+  return isUpgradePending(client, timeoutMs).catch(() => null);
 }
 
 export async function checkCluster(
