@@ -43,7 +43,7 @@ export const hostTests = {
     'test/hosts/outbox-',
     'test/hosts/postgres.ts',
   ],
-  'hosts/pm2': [...pm2, 'embed/shutdown-signals.ts', 'examples/nestjs/', 'docs/guide/processes.md'],
+  'hosts/pm2': [...pm2, 'embed/shutdown-signals.ts', 'examples/nestjs/', 'docs/guide/running.md'],
   'hosts/pm2-redis': [
     ...pm2,
     'embed/shutdown-signals.ts',

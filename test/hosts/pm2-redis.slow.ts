@@ -245,7 +245,7 @@ function evaluate(load: Load, journal: readonly JournalEntry[]) {
 /** Runs the application in a new `directory` below the installed packages, with the manual's configuration of PM2. */
 async function deploy(t: Test, directory: string, variables: Record<string, string>) {
   await mkdir(directory);
-  await writeRecipe('PM2', directory, 'docs/guide/processes.md');
+  await writeRecipe('PM2', directory, 'docs/guide/running.md');
   await copyFile(join(programsDirectory, 'deployed-application.mjs'), join(directory, 'web.mjs'));
   const port = Number(variables['PORT']);
   const pm2 = new Pm2(directory, { HOST: host, ...variables });

@@ -89,8 +89,8 @@ function send(method: string, path: string, body?: object) {
 }
 
 t.test("the guide's recipe", async (t) => {
-  await writeRecipe('A web server and a worker', directory, 'docs/guide/processes.md');
-  await writeRecipe('PM2', directory, 'docs/guide/processes.md');
+  await writeRecipe('A web server and a worker', directory, 'docs/guide/running.md');
+  await writeRecipe('PM2', directory, 'docs/guide/running.md');
   await start(t);
   await until('the server', () => send('GET', '/before'));
   await pm2.run('reload', 'ecosystem.config.cjs');

@@ -95,7 +95,7 @@ t.test('Windows', { skip }, async (t) => {
   const kill = (t: Test, pid: unknown): Promise<string> =>
     run(t, '-e', `process.kill(${Number(pid)}, 'SIGKILL')`);
 
-  t.test('the log example of the README', async (t) => {
+  t.test('the program of the README', async (t) => {
     const example = snippetsIn(readText('README.md')).at(-1);
     await writeFile(join(directory, 'hello.mjs'), example?.code ?? '');
     t.equal(await run(t, 'hello.mjs'), example?.output);

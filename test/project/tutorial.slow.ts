@@ -1,5 +1,5 @@
 /**
- * Follows docs/guide/tutorial.md with the packed package, in one shell and one browser tab. A `js` or `html` block is
+ * Follows docs/guide/tutorial.md and three-nodes.md with the packed package, each in one shell and one browser tab. A `js` or `html` block is
  * a file, a `console` block has commands with their output, and a `text` block is the list that the browser shows.
  */
 import { spawn } from 'node:child_process';
@@ -92,7 +92,8 @@ async function enterAll(t: Test, terminal: Terminal, block: string): Promise<voi
   )) {
     const [expected, lines] = [comparable(command, shown), shown.split('\n').length - 1];
     // The page says that n1 leads.
-    if (command.startsWith('kill -9')) await terminal.enter('loglog transfer n1 --timeout 1m', 1);
+    if (command === 'kill -9 $(cat n1.pid)')
+      await terminal.enter('loglog transfer n1 --timeout 1m', 1);
     let printed = '';
     const matches = async (): Promise<boolean> => {
       printed = await terminal.enter(command, lines);
@@ -114,10 +115,11 @@ async function checkTab(t: Test, tab: Page, prose: string, shown: string): Promi
   t.equal(await list(), shown, 'the browser');
 }
 
-t.test('every step of the tutorial has the result shown', async (t) => {
-  const { directory } = await installPacked(t);
-  const tab = withoutBrowser ? undefined : await (await launchBrowser(t)).newPage();
-  const page = await withFreePorts(readText('docs/guide/tutorial.md'));
+async function follow(t: Test, name: string, ...packages: string[]): Promise<void> {
+  const { directory } = await installPacked(t, ...packages);
+  const page = await withFreePorts(readText(`docs/guide/${name}`));
+  const hasTab = !withoutBrowser && page.includes('```text');
+  const tab = hasTab ? await (await launchBrowser(t)).newPage() : undefined;
   const terminal = new Terminal(directory);
   try {
     for (const [, prose = '', language, block = ''] of page.matchAll(
@@ -133,4 +135,9 @@ t.test('every step of the tutorial has the result shown', async (t) => {
   } finally {
     await terminal.close();
   }
-});
+}
+
+t.test('every step of the tutorial has the result shown', (t) =>
+  follow(t, 'tutorial.md', 'bullmq@6'),
+);
+t.test('so has every step of the tutorial with three nodes', (t) => follow(t, 'three-nodes.md'));

@@ -82,7 +82,6 @@ const fragment = excluded('a fragment without its imports');
 const temporary = excluded('a temporary instance handles no signals and shares no directory');
 
 export const uses: Readonly<Record<string, Recipe['use']>> = {
-  'README.md: BullMQ, Socket.IO and locks without Redis': fragment,
   'background-work.md: app/api/chat/route.js': excluded('needs Next.js'),
   'background-work.md: app/api/chat/[id]/stream/route.js': excluded('needs Next.js'),
   'embedding.md: Events and failures': fragment,
@@ -97,21 +96,25 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'frameworks.md: server.mjs': streams,
   'frameworks.md: streams.test.mjs': temporary,
   'frameworks.md: streams.test.js': temporary,
-  'processes.md: web.mjs': page(/^200 stored\n$/),
-  'processes.md: worker.mjs': { kind: 'worker', verb: 'shipping' },
-  'processes.md: seed.mjs': { kind: 'script', output: '' },
+  'running.md: web.mjs': page(/^200 stored\n$/),
+  'running.md: worker.mjs': { kind: 'worker', verb: 'shipping' },
+  'running.md: seed.mjs': { kind: 'script', output: '' },
   'processes.md: processor.mjs': excluded('runs as a part of reports.mjs'),
   'processes.md: reports.mjs': { kind: 'worker' },
   'recipes.md: relay.mjs': excluded('needs PostgreSQL; hosts/outbox.slow.ts runs it'),
-  'replace-redis.md: report.mjs': excluded('runs as a part of main.mjs'),
-  'replace-redis.md: main.mjs': { kind: 'script', output: '1\n' },
-  'replace-redis.md: Socket.IO': { kind: 'server', ask: connectAndLeave, answer: /^connected$/ },
+  'jobs.md: report.mjs': excluded('runs as a part of main.mjs'),
+  'jobs.md: main.mjs': { kind: 'script', output: '1\n' },
+  'socket-io.md: Socket.IO': { kind: 'server', ask: connectAndLeave, answer: /^connected$/ },
   'stores.md: sessions.mjs': page(/^200 visit 1\n$/),
   'stores.md: rate-limit.mjs': page(/^200 hello\n$/),
   'stores.md: throttler.mts': page(/^200 hello\n$/),
   'stores.md: cache.mjs': { kind: 'script', output: '1.08\n' },
-  'tutorial.md: app.mjs': { ...streams, listens: true },
-  'tutorial.md: billing.mjs': { kind: 'worker', verb: 'billed', status: 0, isClient: true },
+  'tutorial.md: app.mjs': page(/^200 please log in\n$/),
+  'tutorial.md: worker.mjs': excluded(
+    'needs the jobs of app.mjs; project/tutorial.slow.ts runs both',
+  ),
+  'three-nodes.md: app.mjs': { ...streams, listens: true },
+  'three-nodes.md: billing.mjs': { kind: 'worker', verb: 'billed', status: 0, isClient: true },
 };
 
 /** `Machine.open` and `Streams.open` are other functions. */
