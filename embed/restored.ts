@@ -2,20 +2,24 @@
  * Completes the restore of all logs into a new directory. It runs the node once, without a port and excluding other
  * processes, so that the application finds nothing to adopt, finalize or rebuild.
  */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
 import { quiet } from '../common/logger.js';
 import { systemClock } from '../common/system.js';
-import { LogLogError } from '../proto/errors.js';
+import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { Inspector, itemsOf } from '../records/inspector.js';
 import { storedReplicas, systemDisk } from '../server/index.js';
 import type { Streams } from '../streams/streams.js';
 import { Node } from './embedded-node.js';
 import { openMachines } from './machines.js';
+import { loadMarker, removeMarker, saveMarker } from './restore-marker.js';
 
 const timeoutMs = 60_000;
-const listPollMs = 50;
+const lockWaitMs = 5000;
+const pollMs = 50;
 
 /** Counting more streams or keys would prolong the outage. */
 export const countedMax = 100_000;
@@ -26,14 +30,58 @@ export interface RestoredContents {
   readonly application?: { readonly streams: number; readonly keys: number; readonly jobs: number };
 }
 
-export async function completeRestore(names: {
+interface Names {
   readonly directory: string;
   readonly id: string;
   readonly clusterName: string;
-}): Promise<RestoredContents> {
+}
+
+/** Calls `writeLogs`, unless an interrupted run of the same `request` has done that, and then completes the restore. */
+export async function restoreDirectory<Result>(
+  names: Names,
+  request: string,
+  writeLogs: () => Promise<Result>,
+): Promise<{ readonly result: Result; readonly contents: RestoredContents }> {
+  const { directory } = names;
+  const hasNode = (): boolean => existsSync(join(directory, 'identity'));
+  const marker = await loadMarker<Result>(directory);
+  if (marker === undefined ? hasNode() : (marker.request ?? request) !== request) {
+    const what = marker === undefined ? 'the data of a node' : 'another unfinished restore';
+    const message = `${directory} has ${what}; stop the application, move that directory aside, and repeat the command`;
+    throw new LogLogError('DIRECTORY_NOT_EMPTY', message);
+  }
+  let result = marker?.result;
+  if (result === undefined) {
+    await saveMarker(directory, {});
+    try {
+      result = await untilFree(writeLogs);
+    } catch (error) {
+      if (!hasNode()) await removeMarker(directory);
+      throw error;
+    }
+    await saveMarker(directory, { request, result });
+  }
+  const contents = await complete(names);
+  await removeMarker(directory);
+  return { result, contents };
+}
+
+/** An application that starts meanwhile holds the lock until it finds the marker. */
+async function untilFree<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  for (const endMs = systemClock.monotonicMs() + lockWaitMs; ; await pause(pollMs)) {
+    try {
+      return await attempt();
+    } catch (error) {
+      const isBusy = asLogLogError(error).code === 'DIRECTORY_IN_USE';
+      if (!isBusy || systemClock.monotonicMs() >= endMs) throw error;
+    }
+  }
+}
+
+async function complete(names: Names): Promise<RestoredContents> {
   const { directory } = names;
   const replicas = await storedReplicas(systemDisk, directory);
-  const node = await Node.start({ ...names, thread: false, logger: quiet });
+  const node = await untilFree(() => Node.start({ ...names, thread: false, logger: quiet }));
   const client = node.client();
   try {
     await client.changeMembers({ type: 'finalize' }, { timeoutMs });
@@ -58,9 +106,10 @@ export async function completeRestore(names: {
 
 /** A replica is listed once it has elected itself. */
 async function adopt(client: Client, key: string): Promise<void> {
-  for (const endMs = systemClock.monotonicMs() + timeoutMs; ; await pause(listPollMs)) {
-    const { unregistered } = await client.logs.list({ timeoutMs });
-    if (unregistered.some((replica) => replica.key === key)) break;
+  for (const endMs = systemClock.monotonicMs() + timeoutMs; ; await pause(pollMs)) {
+    // An interrupted run may have begun the adoption.
+    const { logs, unregistered } = await client.logs.list({ timeoutMs });
+    if ([...logs, ...unregistered].some((replica) => replica.key === key)) break;
     if (systemClock.monotonicMs() >= endMs)
       throw new LogLogError('UNAVAILABLE', `the restored replica ${key} has not started`);
   }

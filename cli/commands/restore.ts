@@ -1,11 +1,11 @@
 /** `loglog restore`: bootstraps a new cluster from a backup or an archive. */
 import { Command } from 'commander';
-import { existsSync } from 'node:fs';
 import { access } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import { isUrl } from '../../common/parse/archive-url.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
-import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { removeMarker } from '../../embed/restore-marker.js';
+import { LogLogError } from '../../proto/errors.js';
 import type {
   RestoreObserver,
   RestorePoint,
@@ -123,24 +123,32 @@ async function restoreWhole(source: string, given: Partial<RestoreCommandOptions
     id = LOGLOG_ID?.trim() ?? origin?.nodeId ?? 'n1',
     clusterName = LOGLOG_CLUSTER_NAME?.trim() ?? origin?.clusterName ?? 'loglog',
   } = given;
-  if (existsSync(join(data, 'streams'))) {
-    const message = `${data} has the data of an application; stop the application, move that directory aside, and repeat the command`;
-    throw new LogLogError('DIRECTORY_NOT_EMPTY', message);
-  }
+  if (!isUrl(source) && (await isNamedLog(source)))
+    throw new LogLogError(
+      'CONFIG_INVALID',
+      `${source} is one log of a backup; give the top directory of that backup`,
+    );
   const request = requestOf(source, { ...given, data, id, clusterName });
-  const failures = new LogFailures();
-  const { restored } = await restoreAll(sourceEnvironment, request, observerOf(failures));
-  failures.check(
-    'restore',
-    'see the warnings above, and repeat the command before starting the application',
-  );
-  const { completeRestore, countedMax } = await import('../../embed/restored.js');
-  const contents = await completeRestore({ directory: data, id, clusterName }).catch(
-    (cause: unknown) => {
-      const { code, message } = asLogLogError(cause);
-      const advice = `the restore is incomplete; remove the cause, move ${data} aside, and repeat the command`;
-      throw new LogLogError(code, `${message}; ${advice}`, { cause });
-    },
+  const writeLogs = async (): Promise<RestoreResult> => {
+    const failures = new LogFailures();
+    const outcome = await restoreAll(sourceEnvironment, request, observerOf(failures));
+    const remedy =
+      'see the warnings above, and repeat the command; to start without those logs, repeat it with --all, --data, --id and --cluster-name';
+    failures.check('restore', remedy);
+    return outcome.restored;
+  };
+  const { restoreDirectory, countedMax } = await import('../../embed/restored.js');
+  const signature = JSON.stringify([
+    isUrl(source) ? source : resolve(source),
+    id,
+    clusterName,
+    given.until?.text,
+    given.lineage,
+  ]);
+  const { result: restored, contents } = await restoreDirectory(
+    { directory: data, id, clusterName },
+    signature,
+    writeLogs,
   );
   const timeMs = 'lastTimeMs' in restored ? restored.lastTimeMs : origin?.lastTimeMs;
   const time = timeMs === undefined ? undefined : new Date(timeMs).toISOString();
@@ -164,6 +172,13 @@ async function restoreWhole(source: string, given: Partial<RestoreCommandOptions
     'later changes are undone: deleted keys and sessions are back, and jobs that have finished since run again',
     'start the application, and give future backups a new directory',
   );
+}
+
+async function isNamedLog(source: string): Promise<boolean> {
+  const parent = dirname(resolve(source));
+  if (basename(parent) !== 'logs') return false;
+  const origin = await backupOrigin(systemDisk, dirname(parent)).catch(() => undefined);
+  return origin?.clusterName !== undefined;
 }
 
 async function restoreSelected(source: string, options: RestoreCommandOptions): Promise<void> {
@@ -191,6 +206,8 @@ async function restoreSelected(source: string, options: RestoreCommandOptions): 
     observer,
   );
   const { restored } = outcome;
+  // This form leaves the rest to the operator, also after the other has failed.
+  await removeMarker(target.data);
   if (!all) warnOfOmitted(outcome.omitted, 'were not restored');
   const isPending =
     all && (await storedReplicas(systemDisk, target.data)).some((each) => !each.isRegistered);

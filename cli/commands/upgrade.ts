@@ -53,7 +53,12 @@ function allSubcommand(): Command {
         // Only a replica knows the version of streams that no node serves.
         const upgraded = streams === 'unserved' || (await isUpgradePending(client, timeoutMs));
         if (upgraded) {
-          await confirmLoss('completing the upgrade to release', packageVersion, options);
+          const target = options.data ?? options.cluster.join();
+          await confirmLoss(
+            `completing the upgrade of ${target} to release`,
+            packageVersion,
+            options,
+          );
           await client.changeMembers({ type: 'finalize' }, { timeoutMs });
         }
         // An interrupted command may have left shards behind.

@@ -20,6 +20,7 @@ import { growFromOne } from '../grow.js';
 import { factsOf } from '../link/link.js';
 import { localClientOptions, transportAs } from '../local-client.js';
 import { isUpgradePending } from '../pending-upgrade.js';
+import { checkRestored } from '../restore-marker.js';
 import type { OwnerParts } from './contender.js';
 import type { HostedNode } from './hosting.js';
 import { serveMachines } from './hosting.js';
@@ -38,6 +39,7 @@ const entryRemedy =
 export async function own(given: Plan, parts: OwnerParts): Promise<void> {
   const { links, lock, stopping } = parts;
   if (stopping.aborted) return;
+  checkRestored(given.directory);
   const startedMs = systemClock.monotonicMs();
   const plan = await withStoredNames(given, systemDisk);
   const options = nodeOptionsOf(plan);

@@ -20,7 +20,7 @@ export interface KeyEntry<Kind = Value> {
 }
 
 const finalizeAdvice =
-  "after upgrading every node, call client.changeMembers({ type: 'finalize' }) once, or run 'loglog upgrade finalize' (for an embedded node, with --data DIRECTORY)";
+  "when every process runs this release, run 'loglog upgrade', or call client.changeMembers({ type: 'finalize' })";
 
 export class KeyResults {
   /** Whether the machine is known to have keys. */

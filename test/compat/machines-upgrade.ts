@@ -68,7 +68,10 @@ export async function keepsMachines(t: Test, previous: Release): Promise<void> {
     t.ok(next > fence);
     fence = next;
     await app.close();
-    t.same(app.warnings, []);
+    t.same(
+      app.warnings.filter((each) => !each.startsWith('an upgrade is pending')),
+      [],
+    );
   }
 }
 

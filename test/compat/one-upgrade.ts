@@ -1,4 +1,5 @@
 /** `loglog upgrade` and `loglog restore` without flags, on the data of an earlier release. */
+import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import type { LogLog } from '../../index.js';
@@ -57,6 +58,11 @@ export async function upgradesInOneStep(t: Test, previous: Release): Promise<voi
   );
   await app.close();
 
+  const [logs, aside] = [join(backup, 'logs'), join(parent, 'aside')];
+  await rename(logs, aside);
+  await t.rejects(loglog(current, 'restore', backup, '--data', restored), /could not restore log/);
+  await t.rejects(current.library.open({ directory: restored }), /restore .* is unfinished/);
+  await rename(aside, logs);
   t.match(
     await loglog(current, 'restore', backup, '--data', restored),
     /as node web of cluster shop, as of 2.*\nstreams: 1, keys: 0, jobs: 1, named logs: 1\n.*sessions are back/,

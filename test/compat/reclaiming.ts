@@ -59,7 +59,12 @@ export async function reclaimsEmbedded(t: Test, previous: Release): Promise<void
     t.ok((cursor?.offset ?? 0) > 65 * mebibyte, 'a snapshot supersedes the first segment');
   }
   const warnings: string[] = [];
-  const logger = { ...quiet, warn: (_: object, message: string) => void warnings.push(message) };
+  const logger = {
+    ...quiet,
+    warn(_: object, message: string) {
+      if (!message.startsWith('an upgrade is pending')) warnings.push(message);
+    },
+  };
   for (const keepHistory of [false, true]) {
     await using log = await open({ directory, logger, ...(keepHistory && { keepHistory }) });
     await log.streams.append('kept', kept);

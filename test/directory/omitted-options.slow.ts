@@ -120,7 +120,10 @@ t.test('options that JSON lacks survive a takeover, also from the last release',
     const other = await UserProcess.open(t, { directory });
     await owner.end('SIGKILL');
     await other.call('set', 'a');
-    t.strictSame(other.log, []);
+    t.strictSame(
+      other.log.filter((line) => !line.startsWith('an upgrade is pending')),
+      [],
+    );
   }
 });
 

@@ -32,8 +32,13 @@ async function outputOf(t: Test, name: string, program: () => Promise<string>): 
     await writeFile(join(cwd, args.at(-1) ?? ''), await program());
     const options = { cwd, env: baseVariables, timeout: 120_000 };
     const { stdout } = await promisify(execFile)(process.execPath, args, options);
-    // Times, cluster IDs, ports and the offsets after a catalogue entry differ between runs.
-    outputs.push(stdout.replaceAll(/\d{4}-\S+Z|\b[0-9a-f]{64}\b|\d{4,}/g, '*'));
+    // Times, cluster IDs, ports, the role of a node that has just started, and offsets differ between runs.
+    outputs.push(
+      stdout.replaceAll(
+        /\d{4}-\S+Z|\b[0-9a-f]{64}\b|\d{4,}|\b(follower|candidate|leader)(?=, committed)/g,
+        '*',
+      ),
+    );
     if (outputs.length > 1) t.equal(outputs.at(-1), outputs[0], loader);
   }
   return outputs[0] ?? '';

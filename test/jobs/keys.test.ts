@@ -185,7 +185,7 @@ t.test('keepTtl names the upgrade step, and works right after it', async (t) => 
   const { keys } = new JobProcess('host', new ProcessClock(clock, 0), client, host);
   await clock.run(keys.set('a', 1, { ttlMs: 60_000 }));
   const keeping = () => clock.run(keys.set('a', 2, { keepTtl: true }));
-  await t.rejects(keeping(), { code: 'PROTOCOL_VERSION', message: /keepTtl.*upgrade finalize/ });
+  await t.rejects(keeping(), { code: 'PROTOCOL_VERSION', message: /keepTtl.*'loglog upgrade'/ });
   t.match(await clock.run(keys.get('a')), { value: 1 });
   await clock.run(client.changeMembers({ type: 'finalize' }));
   await keeping();
@@ -198,7 +198,7 @@ t.test('an older cluster names the upgrade step, and has keys right after it', a
   const versions = withUnreleased(3);
   const host = new HostedRecords(client, { logger: quiet, versions });
   const { keys } = new JobProcess('host', new ProcessClock(clock, 0), client, host);
-  const refusal = { code: 'PROTOCOL_VERSION', message: /loglog upgrade finalize/ };
+  const refusal = { code: 'PROTOCOL_VERSION', message: /'loglog upgrade'/ };
   await t.rejects(clock.run(keys.set('a', 1)), refusal);
   await t.rejects(clock.run(keys.get('a')), refusal);
   await clock.run(client.changeMembers({ type: 'finalize' }));

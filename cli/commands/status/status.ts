@@ -1,5 +1,5 @@
-/** The commands that make a single call: `loglog status`, `end`, `transfer`, `trim`, `cursors` and `upgrade`. */
-import { Command } from 'commander';
+/** The commands that make a single call: `loglog status`, `end`, `transfer`, `trim` and `cursors`. */
+import type { Command } from 'commander';
 import { printable } from '../../../common/printable.js';
 import { formatSize } from '../../../common/wording.js';
 import type { LogsCheck } from '../../../console/backend/checks/catalogue-checks.js';
