@@ -11,7 +11,7 @@ import {
   clusterOption,
   examples,
   jsonOption,
-  parseCount,
+  invalid,
   parseLimit,
   timeoutOption,
   withClient,
@@ -166,7 +166,7 @@ export function tailSubcommand(): Command {
     .option('--from <offset>', "an offset, 'start' or 'end' (default: start)")
     .addOption(
       new Option('-n, --last <count>', 'start this many appends before the end')
-        .argParser((text) => (text === '0' ? 0 : parseCount('--last', text, lastMax)))
+        .argParser(parseLast)
         .conflicts(['from', 'consumer']),
     )
     .option(
@@ -178,6 +178,11 @@ export function tailSubcommand(): Command {
     .action((path: string, options: TailOptions) =>
       withStreams(options, (streams) => tail(streams, path, options)),
     );
+}
+
+function parseLast(text: string): number {
+  if (/^\d+$/.test(text) && Number(text) <= lastMax) return Number(text);
+  throw invalid(`--last must be an integer from 0 to ${lastMax}, got '${text}'`);
 }
 
 export function deleteSubcommand(): Command {
