@@ -3,6 +3,7 @@
  * `bytes`, so that an operation can run in another process.
  */
 import type { Ticketed } from '../state/stream-command.js';
+import { Blockage, storeIsFull } from './blockage.js';
 import type { Gateway } from './gateway.js';
 import * as groups from './group-reads.js';
 import { Lineup } from './lineup.js';
@@ -11,7 +12,6 @@ import * as reads from './read-operations.js';
 import * as writes from './write-operations.js';
 import { internal } from '../../client/internal.js';
 import { isTransientFailure, StoreDamaged } from '../../machine/failures.js';
-import { LogLogError } from '../../proto/errors.js';
 
 const table = { ...groups, ...lookups, ...reads, ...writes };
 
@@ -44,28 +44,31 @@ const operations: {
 
 const allStreams = '';
 
-/** Operations wait while the store is being rebuilt, and a read that a rebuild has interrupted is repeated once. */
+/**
+ * Operations wait while the store is being rebuilt, or opened again after a full disk. A read that either has
+ * interrupted is repeated once.
+ */
 export function performOn(gateway: Gateway): Perform {
   const machine = gateway.parts.machine[internal];
-  const rebuilding = new Lineup();
+  const waiting = new Lineup();
+  const blockage = new Blockage(gateway, gateway.parts.clock);
   return (name, request, signal, origin) => {
     const run = (): Promise<ResultOf<typeof name>> =>
       operations[name](gateway, request, signal, origin);
-    if (gateway.isBlocked) return Promise.reject(storeIsFull());
-    if (machine.isRebuilding()) return rebuilding.after(allStreams, gateway.barrier(), run);
-    if (isWrite(name)) return rebuilding.pass(allStreams, run);
-    return run().catch((error: unknown) =>
-      machine.isRebuilding() || error instanceof StoreDamaged
-        ? gateway.barrier().then(run)
-        : Promise.reject(isTransientFailure(error) ? storeIsFull() : error),
-    );
+    const unblocked = blockage.end();
+    if (unblocked !== undefined) return waiting.after(allStreams, unblocked, run);
+    if (machine.isRebuilding()) return waiting.after(allStreams, gateway.barrier(), run);
+    if (isWrite(name)) return waiting.pass(allStreams, run);
+    return run().catch((error: unknown) => {
+      if (machine.isRebuilding() || error instanceof StoreDamaged)
+        return gateway.barrier().then(run);
+      if (!isTransientFailure(error)) throw error;
+      const repeated = Promise.resolve(blockage.end()).then(run);
+      return repeated.catch((again: unknown) =>
+        Promise.reject(isTransientFailure(again) ? storeIsFull() : again),
+      );
+    });
   };
-}
-
-/** Callers try another gateway, and live readers continue later. */
-function storeIsFull(): LogLogError {
-  const message = "the disk of this gateway's store is full; streams resume when it has space";
-  return new LogLogError('UNAVAILABLE', message);
 }
 
 export function isOperation(name: string): name is Operation {
