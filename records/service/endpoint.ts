@@ -26,7 +26,7 @@ const policy: ServicePolicy = {
   service: recordsService,
   prefersLeader: true,
   unservedMessage:
-    'no node serves keys, locks and jobs; check that a quorum is running, with LogLog 0.10.0 or later, or with --streams',
+    'no node serves keys, locks and jobs; check that a quorum is running, with LogLog 0.10.0, or with --streams and 0.5.0 or later',
 };
 
 /** The store cannot be opened, which only an operator can change. */
