@@ -23,6 +23,7 @@ const greetingMsMax = 2000;
 
 /** The command may have to finish loading the stores first. */
 const evictionMsMax = 60_000;
+const evictAgainMs = 50;
 
 /** Throws unless a command can open the directory without getting in the way of its application. */
 export async function checkOpenable(directory: string): Promise<void> {
@@ -40,12 +41,27 @@ export async function checkOpenable(directory: string): Promise<void> {
 export function contendAsCommand(given: Plan): Contender {
   const plan: Plan = { ...given, options: {}, isCommand: true };
   const thread = new WorkerThread<ToOwner, FromOwner>('command', { plan }, quiet);
-  // Ctrl-Z would suspend the command with the lock.
-  const suspend = (): void =>
-    void evictCommand(plan.directory).then(() => process.kill(process.pid, 'SIGSTOP'));
-  if (process.platform !== 'win32') process.on('SIGTSTP', suspend);
-  void thread.ended.then(() => process.off('SIGTSTP', suspend));
+  if (process.platform !== 'win32') suspendWithoutLock(plan.directory, thread.ended);
   return thread;
+}
+
+/** Ctrl-Z would suspend the command with the lock, which is free only when its thread has ended. */
+function suspendWithoutLock(directory: string, ended: Promise<unknown>): void {
+  let [isRequested, hasEnded] = [false, false];
+  // A thread that is still starting has no socket yet.
+  const evict = (): void => {
+    if (!hasEnded) void evictCommand(directory).then(() => systemClock.after(evictAgainMs, evict));
+  };
+  const request = (): void => {
+    if (!isRequested) evict();
+    isRequested = true;
+  };
+  process.on('SIGTSTP', request);
+  void ended.then(() => {
+    hasEnded = true;
+    process.off('SIGTSTP', request);
+    if (isRequested) process.kill(process.pid, 'SIGSTOP');
+  });
 }
 
 export async function isOwnedByCommand(directory: string): Promise<boolean> {
