@@ -85,8 +85,11 @@ async function complete(names: Names): Promise<RestoredContents> {
   const client = node.client();
   try {
     await client.changeMembers({ type: 'finalize' }, { timeoutMs });
-    for (const { key, isRegistered } of replicas)
-      if (key !== undefined && !isRegistered) await adopt(client, key);
+    await untilReplicasListed(client, directory);
+    for (const { key, isRegistered } of replicas) {
+      if (key !== undefined && !isRegistered)
+        await client.logs.adopt(key, { replace: true, timeoutMs });
+    }
     const cursors = await client.cursors({ timeoutMs });
     if (!cursors.some(({ name }) => name === 'machine/streams')) return { logs: replicas.length };
     const opened = await openMachines(node, {
@@ -104,16 +107,20 @@ async function complete(names: Names): Promise<RestoredContents> {
   }
 }
 
-/** A replica is listed once it has elected itself. */
-async function adopt(client: Client, key: string): Promise<void> {
+/** For a node that has just started, whose replicas are listed once they have elected themselves. */
+export async function untilReplicasListed(client: Client, directory: string): Promise<void> {
+  for (const { key, isRegistered } of await storedReplicas(systemDisk, directory))
+    if (key !== undefined && !isRegistered) await untilListed(client, key);
+}
+
+async function untilListed(client: Client, key: string): Promise<void> {
   for (const endMs = systemClock.monotonicMs() + timeoutMs; ; await pause(pollMs)) {
     // An interrupted run may have begun the adoption.
     const { logs, unregistered } = await client.logs.list({ timeoutMs });
-    if ([...logs, ...unregistered].some((replica) => replica.key === key)) break;
+    if ([...logs, ...unregistered].some((replica) => replica.key === key)) return;
     if (systemClock.monotonicMs() >= endMs)
-      throw new LogLogError('UNAVAILABLE', `the restored replica ${key} has not started`);
+      throw new LogLogError('UNAVAILABLE', `the unregistered replica ${key} has not started`);
   }
-  await client.logs.adopt(key, { replace: true, timeoutMs });
 }
 
 async function contentsOf(

@@ -3,7 +3,7 @@ import type { ZoneRisk } from '../../console/backend/checks/zone-checks.js';
 import { namedLogRisks, riskLines, withZones } from '../../console/backend/checks/zone-checks.js';
 import type { CallOptions } from '../../common/call-scope.js';
 import type { Client, ListLogsReply, LogInfo } from '../../index.js';
-import type { Move } from '../commands/logs/plan.js';
+import type { Move } from '../../common/log-plans.js';
 import { warn } from './output.js';
 
 /** If a node takes longer to answer, the zone that the others remember is used. */

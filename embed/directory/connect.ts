@@ -94,6 +94,7 @@ function checkAllowed(directory: string, error: unknown): void {
 
 export interface DirectoryClient {
   readonly client: Client;
+  readonly directory: string;
   readonly options: SharedOptions;
   /** Whether a process of a release before 0.10.0 is attached. */
   readonly hasEarlier: boolean;
@@ -152,6 +153,7 @@ export async function connectToDirectory(
     const { hasEarlier } = attachment;
     return {
       client: clientOf(attachment),
+      directory,
       options,
       hasEarlier,
       isStopped: contendAsCommand !== undefined,

@@ -20,6 +20,7 @@ import { growFromOne } from '../grow.js';
 import { factsOf } from '../link/link.js';
 import { localClientOptions, transportAs } from '../local-client.js';
 import { isUpgradePending } from '../pending-upgrade.js';
+import { replicateLogs } from '../replicate-logs.js';
 import { checkRestored } from '../restore-marker.js';
 import type { OwnerParts } from './contender.js';
 import type { HostedNode } from './hosting.js';
@@ -58,11 +59,9 @@ export async function own(given: Plan, parts: OwnerParts): Promise<void> {
     const node = hostedNode(server, others, logger);
     const scope = new Scope(systemClock, 'growing the cluster', {});
     const status = () => server.service.status({}, scope.signal);
-    const growing = growFromOne(
-      { id, status, client: () => node.client() },
-      peers,
-      logger,
-      scope.signal,
+    const growingNode = { id, status, client: () => node.client() };
+    const growing = growFromOne(growingNode, peers, logger, scope.signal).then(() =>
+      Object.keys(peers).length > 1 ? replicateLogs(growingNode, logger, scope.signal) : undefined,
     );
     try {
       if (server.peerAddress === undefined) checkAlone(plan, id, await status());

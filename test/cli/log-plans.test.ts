@@ -1,7 +1,7 @@
 import { deepStrictEqual, ok } from 'node:assert/strict';
 import t from 'tap';
-import type { Plan } from '../../cli/commands/logs/plan.js';
-import { planDrain, planRebalance } from '../../cli/commands/logs/plan.js';
+import type { Plan } from '../../common/log-plans.js';
+import { planDrain, planRebalance } from '../../common/log-plans.js';
 import type { ListLogsReply, LogHost, LogInfo } from '../../proto/logs.js';
 import { logsMax, replicasPerNodeMax } from '../../proto/logs.js';
 import { fc } from '../harness/seeds.js';

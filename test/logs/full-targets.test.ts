@@ -1,6 +1,6 @@
 /** Moves to nodes that cannot store the log. */
 import t from 'tap';
-import { planDrain } from '../../cli/commands/logs/plan.js';
+import { planDrain } from '../../common/log-plans.js';
 import { LogsCluster } from './logs-cluster.js';
 
 const entries = Array.from({ length: 30 }, () => 'x'.repeat(50_000));

@@ -1,8 +1,8 @@
 /** Properties of placement in zones. The best spread is found by trying every set of nodes. */
 import { deepStrictEqual, ok } from 'node:assert/strict';
 import t from 'tap';
-import type { Plan } from '../../cli/commands/logs/plan.js';
-import { planDrain, planRebalance } from '../../cli/commands/logs/plan.js';
+import type { Plan } from '../../common/log-plans.js';
+import { planDrain, planRebalance } from '../../common/log-plans.js';
 import { namedLogRisks } from '../../console/backend/checks/zone-checks.js';
 import type { LogHost, LogInfo } from '../../proto/logs.js';
 import { Placement } from '../../server/node/logs/placement.js';

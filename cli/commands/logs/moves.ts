@@ -10,8 +10,8 @@ import type { UnregisteredReplica } from '../../../proto/logs.js';
 import { examples, parseLogName, timeoutOption, withClient } from '../../shared/command-options.js';
 import { printResult, warn, withProgress } from '../../shared/output.js';
 import { listWithZones, warnOfPlacement, warnOfPlan } from '../../shared/zone-warnings.js';
-import type { Move, Plan } from './plan.js';
-import { planDrain, planRebalance } from './plan.js';
+import type { Move, Plan } from '../../../common/log-plans.js';
+import { planDrain, planRebalance } from '../../../common/log-plans.js';
 import type { LogsOptions } from './subcommand.js';
 import { limitOf, parseNodeIds, printPlacement, subcommand } from './subcommand.js';
 
@@ -97,7 +97,13 @@ export function adoptSubcommand(): Command {
       if ((wanted === undefined) === (options.all === undefined)) {
         throw new LogLogError('CONFIG_INVALID', 'give either a log name or --all');
       }
-      return withClient(options, (client) => adoptSelected(client, wanted, options));
+      return withClient(options, async (client, attached) => {
+        if (attached?.isStopped === true) {
+          const { untilReplicasListed } = await import('../../../embed/restored.js');
+          await untilReplicasListed(client, attached.directory);
+        }
+        await adoptSelected(client, wanted, options);
+      });
     });
 }
 

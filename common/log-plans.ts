@@ -1,11 +1,11 @@
 /**
- * Plans the moves of `loglog logs rebalance` and `drain`. Load is the number of replicas on a node. The spread
- * of each log over zones comes before the load.
+ * Plans the moves of `loglog logs rebalance` and `drain`, and those of a growing application. Load is the number of
+ * replicas on a node. The spread of each log over zones comes before the load.
  */
-import { Zones } from '../../../common/zones.js';
-import { LogLogError } from '../../../proto/errors.js';
-import type { ListLogsReply, LogHost, LogInfo } from '../../../proto/logs.js';
-import { missingBytes, replicasPerNodeMax } from '../../../proto/logs.js';
+import { Zones } from './zones.js';
+import { LogLogError } from '../proto/errors.js';
+import type { ListLogsReply, LogHost, LogInfo } from '../proto/logs.js';
+import { missingBytes, replicasPerNodeMax } from '../proto/logs.js';
 
 /** `from` equals `to` for a move that is in progress already. */
 export interface Move {
@@ -35,6 +35,13 @@ export function planRebalance(cluster: Cluster): Plan {
     .filter((id) => !layout.isReachable(id))
     .map((id) => `${id} is unreachable; start it, or drain and remove it`);
   return { moves: layout.moves, problems };
+}
+
+/** Only grows `logs`, as far as the reachable nodes allow. */
+export function planGrowth(cluster: Cluster, logs: readonly LogInfo[]): readonly Move[] {
+  const layout = new Layout(cluster, []);
+  while (logs.some((log) => grow(layout, log)));
+  return layout.moves;
 }
 
 /** Never reduces the number of replicas. Throws UNKNOWN_NODE. */
