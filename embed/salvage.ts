@@ -2,6 +2,7 @@
  * Rebuilds lost logs from the stores of their state machines: the default log as a new cluster, and a named log as an
  * unregistered replica. Each gets a new id, so a store that was not salvaged is never rebuilt from one that was.
  */
+import { join } from 'node:path';
 import { LogLogError } from '../proto/errors.js';
 import type { SeededCluster } from '../server/index.js';
 import { createSeededLog, defaultLogIdIn, whileLocked } from '../server/index.js';
@@ -63,6 +64,8 @@ async function salvageCluster(
     if (root !== undefined)
       salvaged.push(...(await salvageShards(root, shardStores, target, onWarning)));
   });
+  // With this directory, `loglog logs adopt` can run the node before its application starts.
+  if (root !== undefined) await environment.disk.makeDirectory(join(data, 'streams'));
   return salvaged;
 }
 

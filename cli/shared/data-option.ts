@@ -11,7 +11,7 @@ import { LogLogError } from '../../proto/errors.js';
  * `status` and `health` do.
  */
 const dataCommands =
-  /^(keys|jobs|locks|groups|console|backup|cat|tail|end)( |$)|^streams (list|show|append|tail|delete)$/;
+  /^(keys|jobs|locks|groups|console|backup|cat|tail|end)( |$)|^streams (list|show|append|tail|delete)$|^logs adopt$/;
 
 /** Adds it to every command that connects to a cluster, including subcommands. */
 export function addDataOption(command: Command, path = command.name()): void {
