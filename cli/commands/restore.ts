@@ -170,7 +170,6 @@ async function restoreWhole(source: string, given: Partial<RestoreCommandOptions
     counts.join(', '),
     ...archiveLines(source, restored).slice(1),
     'later changes are undone: deleted keys and sessions are back, and jobs that have finished since run again',
-    'start the application, and give future backups a new directory',
   );
 }
 

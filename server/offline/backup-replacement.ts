@@ -10,12 +10,16 @@
 import { join } from 'node:path';
 import type { Disk } from '../disk/disk.js';
 import { replaceFile } from '../disk/json-file.js';
+import { replicasDirectoryName } from '../identity/replica-label.js';
 import { loadBase } from '../log/base.js';
-import { copyFile, hasSegments, moveLog, removeLog } from '../log/log-directory.js';
+import { copyFile, hasSegments, moveLog, readWhole, removeLog } from '../log/log-directory.js';
 
 const replacementName = 'replacement';
 
-/** An empty file in the replacement. The old backup is then set aside instead of being removed. */
+/**
+ * With this file in the replacement, the old backup is set aside instead of being removed. It is empty if the replacement
+ * continues the history, and otherwise has the name from `historyName`.
+ */
 const keepName = 'keep-previous';
 
 /** Where a new backup is written before `commitReplacement`. */
@@ -28,6 +32,14 @@ export function keptIn(directory: string, firstOffset: number): string {
   return join(directory, `before-${String(firstOffset).padStart(16, '0')}`);
 }
 
+/** The subdirectory for the backup of a history that a restore or a recovery has ended. `incarnation` identifies that event. */
+export function historyName(incarnation: number): string {
+  return `previous-${incarnation}`;
+}
+
+/** What becomes of the old backup. That of another history keeps its named logs, so that it can be restored whole. */
+export type Retirement = 'remove' | 'keep' | { readonly history: string };
+
 /** The directory itself, unless a replacement was interrupted. */
 export async function currentBackup(disk: Disk, directory: string): Promise<string> {
   const replacement = join(directory, replacementName);
@@ -39,10 +51,13 @@ export async function currentBackup(disk: Disk, directory: string): Promise<stri
 export async function commitReplacement(
   disk: Disk,
   directory: string,
-  keepsPrevious: boolean,
+  retirement: Retirement,
 ): Promise<void> {
   const staging = stagingIn(directory);
-  if (keepsPrevious) await replaceFile(disk, staging, keepName, []);
+  if (retirement !== 'remove') {
+    const content = retirement === 'keep' ? [] : [Buffer.from(retirement.history)];
+    await replaceFile(disk, staging, keepName, content);
+  }
   await disk.rename(staging, join(directory, replacementName));
   await settleReplacement(disk, directory);
 }
@@ -63,10 +78,25 @@ export async function settleReplacement(disk: Disk, directory: string): Promise<
 async function retire(disk: Disk, directory: string, replacement: string): Promise<void> {
   const isKept = (await disk.list(replacement)).includes(keepName);
   if (isKept && (await hasSegments(disk, directory))) {
-    const kept = keptIn(directory, (await loadBase(disk, replacement))?.endOffset ?? 0);
+    const history = (await readWhole(disk, join(replacement, keepName))).toString();
+    const isOtherHistory = /^previous-\d+$/.test(history);
+    const kept = isOtherHistory
+      ? join(directory, history)
+      : keptIn(directory, (await loadBase(disk, replacement))?.endOffset ?? 0);
     await disk.makeDirectory(kept);
+    if (isOtherHistory) await moveNamedLogs(disk, directory, kept);
     await copyFile(disk, directory, kept, 'backup');
     await moveLog(disk, directory, kept);
   }
   await removeLog(disk, directory);
+}
+
+/** After an interruption, `from` may have new backups of named logs, which stay. */
+async function moveNamedLogs(disk: Disk, from: string, to: string): Promise<void> {
+  const has = async (directory: string): Promise<boolean> =>
+    (await disk.list(directory)).includes(replicasDirectoryName);
+  if (!(await has(from)) || (await has(to))) return;
+  await disk.rename(join(from, replicasDirectoryName), join(to, replicasDirectoryName));
+  await disk.syncDirectory(to);
+  await disk.syncDirectory(from);
 }

@@ -1,8 +1,9 @@
 /**
  * Brings a backup up to date with a running log. Normally that appends what is new. A log that reclaims space leaves
- * the backup behind, or fills it with superseded entries; a new copy of the log then replaces it.
+ * the backup behind, or fills it with superseded entries; a new copy of the log then replaces it. So it does after a
+ * restore or a recovery, and the old backup is then kept.
  */
-import { isDeepStrictEqual } from 'node:util';
+import { join } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
 import type { ReclaimedRange } from '../../proto/space.js';
 import { coversGap } from '../../proto/space.js';
@@ -12,14 +13,11 @@ import { decodeBase } from '../log/base.js';
 import type { LogState } from '../log/log-state.js';
 import type { Coverage } from '../log/machine-coverage.js';
 import { coverageOf } from '../log/machine-coverage.js';
-import { membershipAtToJson } from '../log/membership-body.js';
 import { isTooLate } from '../log/trim.js';
-import { findMember } from '../raft/membership.js';
-import type { Membership } from '../raft/types.js';
-import { firstIncarnation } from '../raft/types.js';
 import type { CopiedLog } from './backup.js';
 import { LogCopy, lockBackup, overtaken } from './backup.js';
-import { commitReplacement, keptIn, stagingIn } from './backup-replacement.js';
+import { continues, isMismatch, newLineageIn, otherHistory } from './backup-history.js';
+import { commitReplacement, historyName, keptIn, stagingIn } from './backup-replacement.js';
 import type { OfflineEnvironment } from './offline-log.js';
 
 /** A node delays reclaiming for a reader, so an attempt is rarely overtaken after its first page. */
@@ -45,7 +43,7 @@ export interface BackupUpdate {
   readonly kept?: string;
 }
 
-/** Throws as `LogCopy.openBackup`, and DATA_CORRUPT if the log has another history than the backup. */
+/** Throws as `LogCopy.openBackup`, and DATA_CORRUPT if the log has another history than the backup, but no new lineage. */
 export async function updateBackup(
   environment: OfflineEnvironment,
   directory: string,
@@ -70,6 +68,14 @@ export async function updateBackup(
   }
 }
 
+/** Why a backup must be replaced instead of extended. */
+interface Obstacle {
+  readonly obstacle: 'reclaiming' | 'history';
+  /** Whether the backup has entries of the application that the log has lost. */
+  readonly hasOwnEntries?: boolean;
+  readonly cause?: unknown;
+}
+
 /** A locked directory. */
 class Backup {
   readonly #environment: OfflineEnvironment;
@@ -84,42 +90,49 @@ class Backup {
 
   /** Returns undefined if a trim has overtaken the attempt. */
   async update(source: BackupSource): Promise<BackupUpdate | undefined> {
-    const { firstOffset, reclaimed } = source;
     const copy = await LogCopy.openAsIs(this.#environment, this.#directory, source);
-    let keepsPrevious: boolean;
+    let outcome: BackupUpdate | Obstacle | undefined;
     try {
-      const from = (this.#from ??= copy.endOffset);
-      if (copy.endOffset > source.end) throw endsEarlier(copy.endOffset, source.end);
-      // A first copy in place can be resumed. That of a reclaimed log would lack its snapshots until it is complete.
-      if (copy.endOffset === 0 && reclaimed === undefined) await copy.begin();
-      if (copy.endOffset >= firstOffset) {
-        if (!(await unlessOvertaken(source.copyTo(copy)))) return undefined;
-        if (!isMostlyReclaimed(copy, source))
-          return {
-            from,
-            end: copy.endOffset,
-            state: copy.state,
-            coverage: coverageOf(copy.state, copy.firstOffset),
-          };
-      } else if (!isEmpty(copy)) {
-        checkHistory(copy.state, decodeBase(source.base, 'the base of the log'));
-        if (!coversGap(reclaimed, copy.endOffset, firstOffset))
-          throw overtaken(copy.endOffset, firstOffset);
-      }
-      keepsPrevious = await hasApplicationEntry(copy, reclaimed?.from ?? firstOffset);
+      outcome = await this.#extend(copy, source);
+    } catch (error) {
+      if (isEmpty(copy) || !isMismatch(error)) throw error;
+      outcome = { obstacle: 'history', cause: error };
     } finally {
       await copy.close();
     }
-    return this.#replace(source, isEmpty(copy) ? undefined : copy.state, keepsPrevious);
+    if (outcome === undefined || !('obstacle' in outcome)) return outcome;
+    return this.#replace(source, isEmpty(copy) ? undefined : copy.state, outcome);
+  }
+
+  async #extend(copy: LogCopy, source: BackupSource): Promise<BackupUpdate | Obstacle | undefined> {
+    const { firstOffset, reclaimed } = source;
+    const from = (this.#from ??= copy.endOffset);
+    if (copy.endOffset > source.end) return { obstacle: 'history' };
+    // A first copy in place can be resumed. That of a reclaimed log would lack its snapshots until it is complete.
+    if (copy.endOffset === 0 && reclaimed === undefined) await copy.begin();
+    if (copy.endOffset >= firstOffset) {
+      if (!(await unlessOvertaken(source.copyTo(copy)))) return undefined;
+      const { endOffset: end, state } = copy;
+      if (!isMostlyReclaimed(copy, source))
+        return { from, end, state, coverage: coverageOf(state, copy.firstOffset) };
+    } else if (!isEmpty(copy)) {
+      if (!continues(copy.state, decodeBase(source.base, 'the base of the log')))
+        return { obstacle: 'history' };
+      if (!coversGap(reclaimed, copy.endOffset, firstOffset))
+        throw overtaken(copy.endOffset, firstOffset);
+    }
+    const hasOwnEntries = await hasApplicationEntry(copy, reclaimed?.from ?? firstOffset);
+    return { obstacle: 'reclaiming', hasOwnEntries };
   }
 
   async #replace(
     source: BackupSource,
     previous: LogState | undefined,
-    hasOwnEntries: boolean,
+    reason: Obstacle,
   ): Promise<BackupUpdate | undefined> {
     const { disk } = this.#environment;
-    const staging = stagingIn(this.#directory);
+    const directory = this.#directory;
+    const staging = stagingIn(directory);
     try {
       await disk.makeDirectory(staging);
       await saveManifest(disk, staging, source);
@@ -130,15 +143,32 @@ class Backup {
         await copy.close();
       }
       const { state, firstOffset: from, endOffset: end } = copy;
-      if (previous !== undefined) checkHistory(previous, state);
-      const coverage = coverageOf(state, from);
+      const update = { from, end, state, coverage: coverageOf(state, from) };
+      if (
+        previous !== undefined &&
+        (reason.obstacle === 'history' || !continues(previous, state))
+      ) {
+        const history = await this.#historyName(previous, state, reason);
+        await commitReplacement(disk, directory, { history });
+        return { ...update, kept: join(directory, history) };
+      }
       const keeps =
-        previous !== undefined && (hasOwnEntries || coverage.missingMachines.length > 0);
-      await commitReplacement(disk, this.#directory, keeps);
-      return { from, end, state, coverage, ...(keeps && { kept: keptIn(this.#directory, from) }) };
+        previous !== undefined &&
+        (reason.hasOwnEntries === true || update.coverage.missingMachines.length > 0);
+      await commitReplacement(disk, directory, keeps ? 'keep' : 'remove');
+      return { ...update, ...(keeps && { kept: keptIn(directory, from) }) };
     } finally {
       await disk.removeTree(staging);
     }
+  }
+
+  /** Each lineage displaces a backup only once, so two restored copies of a cluster cannot take turns in one directory. */
+  async #historyName(previous: LogState, state: LogState, { cause }: Obstacle): Promise<string> {
+    const incarnation = newLineageIn(state, previous);
+    const name = incarnation === undefined ? undefined : historyName(incarnation);
+    if (name === undefined || (await this.#environment.disk.list(this.#directory)).includes(name))
+      throw otherHistory(previous, cause);
+    return name;
   }
 }
 
@@ -172,42 +202,4 @@ async function hasApplicationEntry({ store }: LogCopy, before: number): Promise<
     offset = next;
   }
   return false;
-}
-
-/**
- * The hash chain cannot be followed across a gap. But the state lists every membership since the cluster began, and a
- * restore or a recovery adds one with a random incarnation.
- */
-function checkHistory(backup: LogState, later: LogState): void {
-  const { endOffset, lastTerm } = backup;
-  const shared = later.memberships.filter(({ offset }) => offset < endOffset);
-  const term = later.terms.findLast(({ startOffset }) => startOffset < endOffset)?.term;
-  const isSame =
-    isDeepStrictEqual(shared.map(membershipAtToJson), backup.memberships.map(membershipAtToJson)) &&
-    (term === undefined ? (later.terms[0]?.term ?? 0) > lastTerm : term === lastTerm) &&
-    !later.memberships.some(
-      (each, i) => i >= shared.length && beginsLineage(each, later.memberships[i - 1]),
-    );
-  if (isSame) return;
-  throw new LogLogError(
-    'DATA_CORRUPT',
-    `the log does not continue the backup, which ends at offset ${endOffset}: the cluster was recovered or ` +
-      'restored after it was taken; start a new backup in an empty directory',
-  );
-}
-
-/** No other change leaves a single member that was not one before. */
-function beginsLineage({ members }: Membership, previous: Membership | undefined): boolean {
-  const [only] = members;
-  if (only === undefined || members.length > 1) return false;
-  const known = previous ? findMember(previous, only.id)?.incarnation : firstIncarnation;
-  return only.incarnation !== known;
-}
-
-function endsEarlier(backupEnd: number, end: number): LogLogError {
-  return new LogLogError(
-    'DATA_CORRUPT',
-    `the backup ends at offset ${backupEnd}, but the log ends at ${end}: the cluster was recovered or restored ` +
-      'after it was taken; start a new backup in an empty directory',
-  );
 }

@@ -275,11 +275,7 @@ function wholeBytes(bytes: Buffer): number {
 function verified(bytes: Buffer, offset: number, endChain: Chain): Batch[] {
   const batches: Batch[] = [];
   const corrupt = (at: number, reason: string) =>
-    new LogLogError(
-      'DATA_CORRUPT',
-      `cannot copy the log from offset ${offset + at} on: ${reason}; if the cluster was recovered ` +
-        'or restored since the last backup, begin another one in an empty directory',
-    );
+    new LogLogError('DATA_CORRUPT', `cannot copy the log from offset ${offset + at} on: ${reason}`);
   let chain = endChain;
   for (let at = 0; at < bytes.length;) {
     const decoded = decodeBatch(bytes, at);

@@ -153,20 +153,35 @@ for (const hasOwnEntry of sized([true], [false, true])) {
   });
 }
 
-t.test('a backup is not replaced with another history', async (t) => {
+t.test('after a restore or a recovery, the backup of the earlier history is kept', async (t) => {
   const { site, disk } = await leftBehind();
-  const refused = { code: 'DATA_CORRUPT', message: /recovered or restored/ };
-  const fork = await restored(site, disk);
-  await moveOn(fork);
-  await t.rejects(save(fork, disk), refused, 'restored at its end');
+  const refused = { code: 'DATA_CORRUPT', message: /does not continue the backup/ };
+  const contentsIn = async (source: MemoryDisk, from?: string) =>
+    (await restored(site, source, from)).contents();
+  const [fork, rival] = [await restored(site, disk), await restored(site, disk)];
+  await fork.run(fork.create('forked', 'three'));
+  for (const each of [fork, rival]) await moveOn(each);
+  const { kept } = await save(fork, disk);
+  t.match(kept, /^\/backup\/previous-\d+$/, 'restored at its end');
+  t.same(await contentsIn(disk), { old: 'one', forked: 'three' });
+  t.same(await contentsIn(disk, kept), { old: 'one' });
+  t.equal((await save(fork, disk)).kept, undefined);
+  await t.rejects(save(site, disk), refused, 'the original cluster');
+  t.ok((await save(rival, disk)).kept);
+  await t.rejects(save(fork, disk), refused, 'two restored copies do not take turns');
+  t.same(await contentsIn(disk), { old: 'one' });
 
-  const [later, ofFork] = [new MemoryDisk(), new MemoryDisk()];
+  const later = new MemoryDisk();
   await save(site, later);
-  await save(fork, ofFork);
-  for (const each of [site, fork]) await moveOn(each);
-  await t.rejects(save(fork, later), refused, 'restored before its end');
-  await t.rejects(save(site, ofFork), refused, 'the original cluster');
+  const ofOriginal = (await save(fork, later)).kept;
+  t.same(
+    await contentsIn(later, ofOriginal),
+    { old: 'one', new: 'two' },
+    'restored before its end',
+  );
 
+  const last = new MemoryDisk();
+  await save(site, last);
   const { clock, random, nodes } = site.cluster;
   site.killGateway();
   await site.cluster.close();
@@ -175,8 +190,43 @@ t.test('a backup is not replaced with another history', async (t) => {
   const recovered = await Site.from(survivor, site);
   await moveOn(recovered);
   t.ok((await recovered.localBytes()) < 200_000, 'the recovered cluster reclaims');
-  await t.rejects(save(recovered, later), refused, 'recovered');
-  t.same(await (await restored(recovered, later)).contents(), { old: 'one', new: 'two' });
+  t.ok((await save(recovered, last)).kept, 'recovered');
+  t.same(await contentsIn(last), { old: 'one', new: 'two' });
+});
+
+t.test('a crash loses neither history while one displaces the other', async (t) => {
+  const site = await Site.start({ node: { keepHistory: true } });
+  const [early, original] = [new MemoryDisk(), new MemoryDisk()];
+  await save(site, early);
+  await site.run(site.create('lost', 'one'));
+  const { end: oldEnd } = await save(site, original);
+  await site.run(backUp(site.admin, `${backup}/logs/named`, 10_000, original));
+  // The new history is longer, so the old end lies inside one of its batches.
+  const fork = await restored(site, early);
+  await fork.run(fork.create('forked', 'two'.repeat(2000)));
+  const endIn = async (disk: MemoryDisk, path: string): Promise<number> => {
+    const { problems, endOffset } = await verifyDirectory(disk, path);
+    assert.deepEqual(problems, []);
+    return endOffset;
+  };
+  const seen = new Set<boolean>();
+  for (let nth = 1, isCut = true; isCut; nth += sized(2, 1)) {
+    const cut = new MemoryDisk();
+    cut.restore(original.snapshot());
+    cut.cutPowerAt(nth);
+    await fork.run(Promise.race([backUp(fork.admin, backup, 10_000, cut), cut.powerCut]));
+    isCut = cut.operations >= nth;
+    for (const disk of [cut.crash(nth), cut.kill()]) {
+      seen.add((await endIn(disk, backup)) === oldEnd);
+      const { end } = await save(fork, disk);
+      const names = (await disk.list(backup)).filter((name) => /^(previous|logs|repl)/.test(name));
+      assert.equal(names.length, 1, names.join());
+      const kept = `${backup}/${names[0]}`;
+      const ends = [backup, kept, `${kept}/logs/named`].map((path) => endIn(disk, path));
+      assert.deepEqual(await Promise.all(ends), [end, oldEnd, oldEnd]);
+    }
+  }
+  t.same([...seen], [true, false]);
 });
 
 t.test('a slow backup of a busy cluster has a complete snapshot', async (t) => {
