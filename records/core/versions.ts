@@ -4,12 +4,12 @@
  * that the version does not have. test/vectors/jobs pins each version.
  *
  * To change `apply`, add a version here, with a peer protocol version that no earlier release supports, and make the
- * change depend on `Transaction.version`. `loglog upgrade finalize` then enables it. A replica that does not support the
+ * change depend on `Transaction.version`. `loglog upgrade` then enables it. A replica that does not support the
  * version stops with FORMAT_UNKNOWN where the log raises it, before any command that it would misunderstand.
  */
 import type { MachineVersion } from '../../host/versions.js';
 
-/** docs/reference/format.md lists what they change. */
+/** docs/internals/format.md lists what they change. */
 export const secondVersion = 2;
 export const thirdVersion = 3;
 export const fourthVersion = 4;

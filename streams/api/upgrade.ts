@@ -38,7 +38,7 @@ export async function checkUpgraded(
   required: number = groupsVersion,
 ): Promise<void> {
   if ((await currentVersion(service, path)) >= required) return;
-  const message = `${feature} requires upgraded streams; after upgrading every node and application, run 'loglog streams upgrade' or call streams.upgrade()`;
+  const message = `${feature} requires upgraded streams; after upgrading every node and application, run 'loglog upgrade' or call streams.upgrade()`;
   throw new LogLogError('PROTOCOL_VERSION', message);
 }
 

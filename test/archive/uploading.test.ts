@@ -109,7 +109,7 @@ t.test('an existing, trimmed log is archived after the upgrade is finalized', as
   await saveIdentity(disk, directory, upgraded);
   await site.restart(evicting);
   await site.append(15);
-  t.match(await site.status(), { localOffset: firstOffset, problem: /loglog upgrade finalize/ });
+  t.match(await site.status(), { localOffset: firstOffset, problem: /loglog upgrade/ });
   await site.run(site.client.changeMembers({ type: 'finalize' }));
   await site.pass(12_000);
   t.match(await site.status(), { firstOffset, lagBytes: 0 });

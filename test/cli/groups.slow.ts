@@ -121,8 +121,8 @@ t.test('streams that are not upgraded name the command that upgrades them', asyn
   const old = new Shell([cluster.node('n1').address]);
   for (const args of [['list'], ['delete', 'billing', '--yes']])
     t.match(await old.run(['groups', ...args]), {
-      stderr: /PROTOCOL_VERSION .*'loglog streams upgrade'/,
+      stderr: /PROTOCOL_VERSION .*'loglog upgrade'/,
     });
-  await old.lines('streams', 'upgrade');
+  await old.lines('upgrade', '--yes');
   t.same(await old.lines('groups', 'list', '--json'), []);
 });

@@ -269,7 +269,7 @@ t.test('a cluster of 0.1.0 is upgraded to an archive, which its clients can read
 
   flags.push('--archive', url, '--archive-interval', '1s', '--retain-bytes', '128KiB');
   for (const id of cluster.ids) await switchNode(cluster, client, id, current);
-  await untilArchive(client, ({ problem = '' }) => problem.includes('loglog upgrade finalize'));
+  await untilArchive(client, ({ problem = '' }) => problem.includes('loglog upgrade'));
   await loglog(current, 'upgrade', 'finalize', '--cluster', cluster.addresses.join());
   await untilArchive(client, ({ archivedOffset = 0 }) => archivedOffset > end);
   await older.request('POST', 'chat', ['after']);

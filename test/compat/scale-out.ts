@@ -62,8 +62,8 @@ export async function scaleOut(t: Test, previous: Release) {
   await using client = await connect(seeds, patient);
   const checks = [keepWriting(oldClient)];
   for (const id of founders) await kill(id);
-  await t.rejects(client.logs.create('early', patient), /loglog upgrade finalize/);
-  await eventually(() => cli('upgrade', 'finalize'));
+  await t.rejects(client.logs.create('early', patient), /loglog upgrade/);
+  await eventually(() => cli('upgrade', '--yes'));
   for (let index = 0; index < 12; index += 1) {
     const { name } = await client.logs.create(`log-${index}`, patient);
     checks.push(keepWriting(client.log(name)));

@@ -62,7 +62,7 @@ export async function upgradesStreams(t: Test, previous: Release): Promise<void>
     await t.rejects(upgrade(), new RegExp(`node ${id} runs LogLog 0.2.0; upgrade it first`));
     await t.rejects(
       stateless.consume('g', { prefix: '' }, () => {}),
-      /loglog streams upgrade/,
+      /loglog upgrade/,
     );
     await write(oldReplica, oldStateless, replica, stateless);
     await switchNode(cluster, admin, id, current);

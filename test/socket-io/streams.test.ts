@@ -68,7 +68,7 @@ t.test(
     const streams = await open();
     await t.rejects(createAdapter({ streams }), {
       code: 'PROTOCOL_VERSION',
-      message: /Socket.IO adapter .* 'loglog streams upgrade'/,
+      message: /Socket.IO adapter .* 'loglog upgrade'/,
     });
     await streams.upgrade();
     await createAdapter({ streams });

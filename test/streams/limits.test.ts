@@ -202,7 +202,7 @@ t.test(
     await streams.consume('g', { prefix: 'a' }, () => {});
     await t.rejects(streams.create('b', { maxBytes: 1 }), {
       code: 'PROTOCOL_VERSION',
-      message: /loglog streams upgrade/,
+      message: /loglog upgrade/,
     });
     const init = { method: 'PUT', headers: { 'Stream-Max-Age': '1' } };
     t.equal((await request(streams, 'b', init)).status, 409);

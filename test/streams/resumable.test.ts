@@ -101,7 +101,7 @@ t.test(
   simulated(async (t, { open, admin }) => {
     await createAsFirstRelease(admin, 'a');
     const streams = await open();
-    await t.rejects(streams.create('b', { leaseMs: 1000 }), /run 'loglog streams upgrade'/);
+    await t.rejects(streams.create('b', { leaseMs: 1000 }), /run 'loglog upgrade'/);
     t.equal(await codeOf(streams.pipe('a', [], { leaseMs: 1000 })), 'PROTOCOL_VERSION');
   }),
 );

@@ -86,7 +86,7 @@ export class Controller {
   async #finalize(change: LogChange, signal: AbortSignal): Promise<void> {
     const { identity, service } = this.#parts.defaultLog;
     if (!beganWith(identity, logsVersion)) {
-      const reason = `named logs require peer protocol ${logsVersion}; run 'loglog upgrade finalize'`;
+      const reason = `named logs require peer protocol ${logsVersion}; run 'loglog upgrade'`;
       throw new LogLogError('CHANGE_REJECTED', reason);
     }
     // An invalid request must change nothing.

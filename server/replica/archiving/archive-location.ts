@@ -40,7 +40,7 @@ async function isFinalized({ driver, isNewCluster }: LeaderContext): Promise<boo
   if (driver.membership.version >= archiveVersion) return true;
   const requirement = `archiving requires peer protocol ${archiveVersion}`;
   if (!isNewCluster) {
-    throw new LogLogError('CONFIG_INVALID', `${requirement}; run 'loglog upgrade finalize'`);
+    throw new LogLogError('CONFIG_INVALID', `${requirement}; run 'loglog upgrade'`);
   }
   const state = await driver.changeMembers({ type: 'finalize', version: archiveVersion });
   if ('reason' in state) throw new LogLogError('UNAVAILABLE', `${requirement}: ${state.reason}`);
