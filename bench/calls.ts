@@ -52,7 +52,7 @@ const largeBytes = 16 * 1024;
 const command = new Command(script)
   .description('measures awaited, keyed and stream appends against simpler calls')
   .addOption(number('--rounds <count>', 'turns of each call', countRange, 9))
-  .option('--no-report', 'do not write docs/BENCHMARKS.md')
+  .option('--no-report', 'do not write bench/RESULTS.md')
   .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 
 async function syncedWrite(path: string, defer: Defer): Promise<Row['call']> {

@@ -43,7 +43,7 @@ export interface BarGroup {
   readonly bars: readonly Bar[];
 }
 
-export function chartOf(workloads: readonly WorkloadResult[]): string {
+export function chartOf(workloads: readonly Pick<WorkloadResult, 'name' | 'ratios'>[]): string {
   const groups = workloads
     .filter((workload) => barsOf(workload).length > 0)
     .map((workload) => ({ title: titleOf(workload.name), bars: barsOf(workload) }));
@@ -93,7 +93,7 @@ export function drawChart(heading: string, caption: string, groups: readonly Bar
   ].join('\n');
 }
 
-function barsOf({ name, ratios }: WorkloadResult): Bar[] {
+function barsOf({ name, ratios }: Pick<WorkloadResult, 'name' | 'ratios'>): Bar[] {
   return peers.flatMap((peer) => {
     const paired = ratios[peer];
     if (paired === undefined) return [];

@@ -19,6 +19,7 @@ export interface Measured {
 
 export const contenderNames = [
   'loglog',
+  'control',
   'etcd',
   'jetstream',
   'jetstreamSynced',

@@ -1,4 +1,4 @@
-/** Measures several systems at the same workloads, and publishes the results. */
+/** Measures several systems at the same workloads, and prints the results. */
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import type { Command } from 'commander';
@@ -8,7 +8,7 @@ import type { Contender, ContenderName } from './contender.js';
 import { checkDisk, idleMachine } from './machine.js';
 import { ratioText } from './ratio.js';
 import type { SavedResults } from './report.js';
-import { doubtsAbout, markdownOf, writeReport } from './report.js';
+import { doubtsAbout, markdownOf } from './report.js';
 import { summarize } from './results.js';
 import type { Sample } from './run.js';
 import { run } from './run.js';
@@ -27,7 +27,6 @@ export interface ContestFlags {
   readonly only?: readonly string[];
   readonly peers?: readonly ContenderName[];
   readonly json?: string;
-  readonly report: boolean;
   readonly directory: string;
 }
 
@@ -44,7 +43,6 @@ export function addContestOptions(command: Command): Command {
       ),
     )
     .option('--json <file>', 'write the results to this file')
-    .option('--no-report', 'do not update docs/BENCHMARKS.md; only complete runs do')
     .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 }
 
@@ -82,11 +80,9 @@ export async function runContest(
   return { script, context, ...summarize(workloads, samples) };
 }
 
-export async function publish(results: SavedResults, flags: ContestFlags): Promise<void> {
-  const report = markdownOf(results);
-  process.stdout.write(report);
+export function printResults(results: SavedResults, flags: ContestFlags): void {
+  process.stdout.write(markdownOf(results));
   if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(results)}\n`);
-  if (isWhole(flags)) await writeReport(results.script, report);
   for (const doubt of doubtsAbout(results)) tell(`in doubt: ${doubt}`);
 }
 
@@ -109,13 +105,6 @@ async function findInstalled(contenders: readonly Contender[]): Promise<{
   }
   if (present.length === 0) throw new Error('none of the chosen systems is installed');
   return { present, missing };
-}
-
-/** Only a complete run may update docs/BENCHMARKS.md. */
-function isWhole(flags: ContestFlags): boolean {
-  const isLong =
-    flags.quick !== true && (flags.seconds ?? seconds) >= seconds && flags.rounds >= roundsDefault;
-  return flags.report && isLong && flags.only === undefined && flags.peers === undefined;
 }
 
 function lineOf(workload: Workload, samples: readonly Sample[]): string {

@@ -3,7 +3,7 @@ import { Command } from 'commander';
 import { names, runProgram } from './command.js';
 import type { Contender } from './contender.js';
 import type { ContestFlags } from './contest.js';
-import { addContestOptions, publish, runContest } from './contest.js';
+import { addContestOptions, printResults, runContest } from './contest.js';
 import { loglog } from './loglog.js';
 import { etcd } from './peers/etcd.js';
 import { jetstream, jetstreamSynced } from './peers/jetstream.js';
@@ -23,7 +23,7 @@ const command = addContestOptions(new Command(script))
 
 async function main(flags: ContestFlags, signal: AbortSignal): Promise<void> {
   const chosen = workloads.filter(({ name }) => flags.only?.includes(name) ?? true);
-  await publish(await runContest(script, contenders, chosen, flags, signal), flags);
+  printResults(await runContest(script, contenders, chosen, flags, signal), flags);
 }
 
 await runProgram(command, main);

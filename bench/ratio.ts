@@ -1,8 +1,9 @@
-/** The median of paired ratios. Its interval assumes no distribution, because one disturbed turn can be far off. */
+/** Ratios of paired turns. Within a run they are medians, because one disturbed turn can be far off. */
+import { intervalOf } from './compare/interval.js';
 
 export interface Ratio {
   readonly median: number;
-  /** The 95 % confidence interval of the median. With fewer than six pairs, it is their range. */
+  /** The 95 % confidence interval. For a run of fewer than six pairs, it is their range. */
   readonly min: number;
   readonly max: number;
 }
@@ -32,6 +33,15 @@ export function medianRatio(ratios: readonly number[]): Ratio {
     min: Number(sorted[outside]),
     max: Number(sorted.at(-1 - outside)),
   };
+}
+
+/**
+ * The geometric mean of the ratios of several runs. Turns of the same processes are not independent: they share compiled
+ * code, heaps and disk blocks. Only this interval includes the variation between processes. Undefined for one run.
+ */
+export function ratioOverRuns(ratios: readonly number[]): Ratio | undefined {
+  const interval = intervalOf(ratios);
+  return interval && { median: interval.mean, min: interval.min, max: interval.max };
 }
 
 /** The sign test: how many of the smallest values, and of the largest, lie outside the interval. */

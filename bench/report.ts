@@ -1,4 +1,4 @@
-/** The results for people to read: Markdown, as it stands in docs/BENCHMARKS.md. */
+/** Formats results as Markdown, and writes them into the published pages. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
@@ -11,6 +11,7 @@ import { isLatency } from './workloads.js';
 
 export const titles: Record<ContenderName, string> = {
   loglog: 'LogLog',
+  control: 'LogLog again',
   etcd: 'etcd',
   jetstream: 'JetStream',
   jetstreamSynced: 'JetStream, synced',
@@ -21,6 +22,7 @@ export const titles: Record<ContenderName, string> = {
 
 const acknowledgedAfter: Record<ContenderName, string> = {
   loglog: 'a quorum has synced',
+  control: 'a quorum has synced',
   etcd: 'a quorum has synced',
   jetstream: 'a quorum has **received** it (synced every 2 minutes)',
   jetstreamSynced: 'a quorum has synced',
@@ -49,9 +51,9 @@ export interface ReportContext {
   readonly coldSeconds: number;
 }
 
-/** What `--json` writes and `bench:report` reads. */
+/** What `--json` writes. */
 export interface SavedResults extends Summary {
-  /** The npm script, which also names the section of docs/BENCHMARKS.md. */
+  /** The npm script. */
   readonly script: string;
   readonly context: ReportContext;
   /** Markdown for measurements that have no competitor. */
@@ -95,12 +97,13 @@ export function doubtsAbout({ workloads }: Summary): string[] {
   );
 }
 
-/**
- * Puts the report of a command between its marks in docs/BENCHMARKS.md; what is written around
- * them stays. Without the file, or the marks, it makes or extends it.
- */
-export async function writeReport(script: string, report: string): Promise<void> {
-  const path = join(repositoryRoot, 'docs', 'BENCHMARKS.md');
+/** Replaces the text between the marks of a script in a page, or appends it there. */
+export async function writeReport(
+  script: string,
+  report: string,
+  page = 'bench/RESULTS.md',
+): Promise<void> {
+  const path = join(repositoryRoot, page);
   const begin = `<!-- Written by \`npm run ${script}\`: -->`;
   const end = `<!-- Up to here: ${script}. -->`;
   const old = existsSync(path) ? readFileSync(path, 'utf8') : '# Benchmarks\n';

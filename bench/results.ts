@@ -79,11 +79,16 @@ function rateOf({ measured }: Sample): number {
   return measured.entries / measured.seconds;
 }
 
-function ratiosOf({ kind }: Workload, samplesOf: (name: ContenderName) => Sample[]): Ratios {
+/** Entries per second, or the median latency of a tail workload. */
+export function figureOfTurn({ kind }: Workload, sample: Sample): number {
+  return kind === 'tail' ? Number(sample.measured.latencyMs?.p50) : rateOf(sample);
+}
+
+function ratiosOf(workload: Workload, samplesOf: (name: ContenderName) => Sample[]): Ratios {
   const figuresOf = (name: ContenderName): number[] =>
     samplesOf(name)
       .filter(({ isCold }) => !isCold)
-      .map((sample) => (kind === 'tail' ? Number(sample.measured.latencyMs?.p50) : rateOf(sample)));
+      .map((sample) => figureOfTurn(workload, sample));
   const ratios = contenderNames.flatMap((name) => {
     const ratio = name === 'loglog' ? undefined : pairedRatio(figuresOf('loglog'), figuresOf(name));
     return ratio === undefined ? [] : [[name, ratio] as const];

@@ -14,6 +14,9 @@ import type { Workload } from './workloads.js';
 /** For any one step, such as filling a log to read. */
 const stepMsMax = 300_000;
 
+/** Servers that are compiled ahead of time take part only in the end of the warm-up. */
+const nativeWarmUpSeconds = 1;
+
 export interface Sample {
   readonly workload: string;
   readonly contender: ContenderName;
@@ -85,7 +88,9 @@ async function runWorkload(
     }
     // In turns, because V8 discards the optimized code of a process that idles while the others warm up.
     for (let second = coldSeconds; second < warmUpSeconds; second++)
-      for (const [name, load] of loads) await step(name, load.turn(1));
+      for (const [name, load] of loads)
+        if (runsOnNode(name) || second >= warmUpSeconds - nativeWarmUpSeconds)
+          await step(name, load.turn(1));
     for (let round = 0; round < rounds; round++)
       for (const [name, load] of rotated(loads, round))
         samples.push(await turn(name, load, turnSeconds));
@@ -94,6 +99,10 @@ async function runWorkload(
   } finally {
     await Promise.all(clusters.map((cluster) => cluster.stop()));
   }
+}
+
+function runsOnNode(name: ContenderName): boolean {
+  return name === 'loglog' || name === 'control' || name === 'external';
 }
 
 export interface Schedule {

@@ -1,4 +1,4 @@
-/** What is measured. The names are those of docs/BENCHMARKS.md. */
+/** The workloads of the comparisons with other logs. */
 
 interface Named {
   readonly name: string;
@@ -53,6 +53,10 @@ export const streamWorkloads: readonly Workload[] = [
   { name: 'http-sse', kind: 'tail', entryBytes: 100 },
   { name: 'http-sse-1000', kind: 'tail', entryBytes: 100, readers: 1000 },
 ];
+
+export function isWorkload(name: string): boolean {
+  return [...workloads, ...streamWorkloads].some((one) => one.name === name);
+}
 
 /** Whether the figure of a workload is its median latency rather than its throughput. */
 export function isLatency(name: string): boolean {

@@ -41,7 +41,7 @@ const command = new Command(script)
   .addOption(names('--only <part,...>', 'parts to run', parts))
   .addOption(number('--rounds <count>', 'rounds of each measurement', countRange, 7))
   .addOption(number('--jobs <count>', 'size of the backlog', countRange, 100_000))
-  .option('--no-report', 'do not write docs/BENCHMARKS.md')
+  .option('--no-report', 'do not write bench/RESULTS.md')
   .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 
 function backlogOf({ isSlow }: QueueSystem, { jobs }: Flags): number {

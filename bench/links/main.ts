@@ -53,7 +53,7 @@ const command = new Command(script)
   .option('--client-checkout <directory>', "another build of LogLog's client", builtCheckout)
   .option('--node-checkout <directory>', "another build of LogLog's nodes", builtCheckout)
   .option('--json <file>', 'write the results to this file')
-  .option('--no-report', 'do not update docs/BENCHMARKS.md; only complete results do')
+  .option('--no-report', 'do not update bench/RESULTS.md; only complete results do')
   .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 
 async function main(flags: Flags, signal: AbortSignal): Promise<void> {
@@ -65,7 +65,7 @@ async function main(flags: Flags, signal: AbortSignal): Promise<void> {
   const rowCount = sizes.length * clientLinks.length * workloadNames.length * systemNames.length;
   if (!flags.report || results.rows.length < rowCount) return;
   await writeReport(script, report);
-  writeFileSync(join(repositoryRoot, 'docs', 'benchmarks-links.svg'), chartOf(results));
+  writeFileSync(join(repositoryRoot, 'bench', 'benchmarks-links.svg'), chartOf(results));
 }
 
 async function measure(flags: Flags, signal: AbortSignal): Promise<Results> {

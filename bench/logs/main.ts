@@ -32,7 +32,7 @@ const command = new Command('bench:logs')
   .addOption(number('--rate <count>', 'appends per second over all logs', countRange, 200))
   .addOption(number('--entry-bytes <count>', 'size of an entry', countRange, 1024))
   .option('--directory <directory>', 'on the disk to be measured', tmpdir())
-  .option('--no-report', 'do not write the part cores to docs/BENCHMARKS.md');
+  .option('--no-report', 'do not write the part cores to bench/RESULTS.md');
 
 await runProgram(command, async ({ only = parts, directory, report, ...flags }: Flags, signal) => {
   await checkDisk(directory);

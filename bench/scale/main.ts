@@ -61,7 +61,7 @@ const command = new Command('bench:scale')
       secondsRange,
     ),
   )
-  .option('--no-report', 'leave docs/BENCHMARKS.md alone, as all but whole runs do')
+  .option('--no-report', 'leave bench/RESULTS.md alone, as all but whole runs do')
   .option('--directory <directory>', 'on the disk to be measured', tmpdir())
   .action(main);
 

@@ -1,13 +1,13 @@
-/** What the length of the log costs: throughput, memory and the time of a restart. */
+/** What the length of the log costs: memory, and the time of a restart. */
 import { join } from 'node:path';
 import { fill } from '../../cli/commands/bench/client-load.js';
 import type { Row, ScaleOptions } from './row.js';
 import { mebibytes } from './row.js';
 import { ScaleCluster } from './scale-cluster.js';
-import { appendRate, ratiosToFirst } from './turns.js';
+import { appendRate } from './turns.js';
 
 /** The smallest size of a segment. */
-const segmentBytes = 64 * 1024;
+export const segmentBytes = 64 * 1024;
 const flags = ['--segment-bytes', `${segmentBytes}`];
 
 export async function measureSegments(options: ScaleOptions): Promise<Row[]> {
@@ -15,14 +15,13 @@ export async function measureSegments(options: ScaleOptions): Promise<Row[]> {
   await using short = await ScaleCluster.start(join(directory, 'short'), 3, flags);
   await using long = await ScaleCluster.start(join(directory, 'long'), 3, flags);
   await fill(long.client, { entryBytes: 16 * 1024, totalBytes: segments * segmentBytes });
-  const ratio = await ratiosToFirst([short.client, long.client], options, appendRate(100, 256));
+  const span = { seconds: options.seconds, warmUpSeconds: 0 };
+  for (const { client } of [short, long]) await appendRate(100, 256)(client, span);
   const memory = await Promise.all([short, long].map(largestNode));
   const id = await long.follower();
   const stopped = await long.restart(id, 'stopped');
   const killed = await long.restart(id, 'killed');
-  const length = `${segments.toLocaleString('en')} segments of 64 KiB`;
   return [
-    [`100 B, concurrency 256: ${length} ÷ a new log`, ratio],
     ['resident memory of the largest node: new log / long log', memory.join(' / ')],
     [
       'restart time of a follower of the long log: after shutdown / kill',

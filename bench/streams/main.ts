@@ -3,7 +3,7 @@ import { Command, InvalidArgumentError, Option } from 'commander';
 import { names, runProgram } from '../command.js';
 import type { Contender, ContenderName } from '../contender.js';
 import type { ContestFlags } from '../contest.js';
-import { addContestOptions, publish, runContest } from '../contest.js';
+import { addContestOptions, printResults, runContest } from '../contest.js';
 import { ursula } from '../peers/ursula.js';
 import { inDirectory } from '../run.js';
 import { streamWorkloads } from '../workloads.js';
@@ -47,7 +47,7 @@ async function main(flags: Flags, signal: AbortSignal): Promise<void> {
       tables.push(await inDirectory(flags.directory, name, measure));
   }
   const appendix = tables.join('\n\n');
-  await publish({ ...results, appendix }, { ...flags, report: flags.report && url === undefined });
+  printResults({ ...results, appendix }, flags);
 }
 
 function serverAt(url: string): Contender {

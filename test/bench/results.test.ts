@@ -10,6 +10,7 @@ import { median, pairedRatio, ratioText } from '../../bench/ratio.js';
 import { summarize } from '../../bench/results.js';
 import type { Sample } from '../../bench/run.js';
 import { inTurns, rotated } from '../../bench/run.js';
+import { ratioIn, tableOf } from '../../bench/tables/layout.js';
 import { workloads } from '../../bench/workloads.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 
@@ -180,6 +181,38 @@ t.test(
     t.equal(pairedRatio([1, 2], [1]), undefined);
   },
 );
+
+t.test('the control includes 1 although each process has a speed of its own', async (t) => {
+  const random = seededRandom(1);
+  const noise = () =>
+    Math.exp(
+      0.1 * (Array.from({ length: 12 }, () => random.fraction()).reduce((a, b) => a + b) - 6),
+    );
+  const turnsOf = (count: number, speed = noise()) =>
+    Array.from({ length: count }, () => speed * noise());
+  const shareOf = (measure: () => { min: number; max: number } | undefined) =>
+    Array.from({ length: 1000 }, measure).filter((ratio) => ratio && ratio.min < 1 && 1 < ratio.max)
+      .length / 1000;
+  const run = () => ({ row: { loglog: turnsOf(4), control: turnsOf(4) } });
+  const overRuns = shareOf(() =>
+    ratioIn(Array.from({ length: 5 }, run), 'row', 'loglog', 'control'),
+  );
+  t.ok(overRuns > 0.93 && overRuns < 0.97, `five runs of four turns: ${overRuns}`);
+  t.ok(shareOf(() => pairedRatio(turnsOf(20), turnsOf(20))) < 0.6, 'one run of twenty turns');
+});
+
+t.test('a published table is bold where LogLog is behind another system', async (t) => {
+  const run = (speed: number) => ({
+    'http-1': { loglog: [1000 * speed], control: [2000], ursula: [4000] },
+    'http-256': { loglog: [1000 * speed], control: [1000], ursula: [1010] },
+    'http-sse': { loglog: [2 * speed], control: [2], ursula: [1] },
+  });
+  t.same(tableOf('http', [run(0.99), run(1), run(1.01)]).slice(2), [
+    '| HTTP, 100 B, concurrency 1 | 1,000/s | 0.50 (0.49–0.51) | **0.25 (0.24–0.26)** |',
+    '| HTTP, 100 B, concurrency 256 | 1,000/s | 1.00 (0.98–1.03) | 0.99 (0.97–1.01) |',
+    '| HTTP, append-to-SSE latency | 2.00 ms | 1.00 (0.98–1.03) | **2.00 (1.95–2.05)** |',
+  ]);
+});
 
 t.test('the chart shows higher latency as a loss, and omits peers that do not sync', async (t) => {
   const near = (value: number) => ({ median: value, min: value - 0.5, max: value + 0.5 });

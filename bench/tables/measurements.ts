@@ -1,0 +1,207 @@
+/** One run of each published table. Every system is started anew, and `control` is a second instance of LogLog. */
+import { chmod, mkdtemp } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fill } from '../../cli/commands/bench/client-load.js';
+import { connect, Streams } from '../../index.js';
+import type { Contender } from '../contender.js';
+import { rampSeconds, repeat } from '../driving.js';
+import { createStreams } from '../groups/loglog-queue.js';
+import { job } from '../groups/queue.js';
+import type { Defer } from '../jobs/backends.js';
+import { systems as backends } from '../jobs/backends.js';
+import { takeTurn } from '../jobs/turn.js';
+import { rateOf, systems as stores } from '../keys/stores.js';
+import { loglog } from '../loglog.js';
+import { etcd } from '../peers/etcd.js';
+import { jetstream, jetstreamSynced } from '../peers/jetstream.js';
+import { redis } from '../peers/redis.js';
+import { ursula } from '../peers/ursula.js';
+import { figureOfTurn } from '../results.js';
+import { inTurns, run } from '../run.js';
+import { ScaleCluster } from '../scale/scale-cluster.js';
+import { segmentBytes } from '../scale/segments.js';
+import { appendRate } from '../scale/turns.js';
+import { loglogStreams, StreamsCluster } from '../streams/loglog-streams.js';
+import type { Workload } from '../workloads.js';
+import { streamWorkloads, workloads } from '../workloads.js';
+import type { TableName, Turns } from './layout.js';
+
+export interface RunContext {
+  readonly directory: string;
+  readonly defer: Defer;
+  readonly signal: AbortSignal;
+}
+
+const rounds = 4;
+const turnMs = 400;
+
+/** With one call at a time, a node needs about this long to compile its code. */
+const warmUpSeconds = 10;
+
+const keyCount = 10_000;
+const longLogSegments = 10_000;
+
+export const measurements: Record<TableName, (context: RunContext) => Promise<Turns>> = {
+  log: (context) =>
+    measureContenders(
+      [loglog, { ...loglog, name: 'control' }, etcd, jetstream, jetstreamSynced, redis],
+      workloads.filter(({ name }) => /^(100B-1|100B-256|1MiB|read-1KiB|tail)$/.test(name)),
+      context,
+    ),
+  http: (context) =>
+    measureContenders(
+      [loglogStreams, { ...loglogStreams, name: 'control' }, ursula],
+      streamWorkloads.filter(({ name }) => name !== 'http-sse-1000'),
+      context,
+    ),
+  jobs: measureJobs,
+  keys: measureKeys,
+  overheads: async (context) => ({
+    'Appends to a log of 10,000 segments': await measureLongLog(context),
+    'Stream appends beside ten unrelated consumer groups': await measureGroups(context),
+  }),
+};
+
+/** Rotation gives each system the same predecessor in every round, so the order must differ between runs. */
+function shuffled<Item>(items: readonly Item[]): Item[] {
+  return items
+    .map((item) => ({ item, rank: Math.random() }))
+    .toSorted((one, other) => one.rank - other.rank)
+    .map(({ item }) => item);
+}
+
+/** Starts each system in a directory of its own. `start` resolves with undefined if the server is not installed. */
+async function startAll<Name extends string, System>(
+  names: readonly Name[],
+  { directory }: RunContext,
+  start: (name: Name, directory: string) => Promise<System | undefined>,
+): Promise<(readonly [Name, System])[]> {
+  // PostgreSQL runs as another user.
+  await chmod(directory, 0o755);
+  const started: (readonly [Name, System])[] = [];
+  for (const name of shuffled(names)) {
+    const system = await start(name, await mkdtemp(join(directory, `${name}-`)));
+    if (system === undefined) throw notInstalled(name);
+    started.push([name, system]);
+  }
+  return started;
+}
+
+function notInstalled(name: string): Error {
+  return new Error(`${name} is not installed; see bench/README.md`);
+}
+
+async function turnsOf<System, Result>(
+  systems: readonly (readonly [string, System])[],
+  warmUpRounds: number,
+  turn: (system: System) => Promise<Result>,
+): Promise<Record<string, Result[]>> {
+  const results = await inTurns(systems, { rounds, warmUpRounds }, ([, system]) => turn(system));
+  return Object.fromEntries(systems.map(([name], index) => [name, results[index] ?? []]));
+}
+
+async function measureContenders(
+  contenders: readonly Contender[],
+  chosen: readonly Workload[],
+  { directory, signal }: RunContext,
+): Promise<Turns> {
+  for (const contender of contenders)
+    if ((await contender.version()) === undefined) throw notInstalled(contender.name);
+  const turns: Turns = {};
+  for (const workload of chosen) {
+    const samples = await run({
+      contenders: shuffled(contenders),
+      workloads: [workload],
+      ...{ rounds, turnSeconds: turnMs / 1000, warmUpSeconds, coldSeconds: 1 },
+      ...{ directory, signal, onWorkload() {} },
+    });
+    const row: Turns[string] = (turns[workload.name] = {});
+    for (const sample of samples.filter(({ isCold }) => !isCold))
+      (row[sample.contender] ??= []).push(figureOfTurn(workload, sample));
+  }
+  return turns;
+}
+
+async function measureJobs(context: RunContext): Promise<Turns> {
+  const names = ['embedded', 'control', 'three-nodes', 'redis', 'postgres'] as const;
+  const systems = await startAll(names, context, (name, directory) =>
+    backends[name === 'control' ? 'embedded' : name].start(directory, context.defer),
+  );
+  const turns: Turns = {};
+  // The highest first, because nodes at concurrency 1 would still be compiling after the warm-up.
+  for (const concurrency of [256, 1]) {
+    const rates = await turnsOf(systems, 4, (backend) => takeTurn(backend, concurrency, turnMs));
+    for (const [kind, title] of [
+      ['adds', 'Add'],
+      ['completions', 'Complete'],
+    ] as const) {
+      turns[`${title}, concurrency ${concurrency}`] = Object.fromEntries(
+        Object.entries(rates).map(([name, own]) => [name, own.map((each) => each[kind])]),
+      );
+    }
+  }
+  return turns;
+}
+
+async function measureKeys(context: RunContext): Promise<Turns> {
+  const names = ['embedded', 'control', 'three-nodes', 'redis'] as const;
+  const systems = await startAll(names, context, async (name, directory) => {
+    const store = await stores[name === 'control' ? 'embedded' : name](directory, context.defer);
+    let next = 0;
+    await repeat(keyCount, 64, async () => void (await store?.set(next++)));
+    return store;
+  });
+  const turns: Turns = {};
+  for (const concurrency of [256, 16, 1]) {
+    for (const operation of ['set', 'get'] as const) {
+      turns[`\`${operation}\`, concurrency ${concurrency}`] = await turnsOf(systems, 4, (store) =>
+        rateOf(store[operation], keyCount, concurrency, turnMs),
+      );
+    }
+  }
+  return turns;
+}
+
+const variants = ['plain', 'control', 'changed'] as const;
+
+/** Filling the long log also compiles its nodes' code, so the others need a long warm-up to be comparable. */
+async function measureLongLog(context: RunContext): Promise<Turns[string]> {
+  const clusters: ScaleCluster[] = [];
+  try {
+    const systems = await startAll(variants, context, async (name, directory) => {
+      const flags = ['--segment-bytes', `${segmentBytes}`];
+      const cluster = await ScaleCluster.start(directory, 3, flags);
+      clusters.push(cluster);
+      const totalBytes = longLogSegments * segmentBytes;
+      if (name === 'changed') await fill(cluster.client, { entryBytes: 16 * 1024, totalBytes });
+      return cluster.client;
+    });
+    const span = { seconds: turnMs / 1000, warmUpSeconds: rampSeconds };
+    return await turnsOf(systems, 16, async (client) => {
+      return (await appendRate(100, 256)(client, span)) / span.seconds;
+    });
+  } finally {
+    for (const cluster of clusters) await cluster.stop();
+  }
+}
+
+async function measureGroups(context: RunContext): Promise<Turns[string]> {
+  const { defer } = context;
+  const systems = await startAll(variants, context, async (name, directory) => {
+    const cluster = await StreamsCluster.start(directory, 3);
+    defer(() => cluster.stop());
+    const client = await connect(cluster.addresses);
+    defer(() => client.close());
+    const streams = await Streams.open(client, { replica: false });
+    defer(() => streams.close());
+    await createStreams(streams, 'idle/', 1000);
+    for (let group = 0; name === 'changed' && group < 10; group += 1) {
+      const worker = await streams.consume(`g${group}`, { prefix: `g${group}/` }, () => {});
+      await worker.close();
+    }
+    return streams;
+  });
+  return turnsOf(systems, 16, (streams) =>
+    rateOf((stream) => streams.append(`idle/${stream}`, job), 1000, 256, turnMs),
+  );
+}

@@ -1,0 +1,29 @@
+/** The process of one run of `bench:tables`. It writes its turns to a file. */
+import { writeFileSync } from 'node:fs';
+import { Command } from 'commander';
+import { runProgram } from '../command.js';
+import type { Defer } from '../jobs/backends.js';
+import { inDirectory } from '../run.js';
+import type { TableName } from './layout.js';
+import { measurements } from './measurements.js';
+
+const [name, parent, output] = process.argv.slice(2) as [TableName, string, string];
+
+await runProgram(
+  new Command().arguments('<table> <directory> <output>'),
+  (_flags, signal) =>
+    inDirectory(parent, name, async (directory) => {
+      const stops: Parameters<Defer>[0][] = [];
+      const defer: Defer = (stop) => stops.unshift(stop);
+      try {
+        writeFileSync(
+          output,
+          JSON.stringify(await measurements[name]({ directory, defer, signal })),
+        );
+      } finally {
+        for (const stop of stops) await stop();
+      }
+    }),
+  // These stand for an application, which runs with V8's default flags.
+  { tunesV8: name !== 'jobs' && name !== 'keys' },
+);
