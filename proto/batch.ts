@@ -1,6 +1,6 @@
 /**
  * The batch: a header of 160 bytes and a body. It is the unit of upload, of replication and of
- * checksum, and it is the same on disk, between nodes and in a page. Layout: docs/reference/format.md.
+ * checksum, and it is the same on disk, between nodes and in a page. Layout: docs/internals/format.md.
  */
 import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';

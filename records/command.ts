@@ -1,5 +1,5 @@
 /**
- * The encoding of a command (docs/reference/format.md): JSON with the calls of one batch.
+ * The encoding of a command (docs/internals/format.md): JSON with the calls of one batch.
  *
  * From version 4 on, a zero byte and binary sets may follow, which spare a value the escaping. Each takes the place of the
  * next call that is 0. It has its type (u8: 0 for JSON, 1 for bytes), `ttlMs` or 0 (f64), the lengths of the key (u16) and

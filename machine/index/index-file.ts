@@ -1,5 +1,5 @@
 /**
- * The encoding of a saved index (docs/reference/format.md): a sequence of records. Each has its length (u32) and CRC-32
+ * The encoding of a saved index (docs/internals/format.md): a sequence of records. Each has its length (u32) and CRC-32
  * (u32), and then its kind (u8) and content. Records of pages come first, and records of changes follow.
  */
 import { bodyChecksum } from '../../proto/checksum.js';

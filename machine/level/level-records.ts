@@ -1,4 +1,4 @@
-/** The encoding of a store's head and values in LevelDB (docs/reference/format.md), and their checksums. */
+/** The encoding of a store's head and values in LevelDB (docs/internals/format.md), and their checksums. */
 import { crc32 } from 'node:zlib';
 import { bodyChecksum } from '../../proto/checksum.js';
 import { LogLogError } from '../../proto/errors.js';

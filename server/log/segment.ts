@@ -6,7 +6,7 @@
  *     | header   | batch | batch | … | batch | preallocated pattern |
  *                ^ base offset               ^ end, until the segment is sealed
  *
- * A sealed segment ends with its last batch. Details: docs/reference/format.md.
+ * A sealed segment ends with its last batch. Details: docs/internals/format.md.
  */
 import { hash } from 'node:crypto';
 import { join } from 'node:path';

@@ -25,6 +25,7 @@ import { MemoryDisk } from '../../testing/memory-disk.js';
 import { Shell } from '../cli/shell.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { readText, repositoryRoot } from '../project/repository.js';
+import { codeIn, ManualShell } from '../runbooks/manual.js';
 
 /** An entry as the format 1 release read it. Its content is `start`, repeated. */
 interface Recorded {
@@ -187,6 +188,25 @@ t.test('a torn tail is dropped, and corruption stops the migration', async (t) =
     migrated((old) => rm(segment(old, 0))),
     /preceding log ends at 0/,
   );
+});
+
+t.test('the commands of the manual migrate a directory, and translate an offset', async (t) => {
+  const { old, data } = await copyOf(t, 'single');
+  const last = recorded('single').at(-1);
+  const shell = await ManualShell.create(t, dirname(old), (script) =>
+    script
+      .replace('/var/lib/loglog-old', old)
+      .replace('/var/lib/loglog', data)
+      .replace('OLD_OFFSET', String(last?.offset)),
+  );
+  const [migrate, translate] = codeIn('versions.md: Migrate from disk format 1', 2);
+  await shell.run(migrate);
+  const from = Number(await shell.run(translate));
+  await using node = await Node.start({ id: 'n1', clusterName: 'example', directory: data });
+  await using client = node.client();
+  const times: number[] = [];
+  for await (const { time } of client.read({ from })) times.push(time.getTime());
+  t.strictSame(times, [last?.timeMs]);
 });
 
 t.test('after a crash at any point, no partial log opens and a rerun completes', async (t) => {

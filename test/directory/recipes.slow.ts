@@ -1,6 +1,6 @@
-/** The recipes of docs/guide/running.md and processes.md, from the packed package. hosts/pm2.slow.ts runs that for PM2. */
+/** The recipes of docs/guide/running.md, jobs.md and processes.md, from the packed package. hosts/pm2.slow.ts runs that for PM2. */
 import { spawnSync } from 'node:child_process';
-import { mkdir, symlink } from 'node:fs/promises';
+import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
@@ -15,7 +15,7 @@ const { directory } = await installPacked(t);
 await symlink(join(repositoryRoot, 'node_modules/bullmq'), join(directory, 'node_modules/bullmq'));
 for (const heading of ['A web server and a worker', 'Scripts'])
   await writeRecipe(heading, directory, running);
-await writeRecipe('Sandboxed processors', directory, guide);
+await writeRecipe('Sandboxed processors', directory, 'docs/guide/jobs.md');
 const [port] = await freePorts(1);
 const cli = 'node_modules/@loglog/loglog/dist/cli/main.js';
 
@@ -77,27 +77,16 @@ t.test('a web server, a worker, a script and the command line', async (t) => {
   t.strictSame([await web.stop(), web.output], ['SIGTERM', '']);
 });
 
-t.test('sandboxed processors', async (t) => {
-  for (const args of [[], ['--threads']]) {
-    const variables = { LOGLOG_DATA: `reports${args.join()}` };
-    const host = start(t, ['reports.mjs', ...args], variables);
-    await until('the report', async () => {
-      const show = start(t, [
-        cli,
-        'streams',
-        'show',
-        'reports',
-        '--json',
-        '--data',
-        variables.LOGLOG_DATA,
-        '--timeout',
-        '60s',
-      ]);
-      return (await show.exited) === 0 && JSON.parse(show.output).bytes > 0;
-    });
-    t.equal(host.output, '');
-    await host.kill();
-  }
+t.test('a sandboxed processor, in a process and in a thread', async (t) => {
+  const source = await readFile(join(directory, 'main.mjs'), 'utf8');
+  const threads = source.replace(
+    'url), { connection }',
+    'url), { connection, useWorkerThreads: true }',
+  );
+  t.not(threads, source);
+  await writeFile(join(directory, 'threads.mjs'), threads);
+  for (const file of ['main.mjs', 'threads.mjs'])
+    t.equal(await run(t, [file], { LOGLOG_DATA: `${file}.data` }), '1\n');
 });
 
 const skip = spawnSync('unshare', ['-rnmpf', 'true']).status !== 0 && 'namespaces are unavailable';

@@ -30,8 +30,11 @@ export async function application(
     flows: (): FlowProducer => own(new FlowProducer({ connection }, factory)),
     events: (more = {}): QueueEvents =>
       own(new QueueEvents('jobs', { connection, ...more }, factory)),
-    worker: (processor: Processor | string | null, more: Partial<WorkerOptions> = {}): Worker =>
-      own(new Worker('jobs', processor, { connection, ...more }, factory)),
+    worker: (
+      processor: Processor | string | null,
+      more: Partial<WorkerOptions> = {},
+      name = 'jobs',
+    ): Worker => own(new Worker(name, processor, { connection, ...more }, factory)),
   };
 }
 

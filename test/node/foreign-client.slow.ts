@@ -66,7 +66,7 @@ t.test('plain entries go in and come out', async (t) => {
     t.equal(page['offset'], offset);
     const batches = page['batches'] as Buffer;
     t.equal(batches.toString('latin1', 0, 4), 'LLog');
-    t.equal(batches.toString('latin1', 164, 167), 'one', 'as docs/reference/format.md says');
+    t.equal(batches.toString('latin1', 164, 167), 'one', 'as docs/internals/format.md says');
     t.equal(batches.toString('latin1', 171, 174), 'two');
   }
 });

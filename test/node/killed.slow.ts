@@ -87,7 +87,7 @@ t.test('every acknowledged entry survives the death of all nodes at once', async
   }
 });
 
-// Failover times are in docs/BENCHMARKS.md.
+// Failover times are in bench/RESULTS.md.
 t.test('appends go on by themselves after the death of the leader', async (t) => {
   const { cluster, client } = await threeProcesses(t);
   const { term } = await client.status();

@@ -119,7 +119,11 @@ t.test('dashboard, alerts and guide name metrics that there are', async (t) => {
       type === 'histogram' ? [name, `${name}_bucket`] : [name],
     ),
   );
-  const files = ['deploy/alerts.yml', 'docs/operations/monitoring.md'].map(readText);
+  const files = [
+    'deploy/alerts.yml',
+    'docs/operations/monitoring.md',
+    'docs/reference/metrics.md',
+  ].map(readText);
   const asked = [...files, ...dashboardQueries()].flatMap(
     (part) => part.match(/\b(loglog|process|nodejs)_\w+/g) ?? [],
   );

@@ -17,7 +17,7 @@ const documents = [
   'CONTRIBUTING.md',
   ...filesBelow('docs', '.md'),
   ...filesBelow('examples', '.md'),
-  'bench/README.md',
+  ...filesBelow('bench', '.md'),
 ];
 
 /** The name by which a heading can be linked to, as GitHub makes it. */
@@ -94,7 +94,7 @@ t.test('the limits in the documents are those in the code', async (t) => {
 });
 
 t.test('every call and every message between nodes is documented', async (t) => {
-  const protocol = readText('docs/reference/protocol.md');
+  const protocol = readText('docs/internals/protocol.md');
   const calls = readText('proto/loglog/v1/loglog.proto').matchAll(/^  rpc (?<name>\w+)/gm);
   const messages = readText('proto/loglog/peer/v1/peer.proto').matchAll(
     /^    (?<name>[A-Z]\w+) \w+ = \d+;/gm,

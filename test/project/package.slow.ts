@@ -32,7 +32,7 @@ t.test('the packed package installs, and the examples in the documents run with 
     'dist/index.d.ts',
     'dist/cli/main.js',
     'dist/proto/loglog/v1/loglog.proto',
-    'docs/reference/protocol.md',
+    'docs/internals/protocol.md',
   ]) {
     t.ok(paths.includes(needed), `${needed} is packed`);
   }

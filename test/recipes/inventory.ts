@@ -99,8 +99,8 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'running.md: web.mjs': page(/^200 stored\n$/),
   'running.md: worker.mjs': { kind: 'worker', verb: 'shipping' },
   'running.md: seed.mjs': { kind: 'script', output: '' },
-  'processes.md: processor.mjs': excluded('runs as a part of reports.mjs'),
-  'processes.md: reports.mjs': { kind: 'worker' },
+  'sandbox.md: processor.mjs': excluded('runs as a part of reports.mjs'),
+  'sandbox.md: reports.mjs': { kind: 'worker' },
   'recipes.md: relay.mjs': excluded('needs PostgreSQL; hosts/outbox.slow.ts runs it'),
   'jobs.md: report.mjs': excluded('runs as a part of main.mjs'),
   'jobs.md: main.mjs': { kind: 'script', output: '1\n' },
@@ -139,9 +139,9 @@ export function recipesIn(pageName: string, markdown: string): Recipe[] {
   });
 }
 
-export const recipes = ['README.md', ...filesBelow('docs/guide', '.md')].flatMap((path) =>
-  recipesIn(basename(path), readText(path)),
-);
+const pages = ['README.md', ...filesBelow('docs/guide', '.md'), 'test/recipes/sandbox.md'];
+
+export const recipes = pages.flatMap((path) => recipesIn(basename(path), readText(path)));
 
 /** The libraries of recipes that the repository has installed. */
 export const ownPackages = ['bullmq', 'socket.io', 'socket.io-adapter'];

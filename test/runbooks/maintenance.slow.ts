@@ -85,9 +85,8 @@ t.test('back up, trim, restore, and export entries', async (t) => {
   await restore.run(3);
   await restore.serve(4);
   t.match(await restore.retry(5), /last$/);
-  restore.skip(6);
+  await restore.retry(6);
   await restore.retry(7);
-  await restore.retry(8);
   t.equal(await site.run(`loglog cat --from ${offset}`), 'last');
   t.match(await site.attempt('loglog cat --frame u32 | cmp - backup.u32'), { status: 0 });
 

@@ -72,10 +72,8 @@ t.test('named logs', async (t) => {
     await restore.run(3);
     await restore.serve(4);
     await restore.retry(5);
-    await untilUnregistered();
     await restore.retry(6);
-    await restore.retry(7);
-    t.notMatch(await restore.retry(8, /^orders .*n1/m), 'unregistered');
+    t.notMatch(await restore.retry(7, /^orders .*n1/m), 'unregistered');
     t.equal(await site.run('loglog cat --log orders'), 'first');
   });
 });
@@ -98,9 +96,8 @@ t.test('the archive', async (t) => {
     await restore.run(3);
     await restore.serve(4);
     t.match(await restore.retry(5), /last$/);
-    restore.skip(6);
+    await restore.retry(6);
     await restore.retry(7);
-    await restore.retry(8);
   });
 
   await t.test('revert to a copy, and move it', async (t) => {

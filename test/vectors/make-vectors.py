@@ -1,4 +1,4 @@
-"""Makes batches.json and the segment header of directory.json from docs/reference/format.md alone.
+"""Makes batches.json and the segment header of directory.json from docs/internals/format.md alone.
 
 It shares no code with LogLog, so that a mistake in one of them shows. Run it after a change of the format:
 python3 test/vectors/make-vectors.py
