@@ -5,7 +5,14 @@ import type { Client } from '../../index.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import type { LogLogService, Page } from '../../proto/service.js';
-import type { BackupSource, CopiedLog, Coverage, Disk, LogCopy } from '../../server/index.js';
+import type {
+  BackupSource,
+  CopiedLog,
+  CopyNamedLogs,
+  Coverage,
+  Disk,
+  LogCopy,
+} from '../../server/index.js';
 import {
   describeMissing,
   logLocation,
@@ -71,7 +78,7 @@ async function backUpAll(client: Client, directory: string, options: BackupOptio
   const failures = new LogFailures();
   let names: readonly string[] | undefined;
   await failures.attempt(undefined, async () => {
-    names = await backUpAndReport(client, directory, options);
+    names = await backUpAndReport(client, directory, options, true);
   });
   names ??= (await listEvenWithoutQuorum(client, options.timeout)).logs.map(({ name }) => name);
   for (const log of names) {
@@ -87,9 +94,16 @@ async function backUpAndReport(
   client: Client,
   backup: string,
   { log, timeout, json }: BackupOptions,
+  isWhole = false,
 ): Promise<readonly string[]> {
   const directory = log === undefined ? backup : logLocation(backup, log);
-  const { from, end, logs, kept, coverage } = await backUp(client, directory, timeout);
+  const { from, end, logs, kept, coverage } = await backUp(
+    client,
+    directory,
+    timeout,
+    systemDisk,
+    isWhole,
+  );
   if (kept !== undefined)
     warn(`the previous backup has entries that the log no longer has; it was moved to ${kept}`);
   await printLines(
@@ -114,17 +128,27 @@ export interface BackedUp {
   readonly kept?: string;
 }
 
+/** With `isWhole`, the caller goes on to back up the named logs. */
 export async function backUp(
   client: Client,
   directory: string,
   timeoutMs = callTimeoutMs,
   disk: Disk = systemDisk,
+  isWhole = false,
 ): Promise<BackedUp> {
   const environment = { disk, clock: client.environment.clock };
   // This waits for a leader, and finds the replicas of a named log.
   await client.end({ timeoutMs });
-  const { state, ...update } = await updateBackup(environment, directory, () =>
-    sourceOf(client, timeoutMs),
+  const copyNamedLogs: CopyNamedLogs = async (staging, { catalogue }) => {
+    // A log that fails must not keep the others from being backed up. The caller tries it again, and reports that.
+    for (const { name } of logsInCatalogue(catalogue))
+      await backUp(client.log(name), logLocation(staging, name), timeoutMs, disk).catch(() => {});
+  };
+  const { state, ...update } = await updateBackup(
+    environment,
+    directory,
+    () => sourceOf(client, timeoutMs),
+    isWhole ? copyNamedLogs : undefined,
   );
   return { ...update, logs: logsInCatalogue(state.catalogue).map(({ name }) => name) };
 }

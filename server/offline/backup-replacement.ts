@@ -6,6 +6,8 @@
  * | `replacement.unfinished/` | the directory    | removes it                                              |
  * | `replacement/log/`        | `replacement/`   | removes the old backup or sets it aside, and moves `log` |
  * | `replacement/` otherwise  | the directory    | removes it                                              |
+ *
+ * The replacement of another history can have named logs. They count while `replacement/logs/` exists, which moves before `log`.
  */
 import { join } from 'node:path';
 import type { Disk } from '../disk/disk.js';
@@ -32,12 +34,15 @@ export function keptIn(directory: string, firstOffset: number): string {
   return join(directory, `before-${String(firstOffset).padStart(16, '0')}`);
 }
 
-/** The subdirectory for the backup of a history that a restore or a recovery has ended. `incarnation` identifies that event. */
-export function historyName(incarnation: number): string {
-  return `previous-${incarnation}`;
+/**
+ * The subdirectory for the backup of a history that a restore or a recovery has ended. It names the day of the backup's
+ * last batch, and ends with the incarnation that began the new lineage.
+ */
+export function historyName(lastTimeMs: number, incarnation: number): string {
+  return `previous-${new Date(lastTimeMs).toISOString().slice(0, 10)}-${incarnation}`;
 }
 
-/** What becomes of the old backup. That of another history keeps its named logs, so that it can be restored whole. */
+/** What becomes of the old backup. */
 export type Retirement = 'remove' | 'keep' | { readonly history: string };
 
 /** The directory itself, unless a replacement was interrupted. */
@@ -45,6 +50,12 @@ export async function currentBackup(disk: Disk, directory: string): Promise<stri
   const replacement = join(directory, replacementName);
   if (!(await disk.list(directory)).includes(replacementName)) return directory;
   return (await hasSegments(disk, replacement)) ? replacement : directory;
+}
+
+/** The directory whose subdirectory `logs` has the named logs of the backup. */
+export async function namedLogsRoot(disk: Disk, directory: string): Promise<string> {
+  const current = await currentBackup(disk, directory);
+  return (await hasNamedLogs(disk, current)) ? current : directory;
 }
 
 /** The staged backup must be complete and closed. The caller holds the lock on the directory. */
@@ -70,6 +81,11 @@ export async function settleReplacement(disk: Disk, directory: string): Promise<
     // The commit must be durable before the old backup is touched.
     await disk.syncDirectory(directory);
     await retire(disk, directory, current);
+    if (await hasNamedLogs(disk, current)) {
+      // Only a backup of one log can have created this since the old one was set aside.
+      await disk.removeTree(join(directory, replicasDirectoryName));
+      await moveNamedLogs(disk, current, directory);
+    }
     await moveLog(disk, current, directory);
   }
   await disk.removeTree(join(directory, replacementName));
@@ -79,23 +95,26 @@ async function retire(disk: Disk, directory: string, replacement: string): Promi
   const isKept = (await disk.list(replacement)).includes(keepName);
   if (isKept && (await hasSegments(disk, directory))) {
     const history = (await readWhole(disk, join(replacement, keepName))).toString();
-    const isOtherHistory = /^previous-\d+$/.test(history);
+    const isOtherHistory = /^previous-[\d-]+$/.test(history);
     const kept = isOtherHistory
       ? join(directory, history)
       : keptIn(directory, (await loadBase(disk, replacement))?.endOffset ?? 0);
     await disk.makeDirectory(kept);
-    if (isOtherHistory) await moveNamedLogs(disk, directory, kept);
+    const replacesNamedLogs =
+      (await hasNamedLogs(disk, replacement)) && (await hasNamedLogs(disk, directory));
+    if (replacesNamedLogs && !(await hasNamedLogs(disk, kept)))
+      await moveNamedLogs(disk, directory, kept);
     await copyFile(disk, directory, kept, 'backup');
     await moveLog(disk, directory, kept);
   }
   await removeLog(disk, directory);
 }
 
-/** After an interruption, `from` may have new backups of named logs, which stay. */
+async function hasNamedLogs(disk: Disk, directory: string): Promise<boolean> {
+  return (await disk.list(directory)).includes(replicasDirectoryName);
+}
+
 async function moveNamedLogs(disk: Disk, from: string, to: string): Promise<void> {
-  const has = async (directory: string): Promise<boolean> =>
-    (await disk.list(directory)).includes(replicasDirectoryName);
-  if (!(await has(from)) || (await has(to))) return;
   await disk.rename(join(from, replicasDirectoryName), join(to, replicasDirectoryName));
   await disk.syncDirectory(to);
   await disk.syncDirectory(from);

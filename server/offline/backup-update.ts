@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
 import type { ReclaimedRange } from '../../proto/space.js';
 import { coversGap } from '../../proto/space.js';
+import { replicasDirectoryName } from '../identity/replica-label.js';
 import { scanPage } from '../replica/space/application-entries.js';
 import { saveManifest } from '../log/backup-manifest.js';
 import { decodeBase } from '../log/base.js';
@@ -43,16 +44,24 @@ export interface BackupUpdate {
   readonly kept?: string;
 }
 
-/** Throws as `LogCopy.openBackup`, and DATA_CORRUPT if the log has another history than the backup, but no new lineage. */
+/** Backs up the named logs in the catalogue of `state` below `directory`. */
+export type CopyNamedLogs = (directory: string, state: LogState) => Promise<void>;
+
+/**
+ * With `copyNamedLogs`, a new history replaces the old one only when its named logs are copied too.
+ *
+ * Throws as `LogCopy.openBackup`, and DATA_CORRUPT if the log has another history than the backup, but no new lineage.
+ */
 export async function updateBackup(
   environment: OfflineEnvironment,
   directory: string,
   describe: () => Promise<BackupSource>,
+  copyNamedLogs?: CopyNamedLogs,
 ): Promise<BackupUpdate> {
   const first = await describe();
   const lock = await lockBackup(environment.disk, directory, first);
   try {
-    const backup = new Backup(environment, directory);
+    const backup = new Backup(environment, directory, copyNamedLogs);
     for (let attempt = 1, source = first; ; attempt += 1, source = await describe()) {
       if (source.clusterId !== first.clusterId)
         throw new LogLogError('WRONG_CLUSTER', 'the log was deleted during the backup');
@@ -80,10 +89,12 @@ interface Obstacle {
 class Backup {
   readonly #environment: OfflineEnvironment;
   readonly #directory: string;
+  readonly #copyNamedLogs: CopyNamedLogs | undefined;
   /** Where the backup ended before this run. */
   #from: number | undefined;
 
-  constructor(environment: OfflineEnvironment, directory: string) {
+  constructor(environment: OfflineEnvironment, directory: string, copyNamedLogs?: CopyNamedLogs) {
+    this.#copyNamedLogs = copyNamedLogs;
     this.#environment = environment;
     this.#directory = directory;
   }
@@ -149,6 +160,10 @@ class Backup {
         (reason.obstacle === 'history' || !continues(previous, state))
       ) {
         const history = await this.#historyName(previous, state, reason);
+        if (this.#copyNamedLogs !== undefined) {
+          await disk.makeDirectory(join(staging, replicasDirectoryName));
+          await this.#copyNamedLogs(staging, state);
+        }
         await commitReplacement(disk, directory, { history });
         return { ...update, kept: join(directory, history) };
       }
@@ -165,10 +180,10 @@ class Backup {
   /** Each lineage displaces a backup only once, so two restored copies of a cluster cannot take turns in one directory. */
   async #historyName(previous: LogState, state: LogState, { cause }: Obstacle): Promise<string> {
     const incarnation = newLineageIn(state, previous);
-    const name = incarnation === undefined ? undefined : historyName(incarnation);
-    if (name === undefined || (await this.#environment.disk.list(this.#directory)).includes(name))
+    const names = await this.#environment.disk.list(this.#directory);
+    if (incarnation === undefined || names.some((name) => name.endsWith(`-${incarnation}`)))
       throw otherHistory(previous, cause);
-    return name;
+    return historyName(previous.lastTimeMs, incarnation);
   }
 }
 

@@ -4,6 +4,8 @@ import t from 'tap';
 import { backUp } from '../../cli/commands/backup.js';
 import { restoreBackup } from '../../server/offline/backup.js';
 import { recoverNode } from '../../server/offline/lineage.js';
+import { storedReplicas } from '../../server/offline/named-logs.js';
+import { restoreAll } from '../../server/offline/restore-logs.js';
 import { verifyDirectory } from '../../server/offline/verify-directory.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import type { ClusterOptions } from '../../testing/simulated-cluster.js';
@@ -162,7 +164,7 @@ t.test('after a restore or a recovery, the backup of the earlier history is kept
   await fork.run(fork.create('forked', 'three'));
   for (const each of [fork, rival]) await moveOn(each);
   const { kept } = await save(fork, disk);
-  t.match(kept, /^\/backup\/previous-\d+$/, 'restored at its end');
+  t.match(kept, /^\/backup\/previous-\d{4}-\d\d-\d\d-\d+$/, 'restored at its end');
   t.same(await contentsIn(disk), { old: 'one', forked: 'three' });
   t.same(await contentsIn(disk, kept), { old: 'one' });
   t.equal((await save(fork, disk)).kept, undefined);
@@ -194,39 +196,47 @@ t.test('after a restore or a recovery, the backup of the earlier history is kept
   t.same(await contentsIn(last), { old: 'one', new: 'two' });
 });
 
-t.test('a crash loses neither history while one displaces the other', async (t) => {
+t.test('a crash leaves a whole backup while one history displaces another', async (t) => {
   const site = await Site.start({ node: { keepHistory: true } });
+  const saveAll = async ({ admin }: Site, disk: MemoryDisk, path = backup): Promise<void> => {
+    for (const name of (await backUp(admin, path, 10_000, disk, true)).logs)
+      await backUp(admin.log(name), `${path}/logs/${name}`, 10_000, disk);
+  };
   const [early, original] = [new MemoryDisk(), new MemoryDisk()];
   await save(site, early);
-  await site.run(site.create('lost', 'one'));
-  const { end: oldEnd } = await save(site, original);
-  await site.run(backUp(site.admin, `${backup}/logs/named`, 10_000, original));
+  await site.run(site.admin.logs.create('old'));
+  await site.run(saveAll(site, original));
   // The new history is longer, so the old end lies inside one of its batches.
   const fork = await restored(site, early);
-  await fork.run(fork.create('forked', 'two'.repeat(2000)));
-  const endIn = async (disk: MemoryDisk, path: string): Promise<number> => {
-    const { problems, endOffset } = await verifyDirectory(disk, path);
-    assert.deepEqual(problems, []);
-    return endOffset;
+  await fork.run(fork.create('forked', 'two'.repeat(5000)));
+  await fork.run(fork.admin.changeMembers({ type: 'finalize' }));
+  await fork.run(fork.admin.logs.create('new'));
+  const logsAfterRestore = async (source: MemoryDisk, path: string): Promise<string> => {
+    const disk = new MemoryDisk();
+    disk.restore(source.snapshot());
+    const { clock, random } = fork.cluster;
+    const environment = { disk, clock, random, openStore: () => assert.fail() };
+    const request = { source: path, data: directory, id: 'n1', clusterName };
+    assert.deepEqual((await fork.run(restoreAll(environment, request))).omitted, []);
+    return (await storedReplicas(disk, directory)).map(({ name }) => name).join();
   };
-  const seen = new Set<boolean>();
-  for (let nth = 1, isCut = true; isCut; nth += sized(2, 1)) {
+  const seen = new Set<string>();
+  for (let nth = 1, isCut = true; isCut; nth += sized(3, 1)) {
     const cut = new MemoryDisk();
     cut.restore(original.snapshot());
     cut.cutPowerAt(nth);
-    await fork.run(Promise.race([backUp(fork.admin, backup, 10_000, cut), cut.powerCut]));
+    await fork.run(Promise.race([saveAll(fork, cut), cut.powerCut]));
     isCut = cut.operations >= nth;
     for (const disk of [cut.crash(nth), cut.kill()]) {
-      seen.add((await endIn(disk, backup)) === oldEnd);
-      const { end } = await save(fork, disk);
-      const names = (await disk.list(backup)).filter((name) => /^(previous|logs|repl)/.test(name));
+      seen.add(await logsAfterRestore(disk, backup));
+      await fork.run(saveAll(fork, disk));
+      const names = (await disk.list(backup)).filter((name) => /^(previous|repl)/.test(name));
       assert.equal(names.length, 1, names.join());
-      const kept = `${backup}/${names[0]}`;
-      const ends = [backup, kept, `${kept}/logs/named`].map((path) => endIn(disk, path));
-      assert.deepEqual(await Promise.all(ends), [end, oldEnd, oldEnd]);
+      assert.equal(await logsAfterRestore(disk, backup), 'new');
+      assert.equal(await logsAfterRestore(disk, `${backup}/${names[0]}`), 'old');
     }
   }
-  t.same([...seen], [true, false]);
+  t.same([...seen], ['old', 'new']);
 });
 
 t.test('a slow backup of a busy cluster has a complete snapshot', async (t) => {
