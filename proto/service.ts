@@ -289,7 +289,7 @@ export interface NodeStatus extends InLineage {
   readonly staged: StagedCounters;
   /** 1 at first; a random number after the node has lost data that it had acknowledged. */
   readonly incarnation: number;
-  /** The release that bootstrapped the cluster, if this node has recorded it. */
+  /** The release that bootstrapped the cluster, or a lower bound, if this node knows one. */
   readonly bootstrapRelease?: string;
   /** False until the other nodes have admitted this incarnation. */
   readonly admitted: boolean;

@@ -128,9 +128,9 @@ function hostedNode(server: ServerNode, others: Transport, logger: Logger): Host
 
 /** Adapts the messages of a node to an application. */
 function adapted(logger: Logger): Logger {
-  // `open` follows that advice itself if the cluster has one member.
+  // `open` follows that advice itself while the cluster has one voter.
   const isAdviceToGrow = (fields: object): boolean =>
-    'strangers' in fields && 'members' in fields && Object(fields.members).length === 1;
+    'strangers' in fields && 'voters' in fields && fields.voters === 1;
   return {
     ...logger,
     info(fields, message) {

@@ -111,6 +111,15 @@ export function beganWith({ bootstrapVersion = 0 }: Identity, version: number): 
   return bootstrapVersion >= version;
 }
 
+/** The first release with each of these peer protocol versions, in ascending order. */
+const firstReleases = [{ version: 13, release: '0.10.0' }] as const;
+
+/** A node that joined later knows only the peer protocol of the bootstrap, which gives a lower bound for its release. */
+export function bootstrapReleaseOf(identity: Identity): string | undefined {
+  const bound = firstReleases.findLast(({ version }) => beganWith(identity, version));
+  return identity.bootstrapRelease ?? bound?.release;
+}
+
 /** Restores a corrupt copy from the other one. The caller knows that it is this node's directory. */
 export async function repairIdentity(disk: Disk, directory: string): Promise<void> {
   const { slots } = await SlotFile.open(disk, directory, format);

@@ -207,7 +207,13 @@ async function beginLineage(
   chosen: 'current' | 'previous',
 ): Promise<Recovered> {
   const term = await lastTermHeard(disk, directory);
-  const identity = newIdentity(old, random);
+  // The cluster has the features that it began with, although it has finalized none of them.
+  const { bootstrapVersion, bootstrapRelease } = old;
+  const identity = {
+    ...newIdentity(old, random),
+    ...(bootstrapVersion !== undefined && { bootstrapVersion }),
+    ...(bootstrapRelease !== undefined && { bootstrapRelease }),
+  };
   if (chosen === 'previous') {
     await saveIdentity(disk, directory, identity);
     await reinstatePrevious(disk, directory);

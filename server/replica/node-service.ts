@@ -42,6 +42,7 @@ import type { Members } from './members.js';
 import type { Orderer } from './write/orderer.js';
 import type { Directory } from '../identity/directory.js';
 import type { Identity } from '../identity/identity.js';
+import { bootstrapReleaseOf } from '../identity/identity.js';
 import type { Archiver } from './archiving/archiver.js';
 import type { History } from './archiving/history.js';
 import type { Readers } from './read/readers.js';
@@ -196,7 +197,8 @@ export class Service implements LogLogService {
       role === 'leader'
         ? (this.#parts.limits.dispute ?? this.#parts.archiver.shardProblem)
         : undefined;
-    const { clusterId, lineage, nodeId, incarnation, bootstrapRelease } = this.#identity;
+    const { clusterId, lineage, nodeId, incarnation } = this.#identity;
+    const bootstrapRelease = bootstrapReleaseOf(this.#identity);
     return {
       versions: protocolVersions,
       clusterVersion: driver.membership.version,

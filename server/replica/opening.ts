@@ -82,12 +82,15 @@ export async function rejoin({
  * Warns if `peers` lists nodes that are not members, because the operator probably expects more replicas than
  * exist.
  */
-export function warnOfNonMembers({ peers, logger }: LogSettings, { ids }: Members): void {
+export function warnOfNonMembers(
+  { peers, logger }: LogSettings,
+  { ids, votersCount }: Members,
+): void {
   const strangers = [...peers.keys()].filter((id) => !ids.includes(id));
   if (strangers.length === 0) return;
   const message =
     '--peers lists nodes that are not members; add them with loglog members add, or call node.grow()';
-  logger.warn({ strangers, members: ids }, message);
+  logger.warn({ strangers, members: ids, voters: votersCount }, message);
 }
 
 class Opening {
