@@ -46,7 +46,7 @@ t.test('the log of a cluster that was recovered since does not continue a backup
   await copy.append(bytesOf([before.next(1000)]));
   since.next(1000);
   await t.rejects(copy.append(bytesOf([since.next(1000)])), {
-    message: /hash chain.*another one/,
+    message: /does not continue the hash chain/,
   });
   await copy.close();
 });
