@@ -51,7 +51,8 @@ async function replicateOnce(client: Client, id: string, signal: AbortSignal): P
   const cluster = await client.logs.list({ signal });
   if (cluster.nodes.length < nodesMin) return [];
   const single = cluster.logs.filter((log) => lacksReplicas(log, id));
-  const ready = single.filter(({ state }) => state === 'ready');
+  // A log without a leader may be waiting for the adoption of its replacement.
+  const ready = single.filter(({ state, leader }) => state === 'ready' && leader !== undefined);
   for (const { name, to } of planGrowth(cluster, ready)) {
     // A rejected move is planned again. One that has begun continues without this process.
     await client.logs.move(name, to, { signal }).catch(() => undefined);
