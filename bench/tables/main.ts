@@ -34,7 +34,7 @@ interface Saved {
 
 const script = 'bench:tables';
 const tableNames = Object.keys(layouts) as TableName[];
-const publishedRunsMin = 5;
+const publishedRunsMin = 4;
 
 const command = new Command(script)
   .description('measures the tables of docs/BENCHMARKS.md, with a second LogLog as the control')

@@ -73,13 +73,14 @@ function shuffled<Item>(items: readonly Item[]): Item[] {
 /** Starts each system in a directory of its own. `start` resolves with undefined if the server is not installed. */
 async function startAll<Name extends string, System>(
   names: readonly Name[],
-  { directory }: RunContext,
+  { directory, signal }: RunContext,
   start: (name: Name, directory: string) => Promise<System | undefined>,
 ): Promise<(readonly [Name, System])[]> {
   // PostgreSQL runs as another user.
   await chmod(directory, 0o755);
   const started: (readonly [Name, System])[] = [];
   for (const name of shuffled(names)) {
+    signal.throwIfAborted();
     const system = await start(name, await mkdtemp(join(directory, `${name}-`)));
     if (system === undefined) throw notInstalled(name);
     started.push([name, system]);
@@ -92,11 +93,15 @@ function notInstalled(name: string): Error {
 }
 
 async function turnsOf<System, Result>(
+  { signal }: RunContext,
   systems: readonly (readonly [string, System])[],
   warmUpRounds: number,
   turn: (system: System) => Promise<Result>,
 ): Promise<Record<string, Result[]>> {
-  const results = await inTurns(systems, { rounds, warmUpRounds }, ([, system]) => turn(system));
+  const results = await inTurns(systems, { rounds, warmUpRounds }, ([, system]) => {
+    signal.throwIfAborted();
+    return turn(system);
+  });
   return Object.fromEntries(systems.map(([name], index) => [name, results[index] ?? []]));
 }
 
@@ -130,7 +135,9 @@ async function measureJobs(context: RunContext): Promise<Turns> {
   const turns: Turns = {};
   // The highest first, because nodes at concurrency 1 would still be compiling after the warm-up.
   for (const concurrency of [256, 1]) {
-    const rates = await turnsOf(systems, 4, (backend) => takeTurn(backend, concurrency, turnMs));
+    const rates = await turnsOf(context, systems, 4, (backend) =>
+      takeTurn(backend, concurrency, turnMs),
+    );
     for (const [kind, title] of [
       ['adds', 'Add'],
       ['completions', 'Complete'],
@@ -154,8 +161,11 @@ async function measureKeys(context: RunContext): Promise<Turns> {
   const turns: Turns = {};
   for (const concurrency of [256, 16, 1]) {
     for (const operation of ['set', 'get'] as const) {
-      turns[`\`${operation}\`, concurrency ${concurrency}`] = await turnsOf(systems, 4, (store) =>
-        rateOf(store[operation], keyCount, concurrency, turnMs),
+      turns[`\`${operation}\`, concurrency ${concurrency}`] = await turnsOf(
+        context,
+        systems,
+        4,
+        (store) => rateOf(store[operation], keyCount, concurrency, turnMs),
       );
     }
   }
@@ -164,7 +174,7 @@ async function measureKeys(context: RunContext): Promise<Turns> {
 
 const variants = ['plain', 'control', 'changed'] as const;
 
-/** Filling the long log also compiles its nodes' code, so the others need a long warm-up to be comparable. */
+/** Filling compiles the code of the nodes and grows their heaps, so the short logs are filled too, and then trimmed. */
 async function measureLongLog(context: RunContext): Promise<Turns[string]> {
   const clusters: ScaleCluster[] = [];
   try {
@@ -173,11 +183,13 @@ async function measureLongLog(context: RunContext): Promise<Turns[string]> {
       const cluster = await ScaleCluster.start(directory, 3, flags);
       clusters.push(cluster);
       const totalBytes = longLogSegments * segmentBytes;
-      if (name === 'changed') await fill(cluster.client, { entryBytes: 16 * 1024, totalBytes });
-      return cluster.client;
+      const { client } = cluster;
+      await fill(client, { entryBytes: 16 * 1024, totalBytes });
+      if (name !== 'changed') await client.trim((await client.end()).end);
+      return client;
     });
     const span = { seconds: turnMs / 1000, warmUpSeconds: rampSeconds };
-    return await turnsOf(systems, 16, async (client) => {
+    return await turnsOf(context, systems, 16, async (client) => {
       return (await appendRate(100, 256)(client, span)) / span.seconds;
     });
   } finally {
@@ -192,7 +204,8 @@ async function measureGroups(context: RunContext): Promise<Turns[string]> {
     defer(() => cluster.stop());
     const client = await connect(cluster.addresses);
     defer(() => client.close());
-    const streams = await Streams.open(client, { replica: false });
+    // A stateless gateway would write through a random node, and be much faster if that is the leader.
+    const streams = await Streams.open(client);
     defer(() => streams.close());
     await createStreams(streams, 'idle/', 1000);
     for (let group = 0; name === 'changed' && group < 10; group += 1) {
@@ -201,7 +214,7 @@ async function measureGroups(context: RunContext): Promise<Turns[string]> {
     }
     return streams;
   });
-  return turnsOf(systems, 16, (streams) =>
+  return turnsOf(context, systems, 16, (streams) =>
     rateOf((stream) => streams.append(`idle/${stream}`, job), 1000, 256, turnMs),
   );
 }
