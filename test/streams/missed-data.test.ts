@@ -88,6 +88,9 @@ t.test(
     const { cluster, admin } = sharded;
     const check = async () => checkGroups(admin, await admin.status(), 3000);
     const run = async () => {
+      // The first check imports a module, and virtual time passes meanwhile. Its counts are then cached for some seconds.
+      await check();
+      await cluster.sleep(6000);
       const streams = sharded.on('n1');
       await (await streams.consume('g', options, () => {})).close();
       await addJob(streams, 'expiring', { ttlSeconds: 2 });
