@@ -128,7 +128,7 @@ export interface BackedUp {
   readonly kept?: string;
 }
 
-/** With `isWhole`, the caller goes on to back up the named logs. */
+/** With `isWhole`, the caller backs up the named logs afterward. */
 export async function backUp(
   client: Client,
   directory: string,
