@@ -29,10 +29,12 @@ t.test('cat and tail warn if no leader confirms the end', async (t) => {
   await cluster.stopNode('n1');
   await cluster.startNode('n1');
   const restarted = new Shell([cluster.node('n1').address]);
-  const [named, unnamed] = await Promise.all([
+  const [named, unnamed, status] = await Promise.all([
     restarted.run(['cat', '--log', 'orders', '--timeout', '2m']),
     restarted.run(['tail', '--timeout', '2m']),
+    restarted.run(['status']),
   ]);
   t.match(named, { status: 0, stderr: /^warning: log orders has no leader, so entries after/ });
   t.match(unnamed, { status: 0, stderr: /^warning: the default log has no leader/ });
+  t.match(status, { status: 3, stderr: /start a majority of its voters, or see 'loglog recover/ });
 });

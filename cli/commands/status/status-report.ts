@@ -16,11 +16,14 @@ import { spaceCells, spaceColumns, spaceJson, spaceLines } from './status-space.
 
 type MemberStatus = ClusterStatus['nodes'][number];
 
+const noLeader =
+  "the cluster has no leader; start a majority of its voters, or see 'loglog recover --help' if their data is permanently lost";
+
 /** Why an operator should look at the cluster; undefined if all is well. */
 export function problemIn(status: ClusterStatus, logs: LogsCheck): LogLogError | undefined {
   const { leader, nodes } = status;
   const silent = nodes.filter(({ reachable }) => !reachable).map(({ id }) => id);
-  if (leader === null) return new LogLogError('NO_LEADER', 'the cluster has no leader');
+  if (leader === null) return new LogLogError('NO_LEADER', noLeader);
   if (silent.length > 0)
     return new LogLogError('UNAVAILABLE', `no response from ${silent.join(', ')}`);
   const { length } = found('problem', status, logs);
