@@ -1,22 +1,17 @@
 /** The load generator of `bench:streams`, against a stream server that can misbehave. */
-import { once } from 'node:events';
 import type { RequestListener } from 'node:http';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import type { Test } from 'tap';
 import t from 'tap';
 import { entryOf, HttpAppender } from '../../bench/streams/http-appender.js';
 import { verify } from '../../bench/streams/stream-requests.js';
+import { serveHttp } from '../harness/http-server.js';
 
 const entryBytes = 100;
 /** Pages end inside entries. */
 const pageBytes = 130;
 
 async function serve(t: Test, handler: RequestListener): Promise<URL> {
-  const server = createServer(handler).listen(0, '127.0.0.1');
-  t.teardown(() => server.close().closeAllConnections());
-  await once(server, 'listening');
-  return new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}/stream`);
+  return new URL(`http://127.0.0.1:${await serveHttp(t, handler)}/stream`);
 }
 
 /** Stores every POST in `chunks`, and answers the first ones with `statuses`. */

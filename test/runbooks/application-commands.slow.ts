@@ -1,14 +1,12 @@
 /** The commands of the guides for an application that calls `open`. */
-import { once } from 'node:events';
 import { rename, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { deferred } from '../../common/call-scope.js';
 import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
+import { serveHttp } from '../harness/http-server.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { until } from '../hosts/host-process.js';
 import { application, bulkOf } from '../jobs/application.js';
@@ -83,10 +81,7 @@ t.test('inspect, repair, back up and restore', async (t) => {
 
 t.test('streams over HTTP, with curl', async (t) => {
   await using loglog = await open({ temporary: true, handleSignals: false });
-  const server = createServer(loglog.streams.handler()).listen(0, '127.0.0.1');
-  t.teardown(() => void server.close());
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
+  const port = await serveHttp(t, loglog.streams.handler());
   const shell = await ManualShell.create(t, await temporaryDirectory(t), (script) =>
     script.replace(':4437', `:${port}`),
   );
@@ -113,8 +108,12 @@ t.test('grow to three nodes, with TLS', async (t) => {
   );
   const program = `
     import { open } from '${new URL('../../index.js', import.meta.url).href}';
-    const { keys, close } = await open();
-    if (process.argv[2] === 'once') await keys.set('kept', 1).then(close);`;
+    const { client, keys, close } = await open();
+    if (process.argv[2] === 'once') {
+      await client.logs.create('orders');
+      await client.log('orders').append('tea');
+      await keys.set('kept', 1).then(close);
+    }`;
   await writeFile(join(project, 'app.mjs'), program);
   await shell.run(`LOGLOG_DATA=n1 '${process.execPath}' app.mjs once`);
 
@@ -125,6 +124,9 @@ t.test('grow to three nodes, with TLS', async (t) => {
     return shell.start(`set -a\n${own}LOGLOG_DATA=n${n}\nexec '${process.execPath}' app.mjs`);
   });
   await shell.retry(check, /(\b(leader|voter)\b[^]*){3}/);
+  const command = (words: string) => check.replace('loglog members', `loglog ${words}`);
+  await shell.retry(command('logs list --json'), /"nodes":\[("n\d",?){3}\].*"state":"ready"/);
   await instances[0]?.kill();
-  t.equal(await shell.retry(check.replace('loglog members', 'loglog keys get kept')), '1\n');
+  t.equal(await shell.retry(command('keys get kept')), '1\n');
+  t.match(await shell.retry(command('cat --log orders'), /^tea/), /^tea/, 'the named log');
 });

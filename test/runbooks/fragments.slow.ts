@@ -1,12 +1,10 @@
 /** The programs of the guides that continue an earlier one, and so have no imports or no `open` of their own. */
-import { once } from 'node:events';
 import { symlink, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
 import { open } from '../../index.js';
+import { serveHttp } from '../harness/http-server.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { HostProcess } from '../hosts/host-process.js';
 import { startRedis, withoutRedis } from '../jobs/redis-server.js';
@@ -97,10 +95,7 @@ t.test('exactly-once processing', async (t) => {
 
 t.test('the official client of streams', async (t) => {
   await using loglog = await open({ temporary: true, handleSignals: false });
-  const server = createServer(loglog.streams.handler()).listen(0, '127.0.0.1');
-  t.teardown(() => void server.close());
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
+  const port = await serveHttp(t, loglog.streams.handler());
   const code = fragment('streams.md: The official client').replace('4437', String(port));
   t.strictSame(await run(t, code), [0, '']);
   const messages: unknown[] = [];
