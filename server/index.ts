@@ -5,6 +5,7 @@ export { systemDisk } from './disk/system-disk.js';
 export type { CopiedLog } from './offline/backup.js';
 export { LogCopy, restoreBackup } from './offline/backup.js';
 export { backupOrigin } from './offline/backup-origin.js';
+export { finishRun, hasUnfinishedRun } from './offline/backup-progress.js';
 export type { BackupSource, CopyNamedLogs } from './offline/backup-update.js';
 export { updateBackup } from './offline/backup-update.js';
 export type { Coverage } from './log/machine-coverage.js';

@@ -15,6 +15,7 @@ import type {
 } from '../../server/index.js';
 import {
   describeMissing,
+  finishRun,
   logLocation,
   logsInCatalogue,
   systemDisk,
@@ -87,6 +88,7 @@ async function backUpAll(client: Client, directory: string, options: BackupOptio
     );
   }
   failures.check('back up');
+  await finishRun(systemDisk, directory);
 }
 
 /** Returns the named logs in the catalogue of the copied log. */

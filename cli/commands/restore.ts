@@ -25,7 +25,7 @@ import { examples, jsonOption, logOption, parseOffset } from '../shared/command-
 import type { LogSelection } from '../shared/log-selection.js';
 import { adoptionAdvice, allOption, LogFailures, warnOfOmitted } from '../shared/log-selection.js';
 import { printLines, printResult, warn, withProgress } from '../shared/output.js';
-import { sourceEnvironment } from '../shared/stored-logs.js';
+import { sourceEnvironment, warnIfUnfinished } from '../shared/stored-logs.js';
 import { parsePath } from '../../common/paths.js';
 
 interface RestoreCommandOptions extends JsonOption, LogSelection {
@@ -84,6 +84,7 @@ export function restoreCommand(): Command {
         throw new LogLogError('CONFIG_INVALID', '--log requires --data, --id and --cluster-name');
       checkFlags(source, isWhole ? { ...given, all: true } : given);
       if (!isUrl(source)) await access(source);
+      await warnIfUnfinished(source, given.log);
       if (isWhole) await restoreWhole(source, given);
       else await restoreSelected(source, given as RestoreCommandOptions);
     });

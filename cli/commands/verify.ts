@@ -26,7 +26,7 @@ import {
 import type { LogSelection } from '../shared/log-selection.js';
 import { allOption, LogFailures, warnOfOmitted } from '../shared/log-selection.js';
 import { describeError, printLines, warn, withProgress } from '../shared/output.js';
-import { sourceEnvironment } from '../shared/stored-logs.js';
+import { sourceEnvironment, warnIfUnfinished } from '../shared/stored-logs.js';
 
 interface VerifyCommandOptions extends JsonOption, LogSelection {
   readonly lineage?: number;
@@ -67,6 +67,7 @@ async function verifySelected(
         '--lineage requires an archive URL (s3:// or file://)',
       );
     await access(source);
+    await warnIfUnfinished(source, log);
   }
   const environment = { ...sourceEnvironment, signal };
   const options: VerifyOptions = { lineage, track: (work) => withProgress('verifying', work) };

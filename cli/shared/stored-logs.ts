@@ -4,7 +4,13 @@ import { isUrl } from '../../common/parse/archive-url.js';
 import { systemClock, systemRandom } from '../../common/system.js';
 import type { RandomSource } from '../../common/clock.js';
 import type { SourceEnvironment, StoredLog } from '../../server/index.js';
-import { openStore, storedLogs, systemDisk } from '../../server/index.js';
+import {
+  hasUnfinishedRun,
+  logLocation,
+  openStore,
+  storedLogs,
+  systemDisk,
+} from '../../server/index.js';
 import { warn } from './output.js';
 
 export const sourceEnvironment: SourceEnvironment & { readonly random: RandomSource } = {
@@ -19,4 +25,14 @@ export const sourceEnvironment: SourceEnvironment & { readonly random: RandomSou
 export async function logsIn(source: string): Promise<StoredLog[]> {
   if (!isUrl(source)) await access(source);
   return storedLogs(sourceEnvironment, source);
+}
+
+/** Such a backup is consistent, so only this warning tells that it is older than its schedule suggests. */
+export async function warnIfUnfinished(source: string, log: string | undefined): Promise<void> {
+  if (isUrl(source)) return;
+  const directory = log === undefined ? source : logLocation(source, log);
+  if (await hasUnfinishedRun(systemDisk, directory))
+    warn(
+      `the last backup to ${directory} did not finish, so it may lack writes made before that run`,
+    );
 }

@@ -18,6 +18,7 @@ import { isTooLate } from '../log/trim.js';
 import type { CopiedLog } from './backup.js';
 import { LogCopy, lockBackup, overtaken } from './backup.js';
 import { continues, isMismatch, newLineageIn, otherHistory } from './backup-history.js';
+import { beginRun, finishRun } from './backup-progress.js';
 import { commitReplacement, historyName, keptIn, stagingIn } from './backup-replacement.js';
 import type { OfflineEnvironment } from './offline-log.js';
 
@@ -48,7 +49,8 @@ export interface BackupUpdate {
 export type CopyNamedLogs = (directory: string, state: LogState) => Promise<void>;
 
 /**
- * With `copyNamedLogs`, a new history replaces the old one only when its named logs are copied too.
+ * With `copyNamedLogs`, a new history replaces the old one only when its named logs are copied too. The caller
+ * then updates the named logs, and calls `finishRun`.
  *
  * Throws as `LogCopy.openBackup`, and DATA_CORRUPT if the log has another history than the backup, but no new lineage.
  */
@@ -61,12 +63,16 @@ export async function updateBackup(
   const first = await describe();
   const lock = await lockBackup(environment.disk, directory, first);
   try {
+    await beginRun(environment.disk, directory);
     const backup = new Backup(environment, directory, copyNamedLogs);
     for (let attempt = 1, source = first; ; attempt += 1, source = await describe()) {
       if (source.clusterId !== first.clusterId)
         throw new LogLogError('WRONG_CLUSTER', 'the log was deleted during the backup');
       const update = await backup.update(source);
-      if (update !== undefined) return update;
+      if (update !== undefined) {
+        if (copyNamedLogs === undefined) await finishRun(environment.disk, directory);
+        return update;
+      }
       if (attempt === attemptsMax) {
         const reason = `the log was trimmed faster than it was copied, ${attemptsMax} times`;
         throw new LogLogError('OFFSET_TRIMMED', `${reason}; run the command again`);

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import t from 'tap';
 import { backUp } from '../../cli/commands/backup.js';
 import { restoreBackup } from '../../server/offline/backup.js';
+import { hasUnfinishedRun } from '../../server/offline/backup-progress.js';
 import { recoverNode } from '../../server/offline/lineage.js';
 import { storedReplicas } from '../../server/offline/named-logs.js';
 import { restoreAll } from '../../server/offline/restore-logs.js';
@@ -154,6 +155,31 @@ for (const hasOwnEntry of sized([true], [false, true])) {
     t.same([...seen], ends);
   });
 }
+
+t.test('a backup with only a part of a run is marked as unfinished', async (t) => {
+  const site = await Site.start({ node: { keepHistory: true } });
+  const original = new MemoryDisk();
+  const { end: before } = await save(site, original);
+  await site.run(site.churn(12));
+  const { end: after } = await site.run(site.admin.end());
+  let partial = 0;
+  for (let nth = 1, isCut = true; isCut; nth += 1) {
+    const cut = new MemoryDisk();
+    cut.restore(original.snapshot());
+    cut.cutPowerAt(nth);
+    await site.run(Promise.race([backUp(site.admin, backup, 10_000, cut), cut.powerCut]));
+    isCut = cut.operations >= nth;
+    const disk = cut.crash(nth);
+    const { endOffset } = await verifyDirectory(disk, backup);
+    if (endOffset > before && endOffset < after) {
+      assert.ok(await hasUnfinishedRun(disk, backup));
+      partial += 1;
+    }
+    await save(site, disk);
+    assert.ok(!(await hasUnfinishedRun(disk, backup)));
+  }
+  t.ok(partial > 0);
+});
 
 t.test('after a restore or a recovery, the backup of the earlier history is kept', async (t) => {
   const { site, disk } = await leftBehind();

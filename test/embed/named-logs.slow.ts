@@ -8,6 +8,7 @@ import { collect, textsOf } from '../client/helpers.js';
 import { isUpgradePending } from '../../embed/pending-upgrade.js';
 import type { LogLog } from '../../index.js';
 import { Node, open } from '../../index.js';
+import { systemDisk } from '../../server/index.js';
 import { loglogProgram } from '../harness/program.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { freePorts, until } from '../hosts/host-process.js';
@@ -96,6 +97,10 @@ t.test('the scheduled backup continues after the restore of an older one', async
   const restored = await start('n1', {});
   await restored.client.log('orders').append('coffee');
   t.match(await loglog('backup nightly --data n1'), /moved to nightly.previous-\d{4}-/);
+  const lock = await systemDisk.lock(join(root, 'nightly/logs/orders'));
+  await t.rejects(loglog('backup nightly --data n1'), /could not back up log orders/);
+  await lock.release();
+  t.match(await loglog('restore nightly --data partial'), /backup to nightly did not finish/);
   t.notMatch(await loglog('backup nightly --data n1'), 'moved');
   await stop('n1');
 
@@ -105,7 +110,7 @@ t.test('the scheduled backup continues after the restore of an older one', async
     ['n3', `nightly/${kept}`, ['tea', 'milk', 'onetwo']],
   ] as const) {
     await loglog(`verify ${source} --all`);
-    await loglog(`restore ${source} --data ${id}`);
+    t.notMatch(await loglog(`restore ${source} --data ${id}`), 'did not finish');
     t.same(await contentsOf(await start(id, {})), expected, source);
     await stop(id);
   }
