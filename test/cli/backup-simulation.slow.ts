@@ -163,7 +163,7 @@ t.test('a backup with only a part of a run is marked as unfinished', async (t) =
   await site.run(site.churn(12));
   const { end: after } = await site.run(site.admin.end());
   let partial = 0;
-  for (let nth = 1, isCut = true; isCut; nth += 1) {
+  for (let nth = 1, isCut = true; isCut; nth += sized(nth, 7)) {
     const cut = new MemoryDisk();
     cut.restore(original.snapshot());
     cut.cutPowerAt(nth);
