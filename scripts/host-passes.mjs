@@ -11,7 +11,7 @@ export const passesFile = 'test/host-passes.txt';
 const heading = `# Written by \`npm run test:slow -- --hosts\`; do not edit. See docs/internals/testing.md.
 # TEST  DIGEST OF ITS PATHS AND THE PACKAGE'S VERSION  SECONDS`;
 
-/** The recorded seconds of the stale tests that the gate runs. The rest of `.ci/run` needs up to 38 of its 45 minutes. */
+/** The recorded seconds of the stale tests that the gate runs. They run beside other tests, and add about a third of that to its 45 minutes. */
 export const budgetSeconds = 300;
 
 /** @typedef {{ digest: string, seconds: number }} Pass */

@@ -1,5 +1,6 @@
 // The tests of third-party hosts: frameworks, runtimes, operating systems, package managers and other languages. They
-// install much, so each runs only after one of its paths has changed (host-passes.mjs).
+// install much, so each runs only after one of its paths has changed (host-passes.mjs). So do the long tests of one
+// page of the manual or one part of the project, unless they check a guarantee.
 //
 // Every product file selects a test that runs its code. Only a file that exists for the sake of several hosts selects more.
 
@@ -17,14 +18,54 @@ const npm = [pinnedVersions, ...packaging, 'README.md', 'test/project/install-co
 /** @type {(directory: string, names: string[]) => string[]} */
 const below = (directory, names) => names.map((name) => `${directory}/${name}`);
 
+/** @type {(...names: string[]) => string[]} */
+const operations = (...names) => names.map((name) => `docs/operations/${name}.md`);
+
+const testsOfParts = {
+  'archive/s3-store': ['server/archive/stores/s3-store.ts', 'test/archive/store-contract.ts'],
+  'bench/scale': ['bench/scale/'],
+  'console/console-pages': ['console/web/', 'test/console/console-page.ts'],
+  'console/record-pages': ['console/backend/', 'test/console/console-page.ts'],
+  'deploy/pods': ['deploy/Dockerfile', 'deploy/kubernetes.yaml'],
+  'interop/example-sizes': [
+    ...below('examples', ['agent-sessions/', 'audit-log/', 'key-value/', 'streams-web/']),
+    'test/streams/sse-events.ts',
+  ],
+  'interop/node-versions': [pinnedVersions, lockFile, 'test/interop/programs/smoke.mjs'],
+  'node/upgrade': ['server/peers/', 'server/raft/', 'test/harness/next-release.ts'],
+  'observe/group-metrics': ['server/observe/'],
+  'project/host-passes': below('scripts', ['host-passes.', 'slow-phases.', 'test-slow.']),
+  'project/programs': ['test/harness/command-line.ts', 'bench/command.ts'],
+  'project/test-commands': below('scripts', [
+    'fast-groups.',
+    'test-arguments.',
+    'test-fast.',
+    'test-slow.',
+  ]),
+  'runbooks/cluster-commands': [
+    ...operations('archive', 'backup-and-recovery', 'deployment', 'membership', 'named-logs'),
+    ...operations('retention', 'troubleshooting', 'upgrades'),
+    'docs/reference/versions.md',
+  ],
+  'runbooks/default-log': operations('backup-and-recovery'),
+  'runbooks/jobs': [...operations('troubleshooting'), 'test/runbooks/job-site.ts'],
+  'runbooks/maintenance': ['server/offline/', ...operations('backup-and-recovery', 'retention')],
+  'runbooks/procedures': [
+    'server/archive/',
+    ...operations('archive', 'backup-and-recovery', 'named-logs', 'troubleshooting'),
+  ],
+  'runbooks/zones': operations('zones'),
+  'socket-io/bursts': ['streams/socket-io/outbox.ts'],
+  'streams/conformance': ['streams/http/'],
+};
+
 /** For each test, the beginnings of the paths that select it. So does a change to the test itself. */
 export const hostTests = {
+  ...testsOfParts,
   'deploy/kubernetes': ['deploy/kubernetes.yaml', 'docs/operations/zones.md'],
   'deploy/systemd': [
     'cli/',
-    'console/',
-    ...below('server', ['access/', 'api/', 'archive/', 'identity/', 'observe/', 'offline/']),
-    ...below('server', ['peers/', 'raft/', 'settings/']),
+    ...below('server', ['access/', 'api/', 'identity/', 'settings/']),
     'deploy/loglog',
     'docs/operations/zones.md',
     'test/deploy/boot-systemd.sh',
@@ -99,7 +140,14 @@ export const hostTests = {
   ],
   'interop/hosts': [
     pinnedVersions,
-    ...below('streams', ['api/', 'http/', 'service/', 'shards/', 'state/', 'tiering/']),
+    ...below('streams', [
+      'api/',
+      'http/fetch-adapter.',
+      'service/',
+      'shards/',
+      'state/',
+      'tiering/',
+    ]),
     ...below('streams', ['entry-decoder.', 'open-streams.', 'reply-status.', 'streams']),
     ...below('test/interop', ['nginx.ts', 'programs/hosts.mjs', 'programs/readers.mjs']),
   ],

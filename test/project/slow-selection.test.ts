@@ -69,6 +69,20 @@ t.test('every guarantee has a check that every run includes', async (t) => {
   }
 });
 
+t.test('a page of the manual selects the host tests that run its sections', async (t) => {
+  const pages = filesBelow('docs', '.md');
+  const runbooks = Object.keys(hostTests).filter((name) => name.startsWith('runbooks/'));
+  t.ok(runbooks.length > 0);
+  for (const name of runbooks) {
+    const named = readText(`test/${name}.slow.ts`).matchAll(/([a-z-]+\.md): /g);
+    for (const file of new Set(Array.from(named, ([, each]) => each)))
+      t.ok(
+        pages.some((page) => page.endsWith(`/${file}`) && selects(page, name)),
+        `${file} selects ${name}`,
+      );
+  }
+});
+
 t.test('every path that selects a host test exists', async (t) => {
   const exists = (prefix: string): boolean => {
     if (existsSync(join(repositoryRoot, prefix))) return true;
