@@ -35,38 +35,42 @@ async function drill(site: Deployment, restore: string): Promise<string[]> {
   }
 }
 
-t.test('drills beside a running cluster restore a point in time, and skip a gap', async (t) => {
-  const { site, url } = await start(t, 1);
-  const restore = `loglog restore ${url}`;
-  await using client = await connect(site.node('n1').address);
-  const before = await appendEntries(client, 20);
-  await untilEvicted(client);
-  let time = new Date(0);
-  for await (const entry of client.read()) time = entry.time;
-  const end = await site.run('loglog end');
-  const all = [...before, ...(await appendEntries(client, 20))];
-  await untilArchived(client);
-  t.same(await drill(site, restore), all);
-  t.same(await drill(site, `${restore} --until ${time.toISOString()}`), before);
-  await site.run('loglog trim end');
-  await untilArchived(client);
-  t.same(await drill(site, restore), await entriesOf(client));
-  t.same(await drill(site, `${restore} --until ${end}`), before, 'the trim is undone');
+t.test(
+  'drills beside a running cluster restore a point in time, and skip a gap',
+  { skip: atQuickSize },
+  async (t) => {
+    const { site, url } = await start(t, 1);
+    const restore = `loglog restore ${url}`;
+    await using client = await connect(site.node('n1').address);
+    const before = await appendEntries(client, 20);
+    await untilEvicted(client);
+    let time = new Date(0);
+    for await (const entry of client.read()) time = entry.time;
+    const end = await site.run('loglog end');
+    const all = [...before, ...(await appendEntries(client, 20))];
+    await untilArchived(client);
+    t.same(await drill(site, restore), all);
+    t.same(await drill(site, `${restore} --until ${time.toISOString()}`), before);
+    await site.run('loglog trim end');
+    await untilArchived(client);
+    t.same(await drill(site, restore), await entriesOf(client));
+    t.same(await drill(site, `${restore} --until ${end}`), before, 'the trim is undone');
 
-  await site.run('rm archive/*/*/log/0000000000000000.segment');
-  const beforeTrim = `${restore} --until ${(await client.end()).dataEnd}`;
-  const { status, stderr } = await site.attempt(`${beforeTrim} ${target}`);
-  const from = Number(/add --from (\d+)/.exec(stderr)?.[1]);
-  t.equal(status, 1);
-  t.match(
-    (await site.attempt(`loglog serve ${target} --listen 127.0.0.1:0`)).stderr,
-    /restore into .* did not finish/,
-  );
-  t.same(
-    await drill(site, `${beforeTrim} --from ${from}`),
-    all.filter((entry) => parseInt(entry) >= from),
-  );
-});
+    await site.run('rm archive/*/*/log/0000000000000000.segment');
+    const beforeTrim = `${restore} --until ${(await client.end()).dataEnd}`;
+    const { status, stderr } = await site.attempt(`${beforeTrim} ${target}`);
+    const from = Number(/add --from (\d+)/.exec(stderr)?.[1]);
+    t.equal(status, 1);
+    t.match(
+      (await site.attempt(`loglog serve ${target} --listen 127.0.0.1:0`)).stderr,
+      /restore into .* did not finish/,
+    );
+    t.same(
+      await drill(site, `${beforeTrim} --from ${from}`),
+      all.filter((entry) => parseInt(entry) >= from),
+    );
+  },
+);
 
 t.test(
   'recover warns if the archive is ahead of the survivor',

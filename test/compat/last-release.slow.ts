@@ -1,5 +1,5 @@
 /**
- * The upgrade from the last release, built from git history. stored-releases.slow.ts checks its public names, and
+ * The upgrade from the last release, built from git history. stored-releases.slow.ts checks its public names and its stored data, and
  * two-releases.slow.ts a data directory that both releases have open.
  */
 import t from 'tap';
@@ -14,9 +14,13 @@ import { buildLastRelease } from './releases.js';
 const previous = await buildLastRelease(t);
 
 t.test('the programs in its guides run', (t) => runsGuides(t, previous));
-t.test('its data directory, stores, backup and archive open whole', async (t) => {
-  await opensWhole(t, previous);
-});
+t.test(
+  'its data directory, stores, backup and archive open whole',
+  { skip: atQuickSize },
+  async (t) => {
+    await opensWhole(t, previous);
+  },
+);
 t.test('the stores of streams, jobs and a machine open in turns, without a rebuild', (t) =>
   keepsMachines(t, previous),
 );

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import type { Keys } from '../../index.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { all } from '../streams/simulated-streams.js';
 import type { Release } from './releases.js';
@@ -16,8 +17,10 @@ t.jobs = 2;
 t.test('handovers and kills keep every write once, if the last release starts', (t) =>
   takeTurns(t, previous, previous, current),
 );
-t.test('handovers and kills keep every write once, if the current code starts', (t) =>
-  takeTurns(t, previous, current, previous),
+t.test(
+  'handovers and kills keep every write once, if the current code starts',
+  { skip: atQuickSize },
+  (t) => takeTurns(t, previous, current, previous),
 );
 
 t.test('a saved index is not used after the last release has written', async (t) => {

@@ -10,6 +10,7 @@ import type { LogLog } from '../../index.js';
 import { Node, open } from '../../index.js';
 import { systemDisk } from '../../server/index.js';
 import { loglogProgram } from '../harness/program.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { freePorts, until } from '../hosts/host-process.js';
 import { text, textOf } from '../streams/simulated-streams.js';
@@ -117,22 +118,35 @@ t.test('the scheduled backup continues after the restore of an older one', async
   await erase('n2', 'n3');
 });
 
-t.test('a start completes a growth that has left the logs behind', async (t) => {
-  const options = (id: string) => ({ id, clusterName: 'loglog', directory: join(root, id), peers });
-  const nodes = await Promise.all(ids.map((id) => Node.start(options(id))));
-  await nodes[0]?.grow();
-  await Promise.all(nodes.map((node) => node.stop()));
-  const [, second] = await startAll();
-  await untilReplicated(second);
-  await stop('n1');
-  t.same(await contentsOf(second), ['tea', 'coffee', 'one']);
-});
+t.test(
+  'a start completes a growth that has left the logs behind',
+  { skip: atQuickSize },
+  async (t) => {
+    const options = (id: string) => ({
+      id,
+      clusterName: 'loglog',
+      directory: join(root, id),
+      peers,
+    });
+    const nodes = await Promise.all(ids.map((id) => Node.start(options(id))));
+    await nodes[0]?.grow();
+    await Promise.all(nodes.map((node) => node.stop()));
+    const [, second] = await startAll();
+    await untilReplicated(second);
+    await stop('n1');
+    t.same(await contentsOf(second), ['tea', 'coffee', 'one']);
+  },
+);
 
-t.test('salvaged shards are adopted before the application starts', async (t) => {
-  await stop(...ids);
-  await erase('n2/logs');
-  await loglog('salvage n2/streams --data salvaged --id n1 --cluster-name loglog');
-  await loglog('logs adopt --all --replace --data salvaged');
-  await using application = await start('salvaged', {});
-  t.equal(await textOf(application.streams.read('chats/1')), 'one');
-});
+t.test(
+  'salvaged shards are adopted before the application starts',
+  { skip: atQuickSize },
+  async (t) => {
+    await stop(...ids);
+    await erase('n2/logs');
+    await loglog('salvage n2/streams --data salvaged --id n1 --cluster-name loglog');
+    await loglog('logs adopt --all --replace --data salvaged');
+    await using application = await start('salvaged', {});
+    t.equal(await textOf(application.streams.read('chats/1')), 'one');
+  },
+);

@@ -18,6 +18,7 @@ import { dirname, join, relative } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
 import { owned } from '../harness/processes.js';
+import { sized } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { until } from '../hosts/host-process.js';
 import { repositoryRoot } from '../project/repository.js';
@@ -103,7 +104,7 @@ t.test('a module that the thread cannot find is named, with the remedy', async (
   }
 });
 
-for (const thread of [true, false]) {
+for (const thread of sized([true], [true, false])) {
   t.test(`a process with thread: ${thread} takes over after an upgrade in place`, async (t) => {
     const { dist, start } = await install(t);
     const [owner, attached] = [await start(), await start({ thread })];

@@ -7,6 +7,7 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { EmbeddedCluster } from '../harness/embedded-cluster.js';
 import { installPacked } from '../harness/installed-package.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { baseVariables } from '../hosts/host-process.js';
 import { readText } from '../project/repository.js';
 import { docstringExamples } from '../project/snippets.js';
@@ -66,7 +67,7 @@ function withRefusedAppend(code: string): string {
   return `{\n${closed.replace('await client.close();', 'await refuse(client);\n$&')}\n}\n`;
 }
 
-t.test("the log's examples, each with a refused append", async (t) => {
+t.test("the log's examples, each with a refused append", { skip: atQuickSize }, async (t) => {
   const examples = logFiles
     .flatMap((file) => docstringExamples(readText(file)))
     .filter(({ name }) => !needSeveralNodes.includes(name))

@@ -67,23 +67,27 @@ t.test('the packed package installs, and the examples in the documents run with 
   }
 });
 
-t.test('its BullMQ backend compiles with BullMQ 6.2.0, without skipLibCheck', async (t) => {
-  const { directory } = await installPacked(t, 'bullmq@6.2.0', 'ioredis@5', '@types/node@20');
-  const program = `
+t.test(
+  'its BullMQ backend compiles with BullMQ 6.2.0, without skipLibCheck',
+  { skip: atQuickSize },
+  async (t) => {
+    const { directory } = await installPacked(t, 'bullmq@6.2.0', 'ioredis@5', '@types/node@20');
+    const program = `
     import { open } from '@loglog/loglog';
     import { createBackend } from '@loglog/loglog/bullmq';
     import { Queue, setDefaultBackendFactory } from 'bullmq';
     const backend = await createBackend(await open());
     setDefaultBackendFactory(backend);
     new Queue('emails', { connection: {} }, backend);`;
-  await writeFile(join(directory, 'program.mts'), program);
-  const options = ['--strict', '--noEmit', '--module', 'nodenext', '--types', 'node'];
-  const tsc = join(repositoryRoot, 'node_modules', 'typescript', 'bin', 'tsc');
-  const checked = await run(process.execPath, [tsc, ...options, 'program.mts'], {
-    cwd: directory,
-  }).catch((error: { stdout: string }) => error);
-  t.equal(checked.stdout, '');
-});
+    await writeFile(join(directory, 'program.mts'), program);
+    const options = ['--strict', '--noEmit', '--module', 'nodenext', '--types', 'node'];
+    const tsc = join(repositoryRoot, 'node_modules', 'typescript', 'bin', 'tsc');
+    const checked = await run(process.execPath, [tsc, ...options, 'program.mts'], {
+      cwd: directory,
+    }).catch((error: { stdout: string }) => error);
+    t.equal(checked.stdout, '');
+  },
+);
 
 t.test(
   'without the AWS SDK, the package bundles and names the install command',

@@ -13,6 +13,7 @@ import t from 'tap';
 import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { launchBrowser, withoutBrowser } from '../harness/browser.js';
 import { installPacked } from '../harness/installed-package.js';
+import { atQuickSize } from '../harness/sizes.js';
 import { until } from '../hosts/host-process.js';
 import { readText } from './repository.js';
 
@@ -140,4 +141,6 @@ async function follow(t: Test, name: string, ...packages: string[]): Promise<voi
 t.test('every step of the tutorial has the result shown', (t) =>
   follow(t, 'tutorial.md', 'bullmq@6'),
 );
-t.test('so has every step of the tutorial with three nodes', (t) => follow(t, 'three-nodes.md'));
+t.test('so has every step of the tutorial with three nodes', { skip: atQuickSize }, (t) =>
+  follow(t, 'three-nodes.md'),
+);

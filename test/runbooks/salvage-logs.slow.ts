@@ -74,44 +74,48 @@ t.test('the only node loses logs/, and follows the advice of status', async (t) 
   t.equal(await addToStock(site, '1'), 4);
 });
 
-t.test('one shard loses its segments, and another one everything but its identity', async (t) => {
-  const site = await startSharded(t, 1);
-  const logs = [...new Set(chats.map(logOfChat))];
-  const [damaged, emptied] = await Promise.all(logs.map((name) => logNamed(site, name)));
-  await site.killAll();
-  await site.run(
-    `cd n1/data/logs; rm -r ${damaged?.key}/log ${emptied?.key}/{log,truncation,checkpoint-*}`,
-  );
-  await site.start('n1');
-  const status = await failingStatus(site, /does not serve its streams/);
-  t.match(status, `log ${logs[0]} has no leader`);
-  t.match(status, `shard ${logs[1]} does not serve its streams`);
-  await site.logged('n1', 'may be their last copy');
-  await site.stop('n1');
-  for (const log of logs)
-    t.match(await site.attempt(`${recover} --log ${log}`), {
-      stderr: /DATA_CORRUPT.*'loglog salvage'/,
-    });
+t.test(
+  'one shard loses its segments, and another one everything but its identity',
+  { skip: atQuickSize },
+  async (t) => {
+    const site = await startSharded(t, 1);
+    const logs = [...new Set(chats.map(logOfChat))];
+    const [damaged, emptied] = await Promise.all(logs.map((name) => logNamed(site, name)));
+    await site.killAll();
+    await site.run(
+      `cd n1/data/logs; rm -r ${damaged?.key}/log ${emptied?.key}/{log,truncation,checkpoint-*}`,
+    );
+    await site.start('n1');
+    const status = await failingStatus(site, /does not serve its streams/);
+    t.match(status, `log ${logs[0]} has no leader`);
+    t.match(status, `shard ${logs[1]} does not serve its streams`);
+    await site.logged('n1', 'may be their last copy');
+    await site.stop('n1');
+    for (const log of logs)
+      t.match(await site.attempt(`${recover} --log ${log}`), {
+        stderr: /DATA_CORRUPT.*'loglog salvage'/,
+      });
 
-  const salvage = new Procedure(t, site, title);
-  const { stdout, stderr } = await site.attempt(salvage.commands(2));
-  t.same(
-    stdout
-      .toString()
-      .match(/streams-\w+-\d+/g)
-      ?.toSorted(),
-    logs.toSorted(),
-  );
-  t.equal(
-    stderr.match(/skipping log .* is intact/g)?.length,
-    2,
-    'the other shards keep their replicas',
-  );
-  await site.start('n1');
-  await salvage.retry(3);
-  await salvage.retry(4, /chats\/4/);
-  t.same(await contentsOf(site), paths);
-});
+    const salvage = new Procedure(t, site, title);
+    const { stdout, stderr } = await site.attempt(salvage.commands(2));
+    t.same(
+      stdout
+        .toString()
+        .match(/streams-\w+-\d+/g)
+        ?.toSorted(),
+      logs.toSorted(),
+    );
+    t.equal(
+      stderr.match(/skipping log .* is intact/g)?.length,
+      2,
+      'the other shards keep their replicas',
+    );
+    await site.start('n1');
+    await salvage.retry(3);
+    await salvage.retry(4, /chats\/4/);
+    t.same(await contentsOf(site), paths);
+  },
+);
 
 t.test('three nodes all lose logs/', { skip: atQuickSize }, async (t) => {
   const site = await startSharded(t, 3);

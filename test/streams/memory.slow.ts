@@ -7,6 +7,7 @@ import { Agent, request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
+import { sized } from '../harness/sizes.js';
 import { serveNode, severalThreads } from './served-node.js';
 
 const residentMibMax = 768;
@@ -16,7 +17,7 @@ const streamCount = 24;
 
 const options = { skip: process.platform !== 'linux' };
 
-for (const threads of [1, severalThreads]) {
+for (const threads of sized([severalThreads], [1, severalThreads])) {
   const name = `24 clients store 14 MiB each, and 48 read them by long poll, with --streams-threads ${threads}`;
   t.test(name, options, (t) => checkPeak(t, threads));
 }
