@@ -54,8 +54,8 @@ export class Outbox {
   #gapSeq: number | undefined;
   /** Whether a command was dropped, and the other instances have not been told yet. */
   #owesReconnect = false;
-  /** When the append in flight began. */
-  #appendBeganMs: number | undefined;
+  /** Whether the append in flight is overdue. A timer sets it, so that a long loop of the application is not taken for an outage. */
+  #isStalled = false;
   #epoch = 0;
   #sequence = 0;
 
@@ -67,8 +67,7 @@ export class Outbox {
   /** Volatile events are dropped early, which leaves space for the others. */
   get isCongested(): boolean {
     return (
-      this.#bytes > queuedBytesMax / 2 ||
-      (this.#bytes > stalledVolatileBytesMax && this.#isStalled())
+      this.#bytes > queuedBytesMax / 2 || (this.#bytes > stalledVolatileBytesMax && this.#isStalled)
     );
   }
 
@@ -101,11 +100,6 @@ export class Outbox {
     return this.#batches.map(({ stored }) => stored.promise);
   }
 
-  #isStalled(): boolean {
-    const nowMs = this.#context.clock.monotonicMs();
-    return nowMs - (this.#appendBeganMs ?? nowMs) > quietRetryMs;
-  }
-
   #encode(body: Body): Buffer {
     return encodeFrame({ from: this.#context.id, seq: this.seq + 1, ...body });
   }
@@ -127,9 +121,10 @@ export class Outbox {
     try {
       for (let batch = this.#batches[0]; batch !== undefined; batch = this.#batches[0]) {
         if (batch === this.#open) this.#open = undefined;
-        this.#appendBeganMs = this.#context.clock.monotonicMs();
-        await this.#append(encodeAppend(batch.frames));
-        this.#appendBeganMs = undefined;
+        const bytes = encodeAppend(batch.frames);
+        const timer = this.#context.clock.after(quietRetryMs, () => (this.#isStalled = true));
+        await this.#append(bytes).finally(() => timer.cancel());
+        this.#isStalled = false;
         this.#bytes -= batch.bytes;
         // Before the shift, because a message that finds no batch starts another drain.
         this.#reportLoss();
@@ -165,7 +160,7 @@ export class Outbox {
           this.#epoch += 1;
           this.#sequence = 0;
         }
-        if (this.#isStalled()) warnings.retrying(error);
+        if (this.#isStalled) warnings.retrying(error);
         await sleep(clock, backoff.next(), this.#closing);
       }
     }

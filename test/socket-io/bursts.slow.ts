@@ -1,4 +1,5 @@
 /** Loops that emit faster than the stream stores, on a healthy cluster and during an outage. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { atQuickSize } from '../harness/sizes.js';
 import { until } from '../harness/embedded-cluster.js';
@@ -35,6 +36,27 @@ for (const { name, bytes, options, isVolatile, skip = false } of bursts) {
     t.same(servers.warnings, []);
   });
 }
+
+t.test('volatile events are dropped in an outage, but not in a long loop', async (t) => {
+  const servers = await Servers.open(t);
+  const [a, b] = await servers.pair();
+  const sent: unknown[] = [];
+  socketOf(b, await TestClient.connect(t, b)).onAnyOutgoing((_, value) => sent.push(value));
+  const stallMs = 5100;
+  const emitBehindFiller = async (value: string, stall: () => unknown): Promise<void> => {
+    a.link.isWriting = false;
+    for (const _ of range(3)) a.io.to('empty').emit('fill', Buffer.alloc(6e6));
+    await new Promise(setImmediate);
+    await stall();
+    a.io.volatile.emit('e', value);
+    a.link.isWriting = true;
+    await a.io.timeout(120_000).fetchSockets();
+  };
+  const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, stallMs);
+  await emitBehindFiller('loop', block);
+  await emitBehindFiller('outage', () => sleep(stallMs));
+  t.same(sent, ['loop']);
+});
 
 t.test('an instance that is still delivering a burst is not evicted', async (t) => {
   const servers = await Servers.open(t);
