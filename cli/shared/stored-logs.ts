@@ -27,12 +27,12 @@ export async function logsIn(source: string): Promise<StoredLog[]> {
   return storedLogs(sourceEnvironment, source);
 }
 
-/** Such a backup is consistent, so only this warning tells that it is older than its schedule suggests. */
+/** An interrupted run leaves a consistent but outdated backup, which no other check detects. */
 export async function warnIfUnfinished(source: string, log: string | undefined): Promise<void> {
   if (isUrl(source)) return;
   const directory = log === undefined ? source : logLocation(source, log);
   if (await hasUnfinishedRun(systemDisk, directory))
     warn(
-      `the last backup to ${directory} did not finish, so it may lack writes made before that run`,
+      `the last backup to ${directory} did not finish, so its most recent writes may be missing`,
     );
 }
