@@ -15,6 +15,8 @@ export class ProcessClock implements Clock {
   /** When the rate was set: on the others' clock, and on this one. */
   #rateSet: { readonly atMs: number; readonly ownMs: number };
   #pausedUntilMs = 0;
+  /** The messages and timers that a pause has delayed, in their original order. */
+  readonly #backlog: (() => void)[] = [];
   #inbox = 0;
   #isGone = false;
   #hasRun = true;
@@ -71,16 +73,15 @@ export class ProcessClock implements Clock {
   /** Runs it at once, or when a paused process goes on. False: its inbox was full. */
   deliver(run: () => void): boolean {
     if (this.#isGone) return false;
-    if (!this.isPaused) {
-      this.#hasRun = true;
-      run();
+    if (!this.#isBehind) {
+      this.#run(run);
       return true;
     }
     if (this.#inbox >= inboxMax) return false;
     this.#inbox += 1;
-    this.#clock.after(this.#pausedUntilMs - this.#clock.monotonicMs(), () => {
+    this.#delay(() => {
       this.#inbox -= 1;
-      this.deliver(run);
+      run();
     });
     return true;
   }
@@ -96,20 +97,40 @@ export class ProcessClock implements Clock {
     this.#isGone = true;
   }
 
+  get #isBehind(): boolean {
+    return this.isPaused || this.#backlog.length > 0;
+  }
+
   #due(timer: ProcessTimer): void {
     if (this.#isGone) return;
-    const leftMs = this.#pausedUntilMs - this.#clock.monotonicMs();
-    if (leftMs > 0) {
-      timer.inner = this.#clock.after(leftMs, () => this.#due(timer));
-    } else {
-      this.#hasRun = true;
-      timer.run();
-    }
+    if (this.#isBehind) this.#delay(() => timer.run?.());
+    else if (timer.run !== null) this.#run(timer.run);
+  }
+
+  #run(run: () => void): void {
+    this.#hasRun = true;
+    run();
+  }
+
+  #delay(run: () => void): void {
+    this.#backlog.push(run);
+    this.#resumeOldest();
+  }
+
+  /** Runs the oldest item of the backlog after the pause. Extending the pause reorders these wake-ups, but not the items. */
+  #resumeOldest(): void {
+    this.#clock.after(Math.max(0, this.#pausedUntilMs - this.#clock.monotonicMs()), () => {
+      if (this.#isGone) return;
+      if (this.isPaused) return this.#resumeOldest();
+      const oldest = this.#backlog.shift();
+      if (oldest !== undefined) this.#run(oldest);
+    });
   }
 }
 
 class ProcessTimer implements Timer {
-  readonly run: () => void;
+  /** Null once cancelled. */
+  run: (() => void) | null;
   inner: Timer | null = null;
 
   constructor(run: () => void) {
@@ -117,6 +138,7 @@ class ProcessTimer implements Timer {
   }
 
   cancel(): void {
+    this.run = null;
     this.inner?.cancel();
   }
 }

@@ -24,6 +24,31 @@ t.test('timers of a paused process run late, in order, and not when it has ended
   t.notOk(own.deliver(note('late')));
 });
 
+t.test('a pause that is extended keeps the order of messages and timers', async (t) => {
+  const clock = new VirtualClock();
+  const own = new ProcessClock(clock, 0);
+  const ran: string[] = [];
+  const note = (what: string) => () => ran.push(`${what} ${clock.monotonicMs()}`);
+  own.after(10, note('first timer'));
+  own.after(70, note('second timer'));
+  const delayed = own.after(20, note('cancelled'));
+  clock.after(250, () => own.deliver(note('at the end of the pause')));
+  own.pause(100);
+  own.deliver(note('first message'));
+  await clock.pass(50);
+  own.pause(200);
+  own.deliver(note('second message'));
+  delayed.cancel();
+  await clock.pass(300);
+  t.strictSame(ran, [
+    'first message 250',
+    'first timer 250',
+    'second message 250',
+    'second timer 250',
+    'at the end of the pause 250',
+  ]);
+});
+
 t.test('a clock jumps back without its milliseconds going back, and drifts', async (t) => {
   const clock = new VirtualClock();
   const own = new ProcessClock(clock, 0);
