@@ -192,7 +192,10 @@ export class Site implements Stage {
   async finish(): Promise<void> {
     await this.heal();
     const before = this.ledger.required.length;
+    const { grants } = this.ledger;
     await until('further writes', () => this.ledger.required.length > before + 5, openMsMax);
+    // A killed holder keeps the lock until its lease ends.
+    await until('a further lock', () => this.ledger.grants > grants, openMsMax);
     await sleep(500);
     await this.checkAll();
     await this.stopAll();
