@@ -8,6 +8,7 @@ import { upgradesInOneStep } from './one-upgrade.js';
 import { waitsForPrevious } from './overlapping-deployment.js';
 import { runsGuides } from './public-surface.js';
 import { buildRelease } from './releases.js';
+import { returnsAfterUpgrade } from './return-after-upgrade.js';
 
 // Every run checks the stored data and the names of this release, in stored-releases.slow.ts.
 skipFileAtQuickSize(t);
@@ -35,6 +36,9 @@ t.test('a new process waits for the directory of an old one, which can return', 
 );
 t.test('one command upgrades its directory, and one restores its backup', (t) =>
   upgradesInOneStep(t, previous),
+);
+t.test('it restores the backup that preceded a completed upgrade', (t) =>
+  returnsAfterUpgrade(t, previous),
 );
 t.test('its groups and schedules continue', (t) => keepsBackgroundWork(t, previous));
 t.test('a rolling upgrade and rollback lose nothing of an archive with tiering and shards', (t) =>

@@ -10,6 +10,7 @@ import { keepsMachines, rollsWithMachines } from './machines-upgrade.js';
 import { upgradesInOneStep } from './one-upgrade.js';
 import { runsGuides } from './public-surface.js';
 import { buildLastRelease } from './releases.js';
+import { returnsAfterUpgrade } from './return-after-upgrade.js';
 
 const previous = await buildLastRelease(t);
 
@@ -32,6 +33,9 @@ t.test(
 
 t.test('one command upgrades its directory, and one restores its backup', (t) =>
   upgradesInOneStep(t, previous),
+);
+t.test('it restores the backup that preceded a completed upgrade', (t) =>
+  returnsAfterUpgrade(t, previous),
 );
 t.test('its groups and schedules continue', (t) => keepsBackgroundWork(t, previous));
 t.test(

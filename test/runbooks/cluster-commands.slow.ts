@@ -56,7 +56,9 @@ t.test('bootstrap with TLS, change the members, and use named logs', async (t) =
   await follow('named-logs.md: Scale out', /the logs are balanced/);
   t.match(await follow('named-logs.md: Move a log'), 'log orders is on n2, n3, n4');
 
-  t.match(await follow('upgrades.md: Upgrades'), 'was already complete');
+  const [backUp, upgrade] = codeIn('upgrades.md: Upgrades', 2);
+  t.match(await shell.retry(backUp), 'before-upgrade/logs/orders');
+  t.match(await shell.retry(upgrade), 'was already complete');
   t.match(await follow('versions.md: Upgrade the nodes'), 'protocol version');
   t.match(await follow('backup-and-recovery.md: Back up'), 'backup-orders/logs/orders');
   await shell.run('loglog append exported');

@@ -62,15 +62,21 @@ export class ManualShell {
     localize = (script: string): string => script,
   ): Promise<ManualShell> {
     await mkdir(join(directory, 'bin'));
-    const script = `#!/bin/sh\nexec '${process.execPath}' '${loglogProgram}' "$@"\n`;
-    await writeFile(join(directory, 'bin', 'loglog'), script, { mode: 0o755 });
-    return new ManualShell(t, directory, localize);
+    const shell = new ManualShell(t, directory, localize);
+    await shell.install(loglogProgram);
+    return shell;
   }
 
   private constructor(t: Test, directory: string, localize: (script: string) => string) {
     this.#t = t;
     this.#directory = directory;
     this.#localize = localize;
+  }
+
+  /** Makes `program` the `loglog` command of later scripts, as installing its release does. */
+  async install(program: string): Promise<void> {
+    const script = `#!/bin/sh\nexec '${process.execPath}' '${program}' "$@"\n`;
+    await writeFile(join(this.#directory, 'bin', 'loglog'), script, { mode: 0o755 });
   }
 
   /** The script ends at the first command that fails. */
