@@ -55,7 +55,6 @@ const testsOfParts = {
     ...operations('archive', 'backup-and-recovery', 'named-logs', 'troubleshooting'),
   ],
   'runbooks/zones': operations('zones'),
-  'socket-io/bursts': ['streams/socket-io/outbox.ts'],
   'streams/conformance': ['streams/http/'],
 };
 

@@ -60,7 +60,9 @@ t.test('every guarantee has a check that every run includes', async (t) => {
   const guarantees = [...guaranteed.matchAll(/^- \*\*(.+?)\.?\*\*/gm)].map(([, name = '']) => name);
   const rows = sectionOf('docs/internals/testing.md', 'Checks of the guarantees').split('\n');
   t.ok(guarantees.length > 10);
-  for (const name of [...guarantees, 'Programs keep working', 'Stored data opens whole']) {
+  const listed = rows.flatMap((row) => /^\| (.+?) +\|.*\/test\//.exec(row)?.[1] ?? []);
+  const promises = ['Programs keep working', 'Stored data opens whole'];
+  for (const name of new Set([...guarantees, ...promises, ...listed])) {
     const row = rows.find((each) => each.startsWith(`| ${name} `)) ?? '';
     const checks = [...row.matchAll(/\(\.\.\/\.\.\/(test\/\S+)\.ts\)/g)].map(([, path]) => path);
     const isOmitted = (path?: string): boolean =>
