@@ -232,6 +232,23 @@ t.test('the last words of a follower and of a beforeExit listener are stored', a
   for (const key of ['listener', 'follower']) t.equal((await keys.get(key))?.value, true, key);
 });
 
+t.test('a watch continues during a shutdown hook, and then ends without an error', async (t) => {
+  const body = `
+    let latest;
+    void (async () => {
+      for await (const { value } of keys.watch('flag')) latest = value;
+      await keys.set('saved', latest);
+    })();
+    process.once('SIGTERM', async () => {
+      await sleep(2500);
+      await keys.set('flag', 'stopping');
+      while (latest === undefined) await sleep(10);
+    });`;
+  const { application, stored } = await start(t, 'alone', body);
+  t.same(await application.terminate(), [0, null]);
+  t.equal((await (await stored()).keys.get('saved'))?.value, 'stopping');
+});
+
 t.test('close waits for the first writes of keys', async (t) => {
   const directory = await temporaryDirectory(t);
   const first = await open({ directory, handleSignals: false });

@@ -1,4 +1,4 @@
-/** The programs of the README and the guides that call `open`. One that is marked `test: run` needs no entry here. */
+/** The programs of the README and the guides that call `open`. One that is marked `test: run` usually needs no entry here. */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:http';
@@ -12,6 +12,8 @@ import { snippetsIn } from '../project/snippets.js';
 export interface Script {
   readonly kind: 'script';
   readonly output: string;
+  /** The output if a signal handler finishes while only a watch is waiting, which then ends. */
+  readonly outputIfWatchEnds?: string;
 }
 
 /** Listens on `PORT`. */
@@ -104,6 +106,11 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'recipes.md: relay.mjs': excluded('needs PostgreSQL; hosts/outbox.slow.ts runs it'),
   'jobs.md: report.mjs': excluded('runs as a part of main.mjs'),
   'jobs.md: main.mjs': { kind: 'script', output: '1\n' },
+  'keys.md: Watch': {
+    kind: 'script',
+    output: 'flag/sale true\nflag/sale undefined\n',
+    outputIfWatchEnds: 'flag/sale true\n',
+  },
   'socket-io.md: Socket.IO': { kind: 'server', ask: connectAndLeave, answer: /^connected$/ },
   'stores.md: sessions.mjs': page(/^200 visit 1\n$/),
   'stores.md: rate-limit.mjs': page(/^200 hello\n$/),
@@ -131,9 +138,7 @@ export function recipesIn(pageName: string, markdown: string): Recipe[] {
         const name = `${pageName}: ${fileName ?? section.split('\n', 1).join('')}`;
         const file = fileName ?? 'recipe.mjs';
         const snippet = snippets.find((each) => each.code === code);
-        const use = snippet
-          ? { kind: 'script' as const, output: snippet.output ?? '' }
-          : uses[name];
+        const use = uses[name] ?? (snippet && { kind: 'script', output: snippet.output ?? '' });
         return { name, file, files: { ...Object.fromEntries(named), [file]: code }, use };
       });
   });

@@ -60,13 +60,16 @@ interface Run {
   until(what: string, attempt: () => unknown): Promise<unknown>;
 }
 
-async function checkScript(t: Test, run: Run, { output }: Script, hasJob: boolean): Promise<void> {
+async function checkScript(t: Test, run: Run, script: Script, hasJob: boolean): Promise<void> {
+  const { output, outputIfWatchEnds } = script;
   await run.arm();
   const host = run.start();
   const status = await endOf(host);
   if (run.fault === 'SIGTERM') {
     t.ok(status === 'SIGTERM' || (status === 0 && host.output === output), `it ends: ${status}`);
     t.equal(host.output, output.slice(0, host.output.length), 'it prints nothing else');
+  } else if (run.fault === slowHandler && host.output === outputIfWatchEnds) {
+    t.equal(status, 0, 'the watch ends without an error');
   } else {
     t.strictSame([status, host.output], [0, output]);
   }
