@@ -4,6 +4,8 @@ export { quiet } from '../common/logger.js';
 export { systemDisk } from './disk/system-disk.js';
 export type { CopiedLog } from './offline/backup.js';
 export { LogCopy, restoreBackup } from './offline/backup.js';
+export { OtherHistoryError } from './offline/backup-history.js';
+export { lockBackup } from './offline/backup-lock.js';
 export { backupOrigin } from './offline/backup-origin.js';
 export { finishRun, hasUnfinishedRun } from './offline/backup-progress.js';
 export type { BackupSource, CopyNamedLogs } from './offline/backup-update.js';

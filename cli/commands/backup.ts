@@ -1,4 +1,5 @@
 /** `loglog backup`: copies the log of a running cluster into a directory, and later what was added since. */
+import { resolve, sep } from 'node:path';
 import { Command } from 'commander';
 import { formatSize } from '../../common/wording.js';
 import type { Client } from '../../index.js';
@@ -16,8 +17,10 @@ import type {
 import {
   describeMissing,
   finishRun,
+  lockBackup,
   logLocation,
   logsInCatalogue,
+  OtherHistoryError,
   systemDisk,
   updateBackup,
 } from '../../server/index.js';
@@ -39,6 +42,7 @@ import {
   warnOfOmitted,
 } from '../shared/log-selection.js';
 import { printLines, startProgress, warn } from '../shared/output.js';
+import { keepPrivate } from '../shared/private-copy.js';
 
 type BackupOptions = ClusterOptions & JsonOption & LogSelection;
 
@@ -64,6 +68,7 @@ export function backupCommand(): Command {
     .addHelpText('after', examples('loglog backup ./backup', 'loglog backup /backup/shop --all'))
     .action((directory: string, options: BackupOptions) =>
       withClient(options, async (client, attached) => {
+        if (attached !== undefined) await prepareLocation(directory, attached.directory);
         // The streams of an application may have shards, which it does not think of as logs.
         if (options.all ?? attached !== undefined) await backUpAll(client, directory, options);
         else warnOfOmitted(await backUpAndReport(client, directory, options), 'were not backed up');
@@ -71,24 +76,48 @@ export function backupCommand(): Command {
     );
 }
 
+async function prepareLocation(backup: string, data: string): Promise<void> {
+  if (resolve(backup).startsWith(`${resolve(data)}${sep}`))
+    warn(`${backup} is inside the data directory, and would be lost with it`);
+  await keepPrivate(data, backup);
+}
+
+/** The directory is checked and locked once, so that a run that may not use it writes no named log there either. */
+async function backUpAll(client: Client, directory: string, options: BackupOptions): Promise<void> {
+  const { clusterId } = await client.status();
+  const lock = await lockBackup(systemDisk, directory, clusterId);
+  try {
+    await backUpEach(client, directory, options);
+    await finishRun(systemDisk, directory);
+  } finally {
+    await lock.release();
+  }
+}
+
 /**
  * The default log comes first, so that every log in its catalogue is copied. That catalogue also has the logs
  * that this client may not list, which must fail the command instead of being left out.
  */
-async function backUpAll(client: Client, directory: string, options: BackupOptions): Promise<void> {
+async function backUpEach(
+  client: Client,
+  directory: string,
+  options: BackupOptions,
+): Promise<void> {
   const failures = new LogFailures();
-  let names: readonly string[] | undefined;
-  await failures.attempt(undefined, async () => {
+  let names: readonly string[];
+  try {
     names = await backUpAndReport(client, directory, options, true);
-  });
-  names ??= (await listEvenWithoutQuorum(client, options.timeout)).logs.map(({ name }) => name);
+  } catch (error) {
+    if (error instanceof OtherHistoryError) throw error;
+    failures.add(undefined, error);
+    names = (await listEvenWithoutQuorum(client, options.timeout)).logs.map(({ name }) => name);
+  }
   for (const log of names) {
     await failures.attempt(log, () =>
       backUpAndReport(client.log(log), directory, { ...options, log }),
     );
   }
   failures.check('back up');
-  await finishRun(systemDisk, directory);
 }
 
 /** Returns the named logs in the catalogue of the copied log. */
@@ -130,7 +159,7 @@ export interface BackedUp {
   readonly kept?: string;
 }
 
-/** With `isWhole`, the caller backs up the named logs afterward. */
+/** With `isWhole`, the caller holds the lock on the directory, and backs up the named logs afterward. */
 export async function backUp(
   client: Client,
   directory: string,

@@ -25,6 +25,7 @@ import { examples, jsonOption, logOption, parseOffset } from '../shared/command-
 import type { LogSelection } from '../shared/log-selection.js';
 import { adoptionAdvice, allOption, LogFailures, warnOfOmitted } from '../shared/log-selection.js';
 import { printLines, printResult, warn, withProgress } from '../shared/output.js';
+import { keepPrivate } from '../shared/private-copy.js';
 import { sourceEnvironment, warnIfUnfinished } from '../shared/stored-logs.js';
 import { parsePath } from '../../common/paths.js';
 
@@ -129,6 +130,7 @@ async function restoreWhole(source: string, given: Partial<RestoreCommandOptions
       'CONFIG_INVALID',
       `${source} is one log of a backup; give the top directory of that backup`,
     );
+  if (origin?.clusterName !== undefined) await keepPrivate(source, data);
   const request = requestOf(source, { ...given, data, id, clusterName });
   const writeLogs = async (): Promise<RestoreResult> => {
     const failures = new LogFailures();

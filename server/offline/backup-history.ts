@@ -33,13 +33,16 @@ export function isMismatch(error: unknown): boolean {
   return error instanceof LogLogError && ['DATA_CORRUPT', 'OFFSET_INVALID'].includes(error.code);
 }
 
-export function otherHistory({ endOffset }: LogState, cause?: unknown): LogLogError {
-  return new LogLogError(
-    'DATA_CORRUPT',
-    `the log does not continue the backup, which ends at offset ${endOffset}: the backup is damaged or belongs to a ` +
-      'restored copy of this cluster, or the cluster was reverted; start a new backup in an empty directory',
-    { cause },
-  );
+/** The backup cannot be continued or set aside, so nothing more may be written to its directory. */
+export class OtherHistoryError extends LogLogError {
+  constructor({ endOffset }: LogState, cause?: unknown) {
+    super(
+      'DATA_CORRUPT',
+      `the log does not continue the backup, which ends at offset ${endOffset}: the backup is damaged or belongs to a ` +
+        'restored copy of this cluster, or the cluster was reverted; start a new backup in an empty directory',
+      { cause },
+    );
+  }
 }
 
 function founderIncarnations({ memberships }: LogState): number[] {

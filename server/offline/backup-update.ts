@@ -16,8 +16,9 @@ import type { Coverage } from '../log/machine-coverage.js';
 import { coverageOf } from '../log/machine-coverage.js';
 import { isTooLate } from '../log/trim.js';
 import type { CopiedLog } from './backup.js';
-import { LogCopy, lockBackup, overtaken } from './backup.js';
-import { continues, isMismatch, newLineageIn, otherHistory } from './backup-history.js';
+import { LogCopy, overtaken } from './backup.js';
+import { continues, isMismatch, newLineageIn, OtherHistoryError } from './backup-history.js';
+import { lockBackup, prepareBackup } from './backup-lock.js';
 import { beginRun, finishRun } from './backup-progress.js';
 import { commitReplacement, historyName, keptIn, stagingIn } from './backup-replacement.js';
 import type { OfflineEnvironment } from './offline-log.js';
@@ -50,7 +51,7 @@ export type CopyNamedLogs = (directory: string, state: LogState) => Promise<void
 
 /**
  * With `copyNamedLogs`, a new history replaces the old one only when its named logs are copied too. The caller
- * then updates the named logs, and calls `finishRun`.
+ * then holds the lock of `lockBackup` for its whole run, updates the named logs, and calls `finishRun`.
  *
  * Throws as `LogCopy.openBackup`, and DATA_CORRUPT if the log has another history than the backup, but no new lineage.
  */
@@ -61,8 +62,12 @@ export async function updateBackup(
   copyNamedLogs?: CopyNamedLogs,
 ): Promise<BackupUpdate> {
   const first = await describe();
-  const lock = await lockBackup(environment.disk, directory, first);
+  const lock =
+    copyNamedLogs === undefined
+      ? await lockBackup(environment.disk, directory, first.clusterId)
+      : undefined;
   try {
+    await prepareBackup(environment.disk, directory, first);
     await beginRun(environment.disk, directory);
     const backup = new Backup(environment, directory, copyNamedLogs);
     for (let attempt = 1, source = first; ; attempt += 1, source = await describe()) {
@@ -79,7 +84,7 @@ export async function updateBackup(
       }
     }
   } finally {
-    await lock.release();
+    await lock?.release();
   }
 }
 
@@ -188,7 +193,7 @@ class Backup {
     const incarnation = newLineageIn(state, previous);
     const names = await this.#environment.disk.list(this.#directory);
     if (incarnation === undefined || names.some((name) => name.endsWith(`-${incarnation}`)))
-      throw otherHistory(previous, cause);
+      throw new OtherHistoryError(previous, cause);
     return historyName(previous.lastTimeMs, incarnation);
   }
 }

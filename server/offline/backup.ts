@@ -10,19 +10,18 @@ import type { Batch, Chain } from '../../proto/batch.js';
 import { batchEnd, decodeBatch, hasDigest, nextChain } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
-import type { DirectoryLock, Disk } from '../disk/disk.js';
+import type { Disk } from '../disk/disk.js';
 import type { Store } from '../replica/store.js';
-import { checkEmpty } from '../identity/directory.js';
-import { replicasDirectoryName } from '../identity/replica-label.js';
 import { checkName } from '../settings/options.js';
 import type { BackupManifest } from '../log/backup-manifest.js';
-import { loadManifest, saveManifest } from '../log/backup-manifest.js';
+import { loadManifest } from '../log/backup-manifest.js';
 import { decodeBase, digestOfBase, loadBase, readBase } from '../log/base.js';
 import { loadCheckpoint } from '../log/checkpoint.js';
 import type { LogState } from '../log/log-state.js';
 import { fileHeaderBytes, segmentsIn } from '../log/segment.js';
 import { listSegments, openWindow } from '../log/segment-files.js';
-import { currentBackup, settleReplacement } from './backup-replacement.js';
+import { lockBackup, prepareBackup } from './backup-lock.js';
+import { currentBackup } from './backup-replacement.js';
 import type { LineageEnvironment } from './lineage.js';
 import { beginRestoredLineage } from './lineage.js';
 import type { OfflineEnvironment } from './offline-log.js';
@@ -58,9 +57,10 @@ export class LogCopy {
     directory: string,
     source: CopiedLog,
   ): Promise<LogCopy> {
-    const lock = await lockBackup(environment.disk, directory, source);
+    const lock = await lockBackup(environment.disk, directory, source.clusterId);
     const release = () => lock.release();
     try {
+      await prepareBackup(environment.disk, directory, source);
       return await LogCopy.#open(environment, directory, source, release);
     } catch (error) {
       await release();
@@ -158,33 +158,6 @@ export class LogCopy {
     if (digestOfBase([base]) === trim.digest) return;
     const reason = `the base at offset ${firstOffset} does not match the digest in the log`;
     throw new LogLogError('DATA_CORRUPT', `${reason}; copy the log from another node`);
-  }
-}
-
-/** Prepares an empty directory, or one with a backup of this log. Throws DIRECTORY_NOT_EMPTY and WRONG_CLUSTER. */
-export async function lockBackup(
-  disk: Disk,
-  directory: string,
-  source: BackupManifest,
-): Promise<DirectoryLock> {
-  await disk.makeDirectory(directory);
-  const lock = await disk.lock(directory);
-  try {
-    const known = await loadManifest(disk, directory);
-    if (known === undefined) {
-      await checkEmpty(disk, directory, new Set(['lock', replicasDirectoryName]));
-      await saveManifest(disk, directory, source);
-    } else if (known.clusterId !== source.clusterId) {
-      throw new LogLogError(
-        'WRONG_CLUSTER',
-        `${directory} has a backup of another cluster, ${known.clusterName}, or of a deleted log; use an empty directory`,
-      );
-    }
-    await settleReplacement(disk, directory);
-    return lock;
-  } catch (error) {
-    await lock.release();
-    throw error;
   }
 }
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import t from 'tap';
 import { backUp } from '../../cli/commands/backup.js';
 import { restoreBackup } from '../../server/offline/backup.js';
+import { lockBackup } from '../../server/offline/backup-lock.js';
 import { hasUnfinishedRun } from '../../server/offline/backup-progress.js';
 import { recoverNode } from '../../server/offline/lineage.js';
 import { storedReplicas } from '../../server/offline/named-logs.js';
@@ -225,8 +226,10 @@ t.test('after a restore or a recovery, the backup of the earlier history is kept
 t.test('a crash leaves a whole backup while one history displaces another', async (t) => {
   const site = await Site.start({ node: { keepHistory: true } });
   const saveAll = async ({ admin }: Site, disk: MemoryDisk, path = backup): Promise<void> => {
+    const lock = await lockBackup(disk, path, (await admin.status()).clusterId);
     for (const name of (await backUp(admin, path, 10_000, disk, true)).logs)
       await backUp(admin.log(name), `${path}/logs/${name}`, 10_000, disk);
+    await lock.release();
   };
   const [early, original] = [new MemoryDisk(), new MemoryDisk()];
   await save(site, early);

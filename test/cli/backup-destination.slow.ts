@@ -1,0 +1,90 @@
+/** `loglog backup` of an application into a directory that is shared, busy or badly chosen. */
+import { execFileSync, spawn } from 'node:child_process';
+import { chmod, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import t from 'tap';
+import type { LogLog } from '../../index.js';
+import { open } from '../../index.js';
+import { systemDisk } from '../../server/index.js';
+import { loglogProgram } from '../harness/program.js';
+import { temporaryDirectory } from '../harness/temporary.js';
+import { HostProcess, until } from '../hosts/host-process.js';
+import { resultOf } from './shell.js';
+
+const running: LogLog[] = [];
+const root = await temporaryDirectory(t, () => Promise.all(running.map((each) => each.close())));
+const list = (path: string) => readdir(join(root, path));
+const modeOf = async (path: string) => (await stat(join(root, path))).mode & 0o777;
+process.umask(0o022);
+
+/** The application has a named log with the name of its directory. */
+async function start(name: string): Promise<LogLog> {
+  const application = await open({ directory: join(root, name), handleSignals: false });
+  running.push(application);
+  await application.client.logs.create(name);
+  return application;
+}
+
+/** Returns the warnings. */
+async function loglog(line: string): Promise<string> {
+  const child = spawn(process.execPath, [loglogProgram, ...line.split(' ')], { cwd: root });
+  const { status, stderr } = await resultOf(child);
+  if (status !== 0) throw new Error(stderr);
+  return stderr;
+}
+
+const [shop] = await Promise.all([start('shop'), start('blog')]);
+
+t.test('a refused run writes no named log', async (t) => {
+  await loglog('backup nightly --data shop');
+  await t.rejects(loglog('backup nightly --data blog'), /WRONG_CLUSTER/);
+  t.same(await list('nightly/logs'), ['shop']);
+
+  await mkdir(join(root, 'photos'));
+  await writeFile(join(root, 'photos/cat.png'), '');
+  await t.rejects(loglog('backup photos --data shop'), /DIRECTORY_NOT_EMPTY/);
+  t.same(await list('photos'), ['cat.png']);
+
+  await mkdir(join(root, 'busy'));
+  const lock = await systemDisk.lock(join(root, 'busy'));
+  await t.rejects(loglog('backup busy --data shop'), /DIRECTORY_IN_USE/);
+  await lock.release();
+  t.same(await list('busy'), []);
+});
+
+t.test('a run keeps the lock while it copies the named logs', async (t) => {
+  // Opening a FIFO in place of the manifest blocks the first run at this log.
+  await mkdir(join(root, 'twice/logs/shop'), { recursive: true });
+  execFileSync('mkfifo', [join(root, 'twice/logs/shop/backup')]);
+  const line = 'backup twice --data shop';
+  const first = new HostProcess(t, root, [process.execPath, loglogProgram, ...line.split(' ')]);
+  await until('the default log', () => first.output.includes('backed up'));
+  await t.rejects(loglog(line), /^error: DIRECTORY_IN_USE .*twice is in use/);
+  await first.kill();
+  await rm(join(root, 'twice/logs/shop/backup'));
+  t.equal(await loglog(line), '', 'a killed run does not block the next');
+});
+
+t.test('the copies of a private directory are private', async (t) => {
+  t.equal(await modeOf('nightly'), 0o755);
+  await chmod(join(root, 'shop'), 0o750);
+  await loglog('backup copies/private --data shop');
+  t.equal(await modeOf('copies/private'), 0o750);
+  await chmod(join(root, 'copies/private'), 0o700);
+  await loglog('restore copies/private --data staging');
+  t.equal(await modeOf('staging'), 0o700);
+});
+
+t.test('the original adds no named log to the backup of a restored copy', async (t) => {
+  await start('staging');
+  await loglog('backup nightly --data staging');
+  t.equal(await modeOf('nightly'), 0o755, 'an existing directory keeps its mode');
+  await shop.client.logs.create('later');
+  await t.rejects(loglog('backup nightly --data shop'), /does not continue the backup/);
+  t.same(await list('nightly/logs'), ['shop', 'staging']);
+});
+
+t.test('a backup inside the data directory gets a warning', async (t) => {
+  t.match(await loglog('backup blog/copy --data blog'), 'is inside the data directory');
+  t.equal(await loglog('backup blog-copy --data blog'), '');
+});
