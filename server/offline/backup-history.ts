@@ -1,5 +1,6 @@
 /** Decides whether a log continues its backup, and whether a restore or a recovery explains why it does not. */
 import { isDeepStrictEqual } from 'node:util';
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LogState } from '../log/log-state.js';
 import { membershipAtToJson } from '../log/membership-body.js';
@@ -35,6 +36,10 @@ export function isMismatch(error: unknown): boolean {
 
 /** The backup cannot be continued or set aside, so nothing more may be written to its directory. */
 export class OtherHistoryError extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'OtherHistoryError');
+  }
+
   constructor({ endOffset }: LogState, cause?: unknown) {
     super(
       'DATA_CORRUPT',
