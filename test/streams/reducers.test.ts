@@ -66,7 +66,11 @@ t.test(
       await fill(a, 'sum/s', 2),
       await fill(a, 'sum/s', 4),
     ];
-    await Promise.all(offsets.reverse().map((offset) => codeOf(a.trim('sum/s', offset))));
+    // The calls of one gateway are ordered, so only trims through different ones can race.
+    const trims = [];
+    for (const offset of offsets.toReversed())
+      trims.push({ offset, gateway: await open({ reducers }) });
+    await Promise.all(trims.map(({ offset, gateway }) => codeOf(gateway.trim('sum/s', offset))));
     t.equal(await stateOf(await open({ reducers }), 'sum/s'), 7);
   }),
 );
