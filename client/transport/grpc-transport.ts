@@ -32,6 +32,10 @@ const channelOptions = {
   // Reconnect to a restarted node as soon as a call asks for it.
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 500,
+  // A node can return under its name with another IP address. The default is 30 s.
+  'grpc.dns_min_time_between_resolutions_ms': 1000,
+  // The TXT lookup bypasses the hosts file, and delays the exit of a process whose DNS server is silent.
+  'grpc.service_config_disable_resolution': 1,
   'grpc.use_local_subchannel_pool': 1,
 };
 

@@ -15,6 +15,7 @@ import { checkAccess } from '../archive/check-access.js';
 import { checkDistinctPorts } from '../settings/distinct-ports.js';
 import { openStore, withStore } from '../archive/stores/open-store.js';
 import { guard as guardService } from '../access/guarded-service.js';
+import { advertisedAddress } from './advertised-address.js';
 import { isolated, isolatedLogger } from './application-callbacks.js';
 import { checkUnclaimed } from '../identity/claim.js';
 import { ClaimWatch } from './claim-watch.js';
@@ -225,7 +226,8 @@ async function startNode(
   await claims.start(host.defaultLog, disk, nodeCertificates);
   const service = createRouter(host);
   server = await serveClients(settings, security, service);
-  if (server !== undefined) address = advertised(settings, server.address);
+  if (server !== undefined)
+    address = advertisedAddress(settings, server.address, security.certificates?.content.cert);
   const clientAddress = address === '' ? `local:${settings.id}` : address;
   host.start(clientAddress, replicas);
   observer.opened(service);
@@ -301,11 +303,6 @@ async function serveClients(
   const mustCertify = file === undefined;
   const grpc = await import('../api/grpc-server.js');
   return grpc.GrpcServer.start(service, { ...listen, admit, certificates, mustCertify, logger });
-}
-
-function advertised({ advertise }: NodeSettings, bound: string): string {
-  const port = bound.slice(bound.lastIndexOf(':'));
-  return advertise?.replace(/:0$/, port) ?? bound;
 }
 
 function nodeDisk(
