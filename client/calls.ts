@@ -13,7 +13,7 @@ import { Backoff, explained, reasonOf, Scope, sleep, withinLimits } from '../com
 /** Which node must answer: the leader if it can be found, any node, or one specific node. */
 export type Route =
   | { readonly type: 'leader' }
-  | { readonly type: 'any' }
+  | { readonly type: 'any'; readonly prefersLeader?: boolean }
   | { readonly type: 'node'; readonly id: string };
 
 export interface CallSpec<Answer> {
@@ -108,8 +108,9 @@ export class Turns {
 
   /** The node that is asked first, if the route leaves the choice and it is better than the others. */
   get preferred(): string | undefined {
-    const id = this.#cluster.preferredNode;
-    if (id === undefined || this.#route.type !== 'any' || this.#faulty.has(id)) return undefined;
+    if (this.#route.type !== 'any') return undefined;
+    const id = this.#route.prefersLeader ? this.#cluster.leader.id : this.#cluster.preferredNode;
+    if (id === undefined || this.#faulty.has(id)) return undefined;
     return this.#cluster.isHealthy(id) ? id : undefined;
   }
 

@@ -15,7 +15,7 @@ const progressIntervalMs = 100;
 
 export type LogCreation = Omit<Extract<LogChange, { type: 'create' }>, 'type'>;
 
-/** Only the leader's list is linearizable. The others need no quorum. */
+/** The route to the leader makes the list linearizable. The other routes need no quorum. */
 export function listLogs(
   root: ClusterView,
   route: Route,
@@ -24,7 +24,8 @@ export function listLogs(
   const linearizable = route.type === 'leader';
   return ask(root, signal, {
     what: 'listing the logs',
-    route,
+    // A node lists only the peers that it reaches, so an isolated follower would hide the quorum.
+    route: route.type === 'any' ? { type: 'any', prefersLeader: true } : route,
     attemptTimeoutMs: listAttemptMs,
     ask: (service, attempt) => service.listLogs({ linearizable, ...root.identity() }, attempt),
   });

@@ -129,6 +129,14 @@ export class ClusterView {
     return isCurrent && this.#nodes.some((node) => node.id === id);
   }
 
+  /** Whether the node last reported that it has no leader, while another node that answers reported that it leads. */
+  isIsolated(id: string): boolean {
+    const report = this.#reports.get(id);
+    if (report === undefined || report.leader.leader !== undefined) return false;
+    const { id: leader = id } = this.#leader;
+    return this.#reports.get(leader)?.role === 'leader' && this.isHealthy(leader);
+  }
+
   /**
    * Whether an error that is otherwise final only means that another node must be asked. A member's address may lead
    * to another cluster; if it is also a seed, the next refresh breaks the view.

@@ -14,7 +14,7 @@ export interface RelayCall {
   readonly payload: Buffer;
   /**
    * The caller can repeat the call on another node. It then fails as soon as its node has stopped answering, as a frozen
-   * one does, so that the holder of a lease reaches the next leader in time.
+   * one does, or has lost contact with the leader, so that the holder of a lease reaches the next leader in time.
    */
   readonly failsOver?: boolean;
 }
@@ -33,7 +33,7 @@ export async function relay(
   await log.ready(caller);
   if (caller.aborted) throw reasonOf(caller);
   const scope = failsOver ? new Scope(root.environment.clock, 'the call', {}, caller) : undefined;
-  const probing = scope && abortIfSilent(root, node, scope);
+  const probing = scope && abortIfImpaired(root, log, node, scope);
   const signal = scope?.signal ?? caller;
   const request = { service, appends: right === 'append', payload, ...log.identity() };
   try {
@@ -53,13 +53,16 @@ export async function relay(
   }
 }
 
-function abortIfSilent(view: ClusterView, node: string, scope: Scope): Timer {
+function abortIfImpaired(view: ClusterView, log: ClusterView, node: string, scope: Scope): Timer {
   const { clock } = view.environment;
   const probe = (): void => {
     view.refresh();
     timer = clock.after(probeMs, check);
   };
   const check = (): void => {
+    // A named log can have a quorum that the default log lacks.
+    if (log === view && view.isIsolated(node))
+      return scope.abort(new LogLogError('UNAVAILABLE', `node ${node} cannot reach the leader`));
     const answering = view.members.filter(({ answers }) => answers);
     if (answering.length === 0 || answering.some(({ id }) => id === node)) return probe();
     scope.abort(new LogLogError('UNAVAILABLE', `node ${node} has stopped answering`));

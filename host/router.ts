@@ -2,7 +2,8 @@
  * Takes a call to some replica of a built-in machine, and retries it on others until its deadline. It uses, in this order:
  *
  * 1. A replica in the caller's thread.
- * 2. The node of the caller's data directory, in whichever process that runs.
+ * 2. The node of the caller's data directory, in whichever process that runs. A service that prefers the leader skips
+ *    that node while it is isolated.
  * 3. The node that the previous call used, so that batches stay large, or the leader if the service prefers it.
  * 4. After a failure, the next node.
  */
@@ -107,6 +108,14 @@ export class Router {
     return this.#local?.isUsable === true ? this.#local : undefined;
   }
 
+  get #servingLocalNode(): LocalRelay | undefined {
+    const local = this.localNode;
+    if (local === undefined || !this.#policy.prefersLeader) return local;
+    if (!this.#client[internal].view.isIsolated(local.id)) return local;
+    this.#checkLeader();
+    return undefined;
+  }
+
   run<Result>(call: RoutedCall<Result>, caller = this.caller): Promise<Result> {
     const result = this.#run(call, caller);
     return call.isBackground === true ? result : keepingAlive(result, this.#client.environment);
@@ -117,7 +126,7 @@ export class Router {
     const attempts = new Attempts(caller, call.timeoutMs, log);
     for (attempts.checkOpen(); ;) {
       caller.awake.begin();
-      const own = log === undefined ? this.localNode : undefined;
+      const own = log === undefined ? this.#servingLocalNode : undefined;
       let target: Target | undefined;
       try {
         const direct = attempts.isFirst ? call.attemptInThread?.() : undefined;
@@ -187,7 +196,7 @@ export class Router {
     if (log !== undefined && !placement.logs.some(({ name }) => name === log))
       await this.#client.log(log).ready({ timeoutMs: lookupTimeoutMs, signal: closing });
     const nodes = hostsOf(placement, this.#policy.service, log);
-    const local = this.localNode;
+    const local = this.#servingLocalNode;
     if (isFirst && local !== undefined && nodes.includes(local.id)) return local;
     const route = this.#route(log);
     if (this.#policy.prefersLeader && (isWrite || route.node === undefined))
@@ -203,20 +212,23 @@ export class Router {
     throw new LogLogError('UNAVAILABLE', this.#policy.unservedMessage);
   }
 
-  #leaderAmong(nodes: readonly string[], { failed }: Route): string | undefined {
+  #checkLeader(): void {
     const nowMs = this.caller.clock.monotonicMs();
-    const { view } = this.#client[internal];
-    if (nowMs - this.#leaderCheckedMs >= leaderCheckMs) {
-      this.#leaderCheckedMs = nowMs;
-      view.refresh();
-    }
-    const { id, term } = view.leader;
+    if (nowMs - this.#leaderCheckedMs < leaderCheckMs) return;
+    this.#leaderCheckedMs = nowMs;
+    this.#client[internal].view.refresh();
+  }
+
+  #leaderAmong(nodes: readonly string[], { failed }: Route): string | undefined {
+    this.#checkLeader();
+    const { id, term } = this.#client[internal].view.leader;
     return nodes.find((node) => node === id && (id !== failed?.node || term !== failed.term));
   }
 
   #leave(log: string | undefined, target: Target, { message }: LogLogError): void {
     const route = this.#route(log);
     const node = typeof target === 'string' ? target : target.id;
+    if (typeof target !== 'string') this.#checkLeader();
     if (typeof target === 'string' && route.node !== node) return;
     route.failed = { node, term: this.#client[internal].view.leader.term };
     if (route.node !== node) return;
