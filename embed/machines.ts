@@ -12,6 +12,7 @@ import { RecordHost } from '../records/service/record-host.js';
 import { startPolicy } from '../streams/service/root-replica.js';
 import type { StreamsOptions } from '../streams/streams-options.js';
 import { Streams } from '../streams/streams.js';
+import { savedLeadIn } from './clock-lead.js';
 
 /** Neither a quorum nor disk space ends these. */
 const storeFailures: ReadonlySet<ErrorCode> = new Set(['DISK_FAILED', 'DATA_CORRUPT', 'INTERNAL']);
@@ -57,6 +58,8 @@ export async function openMachines(
   const streams = await Streams.open(log, options);
   const { host } = streams[internal].service();
   const store = directory === undefined ? {} : { directory: join(directory, 'jobs') };
-  if (host.node !== undefined) new RecordHost(host, { ...store, privateSinceMs });
+  const savedLead =
+    directory === undefined || privateSinceMs === undefined ? undefined : savedLeadIn(directory);
+  if (host.node !== undefined) new RecordHost(host, { ...store, privateSinceMs, savedLead });
   return { streams, host };
 }

@@ -34,6 +34,7 @@ import { LogTime } from '../../host/log-time.js';
 import type { SpaceDemand } from './space-demand.js';
 import { Topics } from '../../host/topics.js';
 import { RunningLeases } from './running-leases.js';
+import type { SavedLead } from './steady-time.js';
 import { SteadyTime } from './steady-time.js';
 import type { UpkeepParts } from '../../host/upkeep.js';
 import { Upkeep } from '../../host/upkeep.js';
@@ -82,6 +83,8 @@ export interface ReplicaOptions extends Pick<MachineOptions<Applied>, 'directory
    * A live holder would have taken the directory over, so the time before that is no outage.
    */
   readonly privateSinceMs?: number | undefined;
+  /** Only for a node without peers: in a cluster, other nodes write while this one is stopped. */
+  readonly savedLead?: SavedLead | undefined;
   /** Tests replace the versions of this release. */
   readonly versions?: readonly MachineVersion[];
 }
@@ -107,13 +110,13 @@ export class RecordReplica {
 
   static async open(
     { log, client, logger, neighbors }: Host,
-    { privateSinceMs, versions = jobsVersions, ...options }: ReplicaOptions,
+    { privateSinceMs, savedLead, versions = jobsVersions, ...options }: ReplicaOptions,
     signal: AbortSignal,
   ): Promise<RecordReplica> {
     const { clock, random } = client.environment;
     const topics = new Topics(clock);
     const time = new LogTime(clock);
-    const steady = new SteadyTime(clock);
+    const steady = new SteadyTime(clock, savedLead);
     const leases = new RunningLeases();
     const feeds = new KeyFeeds(clock, topics, () => random.bytes(12).toString('base64url'));
     const onRebuilt = (): void => {
@@ -209,6 +212,7 @@ export class RecordReplica {
       const sent = hasTimes ? withTimes(command, steady.forCommand) : command;
       const { outcomes } = await this.#submit(sent, demand);
       time.synchronize();
+      steady.saveLead();
       return { outcomes: this.#withClaimedJobs(outcomes), version: this.machine.version };
     } catch (error) {
       if (error instanceof NoSpace) return { noSpace: error.message };
@@ -336,7 +340,7 @@ export class RecordReplica {
   /** Only the first command of a term can limit the outage of leases. Version 1 ignores the field. */
   async #resumeClocks(privateSinceMs: number | undefined): Promise<void> {
     const transaction = this.reading(0);
-    this.#parts.steady.opened(transaction.root, privateSinceMs !== undefined);
+    this.#parts.steady.opened(transaction.root);
     if (privateSinceMs === undefined || !this.#parts.leases.existIn(transaction)) return;
     const outageMsMax = Math.ceil(this.#clock.monotonicMs() - privateSinceMs);
     const command = Buffer.from(JSON.stringify({ outageMsMax }));

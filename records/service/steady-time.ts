@@ -15,12 +15,22 @@ import type { ReplicaTimes, Root } from '../core/transaction.js';
  */
 const lagMsMax = 1000;
 
+/** How far steady time was ahead of the wall clock in an earlier process. It keeps TTLs running in short-lived programs. */
+export interface SavedLead {
+  /** Returns 0 if nothing is saved, or if the wall clock may have been stepped since. */
+  load(): number;
+  save(leadMs: number): void;
+}
+
 export class SteadyTime {
   readonly #clock: Clock;
+  readonly #saved: SavedLead | undefined;
+  #savedLeadMs = 0;
   /** The largest recent difference between the steady time of a command and the monotonic time at which it was applied. */
   #offsetMs = -Infinity;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, saved?: SavedLead) {
+    this.#saved = saved;
     this.#clock = clock;
   }
 
@@ -32,25 +42,34 @@ export class SteadyTime {
     return { steadyMs: this.leastMs, wallMs: Math.max(0, Math.floor(this.#clock.wallMs())) };
   }
 
-  applied({ steadyMs }: Root, passedMs = 0): void {
+  applied({ steadyMs }: Root): void {
     if (steadyMs === undefined) return;
-    const offsetMs = steadyMs + passedMs - this.#clock.monotonicMs();
+    const offsetMs = steadyMs - this.#clock.monotonicMs();
     if (offsetMs > this.#offsetMs || offsetMs < this.#offsetMs - lagMsMax)
       this.#offsetMs = offsetMs;
   }
 
   /**
-   * No monotonic clock has measured the time while all nodes were stopped. A node that is alone takes it from its wall
-   * clock, so that TTLs also run in a program that is started again and again. If that clock was behind the log and no
-   * longer is, it may have been corrected, and tells nothing.
+   * The wall clock alone cannot measure how long the node was stopped, because a correction looks like elapsed time. A stop
+   * therefore counts only if the saved lead is still valid.
    */
-  opened(root: Root, isAlone: boolean): void {
-    const nowMs = this.#clock.wallMs();
-    const { wallMs = 0, lastMs } = root;
-    // A replica reads its clock a little before the leader does.
-    const wasBehind = wallMs < lastMs - lagMsMax;
-    const isKnown = isAlone && wallMs > 0 && !(wasBehind && nowMs >= lastMs);
-    this.applied(root, isKnown ? Math.max(0, nowMs - (wasBehind ? wallMs : lastMs)) : 0);
+  opened(root: Root): void {
+    this.applied(root);
+    this.#savedLeadMs = this.#saved?.load() ?? 0;
+    // The last command may be from a process that did not use the saved lead, or from another history.
+    const leadMs = Math.min(this.#savedLeadMs, (root.steadyMs ?? 0) - (root.wallMs ?? 0));
+    if (leadMs <= 0) return;
+    const offsetMs = this.#clock.wallMs() + leadMs - this.#clock.monotonicMs();
+    this.#offsetMs = Math.max(this.#offsetMs, offsetMs);
+  }
+
+  /** Call it when an own command has just been applied. It writes only after a step of the wall clock. */
+  saveLead(): void {
+    if (this.#saved === undefined) return;
+    const leadMs = Math.max(0, this.leastMs - Math.ceil(this.#clock.wallMs()));
+    if (Math.abs(leadMs - this.#savedLeadMs) <= lagMsMax) return;
+    this.#savedLeadMs = leadMs;
+    this.#saved.save(leadMs);
   }
 
   /** The state may now be from another history, whose steady time is lower. */

@@ -1,7 +1,5 @@
 /** The expiry and the versions of keys, also on nodes whose clocks are behind the log. */
 import t from 'tap';
-import { systemClock } from '../../common/system.js';
-import { SteadyTime } from '../../records/service/steady-time.js';
 import { backUp, restore } from '../../testing/disaster-recovery.js';
 import { firstSeed } from '../harness/seeds.js';
 import { JobCluster } from './job-cluster.js';
@@ -102,25 +100,6 @@ t.test('correcting a clock that was set back does not count the time again', asy
     t.ok(Math.abs(ttlMs + jobs.nowMs - startMs - 100_000) < 200, `${ttlMs} ms are left`);
   }
 });
-
-t.test(
-  'a node that is alone counts a stop by its wall clock, unless that may be corrected',
-  async (t) => {
-    const [lastMs, steadyMs] = [10 * hourMs, 11 * hourMs];
-    const passedMs = (wallMs: number, nowMs: number, isAlone = true): number => {
-      const steady = new SteadyTime({ ...systemClock, monotonicMs: () => 0, wallMs: () => nowMs });
-      const root = { term: 1, outagesMs: 0, queue: 0, event: 0, fence: 0 };
-      steady.opened({ ...root, lastMs, steadyMs, wallMs }, isAlone);
-      return steady.leastMs - steadyMs;
-    };
-    const behindMs = lastMs - hourMs;
-    t.equal(passedMs(behindMs, behindMs + 500), 500, 'the clock is still behind');
-    t.equal(passedMs(lastMs - 3, lastMs + 500), 500, 'it had caught up before');
-    t.equal(passedMs(behindMs, lastMs + 500), 0, 'it has caught up or was corrected');
-    t.equal(passedMs(lastMs, behindMs), 0, 'it was set back');
-    t.equal(passedMs(behindMs, behindMs + 500, false), 0, 'another node may have written');
-  },
-);
 
 t.test('a key from a replica that has restarted during the standstill lives its TTL', async (t) => {
   const jobs = await JobCluster.start(firstSeed);
