@@ -39,6 +39,11 @@ export const keyMutations: readonly Mutation[] = [
     'false',
     'SteadyTime',
   ]),
+  breaks(expiry, 'key-step-counted', 'takes the correction of a clock for elapsed time', [
+    'Math.min(this.#savedLeadMs,',
+    'Math.max(this.#savedLeadMs,',
+    'SteadyTime',
+  ]),
   breaks(expiry, 'key-end-not-kept', 'ignores keepTtl', [
     'keepsEnd ? record?.untilMs : undefined',
     'undefined',

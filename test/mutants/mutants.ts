@@ -302,7 +302,7 @@ export const areas: readonly Area[] = [
     name: 'host',
     mutations: hostMutations,
     isCore: false,
-    tests: ['host/supervisor.test.js', 'host/outages.test.js'],
+    tests: ['host/supervisor.test.js', 'host/outages.test.js', 'host/isolated-node.test.js'],
   },
   {
     name: 'order',
@@ -329,6 +329,7 @@ export const areas: readonly Area[] = [
     mutations: keyMutations,
     isCore: false,
     tests: [
+      'embed/clock-lead.test.js',
       'jobs/key-restore.test.js',
       'jobs/key-clocks.test.js',
       'jobs/key-updates.test.js',
