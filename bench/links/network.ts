@@ -13,8 +13,10 @@ export const device = 'eth0';
 export const burstKiB = 128;
 const queueMs = 50;
 
+let networkCount = 0;
+
 export class Network {
-  readonly #prefix = `loglog-bench-${process.pid}`;
+  readonly #prefix = `loglog-bench-${process.pid}-${(networkCount += 1)}`;
   readonly #bridge = `${this.#prefix}-bridge`;
   readonly #namespaces: string[] = [];
 

@@ -99,6 +99,10 @@ export class HostProcess {
     return this.exited;
   }
 
+  signal(name: NodeJS.Signals): void {
+    this.#child.kill(name);
+  }
+
   async kill(): Promise<void> {
     const { pid, stdout } = this.#child;
     if (pid !== undefined && stdout?.closed === false) {

@@ -1,8 +1,7 @@
 /** The commands of the guides for an application that calls `open`. */
-import { rename, writeFile } from 'node:fs/promises';
+import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { deferred } from '../../common/call-scope.js';
 import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
@@ -96,37 +95,4 @@ t.test('streams over HTTP, with curl', async (t) => {
     t.match(curl.output, expected);
     await curl.kill();
   }
-});
-
-t.test('grow to three nodes, with TLS', async (t) => {
-  const project = await temporaryDirectory(t);
-  const port = await freeBasePort(1);
-  const shell = await ManualShell.create(t, project, (script) =>
-    script
-      .replace(/app(\d)\.internal/g, '127.0.0.$1')
-      .replace(/:760([01])\b/g, (_, index: string) => `:${port + Number(index)}`),
-  );
-  const program = `
-    import { open } from '${new URL('../../index.js', import.meta.url).href}';
-    const { client, keys, close } = await open();
-    if (process.argv[2] === 'once') {
-      await client.logs.create('orders');
-      await client.log('orders').append('tea');
-      await keys.set('kept', 1).then(close);
-    }`;
-  await writeFile(join(project, 'app.mjs'), program);
-  await shell.run(`LOGLOG_DATA=n1 '${process.execPath}' app.mjs once`);
-
-  const [certificates, variables = '', check = ''] = codeIn('embedding.md: Grow to three nodes', 3);
-  await shell.run(certificates);
-  const instances = [1, 2, 3].map((n) => {
-    const own = variables.replace(/(ID=n|LISTEN=app|certs\/n)1/g, `$1${n}`);
-    return shell.start(`set -a\n${own}LOGLOG_DATA=n${n}\nexec '${process.execPath}' app.mjs`);
-  });
-  await shell.retry(check, /(\b(leader|voter)\b[^]*){3}/);
-  const command = (words: string) => check.replace('loglog members', `loglog ${words}`);
-  await shell.retry(command('logs list --json'), /"nodes":\[("n\d",?){3}\].*"state":"ready"/);
-  await instances[0]?.kill();
-  t.equal(await shell.retry(command('keys get kept')), '1\n');
-  t.match(await shell.retry(command('cat --log orders'), /^tea/), /^tea/, 'the named log');
 });

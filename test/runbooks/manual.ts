@@ -55,6 +55,8 @@ export class ManualShell {
   readonly #localize: (script: string) => string;
   /** Precedes every script, as earlier `export` commands do in a terminal. */
   prelude = '';
+  /** The words before the shell's command, which select the host of later scripts. */
+  prefix: readonly string[] = [];
 
   static async create(
     t: Test,
@@ -83,7 +85,7 @@ export class ManualShell {
   start(script: string): HostProcess {
     const text = this.#localize(`${this.prelude}\n${script}`);
     const PATH = `${join(this.#directory, 'bin')}:${process.env['PATH']}`;
-    const command = ['bash', '--norc', '-eo', 'pipefail', '-c', text];
+    const command = [...this.prefix, 'bash', '--norc', '-eo', 'pipefail', '-c', text];
     return new HostProcess(this.#t, this.#directory, command, { PATH, no_proxy: '*' });
   }
 
