@@ -5,6 +5,7 @@ import type { OpenOptions } from '../../index.js';
 import { loadIdentity, systemDisk } from '../../server/index.js';
 import { verifyDirectory } from '../../index.js';
 import type { Dice } from '../../testing/seeded-random.js';
+import { lastVersion } from '../compat/releases.js';
 import { UserProcess } from '../directory/user-process.js';
 import { freePorts, until } from '../hosts/host-process.js';
 import type { Volumes } from '../nemesis/volumes.js';
@@ -62,14 +63,14 @@ export class Site implements Stage {
     await this.heal();
   }
 
-  /** An earlier release cannot serve the keys of a cluster that the current code has created. */
+  /** An earlier release may be unable to serve the keys of a cluster that the current code has created. */
   async admitsLastRelease(): Promise<boolean> {
     const { nodes, volumes } = this.parts;
     const identities = nodes.map((node) =>
       loadIdentity(systemDisk, volumes.dataOf(node)).catch(() => undefined),
     );
     return (await Promise.all(identities)).some(
-      (identity) => identity?.bootstrapRelease === '0.9.1',
+      (identity) => identity?.bootstrapRelease === lastVersion,
     );
   }
 

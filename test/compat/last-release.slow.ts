@@ -7,10 +7,8 @@ import { atQuickSize } from '../harness/sizes.js';
 import { opensWhole, rollsUnderLoad } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
 import { keepsMachines, rollsWithMachines } from './machines-upgrade.js';
-import { upgradesInOneStep } from './one-upgrade.js';
 import { runsGuides } from './public-surface.js';
 import { buildLastRelease } from './releases.js';
-import { returnsAfterUpgrade } from './return-after-upgrade.js';
 
 const previous = await buildLastRelease(t);
 
@@ -31,12 +29,6 @@ t.test(
   (t) => rollsWithMachines(t, previous),
 );
 
-t.test('one command upgrades its directory, and one restores its backup', (t) =>
-  upgradesInOneStep(t, previous),
-);
-t.test('it restores the backup that preceded a completed upgrade', (t) =>
-  returnsAfterUpgrade(t, previous),
-);
 t.test('its groups and schedules continue', (t) => keepsBackgroundWork(t, previous));
 t.test(
   'a rolling upgrade and rollback lose nothing of an archive with tiering and shards',

@@ -60,11 +60,22 @@ const commits = {
   '0.5.0': '2b1f7018da0034273552cf5b1f36e8d1c5c4a22d',
   '0.8.0': '186bf65a8aad8a29f158468da58a1547de8e633d',
   '0.9.1': '9d27a8c110aa24445a3e9fc4bf7c5e57650c6b9b',
+  '0.10.0': '5a497a66d515c63008a005be9896825e709e3903',
 };
 
 export type Version = keyof typeof commits;
 
 export const versions = Object.keys(commits) as Version[];
+
+/** The release from which users upgrade to the current code. */
+export const lastVersion: Version = '0.10.0';
+
+/** `text` is a version, or at least seven digits of its commit. */
+export function findVersion(text: string): Version | undefined {
+  return versions.find(
+    (each) => each === text || (text.length >= 7 && commits[each].startsWith(text)),
+  );
+}
 
 export function isAtLeast(version: Version, oldest: Version): boolean {
   return versions.indexOf(version) >= versions.indexOf(oldest);
@@ -102,9 +113,8 @@ export async function buildRelease(t: Pick<Test, 'teardown'>, name: Version): Pr
   };
 }
 
-/** The release from which users upgrade to the current code. */
 export function buildLastRelease(t: Pick<Test, 'teardown'>): Promise<Release> {
-  return buildRelease(t, '0.9.1');
+  return buildRelease(t, lastVersion);
 }
 
 /** Returns standard output. Rejects if the command fails. */

@@ -48,7 +48,14 @@ function summaryOf({ key, value, version, ttlMs }: KeyEntry) {
 
 /** Installs express-session below the release, which only `npm run store-release` may do. */
 async function writeStores(release: Release, loglog: LogLog): Promise<void> {
-  const install = ['install', '--no-save', '--ignore-scripts', ...expressStorePackages];
+  // In the release's root, npm would skip the package, because it is an optional peer there.
+  const install = [
+    'install',
+    '--prefix=dist',
+    '--no-save',
+    '--ignore-scripts',
+    ...expressStorePackages,
+  ];
   await promisify(execFile)('npm', install, { cwd: release.root });
   const released = (await import(exportUrl(release, './stores'))) as typeof stores;
   const sessions = await released.createSessionStore(loglog);
@@ -80,7 +87,8 @@ async function write(release: Release, cluster: readonly string[]): Promise<Stor
   return {
     storedMs: Date.now(),
     entries: (await all(keys.list())).map(summaryOf),
-    command: await lastInLog(client, /\{"session":.*"incrementKey".*\}/),
+    // The replica puts its times before the fields of the caller.
+    command: `{${await lastInLog(client, /"session":.*"incrementKey".*\}/)}`,
     ticket: JSON.parse(await lastInLog(client, /(?<="ticket":)\[.*?\]/)),
   };
 }

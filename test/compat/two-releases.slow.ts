@@ -7,7 +7,7 @@ import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { all } from '../streams/simulated-streams.js';
 import type { Release } from './releases.js';
-import { buildLastRelease, current } from './releases.js';
+import { buildLastRelease, buildRelease, current } from './releases.js';
 import { takeTurns } from './shared-directory.js';
 
 const previous = await buildLastRelease(t);
@@ -23,28 +23,33 @@ t.test(
   (t) => takeTurns(t, previous, current, previous),
 );
 
-t.test('a saved index is not used after the last release has written', async (t) => {
-  const directory = await temporaryDirectory(t);
-  const model = new Map<string, unknown>();
-  const turn = async ({ library }: Release, change: (keys: Keys) => Promise<unknown>) => {
-    await using loglog = await library.open({ directory, handleSignals: false });
-    const entries = await all(loglog.keys.list());
-    const isEqual = entries.every(({ key, value }) => model.get(key) === value);
-    t.same([entries.length, isEqual], [model.size, true]);
-    await change(loglog.keys);
-  };
-  const set = (keys: Keys, key: string, value: number) => (
-    model.set(key, value),
-    keys.set(key, value)
-  );
-  await turn(previous, (keys) =>
-    Promise.all(Array.from({ length: 10_000 }, (_, at) => set(keys, `k${at}`, at))),
-  );
-  await turn(current, (keys) => set(keys, 'k1', -1));
-  t.ok(existsSync(join(directory, 'jobs', 'index')));
-  await turn(previous, (keys) => {
-    model.delete('k2');
-    return Promise.all([keys.delete('k2'), set(keys, 'k3', -3), set(keys, 'new', 0)]);
-  });
-  await turn(current, async () => {});
-});
+t.test(
+  'saved indexes open in both releases, and are not used after 0.9.1 has written',
+  async (t) => {
+    const withoutIndex = await buildRelease(t, '0.9.1');
+    const directory = await temporaryDirectory(t);
+    const model = new Map<string, unknown>();
+    const turn = async ({ library }: Release, change: (keys: Keys) => Promise<unknown>) => {
+      await using loglog = await library.open({ directory, handleSignals: false });
+      const entries = await all(loglog.keys.list());
+      const isEqual = entries.every(({ key, value }) => model.get(key) === value);
+      t.same([entries.length, isEqual], [model.size, true]);
+      await change(loglog.keys);
+    };
+    const set = (keys: Keys, key: string, value: number) => (
+      model.set(key, value),
+      keys.set(key, value)
+    );
+    await turn(withoutIndex, (keys) =>
+      Promise.all(Array.from({ length: 10_000 }, (_, at) => set(keys, `k${at}`, at))),
+    );
+    for (const [index, release] of [previous, current, previous, current].entries())
+      await turn(release, (keys) => set(keys, 'k1', -1 - index));
+    t.ok(existsSync(join(directory, 'jobs', 'index')));
+    await turn(withoutIndex, (keys) => {
+      model.delete('k2');
+      return Promise.all([keys.delete('k2'), set(keys, 'k3', -3), set(keys, 'new', 0)]);
+    });
+    await turn(current, async () => {});
+  },
+);

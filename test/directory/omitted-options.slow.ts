@@ -8,15 +8,16 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { Node, open } from '../../index.js';
-import { buildLastRelease, buildRelease } from '../compat/releases.js';
+import { buildRelease } from '../compat/releases.js';
 import { atQuickSize } from '../harness/sizes.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 import { freePorts, until } from '../hosts/host-process.js';
 import { repositoryRoot } from '../project/repository.js';
 import { UserProcess } from './user-process.js';
 
-let building: ReturnType<typeof buildLastRelease> | undefined;
-const lastRelease = () => (building ??= buildLastRelease(t));
+let building: ReturnType<typeof buildRelease> | undefined;
+/** The last release that does not yield a directory. */
+const earlierRelease = () => (building ??= buildRelease(t, '0.9.1'));
 
 async function threeNodes(t: Test) {
   const root = await temporaryDirectory(t);
@@ -42,9 +43,9 @@ t.test(
       message:
         /second cluster .* stop the processes .* move its contents .* start n1 again with the same options/,
     };
-    for (const situation of ['running', 'finished', 'of the last release']) {
+    for (const situation of ['running', 'finished', 'of 0.9.1']) {
       await rm(directory, { recursive: true });
-      const release = situation === 'of the last release' ? (await lastRelease()).root : undefined;
+      const release = situation === 'of 0.9.1' ? (await earlierRelease()).root : undefined;
       const script = await UserProcess.open(t, { directory }, release);
       await script.call('set', 'stray');
       if (situation === 'finished') await script.end('close');
@@ -109,8 +110,8 @@ t.test('a script takes the names of a single node from its directory', async (t)
   t.equal(script.node?.id, 'main');
 });
 
-t.test('options that JSON lacks survive a takeover, also from the last release', async (t) => {
-  for (const release of [undefined, (await lastRelease()).root]) {
+t.test('options that JSON lacks survive a takeover, also from 0.9.1', async (t) => {
+  for (const release of [undefined, (await earlierRelease()).root]) {
     const directory = await temporaryDirectory(t);
     const owner = await UserProcess.open(
       t,
@@ -133,7 +134,7 @@ for (const version of ['0.9.1', '0.8.0'] as const) {
     `a process of ${version} does not take over while a later one can`,
     { skip },
     async (t) => {
-      const { root } = await (version === '0.9.1' ? lastRelease() : buildRelease(t, version));
+      const { root } = await (version === '0.9.1' ? earlierRelease() : buildRelease(t, version));
       const directory = await temporaryDirectory(t);
       const start = (release?: string) => UserProcess.open(t, { directory }, release);
       const [first, second, third, old] = [
@@ -190,7 +191,7 @@ t.test('a takeover may load another release than its process has', async (t) => 
   const { root, install } = await installation(t);
   const directory = await temporaryDirectory(t);
   const start = (options = {}) => UserProcess.open(t, { directory, ...options }, root);
-  await install((await lastRelease()).root);
+  await install((await earlierRelease()).root);
   const [first, old] = [await start(), await start()];
   await install(repositoryRoot);
   await first.end('SIGKILL');
@@ -199,7 +200,7 @@ t.test('a takeover may load another release than its process has', async (t) => 
   await old.call('set', 'b');
   t.equal(old.failure, undefined, 'an application that cannot yield stays the owner');
 
-  await install((await lastRelease()).root);
+  await install((await earlierRelease()).root);
   await old.end('SIGKILL');
   for (const user of [second, third])
     t.strictSame(await user.call('keys'), ['a', 'b'], 'reservations do not outlast a downgrade');
