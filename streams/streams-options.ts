@@ -56,6 +56,7 @@ export interface HandlerOptions {
   /**
    * Other origins whose pages may use the streams, with credentials: `['https://app.example.com']`. By default, all
    * origins are allowed without credentials (`'*'`), unless CORS middleware in front of the handler restricts them.
+   * Outside production and without `authorize`, the default rejects requests from other sites to a loopback host.
    */
   readonly origins?: '*' | readonly string[];
 }

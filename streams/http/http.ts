@@ -14,7 +14,13 @@ import { loadFetchRequest } from './fetch-request.js';
 import type { HttpContext, StreamAccess } from './http-context.js';
 import { accessOf, demand } from './http-context.js';
 import type { AllowedOrigins } from './origins.js';
-import { allowedMethods, applyCors, preflight, requestOrigin } from './origins.js';
+import {
+  allowedMethods,
+  applyCors,
+  preflight,
+  refuseForeignSite,
+  requestOrigin,
+} from './origins.js';
 import { withBody } from './request-bodies.js';
 import { appendCommand, createCommand, pathBelow } from './request-headers.js';
 import type { Answer, Responder } from './responses.js';
@@ -88,6 +94,8 @@ async function respond(given: StreamRequest): Promise<void> {
   const { context, origins, request, response } = given;
   let answer: Answer | undefined;
   try {
+    if (origins === undefined && context.authorize === undefined)
+      refuseForeignSite(request, response);
     applyCors(request, response, origins);
     answer = await answerTo(given);
   } catch (error) {

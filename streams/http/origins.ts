@@ -92,6 +92,41 @@ export function applyCors(
   }
 }
 
+/**
+ * Protects a development server that has no access policy: any site that the developer visits can make the browser send
+ * requests to localhost. Throws 403 for those, including their preflights.
+ */
+export function refuseForeignSite(request: IncomingMessage, response: Responder): void {
+  const { origin, 'sec-fetch-site': site } = request.headers;
+  if (origin === undefined || site === 'same-origin' || site === 'same-site') return;
+  if (process.env['NODE_ENV'] === 'production') return;
+  // CORS middleware has allowed the origin.
+  if (response.getHeader('access-control-allow-origin') !== undefined) return;
+  // Any site can obtain the origin `null` with a sandboxed frame. Other schemes belong to installed applications.
+  const isForeign = /^(https?:|null$)/.test(origin) && !isLoopback(origin);
+  if (!isForeign || !isLoopback(requestOrigin(request)) || isProxied(request)) return;
+  throw new Rejected(
+    'PERMISSION_DENIED',
+    `origin ${origin} is not allowed on a loopback host; add it to the option origins of streams.handler or streams.fetch`,
+  );
+}
+
+/**
+ * Detects a reverse proxy that has replaced the Host header. nginx adds no header by default, but uses HTTP/1.0. A
+ * loopback client address proves nothing, because Next.js adds it to direct requests.
+ */
+function isProxied({ headers, httpVersion }: IncomingMessage): boolean {
+  if (httpVersion === '1.0' || (headers.via ?? headers.forwarded ?? headers['x-real-ip']))
+    return true;
+  const client = headers['x-forwarded-for']?.toString();
+  return client !== undefined && !/^(::1|(::ffff:)?127\.[\d.]+)$/.test(client);
+}
+
+function isLoopback(origin: string): boolean {
+  const names = /^((.+\.)?localhost\.?|127\.[\d.]+|0\.0\.0\.0|\[::(1?|ffff:7f\w\w:\w+)\])$/;
+  return URL.canParse(origin) && names.test(new URL(origin).hostname);
+}
+
 /** Allows every requested header: applications send their own, for example for authentication and tracing. */
 export function preflight({ headers }: IncomingMessage): Answer {
   return {

@@ -6,6 +6,8 @@ import { lastMax } from '../state/stream-limits.js';
 export interface FromEnd {
   readonly last: number;
   readonly before: string | undefined;
+  /** Set if the client has already read up to `before`. */
+  readonly isComplete?: true;
 }
 
 /** A string is an offset, `-1` or `now`. */
@@ -20,9 +22,7 @@ export function parseReadQuery(query: URLSearchParams): ReadQuery {
   const offset = single(query, 'offset');
   if (offset === '') throw invalid('the offset parameter is empty; use -1 to read from the start');
   const fromEnd = fromEndIn(query);
-  if (offset !== undefined && fromEnd !== undefined)
-    throw invalid('the parameters last and offset both say where to start; send only one');
-  const start = offset ?? fromEnd;
+  const start = fromEnd === undefined ? offset : startWith(fromEnd, offset);
   const live = query.get('live');
   if (live === null) return { start: start ?? '-1', live: undefined };
   if (live !== 'long-poll' && live !== 'sse')
@@ -32,6 +32,15 @@ export function parseReadQuery(query: URLSearchParams): ReadQuery {
   if (fromEnd?.before !== undefined)
     throw invalid('the before parameter ends the read at an offset; omit it or live');
   return { start, live };
+}
+
+/** Protocol clients start with `offset=-1`, and repeat the application's parameters when they continue at a later offset. */
+function startWith(fromEnd: FromEnd, offset = '-1'): ReadStart {
+  const { before } = fromEnd;
+  if (offset === '-1') return fromEnd;
+  if (offset === 'now' || (before !== undefined && offset !== before))
+    throw invalid('the parameters last and offset both say where to start; send only one');
+  return before === undefined ? offset : { last: 0, before, isComplete: true };
 }
 
 function fromEndIn(query: URLSearchParams): FromEnd | undefined {

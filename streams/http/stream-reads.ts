@@ -109,7 +109,12 @@ async function catchUpLast(given: ReadRequest, start: FromEnd): Promise<Answer |
   const range = await lastRange(given, start, catchUpLimits(given));
   if (range === undefined) return undefined;
   const answer = rangeAnswer(given, anchorOf(start), range);
-  return { ...answer, headers: { ...answer.headers, ...startHeaders(start, range.startOffset) } };
+  // Protocol clients continue until a response has this header.
+  const end = start.isComplete && { 'stream-up-to-date': 'true' };
+  return {
+    ...answer,
+    headers: { ...answer.headers, ...startHeaders(start, range.startOffset), ...end },
+  };
 }
 
 function catchUpLimits({ context }: ReadRequest): { bytesMax: number; firstBytesMax: number } {
