@@ -1,20 +1,30 @@
 /** Creates and resolves directories on a real file system. */
 import { realpathSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { mkdir } from './file-calls.js';
+import { assignOwner } from './file-owner.js';
 import { systemCodeOf } from './system-codes.js';
 
 /** Like a recursive `mkdir`, which would report ENOENT for EDQUOT. Returns the first directory that is new. */
 export async function makeDirectories(path: string): Promise<string | undefined> {
   try {
-    return await mkdir(path, { recursive: true });
+    const first = await mkdir(path, { recursive: true });
+    if (first !== undefined) assignOwners(resolve(first), resolve(path));
+    return first;
   } catch (error) {
     if (systemCodeOf(error) !== 'ENOENT' || dirname(path) === path) throw error;
   }
   const first = await makeDirectories(dirname(path));
   await mkdir(path);
+  assignOwner(path);
   return first ?? path;
+}
+
+/** Covers the new directories from `first` down to `last`. */
+function assignOwners(first: string, last: string): void {
+  if (last.length > first.length) assignOwners(first, dirname(last));
+  assignOwner(last);
 }
 
 /** The absolute path without symbolic links. If it cannot be resolved, its next use reports why. */

@@ -12,6 +12,7 @@
 import * as fs from 'node:fs';
 import { open } from 'node:fs/promises';
 import { promisify } from 'node:util';
+import { assignOwner } from './file-owner.js';
 import type { FileOperation } from './thread-pool.js';
 import { avoidsBusyPool, runFileOperation, runWrite } from './thread-pool.js';
 
@@ -29,7 +30,14 @@ export interface FileHandle {
 }
 
 export async function openHandle(path: string, flags: string | number): Promise<FileHandle> {
-  if (avoidsBusyPool()) return openDescriptor(path, flags);
+  const handle = await (avoidsBusyPool() ? openDescriptor(path, flags) : openPooled(path, flags));
+  const creates =
+    typeof flags === 'string' ? !flags.startsWith('r') : (flags & fs.constants.O_CREAT) !== 0;
+  if (creates) assignOwner(path);
+  return handle;
+}
+
+async function openPooled(path: string, flags: string | number): Promise<FileHandle> {
   const handle: FileHandle = await open(path, flags);
   // The class of Node.js's handles is not exported. Unlike Yarn's, they emit events, but on Node.js 20 they are no EventEmitter.
   return Reflect.has(handle, 'once') ? handle : new Descriptor(handle.fd, () => handle.close());

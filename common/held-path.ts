@@ -101,7 +101,7 @@ function statOf(path: string): BigIntStats | undefined {
   return unlessFailed(() => statSync(path, { bigint: true }));
 }
 
-function unlessFailed<Value>(call: () => Value): Value | undefined {
+export function unlessFailed<Value>(call: () => Value): Value | undefined {
   try {
     return call();
   } catch {

@@ -4,10 +4,11 @@
  * named-pipe.ts.
  */
 import { once } from 'node:events';
-import { chmod, chown, lstat, rename, rm, stat } from 'node:fs/promises';
+import { chmod, chown, lchown, lstat, rename, rm, stat } from 'node:fs/promises';
 import type { Server, Socket } from 'node:net';
 import { connect, createServer } from 'node:net';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
+import { ownerFor } from '../../common/file-owner.js';
 import { addEmitter } from '../../common/keep-alive.js';
 import { withShortPath } from '../../server/disk/socket-file-lock.js';
 import { connectToPipe, listenOnPipe } from './named-pipe.js';
@@ -109,7 +110,10 @@ async function listenOnFile(
  */
 async function restrict(socket: string, file: string): Promise<void> {
   const model = await stat(file).catch(() => undefined);
-  if (model === undefined) return;
+  if (model === undefined) {
+    const owner = ownerFor(dirname(file));
+    return owner && lchown(socket, owner.uid, owner.gid).catch(() => undefined);
+  }
   await chown(socket, model.uid, model.gid)
     .catch(() => chown(socket, -1, model.gid))
     .catch(() => undefined);

@@ -1,10 +1,13 @@
 /** The real lock and socket of a data directory. The code of an owner is loaded on demand, because most contenders lose. */
+import { existsSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { directoryLoss } from '../../common/directory-guard.js';
+import { preserveOwner } from '../../common/file-owner.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import { systemClock } from '../../common/system.js';
 import { packageVersion } from '../../proto/generated.js';
+import type { DirectoryLock } from '../../server/disk/disk.js';
 import { systemDisk } from '../../server/disk/system-disk.js';
 import type { DirectorySystem } from './contender.js';
 import { connectToOwner, listenInDirectory } from './directory-socket.js';
@@ -24,7 +27,7 @@ export function systemDirectory(plan: Plan): DirectorySystem {
       // The files may have been replaced since this process last saw them, or be in the middle of that.
       if (contentsId !== undefined) lock.guard?.watchContents(contentsId);
       const loss = lock.guard?.loss;
-      if (loss === undefined) return lock;
+      if (loss === undefined) return withOwnerOfNew(directory, lock);
       await lock.release();
       throw loss;
     },
@@ -37,6 +40,13 @@ export function systemDirectory(plan: Plan): DirectorySystem {
     preload: preloadOwner,
     own: async (parts) => (await import('./owner.js')).own(plan, parts),
   };
+}
+
+/** The lock preserves the owner of a node's files. A new node has none yet, so its files get the owner of the directory. */
+function withOwnerOfNew(directory: string, lock: DirectoryLock): DirectoryLock {
+  if (existsSync(join(directory, 'identity'))) return lock;
+  const stopPreserving = preserveOwner(directory, directory);
+  return { ...lock, release: () => lock.release().finally(stopPreserving) };
 }
 
 export async function preloadOwner(): Promise<void> {

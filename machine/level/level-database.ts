@@ -2,6 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ClassicLevel } from 'classic-level';
+import { assignOwner } from '../../common/file-owner.js';
 import { permissionAdvice } from '../../common/system-codes.js';
 import { LogLogError } from '../../proto/errors.js';
 import { isDenied, StoreDamaged } from '../failures.js';
@@ -48,7 +49,11 @@ export async function openDatabase(
 /** LevelDB would create it without the permission for the group to write, so that no other user could take over. */
 async function createLockFile(location: string): Promise<void> {
   // An existing file is not opened, because closing any descriptor of it releases the lock of this process.
-  await writeFile(join(location, 'LOCK'), '', { flag: 'wx' }).catch(() => undefined);
+  const path = join(location, 'LOCK');
+  await writeFile(path, '', { flag: 'wx' }).then(
+    () => assignOwner(path),
+    () => undefined,
+  );
 }
 
 /** Deletes LevelDB's own files, and no others. The database must be closed. */

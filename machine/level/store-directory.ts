@@ -7,6 +7,7 @@ import type { Server } from 'node:net';
 import { createServer } from 'node:net';
 import { canonicalPath } from '../../common/directories.js';
 import { guardedPath } from '../../common/directory-guard.js';
+import { watchNewFiles } from '../../common/file-owner.js';
 import { HeldPath } from '../../common/held-path.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -22,6 +23,7 @@ export class StoreDirectory {
   readonly location: string;
   readonly #held: HeldPath;
   readonly #lock: Server | undefined;
+  readonly #stopWatching: () => void;
 
   /** Creates the directory if necessary. Throws DIRECTORY_IN_USE, and DISK_FAILED in a data directory that is lost. */
   static async open(name: string): Promise<StoreDirectory> {
@@ -42,6 +44,7 @@ export class StoreDirectory {
     this.location = lock === undefined ? held.path : held.location;
     this.#held = held;
     this.#lock = lock;
+    this.#stopWatching = watchNewFiles(this.location, 'LOCK');
   }
 
   get isInPlace(): boolean {
@@ -72,6 +75,7 @@ export class StoreDirectory {
 
   /** The database must be closed. */
   async close(): Promise<void> {
+    this.#stopWatching();
     if (this.#lock?.listening === true) await once(this.#lock.close(), 'close');
     this.#held.close();
   }

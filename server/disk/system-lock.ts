@@ -9,6 +9,7 @@ import type { Server } from 'node:net';
 import { connect, createServer } from 'node:net';
 import { resolve } from 'node:path';
 import { DirectoryGuard } from '../../common/directory-guard.js';
+import { preserveOwner } from '../../common/file-owner.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { DirectoryLock } from './disk.js';
 import { inUse, KernelLock, loadTryLock, otherContainer } from './kernel-lock.js';
@@ -42,6 +43,8 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
     if (process.platform !== 'linux')
       held.push(await lockByFile(directory, volume.limitation === undefined));
     guard.check();
+    const stopPreserving = preserveOwner(directory, resolve(directory, 'identity'));
+    held.push({ release: async () => stopPreserving() });
     return { ...volume, guard, release };
   } catch (error) {
     await release();
