@@ -36,12 +36,27 @@ export function checkJson(text: Buffer, depthMax: number): void {
   new Scanner(text).document(depthMax);
 }
 
+/** The byte offset of the first syntax error in UTF-8 text, or undefined if the text is valid JSON. */
+export function syntaxErrorOffset(text: Buffer): number | undefined {
+  const scanner = new Scanner(text);
+  try {
+    scanner.document(Infinity);
+    return undefined;
+  } catch {
+    return scanner.offset;
+  }
+}
+
 class Scanner {
   readonly #text: Buffer;
   #at = 0;
 
   constructor(text: Buffer) {
     this.#text = text;
+  }
+
+  get offset(): number {
+    return this.#at;
   }
 
   document(depthMax: number): void {

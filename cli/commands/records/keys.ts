@@ -4,13 +4,13 @@ import { kindOf } from '../../../common/data-kind.js';
 import { printable } from '../../../common/printable.js';
 import { formatElapsed, formatSize } from '../../../common/wording.js';
 import type { Value } from '../../../index.js';
-import { LogLogError } from '../../../proto/errors.js';
 import type { Inspector, KeyRow } from '../../../records/inspector.js';
 import { itemsOf, valueBytesMax } from '../../../records/inspector.js';
 import { examples, invalid, parseAge, parseCount } from '../../shared/command-options.js';
 import type { YesOption } from '../../shared/confirmation.js';
 import { confirmLoss, yesOption } from '../../shared/confirmation.js';
-import { Output, printLines, printResult } from '../../shared/output.js';
+import { Output, printLines, printResult, warn } from '../../shared/output.js';
+import { badValue, parseValue } from './key-input.js';
 import type { ListOptions, RecordOptions } from './record-command.js';
 import {
   counted,
@@ -123,11 +123,15 @@ function setCommand(): Command {
       parseExpected,
     )
     .action(async (key: string, given: string | undefined, options: SetOptions) => {
-      const value = valueOf(given === undefined ? await readInput() : Buffer.from(given), options);
+      const input = given === undefined ? await readInput() : Buffer.from(given);
+      const { value, warning } = options.bytes
+        ? { value: input }
+        : parseValue(input, options.text ? 'text' : 'json');
       const { ttl: ttlMs, keepTtl, expect } = options;
       const condition = expect !== undefined && { expect: expect === 'absent' ? null : expect };
       await withInspector(options, async ({ keys }) => {
         const { version } = await keys.set(key, value, { ttlMs, keepTtl, ...condition });
+        if (warning !== undefined) warn(warning);
         await printResult(options, { key, version }, `set ${key}`);
       });
     });
@@ -149,20 +153,6 @@ async function readInput(): Promise<Buffer> {
   // An unset variable in a script would otherwise replace the value.
   if (bytes === 0) throw invalid('give a value; standard input is empty');
   return Buffer.concat(chunks);
-}
-
-function valueOf(input: Buffer, { text, bytes }: SetOptions): Value {
-  if (bytes) return input;
-  try {
-    const decoded = new TextDecoder('utf-8', { fatal: true }).decode(input);
-    return text ? decoded : (JSON.parse(decoded) as Value);
-  } catch {
-    throw badValue(
-      text
-        ? 'the value is not UTF-8; use --bytes'
-        : 'the value is not JSON; to store a string, add --text',
-    );
-  }
 }
 
 function deleteCommand(): Command {
@@ -219,8 +209,4 @@ async function deleteAll(
 
 function noSuchKey(): Error {
   return notFound("the key does not exist, or has expired; see 'loglog keys list'");
-}
-
-function badValue(message: string): LogLogError {
-  return new LogLogError('INVALID_ARGUMENT', message);
 }
