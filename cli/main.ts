@@ -24,7 +24,7 @@ const commands = new Map<string, () => Promise<Command>>([
   ['logs', async () => (await import('./commands/logs/logs.js')).logsCommand()],
   ['members', async () => (await import('./commands/members.js')).membersCommand()],
   ['transfer', async () => (await import('./commands/status/status.js')).transferCommand()],
-  ['trim', async () => (await import('./commands/status/status.js')).trimCommand()],
+  ['trim', async () => (await import('./commands/trim.js')).trimCommand()],
   ['reclaim', async () => (await import('./commands/reclaim.js')).reclaimCommand()],
   ['cursors', async () => (await import('./commands/status/status.js')).cursorsCommand()],
   ['upgrade', async () => (await import('./commands/upgrade.js')).upgradeCommand()],

@@ -55,9 +55,11 @@ async function runCluster(output: Output, basePort: number, directory: string): 
   await runUntilInterrupted(new LocalCluster(options), {
     output,
     timeoutMs: startTimeoutMs,
-    async onServing(client) {
+    async onServing(client, addresses) {
       await appendAndRead(client, output);
-      const url = await serveDevConsole({ client, retention: {} }, { preferred: basePort + 2 });
+      const url = await serveDevConsole({ client, retention: {} }, addresses, {
+        preferred: basePort + 2,
+      });
       await output.line('');
       await output.line(`the console is at ${url}`);
     },

@@ -19,6 +19,7 @@ import {
   withClient,
 } from '../shared/command-options.js';
 import { printLines } from '../shared/output.js';
+import { targetFlags } from '../shared/suggested-command.js';
 import { openStreams } from './streams/stream-data.js';
 
 export function consoleCommand(): Command {
@@ -48,6 +49,8 @@ export function consoleCommand(): Command {
         const handler = await openConsole({
           client,
           clusterName,
+          target: targetFlags({ ...options, data: attached?.directory }),
+          hasApplication: attached?.hasApplication,
           streams: () => streams,
           // Only a running application reports its options.
           retention: isRunning

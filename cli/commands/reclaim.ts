@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { internal } from '../../client/internal.js';
 import type { Client } from '../../index.js';
 import type { ReclaimReply } from '../../proto/space.js';
+import { commandLine } from '../serve/local-cluster.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
   callTimeoutMs,
@@ -13,7 +14,7 @@ import {
   withClient,
 } from '../shared/command-options.js';
 import { printResult, warn } from '../shared/output.js';
-import { commandOnTarget } from '../shared/suggested-command.js';
+import { targetFlags } from '../shared/suggested-command.js';
 
 const timeoutMsDefault = 30_000;
 const cursorPollMs = 250;
@@ -87,6 +88,11 @@ async function cursorsBefore(client: Client, offset: number, waitMs: number): Pr
     const names = cursors.filter((each) => each.offset < offset).map(({ name }) => name);
     if (!names.some(isOfMachine) || performance.now() >= endMs) return names;
   }
+}
+
+/** Names the target even if it was the default, because an offset means something else in another cluster. */
+function commandOnTarget(args: readonly string[], options: ClusterOptions): string {
+  return `${commandLine(args)} ${targetFlags(options)}`;
 }
 
 function isOfMachine(cursor: string): boolean {

@@ -3,7 +3,6 @@ import { Command } from 'commander';
 import { isUpgradePending } from '../../embed/pending-upgrade.js';
 import type { Client } from '../../index.js';
 import { Streams } from '../../index.js';
-import { LogLogError } from '../../proto/errors.js';
 import { packageVersion } from '../../proto/generated.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
@@ -15,6 +14,7 @@ import {
 import type { YesOption } from '../shared/confirmation.js';
 import { confirmLoss, yesOption } from '../shared/confirmation.js';
 import { printResult } from '../shared/output.js';
+import { checkProcesses, checkUpgradeStep, upgradeRefusal } from '../shared/upgrade-guard.js';
 import { clusterVersionIn } from './status/status-report.js';
 
 /** The leader waits 5 s for nodes that have just been restarted. */
@@ -46,19 +46,20 @@ function allSubcommand(): Command {
     .action((options: UpgradeOptions & YesOption) =>
       withClient(options, async (client, attached) => {
         const timeoutMs = options.timeout ?? timeoutMsDefault;
-        if (attached?.hasEarlier === true)
-          throw refusal('a process of an earlier release has the data directory open; restart it');
+        checkProcesses(attached);
         await checkReleases(client, timeoutMs);
         const streams = await streamsOf(client, timeoutMs);
         // Only a replica knows the version of streams that no node serves.
         const upgraded = streams === 'unserved' || (await isUpgradePending(client, timeoutMs));
         if (upgraded) {
-          const target = options.data ?? options.cluster.join();
+          const target = options.data ?? attached?.directory ?? options.cluster.join();
           await confirmLoss(
             `completing the upgrade of ${target} to release`,
             packageVersion,
             options,
           );
+          // A process may have started while the prompt was open.
+          checkProcesses(attached);
           await client.changeMembers({ type: 'finalize' }, { timeoutMs });
         }
         // An interrupted command may have left shards behind.
@@ -75,9 +76,9 @@ function allSubcommand(): Command {
 /** Nodes that were not restarted would finalize their own release, and report success. */
 async function checkReleases(client: Client, timeoutMs: number): Promise<void> {
   for (const node of (await client.status({ timeoutMs })).nodes) {
-    if (!node.reachable) throw refusal(`node ${node.id} is unreachable; start or remove it`);
+    if (!node.reachable) throw upgradeRefusal(`node ${node.id} is unreachable; start or remove it`);
     if (node.version.localeCompare(packageVersion, 'en', { numeric: true }) < 0)
-      throw refusal(
+      throw upgradeRefusal(
         `node ${node.id} runs LogLog ${node.version}; restart it with ${packageVersion}`,
       );
   }
@@ -93,10 +94,6 @@ async function streamsOf(
   return position === undefined ? 'unused' : 'unserved';
 }
 
-function refusal(reason: string): LogLogError {
-  return new LogLogError('CHANGE_REJECTED', `cannot upgrade yet: ${reason}`);
-}
-
 function finalizeSubcommand(): Command {
   return commandOnCluster('finalize', 'enable the features of the nodes, but not those of streams')
     .description(
@@ -107,7 +104,8 @@ function finalizeSubcommand(): Command {
     .addOption(timeoutOption('the change', '30s'))
     .addHelpText('after', examples('loglog upgrade finalize'))
     .action((options: UpgradeOptions) =>
-      withClient(options, async (client) => {
+      withClient(options, async (client, attached) => {
+        await checkUpgradeStep(attached);
         const timeoutMs = options.timeout ?? timeoutMsDefault;
         await client.changeMembers({ type: 'finalize' }, { timeoutMs });
         const clusterVersion = clusterVersionIn(await client.status());

@@ -10,7 +10,6 @@ import type { ArchiveFlags } from './archive-options.js';
 import { archiveArguments, archiveOptions } from './archive-options.js';
 import type { LogLevel, RetentionOptions } from '../shared/command-options.js';
 import {
-  defaultCluster,
   examples,
   keepHistoryOption,
   logLevelOption,
@@ -140,10 +139,11 @@ async function runDev(given: DevCommandOptions): Promise<void> {
   const output = new Output();
   const { streams, streamsHotBytes: hotBytes, longPoll } = given;
   let served: ServedStreams | undefined;
-  const onServing = async (client: Client) => {
+  const onServing = async (client: Client, addresses: readonly string[]) => {
     const opened = streams === undefined ? undefined : () => served?.streams;
     const url = await serveDevConsole(
       { client, retention: retentionOf(given), streams: opened },
+      addresses,
       ports,
     );
     await output.line(`the console is at ${url}`);
@@ -203,7 +203,7 @@ export interface RunOptions {
   readonly output: Output;
   /** For starting the processes, and again for electing a leader. */
   readonly timeoutMs: number;
-  readonly onServing?: (client: Client) => Promise<void>;
+  readonly onServing?: (client: Client, addresses: readonly string[]) => Promise<void>;
 }
 
 /** The first signal stops the nodes, the second one kills them. */
@@ -248,7 +248,7 @@ async function run(
     );
   }
   await output.line(leaderLine(status));
-  await onServing?.(client);
+  await onServing?.(client, cluster.addresses);
   for (const line of suggestions(cluster, status)) await output.line(line);
   const watches = [...cluster.processes.values()].map((node) =>
     watch(node, { cluster, client, output, signal }),
@@ -295,8 +295,8 @@ async function newLeaderLine(client: Client): Promise<string> {
 }
 
 function suggestions({ addresses }: LocalCluster, { nodes }: ClusterStatus): string[] {
-  const isDefault = addresses[0] === defaultCluster[0];
-  const where = isDefault ? [] : ['--cluster', addresses.join(',')];
+  // Even the default addresses are named, because an application's directory takes precedence over them.
+  const where = ['--cluster', addresses.join(',')];
   const command = (...args: string[]) => commandLine([...args, ...where]);
   return [
     '',

@@ -12,6 +12,7 @@ import { connect } from '../../client/connect.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { LogLevel } from '../shared/command-options.js';
 import { orDeadline } from '../shared/command-options.js';
+import { shellText } from '../shared/suggested-command.js';
 import type { LogTarget } from './subprocess.js';
 import { Subprocess } from './subprocess.js';
 
@@ -270,16 +271,9 @@ async function cancelled(signal: AbortSignal): Promise<never> {
 /** A command to paste into a shell. It names this program as the user did. */
 export function commandLine(args: readonly string[]): string {
   const isInstalled = basename(process.argv[1] ?? '') === 'loglog';
-  // In PowerShell, a command cannot begin with a quoted path. Single quotes mean nothing to cmd.exe.
-  if (process.platform === 'win32')
-    return ['node', mainFile, ...args]
-      .map((word) => (/^[\w:./\\-]+$/.test(word) ? word : `"${word}"`))
-      .join(' ');
-  const program = isInstalled ? ['loglog'] : [process.execPath, mainFile];
-  const quoted = [...program, ...args].map((word) =>
-    /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`,
-  );
-  return quoted.join(' ');
+  // In PowerShell, a command cannot begin with a quoted path.
+  if (process.platform === 'win32') return shellText(['node', mainFile, ...args]);
+  return shellText([...(isInstalled ? ['loglog'] : [process.execPath, mainFile]), ...args]);
 }
 
 export function clientPorts(base: number, count: number): number[] {

@@ -13,6 +13,7 @@ import { assert, LogLogError } from '../../proto/errors.js';
 import type { ConsoleHandler } from '../../server/index.js';
 import { consolePath, isConsoleRequest, openSecurity, routeUpgrades } from '../../server/index.js';
 import { parseOrigins } from '../shared/command-options.js';
+import { targetFlags } from '../shared/suggested-command.js';
 import { localHost } from './local-cluster.js';
 
 export interface ConsoleFlags {
@@ -59,6 +60,7 @@ export async function serveNodeConsole(
   const { clusterName, retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs } = options;
   const handler = await openConsole({
     clusterName,
+    target: targetFlags({ cluster: [node.address] }),
     streams,
     origins,
     access: host.access,
@@ -77,11 +79,16 @@ export type DevPorts =
   { readonly http: number; readonly nodeHttp: number } | { readonly preferred: number };
 
 /** Serves the console from the parent process of the nodes, so that it outlives each of them. Returns its URL. */
-export async function serveDevConsole(sources: Sources, ports: DevPorts): Promise<string> {
+export async function serveDevConsole(
+  sources: Sources,
+  cluster: readonly string[],
+  ports: DevPorts,
+): Promise<string> {
   const clusterName = 'dev';
   const { access } = await openSecurity({ clusterName, logger: quiet });
   const handler = await openConsole({
     ...sources,
+    target: targetFlags({ cluster }),
     clusterName,
     access,
     addresses: [],

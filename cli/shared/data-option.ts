@@ -5,6 +5,7 @@ import type { Command } from 'commander';
 import { Option } from 'commander';
 import { parsePath } from '../../common/paths.js';
 import { LogLogError } from '../../proto/errors.js';
+import { setNamedTarget } from './suggested-command.js';
 
 /**
  * These also open the directory of a stopped application. The others change settings, or report whether it is running, as
@@ -26,10 +27,15 @@ export function addDataOption(command: Command, path = command.name()): void {
   );
 }
 
-/** Without a named cluster or directory, the order is the default directory of a running application, the dev cluster, and that of a stopped one. */
+/**
+ * The order is a flag, LOGLOG_CLUSTER, LOGLOG_DATA, a running application in ./loglog-data, the dev cluster, and a stopped
+ * application in ./loglog-data. target.ts completes the choice if the directory has no running application.
+ */
 async function chooseTarget(command: Command): Promise<void> {
   const source = command.getOptionValueSource('cluster');
-  if (command.getOptionValue('data') !== undefined) {
+  const hasData = command.getOptionValue('data') !== undefined;
+  if (hasData || source === 'cli') setNamedTarget(command.opts());
+  if (hasData) {
     if (source !== 'cli') return;
     throw new LogLogError(
       'CONFIG_INVALID',
@@ -37,7 +43,9 @@ async function chooseTarget(command: Command): Promise<void> {
     );
   }
   if (source !== 'default' || command.getOptionValue('cluster') === undefined) return;
-  const directory = resolve(parsePath(process.env['LOGLOG_DATA'] ?? 'loglog-data'));
+  const variable = process.env['LOGLOG_DATA'];
+  const directory = resolve(parsePath(variable ?? 'loglog-data'));
+  if (variable !== undefined) command.setOptionValue('variableData', directory);
   if (existsSync(join(directory, 'socket'))) {
     const { absenceIn } = await import('../../embed/directory/connect.js');
     if ((await absenceIn(directory)) === undefined)

@@ -6,6 +6,7 @@ import { printable } from '../../common/printable.js';
 import type { ErrorExtras, ExitKind, Retry } from '../../proto/errors.js';
 import { errorCodes, LogLogError } from '../../proto/errors.js';
 import type { JsonOption } from './command-options.js';
+import { withNamedTarget } from './suggested-command.js';
 
 /** Scripts rely on these numbers: docs/reference/command-line.md. */
 export const exitCodes = {
@@ -64,12 +65,14 @@ export function reportError(error: unknown, json: boolean): void {
   const description = describeError(error);
   const text = json
     ? printable(JSON.stringify({ error: description }))
-    : `${colour(process.stderr, 'red', 'error:')} ${description.code} ${printable(description.message)}`;
+    : `${colour(process.stderr, 'red', 'error:')} ${description.code} ${printable(withNamedTarget(description.message))}`;
   process.stderr.write(`${text}\n`);
 }
 
 export function warn(message: string): void {
-  process.stderr.write(`${colour(process.stderr, 'yellow', 'warning:')} ${printable(message)}\n`);
+  process.stderr.write(
+    `${colour(process.stderr, 'yellow', 'warning:')} ${printable(withNamedTarget(message))}\n`,
+  );
 }
 
 /** Coloured on a terminal, unless NO_COLOR is set (no-color.org). */

@@ -1,6 +1,7 @@
 /** Connects a command to its target: a cluster, a running application, or the data directory of a stopped one. */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../client/connect.js';
 import { printable } from '../../common/printable.js';
 import type { DirectoryClient } from '../../embed/directory/connect.js';
@@ -8,7 +9,9 @@ import type { Client } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { IdentityOptions } from './identity-options.js';
 import { identityOf } from './identity-options.js';
+import { warn } from './output.js';
 import { RefusalWatch } from './refusal.js';
+import { setNamedTarget } from './suggested-command.js';
 
 /** How long a command waits for the first node to answer, and for the reply to a single request. */
 export const callTimeoutMs = 10_000;
@@ -16,12 +19,16 @@ export const callTimeoutMs = 10_000;
 /** A command that opens a directory itself may have to replay its log. */
 const openTimeoutMs = 60_000;
 
+const applicationPollMs = 50;
+
 export interface TargetOptions extends IdentityOptions {
   readonly cluster: readonly string[];
   /** Takes precedence over `cluster`. */
   readonly data?: string | undefined;
   /** The default directory, if its application is stopped. It is the target unless `cluster` responds. */
   readonly stoppedData?: string | undefined;
+  /** The directory in LOGLOG_DATA, if no other target is named. `cluster` is used only if it belongs to that directory. */
+  readonly variableData?: string | undefined;
   /** Whether the command may open the directory of a stopped application. */
   readonly opensStopped?: boolean;
   readonly timeout?: number;
@@ -33,16 +40,13 @@ interface Target {
 }
 
 export async function targetOf(options: TargetOptions): Promise<Target> {
-  const { data, stoppedData, opensStopped, timeout } = options;
+  const { data, stoppedData, variableData, opensStopped, timeout } = options;
   if (data !== undefined) return attachTo(resolve(data), options);
+  let client: Client;
   try {
     // The timeout is no reason to wait for a cluster if the directory can be opened.
-    return {
-      client: await connectTo(
-        options,
-        timeout === undefined || (opensStopped === true && stoppedData !== undefined),
-      ),
-    };
+    const canOpen = opensStopped === true && stoppedData !== undefined;
+    client = await connectTo(options, timeout === undefined || canOpen);
   } catch (error) {
     if (!(error instanceof LogLogError) || error.code !== 'UNAVAILABLE') throw error;
     if (stoppedData !== undefined && opensStopped) return attachTo(stoppedData, options);
@@ -50,13 +54,31 @@ export async function targetOf(options: TargetOptions): Promise<Target> {
       cause: error,
     });
   }
+  if (variableData === undefined || (await mayServe(client, variableData))) return { client };
+  await client.close();
+  return attachTo(variableData, options);
+}
+
+/**
+ * LOGLOG_DATA also configures `loglog serve`, whose commands go to the default address. Returns false if the cluster there
+ * is another one, such as that of `loglog dev`, or if the directory is a copy of a running node's.
+ */
+async function mayServe(client: Client, directory: string): Promise<boolean> {
+  const { belongsTo } = await import('../../embed/directory/served-directory.js');
+  const belongs = await belongsTo(client, directory);
+  if (belongs !== undefined) return belongs;
+  warn(
+    `ignoring LOGLOG_DATA, because ${directory} has no node that this user can read; using the cluster at the default address`,
+  );
+  return true;
 }
 
 /** Without `--timeout`, a command that needs the application fails at once if that is not running. */
 async function attachTo(
   directory: string,
-  { timeout, opensStopped, stoppedData }: TargetOptions,
+  { timeout, opensStopped, stoppedData, variableData }: TargetOptions,
 ): Promise<Target> {
+  if (variableData !== undefined) setNamedTarget({ data: directory, cluster: [] });
   const { absenceIn, connectToDirectory, openDirectory } =
     await import('../../embed/directory/connect.js');
   try {
@@ -77,11 +99,22 @@ async function attachTo(
   const absence = timeout === undefined ? await absenceIn(directory) : undefined;
   if (absence === undefined) {
     const attached = await connectToDirectory(directory, timeout ?? callTimeoutMs);
+    if (!opensStopped) await untilApplication(attached, timeout ?? 0);
     return { client: attached.client, attached };
   }
   const advice =
     "check --data, start the application, or wait for it with --timeout 30s; for 'loglog serve' and Node.start, use --cluster";
   throw new LogLogError('UNAVAILABLE', `${absence}; ${advice}`);
+}
+
+/** The node may be that of another command, which says nothing about the application. `endMs` counts from the process's start. */
+async function untilApplication(attached: DirectoryClient, endMs: number): Promise<void> {
+  while (!attached.hasApplication() && performance.now() < endMs) await sleep(applicationPollMs);
+  if (attached.hasApplication()) return;
+  await attached.client.close();
+  await attached.detach();
+  const message = `the application of ${attached.directory} is stopped, and only a command such as the console has the directory open; start the application, or wait for it with --timeout 30s`;
+  throw new LogLogError('UNAVAILABLE', message);
 }
 
 /** With `failsFast`, it does not wait for a cluster whose ports are closed. */

@@ -36,6 +36,11 @@ const machinesAgeMsMax = 15_000;
 /** The findings of one kind that are listed. */
 const textsMax = 5;
 
+const applicationStopped: Finding = {
+  kind: 'applicationStopped',
+  text: 'the application is stopped, so no requests are served and no jobs run; start it',
+};
+
 interface Survey {
   readonly timeMs: number;
   readonly status: ClusterStatus;
@@ -51,6 +56,8 @@ export interface Sources {
   readonly retention: Retention | undefined;
   /** Absent without `--streams`. Returns undefined until the streams are open. */
   readonly streams?: (() => Streams | undefined) | undefined;
+  /** Set for a data directory. Without an application, the node may be the console's own. */
+  readonly hasApplication?: (() => boolean) | undefined;
 }
 
 /** What one caller may know. */
@@ -100,6 +107,7 @@ export class ClusterSurvey {
     const first = defaultLogRow(status, this.#sources.retention);
     const hasArchive = first.archive !== undefined;
     const findings = findingsOf(status, visible, timeMs);
+    if (this.#sources.hasApplication?.() === false) findings.push(applicationStopped);
     return {
       timeMs,
       term: status.term,

@@ -92,6 +92,8 @@ export interface Failure {
 
 export interface Welcome {
   readonly clusterName: string;
+  /** Shell text with which a command selects what the console shows, such as `--data /srv/copy`. */
+  readonly target: string;
   /** Absent if the node does not authenticate clients. */
   readonly client?: string | undefined;
   readonly hasStreams: boolean;

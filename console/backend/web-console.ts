@@ -40,6 +40,8 @@ const compressed = new Map([...assets].map(([name, { text }]) => [name, gzipSync
 
 export interface ConsoleOptions extends Sources, TrustedNames {
   readonly clusterName: string;
+  /** See `Welcome.target`. */
+  readonly target: string;
   readonly access: Access;
 }
 
@@ -50,12 +52,12 @@ export class WebConsole implements ConsoleHandler {
   readonly #sockets = new WebSocketServer({ noServer: true, maxPayload: requestBytesMax });
 
   constructor(options: ConsoleOptions) {
-    const { access, clusterName, streams } = options;
+    const { access, clusterName, streams, target } = options;
     this.#trusted = options;
     this.#inspector = new Inspector(options.client);
     this.#parts = {
       access,
-      welcome: { clusterName, hasStreams: streams !== undefined },
+      welcome: { clusterName, target, hasStreams: streams !== undefined },
       queries: queriesOn(options, this.#inspector),
       sessions: new Set(),
     };

@@ -6,6 +6,7 @@ import { visibleName } from './data-formats.js';
 import { absent, duration } from './display-units.js';
 import { archiveText } from './logs-page.js';
 import type { RateHistory } from './rate-history.js';
+import { commandLine, withTarget } from './target-commands.js';
 import type { ChartKind } from './time-chart.js';
 import { TimeChart } from './time-chart.js';
 import type { Tone } from './widgets.js';
@@ -104,11 +105,11 @@ function Findings({ group }: { group: FindingGroup }): VNode {
       <strong>{title}</strong>
       <div class="outcome">
         {texts.map((text, index) => (
-          <p key={index}>{visibleName(text)}</p>
+          <p key={index}>{visibleName(withTarget(text))}</p>
         ))}
         {count > texts.length && (
           <p>
-            and {count - texts.length} more, which <code>loglog status</code> lists
+            and {count - texts.length} more, which <code>{commandLine('status')}</code> lists
           </p>
         )}
       </div>

@@ -15,6 +15,7 @@ import { linkTo, linkWith, numberOf } from './page-address.js';
 import { LogCursors, Reclaiming, retentionSummary } from './reclaiming.js';
 import { Repeatable, SearchInput } from './search-results.js';
 import { useQuery, useResults } from './server-link.js';
+import { commandLine } from './target-commands.js';
 import { Action, Badge, Empty, Fact, Pending, Scroller } from './widgets.js';
 
 /** Keeps the latest entries. They are always consecutive. */
@@ -77,7 +78,9 @@ function Entries({ parameters, exists }: Pick<Address, 'parameters'> & { exists:
           )}
           {range?.entries.length === 0 && (
             <Empty title={isLive ? 'Waiting for entries' : 'No entries in this range'}>
-              {isLive && exists && <code>loglog append {name && `--log ${name} `}hello</code>}
+              {isLive && exists && (
+                <code>{commandLine('append', ['hello'], name ? ['--log', name] : [])}</code>
+              )}
             </Empty>
           )}
         </Scroller>

@@ -9,6 +9,7 @@ import { asHex, asText, fromBase64, visible } from './data-formats.js';
 import { absent, duration, timeToSeconds } from './display-units.js';
 import { linkTo } from './page-address.js';
 import { useQuery } from './server-link.js';
+import { commandLine } from './target-commands.js';
 import type { Tone } from './widgets.js';
 import { Badge, Empty, Fact, Pending } from './widgets.js';
 
@@ -145,7 +146,7 @@ function Details({ group }: { group: GroupDetails }): VNode {
       {failures.length > 0 && (
         <p class="muted">
           {group.hasMore && `These are the first ${failures.length} failures. `}
-          After fixing the cause, run <code>loglog groups retry {name}</code>.
+          After fixing the cause, run <code>{commandLine('groups retry', [name])}</code>.
         </p>
       )}
     </>

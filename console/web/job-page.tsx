@@ -8,7 +8,7 @@ import { JobState } from './queues-page.js';
 import { Concealed, Repair } from './record-widgets.js';
 import { useQuery } from './server-link.js';
 import { queueName } from '../../common/wording.js';
-import { commandLine } from './shell-commands.js';
+import { commandLine } from './target-commands.js';
 import { Empty, Fact, Pending } from './widgets.js';
 
 export function JobInspector({ queue, id }: { queue: string; id: string }): VNode {

@@ -9,7 +9,7 @@ import type { Address } from './page-address.js';
 import { linkTo } from './page-address.js';
 import { Concealed, Repair } from './record-widgets.js';
 import { useQuery } from './server-link.js';
-import { commandLine } from './shell-commands.js';
+import { commandLine } from './target-commands.js';
 import { Empty, Fact, Pending } from './widgets.js';
 
 export function KeysPage({ parameters }: Pick<Address, 'parameters'>): VNode {

@@ -5,6 +5,7 @@ import type { LogRow } from '../backend/console-messages.js';
 import { absent, duration } from './display-units.js';
 import { linkTo } from './page-address.js';
 import { retentionSummary } from './reclaiming.js';
+import { commandLine, withTarget } from './target-commands.js';
 import type { Tone } from './widgets.js';
 import { Badge } from './widgets.js';
 
@@ -85,7 +86,7 @@ function SpaceTable({ logs }: { logs: readonly LogRow[] }): VNode {
                   <td class="number">
                     {space.spareBytes === undefined ? absent : formatSize(space.spareBytes)}
                   </td>
-                  <td class="prose">{space.heldBy ?? absent}</td>
+                  <td class="prose">{space.heldBy ? withTarget(space.heldBy) : absent}</td>
                 </tr>
               ),
           )}
@@ -141,7 +142,7 @@ export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
       {logs.some(({ space }) => space !== undefined) && <SpaceTable logs={logs} />}
       {logs.every(({ name }) => name === '') && (
         <p class="muted">
-          Create a named log with <code>loglog logs create NAME</code>.
+          Create a named log with <code>{commandLine('logs create NAME')}</code>.
         </p>
       )}
     </>

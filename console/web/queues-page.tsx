@@ -10,7 +10,7 @@ import { linkTo } from './page-address.js';
 import { Repair } from './record-widgets.js';
 import { useQuery } from './server-link.js';
 import { queueName } from '../../common/wording.js';
-import { commandLine } from './shell-commands.js';
+import { commandLine } from './target-commands.js';
 import type { Tone } from './widgets.js';
 import { Badge, Empty } from './widgets.js';
 

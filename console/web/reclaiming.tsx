@@ -5,6 +5,7 @@ import { isProtected, isTombstoneName, machineCursors } from '../../proto/protec
 import type { CursorRow, LogRow } from '../backend/console-messages.js';
 import { recordsMachine } from '../backend/console-messages.js';
 import { visibleName } from './data-formats.js';
+import { commandLine, withTarget } from './target-commands.js';
 import { Cursors } from './widgets.js';
 
 const builtInMachines: ReadonlyMap<string, string> = new Map([
@@ -49,7 +50,7 @@ export function Reclaiming({ log }: { log: LogRow }): VNode | null {
         ) : (
           <>
             Reclaiming is off, so superseded entries stay. To turn it on, run{' '}
-            <code>loglog reclaim</code>.
+            <code>{commandLine('reclaim')}</code>.
           </>
         )}{' '}
         Entries from <code>client.append</code> {ownEntriesText(log)}.{' '}
@@ -57,7 +58,7 @@ export function Reclaiming({ log }: { log: LogRow }): VNode | null {
           Details
         </a>
       </p>
-      {space.heldBy && <p class="held">Held back: {visibleName(space.heldBy)}</p>}
+      {space.heldBy && <p class="held">Held back: {visibleName(withTarget(space.heldBy))}</p>}
     </section>
   );
 }

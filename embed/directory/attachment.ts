@@ -53,7 +53,7 @@ export class Attachment implements LocalRelay {
   readonly failed: Promise<LogLogError>;
   /** Resolves when an owner serves this process. Rejects if the first attempt to start one fails. */
   readonly opened: Promise<void>;
-  /** Whether a process of a release before 0.10.0 was attached when the owner last reported its processes. */
+  /** The field `hasEarlier` of the owner's last `attached` message. */
   hasEarlier = false;
   readonly #parts: AttachmentParts;
   readonly #scope: Scope;
@@ -105,6 +105,12 @@ export class Attachment implements LocalRelay {
 
   get isOwner(): boolean {
     return this.#current?.isOwn === true && this.#current.state === 'serving';
+  }
+
+  /** False while the directory has no owner, or a command runs its node. */
+  get hasApplication(): boolean {
+    const greeting = this.#current?.greeting;
+    return greeting !== undefined && greeting.isCommand !== true;
   }
 
   /** Whether the attachment has failed because the directory was deleted, moved or replaced. */

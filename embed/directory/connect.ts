@@ -96,8 +96,10 @@ export interface DirectoryClient {
   readonly client: Client;
   readonly directory: string;
   readonly options: SharedOptions;
-  /** Whether a process of a release before 0.10.0 is attached. */
-  readonly hasEarlier: boolean;
+  /** Whether a process of an earlier release than the node's has the directory open now. */
+  readonly hasEarlier: () => boolean;
+  /** Whether an application runs the node now. */
+  readonly hasApplication: () => boolean;
   /** Whether a command runs the node, so that `options` are not those of the application. */
   readonly isStopped: boolean;
   /** Follows the closing of the client. */
@@ -150,12 +152,12 @@ export async function connectToDirectory(
   try {
     await withinLimits(systemClock, 'attaching', { timeoutMs }, () => attachment.opened);
     const { options } = attachment.owner;
-    const { hasEarlier } = attachment;
     return {
       client: clientOf(attachment),
       directory,
       options,
-      hasEarlier,
+      hasEarlier: () => attachment.hasEarlier,
+      hasApplication: () => attachment.hasApplication,
       isStopped: contendAsCommand !== undefined,
       detach: () => attachment.close(),
     };

@@ -23,6 +23,7 @@ interface Attached {
   readonly isOwn: boolean;
   hasSaidHello: boolean;
   release?: string | undefined;
+  isCommand?: boolean;
   /** Whether it has asked the owner to yield. */
   isClaiming?: true;
   isPreparing?: true;
@@ -151,6 +152,7 @@ export class LinkServer {
     }
     attached.hasSaidHello = true;
     attached.release = typeof release === 'string' ? release : undefined;
+    attached.isCommand = isCommand === true;
     this.#tellAttached();
     this.#admit(attached);
   }
@@ -165,7 +167,24 @@ export class LinkServer {
     const others = [...this.#attached].filter(({ isOwn, hasSaidHello }) => !isOwn && hasSaidHello);
     const hasEarlier = others.some(({ release }) => release === undefined);
     const message = { call: 0, type: 'attached', count: others.length, hasEarlier } as const;
-    for (const { link, isOwn } of this.#attached) if (isOwn || hasEarlier) link.send(message);
+    for (const attached of this.#attached) {
+      const { link, isOwn, isCommand } = attached;
+      if (isCommand && !isOwn) link.send({ ...message, hasEarlier: this.#hasOutdated(attached) });
+      else if (isOwn || hasEarlier) link.send(message);
+    }
+  }
+
+  /**
+   * Whether a process other than `command` runs an earlier release than the node. That can be the owner's own process: its
+   * worker thread loads the release that is installed at the time of the takeover.
+   */
+  #hasOutdated(command: Attached): boolean {
+    return [...this.#attached].some(
+      (each) =>
+        each !== command &&
+        each.hasSaidHello &&
+        compareReleases(each.release, this.#greeting.release) < 0,
+    );
   }
 
   #admit(attached: Attached): void {

@@ -5,6 +5,7 @@
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { systemCodeOf } from '../../common/system-codes.js';
+import { quotedCommand } from '../../common/shell-commands.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { asLogLogError } from '../../proto/errors.js';
 import type { SeedTarget } from '../../server/index.js';
@@ -178,6 +179,6 @@ function warnOfMissing({ prefix, logs }: Route, missing: readonly string[], warn
     `the streams under '${prefix}' in ${names.join(', ')} were not salvaged, because no store has them; ` +
       'restore those logs, or repeat this command with an empty directory and the stores in streams/shards of the ' +
       'other nodes; to create them empty, adopt the others and run ' +
-      `'loglog streams shard ${prefix || '""'} --logs ${logs.length}'`,
+      quotedCommand('streams shard', [prefix], ['--logs', String(logs.length)]),
   );
 }

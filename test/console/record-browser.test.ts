@@ -6,7 +6,7 @@ import { rowsMax, sliceBytesMax } from '../../console/backend/console-messages.j
 import { LogBrowser } from '../../console/backend/log-browser.js';
 import { RecordBrowser } from '../../console/backend/record-browser.js';
 import { queueName } from '../../common/wording.js';
-import { commandLine } from '../../console/web/shell-commands.js';
+import { commandLine } from '../../common/shell-commands.js';
 import { Inspector } from '../../records/inspector.js';
 import { JobCluster } from '../jobs/job-cluster.js';
 

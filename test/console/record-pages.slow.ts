@@ -10,6 +10,7 @@ import { markup, openPage } from './console-page.js';
 
 t.test('the console of an application', { skip }, async (t) => {
   const directory = await temporaryDirectory(t);
+  const target = `--data ${directory}`;
   const app = await application(t, { directory, logger: quiet });
   const { keys, locks, streams } = app.loglog;
   const session = `session/it's ${markup}`;
@@ -42,7 +43,9 @@ t.test('the console of an application', { skip }, async (t) => {
     const { status, stdout } = await new Shell().run(['status', '--json', '--data', directory]);
     t.equal(status, 3);
     t.same(
-      JSON.parse(stdout.toString()).problems,
+      JSON.parse(stdout.toString()).problems.map((text: string) =>
+        text.replaceAll("billing'", `billing ${target}'`),
+      ),
       await page.locator('.critical .outcome p').allTextContents(),
     );
   });
@@ -65,7 +68,7 @@ t.test('the console of an application', { skip }, async (t) => {
       .getByRole('link', { name: '1' })
       .click();
     await page.getByLabel('Jobs').getByText(`declined ${markup}`).waitFor();
-    t.same(await commands(), ['loglog jobs retry jobs --failed']);
+    t.same(await commands(), [`loglog jobs retry jobs --failed ${target}`]);
     await showsOnlyText();
     await page.getByLabel('Jobs').getByRole('link').click();
     await page.getByText('2 of 2').waitFor();
@@ -77,7 +80,10 @@ t.test('the console of an application', { skip }, async (t) => {
       await page.getByLabel('Log', { exact: true }).locator('pre').textContent(),
       `logged ${markup}\nlogged ${markup}`,
     );
-    t.same(await commands(), ['loglog jobs retry jobs 1', 'loglog jobs remove jobs 1']);
+    t.same(await commands(), [
+      `loglog jobs retry jobs 1 ${target}`,
+      `loglog jobs remove jobs 1 ${target}`,
+    ]);
     t.notMatch(received(), 'secret');
     await page.getByRole('button', { name: 'Show data' }).click();
     await page.getByText('"card": "job-secret"').waitFor();
@@ -93,7 +99,7 @@ t.test('the console of an application', { skip }, async (t) => {
     await page.getByRole('link', { name: session }).click();
     const show = page.getByRole('button', { name: 'Show value' });
     await show.waitFor();
-    t.same(await commands(), [`loglog keys delete 'session/it'\\''s ${markup}'`]);
+    t.same(await commands(), [`loglog keys delete 'session/it'\\''s ${markup}' ${target}`]);
     t.notMatch(received(), 'key-secret');
     await show.click();
     await page.getByText('key-secret <script>').waitFor();

@@ -8,6 +8,7 @@ import { LogLogError } from '../../../proto/errors.js';
 import { examples, orDeadline, timeoutOption, withClient } from '../../shared/command-options.js';
 import { listEvenWithoutQuorum } from '../../shared/log-selection.js';
 import { describeError, formatTable, printResult, warn } from '../../shared/output.js';
+import { withNamedTarget } from '../../shared/suggested-command.js';
 import type { LogsOptions } from './subcommand.js';
 import { subcommand } from './subcommand.js';
 
@@ -34,7 +35,7 @@ export function listSubcommand(): Command {
       withClient(options, async (client) => {
         const list = await listEvenWithoutQuorum(client, options.timeout);
         const listing = await withPrefixes(client, list, options.timeout ?? routesTimeoutMs);
-        await printResult(options, listing, ...listLines(listing));
+        await printResult(options, listing, ...listLines(listing).map(withNamedTarget));
       }),
     );
 }

@@ -1,4 +1,4 @@
-/** The commands that make a single call: `loglog status`, `end`, `transfer`, `trim` and `cursors`. */
+/** The commands that make a single call: `loglog status`, `end`, `transfer` and `cursors`. */
 import type { Command } from 'commander';
 import { printable } from '../../../common/printable.js';
 import { formatSize } from '../../../common/wording.js';
@@ -15,18 +15,15 @@ import {
   commandOnCluster,
   examples,
   logOption,
-  parsePosition,
   timeoutOption,
   withClient,
 } from '../../shared/command-options.js';
 import { formatTable, printLines } from '../../shared/output.js';
+import { withNamedTarget } from '../../shared/suggested-command.js';
 import { problemIn, statusJson, statusLines } from './status-report.js';
 
 /** A node that takes longer to answer counts as unreachable. */
 const answerTimeoutMs = 3000;
-
-/** The leader reads what is to be removed. */
-const trimTimeoutMs = 30_000;
 
 const upgradeNote =
   "note: an upgrade is pending; when every process runs this release and you will not roll back, run 'loglog upgrade'";
@@ -55,7 +52,9 @@ export function statusCommand(): Command {
           options.log === undefined ? await checkUpgrade(client, status, timeoutMs) : null;
         return {
           json: { ...statusJson(status, logs), upgradePending },
-          lines: [...statusLines(status, logs), ...(upgradePending ? [upgradeNote] : [])],
+          lines: [...statusLines(status, logs), ...(upgradePending ? [upgradeNote] : [])].map(
+            withNamedTarget,
+          ),
         };
       });
       if (problem !== undefined) throw problem;
@@ -120,25 +119,6 @@ export function transferCommand(): Command {
         const timeoutMs = options.timeout ?? callTimeoutMs;
         const { leader, term } = await client.transfer(id, { timeoutMs });
         return { json: { leader, term }, lines: [`${leader} leads, term ${term}`] };
-      }),
-    );
-}
-
-export function trimCommand(): Command {
-  return logClientCommand('trim', 'remove old entries')
-    .description(
-      'Permanently delete the entries before an offset on all nodes. Only whole segments are ' +
-        'deleted, so up to one segment of older entries may remain.',
-    )
-    .argument('<before>', 'an offset, or "end"', parsePosition)
-    .addOption(timeoutOption('the request', '30s'))
-    .addHelpText('after', examples('loglog trim 1048576', 'loglog trim end'))
-    .action((before: ReturnType<typeof parsePosition>, options: QuestionOptions) =>
-      ask(options, async (client) => {
-        const timeoutMs = options.timeout ?? trimTimeoutMs;
-        const offset = before === 'end' ? (await client.end({ timeoutMs })).end : before;
-        const { firstOffset } = await client.trim(offset === 'start' ? 0 : offset, { timeoutMs });
-        return { json: { firstOffset }, lines: [`the log starts at offset ${firstOffset}`] };
       }),
     );
 }

@@ -4,12 +4,14 @@ import { Streams } from '../../../index.js';
 import { logsMax } from '../../../proto/logs.js';
 import { examples, parseCount, withClient } from '../../shared/command-options.js';
 import { printLines, printResult } from '../../shared/output.js';
+import { checkUpgradeStep } from '../../shared/upgrade-guard.js';
 import type { StreamsCommandOptions } from './stream-data.js';
 import {
   appendSubcommand,
   deleteSubcommand,
   listSubcommand,
   showSubcommand,
+  openStreams,
   streamsSubcommand,
   tailSubcommand,
   withStreams,
@@ -65,7 +67,9 @@ function upgradeCommand(): Command {
         'Upgrade every application that opens the streams first: earlier releases stop with FORMAT_UNKNOWN.',
     )
     .action((options: StreamsCommandOptions) =>
-      withStreams(options, async (streams) => {
+      withClient(options, async (client, attached) => {
+        await checkUpgradeStep(attached);
+        await using streams = await openStreams(client);
         await streams.upgrade();
         await printResult(options, { upgraded: true }, 'the streams are upgraded');
       }),

@@ -31,6 +31,7 @@ const oneZone = 'zones.md#logs-that-depend-on-one-zone';
 
 /** In the order in which the console shows them. */
 export const findingKinds = {
+  applicationStopped: problem('Application stopped', 'troubleshooting.md#stopped-application'),
   noLeader: problem('No leader', 'troubleshooting.md#no-leader'),
   unreachable: problem('Node unreachable', 'troubleshooting.md#unreachable-node'),
   readOnly: problem('Disk full', diskFull),

@@ -3,6 +3,7 @@ import type { ClusterStatus } from '../../../client/calls.js';
 import type { Client } from '../../../client/client.js';
 import { internal } from '../../../client/internal.js';
 import { withinLimits } from '../../../common/call-scope.js';
+import { quotedCommand } from '../../../common/shell-commands.js';
 import { asLogLogError } from '../../../proto/errors.js';
 import type { LogInfo } from '../../../proto/logs.js';
 import type { Route } from '../../../streams/state/stream-command.js';
@@ -60,7 +61,7 @@ function missingLogs({ prefix, logs }: Route, check: LogsCheck): Finding[] {
   const remedy = isWaiting
     ? "run 'loglog logs adopt --all --replace'"
     : 'restore or salvage the logs and adopt them; to give their streams up, run ' +
-      `'loglog streams shard ${prefix || '""'} --logs ${logs.length}'`;
+      quotedCommand('streams shard', [prefix], ['--logs', String(logs.length)]);
   const text = `the streams under '${prefix}' are routed to logs that do not exist: ${missing.join(', ')}; ${remedy}`;
   return [{ kind: 'shardUnavailable', text, sourceLogs: [undefined, ...missing] }];
 }
