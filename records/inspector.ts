@@ -10,7 +10,8 @@ import { tombstoneOf } from '../proto/protective-cursors.js';
 import { valueBytesMax } from './core/limits.js';
 import type { JobState } from './core/store-keys.js';
 import { jobStates } from './core/store-keys.js';
-import type { JobWithData } from './jobs/state/reads.js';
+import type { ChildEntry, ChildOutcome } from './jobs/state/flows.js';
+import type { ItemPage, JobWithData } from './jobs/state/reads.js';
 import { checkKey } from './keys/key-arguments.js';
 import { Keys } from './keys/keys.js';
 import type { FoundKey } from './keys/operations.js';
@@ -41,6 +42,11 @@ export interface LockRequester extends LockRequestRow {
 }
 
 export type HeldLock = LockRow<LockRequester>;
+
+export interface JobReference {
+  readonly queue: string;
+  readonly id: string;
+}
 
 export interface JobDetails extends JobRow {
   readonly queue: string;
@@ -139,6 +145,27 @@ export class Inspector {
     };
   }
 
+  async hasJob({ queue, id }: JobReference): Promise<boolean> {
+    return (await this.#read('stateOf', { queue, id })) !== null;
+  }
+
+  /** The children that a job lists with this outcome. A finished child stays listed after its removal. */
+  async *listChildren(
+    { queue, id }: JobReference,
+    kind: ChildOutcome,
+  ): AsyncGenerator<JobReference> {
+    const all = { queue, of: { attachment: { id, kind } }, start: 0, end: -1 };
+    let rest: ItemPage['rest'];
+    do {
+      const page = await this.#read('page', { ...all, rest });
+      for (const item of page.items) {
+        const [childQueue, childId] = JSON.parse(item) as ChildEntry;
+        yield { queue: childQueue, id: childId };
+      }
+      ({ rest } = page);
+    } while (rest !== undefined);
+  }
+
   async listLocks(prefix = '', after?: string): Promise<Listing<HeldLock>> {
     const page = await this.#list('listLocks', { prefix, after });
     if (page.items.length === 0) return { items: [], after: page.after };
@@ -193,11 +220,20 @@ export class Inspector {
     }
   }
 
-  /** Like BullMQ's `queue.clean()`, it skips running jobs and the next job of a scheduler. Resolves with the number removed. */
-  async removeJobs(queue: string, state: JobState, beforeMs: number): Promise<number> {
+  /**
+   * Like BullMQ's `queue.clean()`, it skips running jobs and the next job of a scheduler. Resolves with the number removed,
+   * and passes their IDs to `onRemoved`. Both omit the parents that are removed with their last pending child.
+   */
+  async removeJobs(
+    queue: string,
+    state: JobState,
+    beforeMs: number,
+    onRemoved?: (id: string) => void,
+  ): Promise<number> {
     const request = { queue, state, beforeMs, limit: removedPerCommandMax };
     for (let [count, after]: [number, string | undefined] = [0, undefined]; ;) {
       const cleaned: ResultOf<'clean'> = await this.#write('clean', { ...request, after });
+      for (const id of cleaned.ids) onRemoved?.(id);
       count += cleaned.ids.length;
       if (cleaned.after === undefined && cleaned.ids.length < request.limit) return count;
       after = cleaned.after ?? after;

@@ -1,5 +1,6 @@
 /** `loglog jobs`: inspects, retries and removes the jobs of BullMQ. */
 import { Command, Option } from 'commander';
+import { quotedCommand } from '../../../common/shell-commands.js';
 import { queueName } from '../../../common/wording.js';
 import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import type { QueueSummary } from '../../../proto/job-summary.js';
@@ -9,6 +10,7 @@ import { examples, invalid } from '../../shared/command-options.js';
 import type { YesOption } from '../../shared/confirmation.js';
 import { confirmLoss, yesOption } from '../../shared/confirmation.js';
 import { printLines, printResult } from '../../shared/output.js';
+import { countDescendants, countMissing, removedParents } from './job-relatives.js';
 import { jobJson, jobLines, jobTable, queueTable, storedName } from './job-report.js';
 import type { ListOptions, RecordOptions } from './record-command.js';
 import {
@@ -167,7 +169,7 @@ function removeCommand(): Command {
   )
     .summary('remove jobs permanently')
     .description(
-      'Remove jobs with their children, or all jobs in a state. Running jobs and the next job of a scheduler remain.',
+      'Remove jobs with their children, or all jobs in a state with the parents that wait only for them. Running jobs and the next job of a scheduler remain.',
     )
     .argument('<queue>', queueHelp)
     .argument('[ids...]', 'the jobs');
@@ -179,11 +181,9 @@ function removeCommand(): Command {
       if (ids.length > 0 === states.length > 0)
         throw invalid('give either the IDs of jobs or a state, such as --failed');
       return withQueue(name, options, async (inspector, queue) => {
-        const confirm = (what: string): Promise<void> =>
-          confirmLoss(`removing ${what} of queue`, name, options);
         const removed = await (ids.length > 0
-          ? removeEach(inspector, await existingJobs(inspector, queue, ids), confirm)
-          : removeStates(inspector, queue, states, confirm));
+          ? removeEach(inspector, await existingJobs(inspector, queue, ids), name, options)
+          : removeStates(inspector, queue, states, name, options));
         await printResult(options, { removed }, `removed ${counted(removed, 'job')}`);
       });
     });
@@ -192,16 +192,18 @@ function removeCommand(): Command {
 async function removeEach(
   inspector: Inspector,
   jobs: readonly JobDetails[],
-  confirm: (what: string) => Promise<void>,
+  givenName: string,
+  options: YesOption,
 ): Promise<number> {
-  const hasChildren = jobs.some(({ children }) => children > 0);
-  if (jobs.length > 1 || hasChildren)
-    await confirm(counted(jobs.length, 'job') + (hasChildren ? ' and all descendants' : ''));
+  const descendants = await countDescendants(inspector, jobs);
+  if (jobs.length + descendants > 1)
+    await confirmLoss(removalOf(jobs.length, descendants, 'descendant'), givenName, options);
   // Active jobs go first, so that a running one fails the command before it has removed the others.
   const ordered = jobs.toSorted(
     (a, b) => Number(b.state === 'active') - Number(a.state === 'active'),
   );
-  return changeEach(ordered, 'removed', ({ queue, id }) => inspector.removeJob(queue, id));
+  await changeEach(ordered, 'removed', ({ queue, id }) => inspector.removeJob(queue, id));
+  return jobs.length + descendants;
 }
 
 /** Jobs that arrive while the user is being asked remain. */
@@ -209,17 +211,38 @@ async function removeStates(
   inspector: Inspector,
   { name, counts }: QueueSummary,
   states: readonly JobState[],
-  confirm: (what: string) => Promise<void>,
+  givenName: string,
+  options: YesOption,
 ): Promise<number> {
   const askedMs = Date.now();
   const count = states.reduce((sum, state) => sum + (counts[state] ?? 0), 0);
   if (count === 0) return 0;
-  await confirm(counted(count, 'job'));
+  const parents = await removedParents(inspector, name, states);
+  const selectsParents = states.includes('waiting-children');
+  await confirmLoss(
+    removalOf(count, selectsParents ? 0 : parents.size, 'waiting ancestor'),
+    givenName,
+    options,
+  );
+  if (!options.yes && !selectsParents) {
+    // A sibling that has completed during the prompt no longer protects its parent.
+    const current = await removedParents(inspector, name, states);
+    if ([...current].some((id) => !parents.has(id)))
+      throw new LogLogError(
+        'CONDITION_FAILED',
+        'more parents would now be removed than you confirmed; nothing was changed, so repeat the command',
+      );
+  }
   let removed = 0;
-  // Parents go first. The removal of their last child would otherwise take them along uncounted.
   for (const state of states.toReversed())
-    removed += await inspector.removeJobs(name, state, askedMs);
-  return removed;
+    removed += await inspector.removeJobs(name, state, askedMs, (id) => parents.delete(id));
+  return removed + (await countMissing(inspector, name, parents));
+}
+
+/** The action for `confirmLoss`. */
+function removalOf(selected: number, relatives: number, relation: string): string {
+  const detail = relatives === 0 ? '' : ` (including ${counted(relatives, relation)})`;
+  return `removing ${counted(selected + relatives, 'job')}${detail} of queue`;
 }
 
 function statesOf(flags: readonly StateFlag[]): JobState[] {
@@ -246,7 +269,7 @@ async function existingJob(
   const job = await inspector.job(name, id);
   if (job !== undefined) return job;
   const queue = queueName(name);
-  throw notFound(`queue ${queue} has no job ${id}; see 'loglog jobs list ${queue}'`);
+  throw notFound(`queue ${queue} has no job ${id}; see ${quotedCommand('jobs list', [queue])}`);
 }
 
 /** A mistyped ID changes none of the others. */
