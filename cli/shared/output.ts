@@ -5,7 +5,6 @@ import { styleText } from 'node:util';
 import { printable } from '../../common/printable.js';
 import type { ErrorExtras, ExitKind, Retry } from '../../proto/errors.js';
 import { errorCodes, LogLogError } from '../../proto/errors.js';
-import type { JsonOption } from './command-options.js';
 import { withNamedTarget } from './suggested-command.js';
 
 /** Scripts rely on these numbers: docs/reference/command-line.md. */
@@ -162,7 +161,7 @@ export async function printLines(...lines: readonly string[]): Promise<void> {
 
 /** Prints `result` with `--json`, and otherwise the lines. Escapes control characters in both. */
 export function printResult(
-  { json }: JsonOption,
+  { json }: { readonly json?: true },
   result: object,
   ...lines: readonly string[]
 ): Promise<void> {
