@@ -19,7 +19,7 @@ t.test('a read returns the last appends, an earlier page, or what follows an off
   const newest = await stream({ url, live: false });
   t.same(await newest.json(), [4, 5]);
   const params = { before: String(newest.headers.get('stream-offset')) };
-  t.same(await (await stream({ url, params, live: false })).json(), [2, 3]);
+  t.same(await (await stream({ url, params })).json(), [2, 3]);
   for (const message of '678') await call('POST', 'pages', json, message);
   t.same(await (await stream({ url, offset: newest.offset, live: false })).json(), [6, 7, 8]);
 });
