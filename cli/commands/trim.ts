@@ -60,8 +60,7 @@ async function trim(client: Client, before: Position, options: TrimOptions): Pro
   if (limit !== undefined) {
     const remedy = options.log === undefined ? ", or run 'loglog reclaim', which requests one" : '';
     warn(
-      `the entries from offset ${limit.offset} on were kept, because they are the log's only copy of the ${builtInCursors.get(limit.name)} ` +
-        `(cursor ${limit.name}); to delete your own entries among them, repeat the trim after the next snapshot${remedy}`,
+      `the entries from offset ${limit.offset} on were kept, because they are the log's only copy of the ${builtInCursors.get(limit.name)}; to delete your own entries among them, repeat the trim after the next snapshot${remedy}`,
     );
   }
   for (const { name, offset } of cursors)
