@@ -18,5 +18,13 @@ export async function belongsTo(client: Client, directory: string): Promise<bool
   if (stored.clusterId !== clusterId) return false;
   // If the node runs without having locked this directory, the directory is a copy.
   const isRunning = nodes.some(({ id, reachable }) => id === stored.nodeId && reachable);
-  return !isRunning || (await readdir(directory)).some((name) => /^lock\b/.test(name));
+  return !isRunning || isLocked(directory);
+}
+
+/** A snapshot of a running node has the lock file too, but no process holds it. */
+async function isLocked(directory: string): Promise<boolean> {
+  if (!(await readdir(directory)).some((name) => /^lock\b/.test(name))) return false;
+  const lock = await systemDisk.lock(directory).catch(() => undefined);
+  await lock?.release();
+  return lock === undefined;
 }

@@ -37,6 +37,8 @@ t.test('LOGLOG_DATA yields only to the cluster of its own node', async (t) => {
   t.equal(await chosenFor('served'), listen);
   t.equal(await chosenFor('stopped'), at('stopped'));
   t.equal(await chosenFor('copy'), at('copy'));
+  await cp(at('served/lock'), at('copy/lock'));
+  t.equal(await chosenFor('copy'), at('copy'), 'a snapshot of the running node');
   await t.rejects(chosenFor('stopped', false), /no application on this host/);
   await using _copy = await open({ ...options, directory: at('copy') });
   const { stderr } = await resultOf(shell.start(['keys', 'get', 'a'], { LOGLOG_DATA: at('copy') }));
