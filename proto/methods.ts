@@ -112,7 +112,7 @@ export const unaryMethods: {
     reply: message('SaveCursorResponse'),
   }),
   readCursors: unary('ReadCursors', {
-    right: 'read',
+    right: 'read', // or `admin`
     outcome: 'none',
     request: messageWithOptional('ReadCursorsRequest', ['clusterId']),
     reply: message('ReadCursorsResponse'),

@@ -93,7 +93,7 @@ function checkInLog(offset: number, end: number): void {
   );
 }
 
-/** A log without state machines needs no permission to read. Only logs with machines report their space. */
+/** Nodes before 0.11.0 list cursors only with the `read` permission. A log that reports no space has no machines to protect. */
 async function cursorsOf(client: Client, timeoutMs: number): Promise<readonly Cursor[]> {
   try {
     return await client.cursors({ timeoutMs });

@@ -23,7 +23,7 @@ import type {
   UploadStream,
 } from '../../proto/service.js';
 import type { Access } from './access.js';
-import { defaultLog } from './client-rules.js';
+import { coversLog, defaultLog } from './client-rules.js';
 import { guardCatalogue } from './guarded-catalogue.js';
 import type { Allowed, Principal } from './principal.js';
 
@@ -65,6 +65,7 @@ class GuardedService {
       appendMany: (request, signal) => this.#appendMany(request, signal),
       read: (request, signal, waitForCapacity) => this.#read(request, signal, waitForCapacity),
       saveCursor: (request, signal) => this.#saveCursor(request, signal),
+      readCursors: (request, signal) => this.#readCursors(request, signal),
       tail: (request, handlers) => this.#tail(request, handlers),
       write: (hello, handlers) =>
         this.#upload('write', hello, handlers, (own) => this.#service.write(hello, own)),
@@ -107,6 +108,22 @@ class GuardedService {
     const { rules } = this.#demand('read', request);
     usage.transferred(page.batches.length, rules.limits);
     return page;
+  }
+
+  /** A client that may trim must see the cursors that a trim would pass. */
+  async #readCursors(
+    request: RequestOf<'readCursors'>,
+    signal: AbortSignal,
+  ): Promise<ReplyOf<'readCursors'>> {
+    const { rules } = this.#principal.demand('readCursors');
+    const log = this.#logOf('readCursors', request);
+    const mayRead = rules.rights.has('read') && coversLog(rules, 'read', log);
+    this.#principal.demand(
+      'readCursors',
+      mayRead || !rules.rights.has('admin') ? 'read' : 'admin',
+      log,
+    );
+    return this.#service.readCursors(request, signal);
   }
 
   /**

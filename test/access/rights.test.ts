@@ -75,6 +75,7 @@ t.test('a client can do what its rights say, however it proves who it is', async
   for (const [name, own] of Object.entries(clients)) {
     const expected = everyCall((call) => {
       const right = needed[call];
+      if (call === 'readCursors' && own.includes('admin')) return 'ok';
       return right === null || own.includes(right) ? 'ok' : 'PERMISSION_DENIED';
     });
     const proofs: Readonly<Record<string, ClientIdentity>> = {
