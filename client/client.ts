@@ -94,7 +94,7 @@ export interface ClientInternals {
   settled(): Promise<unknown>;
   /** The id of the node that runs in this process. */
   readonly localNode: string | undefined;
-  readonly view: Pick<ClusterView, 'leader' | 'refresh'>;
+  readonly view: Pick<ClusterView, 'leader' | 'refresh' | 'isIsolated'>;
   /** Unlike `log`, returns a client that no other caller shares. */
   openLog(name: string): Client;
   createLog(creation: LogCreation, limits?: Limits): Promise<LogInfo>;
