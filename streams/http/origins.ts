@@ -102,6 +102,8 @@ export function refuseForeignSite(request: IncomingMessage, response: Responder)
   if (process.env['NODE_ENV'] === 'production') return;
   // CORS middleware has allowed the origin.
   if (response.getHeader('access-control-allow-origin') !== undefined) return;
+  // Browsers send Sec-Fetch-Site to a loopback host, but not over plain HTTP to a proxy on the network, such as Vite's.
+  if (site === undefined && isOnLocalNetwork(origin)) return;
   // Any site can obtain the origin `null` with a sandboxed frame. Other schemes belong to installed applications.
   const isForeign = /^(https?:|null$)/.test(origin) && !isLoopback(origin);
   if (!isForeign || !isLoopback(requestOrigin(request)) || isProxied(request)) return;
@@ -120,6 +122,15 @@ function isProxied({ headers, httpVersion }: IncomingMessage): boolean {
     return true;
   const client = headers['x-forwarded-for']?.toString();
   return client !== undefined && !/^(::1|(::ffff:)?127\.[\d.]+)$/.test(client);
+}
+
+/** Whether the origin uses plain HTTP, with an address or a name that no public site can have. */
+function isOnLocalNetwork(origin: string): boolean {
+  if (!origin.startsWith('http:') || !URL.canParse(origin)) return false;
+  const addresses = /^((10|172\.(1[6-9]|2\d|3[01])|192\.168)\.[\d.]+|\[f[cd]\w\w:.*\])$/;
+  const names = /^[\w-]+$|\.(local|internal|test|home\.arpa)$/;
+  const { hostname } = new URL(origin);
+  return addresses.test(hostname) || names.test(hostname);
 }
 
 function isLoopback(origin: string): boolean {

@@ -19,6 +19,8 @@ t.test('another site can neither read nor write', async (t) => {
     { origin },
     { origin: 'null' },
     { origin: 'http://localhost.other.example' },
+    { origin: 'http://192.168.1.5.other.example' },
+    { origin: 'http://192.168.1.5', 'sec-fetch-site': 'cross-site' },
     // Next.js adds these to a direct request.
     { origin, 'x-forwarded-host': 'localhost:3000', 'x-forwarded-for': '::1' },
   ]) {
@@ -37,6 +39,10 @@ t.test('local pages and proxied applications are served', async (t) => {
   for (const headers of [
     { origin: 'http://localhost:5173' },
     { origin: 'https://shop.localhost' },
+    // A phone that uses a development proxy, which replaces Host and adds no header.
+    { origin: 'http://192.168.1.5:5173' },
+    { origin: 'http://laptop.local:5173' },
+    { origin: 'http://intranet' },
     { origin: 'app://shop' },
     { origin, 'sec-fetch-site': 'same-origin' },
     { origin, 'x-forwarded-host': 'api.example' },
