@@ -5,8 +5,9 @@
  * changes the difference between the two clocks. So does a reboot, which is why the file needs no sync. Without a valid
  * file, keys expire late, never early.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { assignOwner } from '../common/file-owner.js';
 import { systemClock } from '../common/system.js';
 import type { SavedLead } from '../records/service/steady-time.js';
 
@@ -33,7 +34,10 @@ export function savedLeadIn(directory: string, readBootMs = systemBootMs): Saved
     },
     save(leadMs) {
       try {
-        writeFileSync(path, JSON.stringify([leadMs, readBootMs()]));
+        // The old file may be another user's, or a link that root must not follow.
+        rmSync(path, { force: true });
+        writeFileSync(path, JSON.stringify([leadMs, readBootMs()]), { flag: 'wx' });
+        assignOwner(path);
       } catch {
         // A full disk must not fail the command, which is already committed.
       }

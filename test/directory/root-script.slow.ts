@@ -5,6 +5,7 @@ import { chown, link, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { assignOwner, preserveOwner } from '../../common/file-owner.js';
+import { savedLeadIn } from '../../embed/clock-lead.js';
 import { resultOf } from '../cli/shell.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 
@@ -59,6 +60,10 @@ t.test('a link gives the service no file outside its directory', { skip }, async
   await symlink(outside, join(directory, 'parent'));
   await writeFile(join(directory, 'own'), '');
   for (const name of ['symbolic', 'hard', 'parent/c', 'own']) assignOwner(join(directory, name));
+  await symlink(join(outside, 'a'), join(directory, 'clock-lead'));
+  savedLeadIn(directory).save(5000);
+  t.equal(lstatSync(join(directory, 'clock-lead')).uid, service);
+  t.equal(lstatSync(join(outside, 'a')).size, 0);
   t.same(
     namesIn(outside).map((name) => lstatSync(join(outside, name)).uid),
     [0, 0, 0],
