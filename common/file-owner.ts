@@ -12,6 +12,7 @@ import {
   fstatSync,
   openSync,
   readdirSync,
+  readFileSync,
   realpathSync,
   statSync,
   watch,
@@ -29,9 +30,20 @@ interface ForeignDirectory {
 /** The directories of other users that this thread has locked. Empty unless the process runs as root. */
 const foreignDirectories = new Set<ForeignDirectory>();
 
+/** CAP_CHOWN, CAP_DAC_OVERRIDE and CAP_FOWNER of Linux. */
+const neededCapabilities = 0b1011n;
+
+/** Whether this process can give files away and still use them. In a container, root may lack the capabilities. */
+export function canPreserveOwner(): boolean {
+  if (process.geteuid?.() !== 0) return false;
+  const status = unlessFailed(() => readFileSync('/proc/self/status', 'utf8'));
+  const mask = status?.match(/^CapEff:\s*([\da-f]+)$/m)?.[1];
+  return mask === undefined || (BigInt(`0x${mask}`) & neededCapabilities) === neededCapabilities;
+}
+
 /** Until the returned function is called, new files in `directory` get the owner of the path `model`, if that exists. */
 export function preserveOwner(directory: string, model: string): () => void {
-  const stats = process.geteuid?.() === 0 ? unlessFailed(() => statSync(model)) : undefined;
+  const stats = canPreserveOwner() ? unlessFailed(() => statSync(model)) : undefined;
   if (stats === undefined || stats.uid === 0) return () => undefined;
   const entry = { prefix: realpathSync.native(directory) + sep, uid: stats.uid, gid: stats.gid };
   foreignDirectories.add(entry);

@@ -1,7 +1,7 @@
 /** A script that runs as root in the data directory of a service. */
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { lstatSync, readdirSync } from 'node:fs';
-import { chown, link, symlink, writeFile } from 'node:fs/promises';
+import { chmod, chown, link, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { assignOwner, preserveOwner } from '../../common/file-owner.js';
@@ -12,13 +12,18 @@ import { temporaryDirectory } from '../harness/temporary.js';
 const skip = process.geteuid?.() !== 0 && 'needs root';
 const service = 4321;
 
-async function runScript(directory: string, body: string): Promise<string> {
+async function runScript(
+  directory: string,
+  body: string,
+  prefix: readonly string[] = [],
+): Promise<string> {
   const program = `
     import { open } from '${new URL('../../index.js', import.meta.url).href}';
     process.umask(0o077);
     const { keys, client, streams, close } = await open({ directory: process.argv[1] });
     ${body}`;
-  const child = spawn(process.execPath, ['--input-type=module', '-e', program, directory]);
+  const node = [process.execPath, '--input-type=module', '-e', program, directory];
+  const child = spawn('env', [...prefix, ...node]);
   return (await resultOf(child)).stderr;
 }
 
@@ -49,6 +54,16 @@ for (const [state, ending] of [
     t.same(namesIn(directory).filter(isForeign), []);
   });
 }
+
+const withoutSetpriv = skip || (spawnSync('setpriv', ['-V']).status !== 0 && 'needs setpriv');
+
+t.test('root with only CAP_CHOWN keeps its files', { skip: withoutSetpriv }, async (t) => {
+  const directory = await temporaryDirectory(t);
+  await chown(directory, service, service);
+  await chmod(directory, 0o777);
+  const confined = ['setpriv', '--bounding-set=-all,+chown', '--inh-caps=-all'];
+  t.equal(await runScript(directory, "await keys.set('key', 1).then(close)", confined), '');
+});
 
 t.test('a link gives the service no file outside its directory', { skip }, async (t) => {
   const [directory, outside] = [await temporaryDirectory(t), await temporaryDirectory(t)];
