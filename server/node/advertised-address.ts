@@ -3,6 +3,9 @@ import { X509Certificate } from 'node:crypto';
 import { splitAddress } from '../../common/parse/address.js';
 import type { NodeSettings } from '../settings/options.js';
 
+/** gRPC would parse an address with such a host name as a URI. */
+const grpcSchemes = /^(dns|unix|ipv[46])$/;
+
 /** `bound` is the IP address and port of the listening socket. `certificate` is the node's own, in PEM. */
 export function advertisedAddress(
   { advertise, listen }: Pick<NodeSettings, 'advertise' | 'listen'>,
@@ -12,7 +15,8 @@ export function advertisedAddress(
   const socket = splitAddress(bound);
   if (socket === undefined || listen === undefined) return bound;
   if (advertise !== undefined) return advertise.replace(/:0$/, `:${socket.port}`);
-  const isName = listen.host !== socket.host && !listen.host.includes(':');
+  const isName =
+    listen.host !== socket.host && !listen.host.includes(':') && !grpcSchemes.test(listen.host);
   if (!isName || (certificate && coversOnlyIp(certificate, listen.host, socket.host))) return bound;
   return `${listen.host}:${socket.port}`;
 }

@@ -21,6 +21,7 @@ t.test(
     t.equal(await advertised(name, bound, ['127.0.0.2']), bound);
     t.equal(await advertised(name, '[::1]:7600', ['::1']), '[::1]:7600');
     t.equal(await advertised('0:0:0:0:0:0:0:1', '[::1]:7600'), '[::1]:7600');
+    t.equal(await advertised('dns', bound), bound);
     t.equal(await advertised('127.0.0.2', bound, [name]), bound);
     t.equal(await advertised(name, bound, ['127.0.0.2'], 'proxy:0'), 'proxy:7600');
   },
