@@ -14,6 +14,9 @@ import { setNamedTarget } from './suggested-command.js';
 const dataCommands =
   /^(keys|jobs|locks|groups|console|backup|cat|tail|end)( |$)|^streams (list|show|append|tail|delete)$|^logs adopt$/;
 
+/** These depend on the application's state or release, so the node of another command cannot stand in for it. */
+const applicationCommands = /^(status|health|upgrade|streams upgrade)( |$)/;
+
 /** Adds it to every command that connects to a cluster, including subcommands. */
 export function addDataOption(command: Command, path = command.name()): void {
   for (const part of command.commands) addDataOption(part, `${path} ${part.name()}`);
@@ -21,6 +24,7 @@ export function addDataOption(command: Command, path = command.name()): void {
   const opensStopped = dataCommands.test(path);
   const what = `data directory of a running${opensStopped ? ' or stopped' : ''} application, in place of --cluster (default: LOGLOG_DATA or ./loglog-data, if that exists)`;
   command.setOptionValue('opensStopped', opensStopped);
+  command.setOptionValue('needsApplication', applicationCommands.test(path));
   command.addOption(new Option('--data <directory>', what).argParser(parsePath));
   command.hook('preAction', (_hooked, running) =>
     running === command ? chooseTarget(command) : undefined,

@@ -31,6 +31,8 @@ export interface TargetOptions extends IdentityOptions {
   readonly variableData?: string | undefined;
   /** Whether the command may open the directory of a stopped application. */
   readonly opensStopped?: boolean;
+  /** Whether the command fails if only another command has the directory open. */
+  readonly needsApplication?: boolean;
   readonly timeout?: number;
 }
 
@@ -76,7 +78,7 @@ async function mayServe(client: Client, directory: string): Promise<boolean> {
 /** Without `--timeout`, a command that needs the application fails at once if that is not running. */
 async function attachTo(
   directory: string,
-  { timeout, opensStopped, stoppedData, variableData }: TargetOptions,
+  { timeout, opensStopped, needsApplication, stoppedData, variableData }: TargetOptions,
 ): Promise<Target> {
   if (variableData !== undefined) setNamedTarget({ data: directory, cluster: [] });
   const { absenceIn, connectToDirectory, openDirectory } =
@@ -99,7 +101,7 @@ async function attachTo(
   const absence = timeout === undefined ? await absenceIn(directory) : undefined;
   if (absence === undefined) {
     const attached = await connectToDirectory(directory, timeout ?? callTimeoutMs);
-    if (!opensStopped) await untilApplication(attached, timeout ?? 0);
+    if (needsApplication) await untilApplication(attached, timeout ?? 0);
     return { client: attached.client, attached };
   }
   const advice =

@@ -63,6 +63,7 @@ t.test('an open console does not make a stopped application healthy', async (t) 
       status: 3,
       stderr: /application .* is stopped/,
     });
+  t.match(await shell.run(['cursors', ...data]), { status: 0, stdout: /machine\/streams/ });
   t.match(await shell.run(['keys', 'set', 'id', '1234567890123456789', ...data]), {
     status: 0,
     stderr: /^warning: .*--text/,
