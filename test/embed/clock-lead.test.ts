@@ -2,12 +2,11 @@
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
 import t from 'tap';
 import { systemClock } from '../../common/system.js';
 import { savedLeadIn } from '../../embed/clock-lead.js';
 import { SteadyTime } from '../../records/service/steady-time.js';
-import { firstSeed } from '../harness/seeds.js';
+import { fc } from '../harness/seeds.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
@@ -57,7 +56,7 @@ t.test('a clock that is never ahead never moves TTLs ahead of real time', async 
       assert.ok(host[action]() <= host.realMs);
     }
   });
-  t.doesNotThrow(() => fc.assert(property, { seed: firstSeed }));
+  t.doesNotThrow(() => fc.assert(property));
 });
 
 t.test('a stop counts only while the saved lead is valid', async (t) => {

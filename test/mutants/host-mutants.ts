@@ -27,8 +27,8 @@ export const hostMutations: readonly Mutation[] = [
     'Supervisor',
   ]),
   breaks(avoids, 'placement-from-any-node', 'takes the placement from an isolated follower', [
-    'this.#route.prefersLeader',
-    'false',
+    'this.#route.prefersLeader ?',
+    'false ?',
     'Turns',
   ]),
   breaks(avoids, 'isolated-node-awaited', 'waits for the timeout of a node without a leader', [

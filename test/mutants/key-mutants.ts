@@ -40,8 +40,8 @@ export const keyMutations: readonly Mutation[] = [
     'SteadyTime',
   ]),
   breaks(expiry, 'key-step-counted', 'takes the correction of a clock for elapsed time', [
-    'Math.min(this.#savedLeadMs,',
-    'Math.max(this.#savedLeadMs,',
+    'leadMs = Math.min(this.#savedLeadMs,',
+    'leadMs = Math.max(this.#savedLeadMs,',
     'SteadyTime',
   ]),
   breaks(expiry, 'key-end-not-kept', 'ignores keepTtl', [
