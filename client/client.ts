@@ -32,6 +32,7 @@ import type { LookupOption, PageOptions } from './read/pages.js';
 import { asLookup, pageOptionTypes, readPage } from './read/pages.js';
 import { tombstoneOffset } from '../proto/protective-cursors.js';
 import { Cursor, readCursors } from './read/cursor.js';
+import { liveReadersOf } from './read/live-readers.js';
 import type { ReadOptions } from './read/reader.js';
 import { Reader } from './read/reader.js';
 import type { CallOptions, Limits } from '../common/call-scope.js';
@@ -236,11 +237,8 @@ export class Client {
     try {
       checkOptions('append', options, appendOptionTypes);
       const { key } = options;
-      const appended =
-        key === undefined
-          ? this.#appender.append('data', data, options)
-          : this.#appender.appendKeyed(key, data, options);
-      return keepingAlive(appended, this.environment);
+      if (key === undefined) return this.#appender.append('data', data, options);
+      return keepingAlive(this.#appender.appendKeyed(key, data, options), this.environment);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -261,10 +259,7 @@ export class Client {
   ): Promise<Pick<Appended, 'offset' | 'end'>> {
     checkOptions('fence', options, fenceOptionTypes);
     const entry = checkToken(token);
-    const { offset, end } = await keepingAlive(
-      this.#appender.append('fence', entry, options),
-      this.environment,
-    );
+    const { offset, end } = await this.#appender.append('fence', entry, options);
     return { offset, end };
   }
 
@@ -360,7 +355,8 @@ export class Client {
     const page = this.#inScope('reading a page', { ...options, timeoutMs }, (signal) =>
       readPage(this.#cluster, this.#bounds, request, routeTo(node), signal),
     );
-    return waitMs > 0 ? page : keepingAlive(page, this.environment);
+    const isEndedPoll = waitMs > 0 && liveReadersOf(this.environment).hasEnded;
+    return isEndedPoll ? page : keepingAlive(page, this.environment);
   }
 
   /**

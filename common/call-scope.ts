@@ -55,7 +55,7 @@ export class Scope {
   constructor(clock: Pick<Clock, 'after'>, what: string, limits: Limits, parent?: AbortSignal) {
     const { signal, timeoutMs } = limits;
     if (timeoutMs !== undefined) checkTimeout(timeoutMs);
-    if (parent !== undefined) this.#follow(parent, () => reasonOf(parent));
+    if (parent !== undefined) this.endWith(parent);
     if (signal !== undefined) {
       this.#follow(signal, () => abortedBy(signal, what));
     }
@@ -83,6 +83,11 @@ export class Scope {
       if (this.#reason !== undefined) this.#controller.abort(this.#reason);
     }
     return this.#controller.signal;
+  }
+
+  /** Aborts this scope together with another, given by its signal. */
+  endWith(parent: AbortSignal): void {
+    if (this.#reason === undefined) this.#follow(parent, () => reasonOf(parent));
   }
 
   /** Sets the one function to call when the scope is aborted from now on. */

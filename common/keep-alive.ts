@@ -1,29 +1,69 @@
 /**
- * What LogLog does to keep the process alive. Normally its timers, sockets and threads do. After a signal they are
- * released, so that the process can end as soon as the application has nothing left to do, and only calls in progress
- * keep it alive. embed/idle-process.ts decides when.
+ * What keeps the process alive. Normally the timers, sockets and threads of LogLog do. After a signal they are released
+ * (embed/idle-process.ts), and one rule remains: a call keeps the process alive from its start until it settles, as a
+ * socket does in Node.js. Calls are always counted, because a signal can arrive during any of them.
+ *
+ * A public call must be counted for its whole duration, including its pauses. Live readers and periodic work are not calls.
  */
+import { performance } from 'node:perf_hooks';
+import timers from 'node:timers';
 import { sharedAcrossCopies } from '../proto/copies.js';
+
+// Taken now, because the tests of an application may replace them.
+const { setTimeout, clearTimeout } = timers;
+
+/**
+ * Calls stop keeping the process alive when they have waited this long without any reply, which exceeds their default
+ * deadlines. A writer, a job's result and the Socket.IO adapter retry for as long as an outage lasts.
+ */
+export const outageMsMax = 32_000;
 
 export interface Handle {
   ref(): unknown;
   unref(): unknown;
 }
 
-/** Returns a promise that settles like the call. */
-export type CallWatcher = <Result>(call: Promise<Result>) => Promise<Result>;
-
-interface State {
+/** Shared with copies of 0.10.0, so its fields must keep their meaning. */
+interface Handles {
   readonly handles: Set<Handle>;
   isReleased: boolean;
-  watcher: CallWatcher | undefined;
+  /** A copy of 0.10.0 passes each of its calls to this function. */
+  watcher: typeof keepingAlive | undefined;
 }
 
-const state = sharedAcrossCopies<State>('keep-alive', () => ({
+interface Calls {
+  inProgress: number;
+  /** True during `inBackground`. */
+  isBackground: boolean;
+  /** The time for which calls have kept the process alive since the last reply, excluding that of `keeper`. */
+  unansweredMs: number;
+  /** The only referenced handle of a released process. It exists while calls are in progress. */
+  keeper: { readonly timer: NodeJS.Timeout; readonly sinceMs: number } | undefined;
+  onIdle: (() => void)[];
+  /** See `takeExchange`. */
+  hasReply: boolean;
+  hasDelivery: boolean;
+}
+
+const state = sharedAcrossCopies<Handles>('keep-alive', () => ({
   handles: new Set(),
   isReleased: false,
   watcher: undefined,
 }));
+
+const calls = sharedAcrossCopies<Calls>('calls', () => {
+  // As a handle, the keeper follows `setReleased` of every copy.
+  state.handles.add({ ref: updateKeeper, unref: updateKeeper });
+  return {
+    inProgress: 0,
+    isBackground: false,
+    unansweredMs: 0,
+    keeper: undefined,
+    onIdle: [],
+    hasReply: false,
+    hasDelivery: false,
+  };
+});
 
 /** The handle must be referenced, and be removed when it is closed. */
 export function addHandle(handle: Handle): void {
@@ -37,14 +77,24 @@ export function removeHandle(handle: Handle): void {
 
 /** Adds a socket, server, port or thread until it emits `event`. */
 export function addEmitter(
-  handle: Handle & { once(event: string, listener: () => void): unknown },
+  emitter: Handle & { hasRef?(): boolean; once(event: string, listener: () => void): unknown },
   event = 'close',
 ): void {
-  // HTTP/2 references its socket for each call, and a port for each listener.
-  const ref = handle.ref.bind(handle);
-  handle.ref = () => (state.isReleased ? handle : ref());
+  // HTTP/2 references its socket only during calls, and a port only while it has a listener. The end of a release must
+  // restore that state: a port without a listener may never emit `close`.
+  const [ref, unref] = [emitter.ref.bind(emitter), emitter.unref.bind(emitter)];
+  let isReferenced = emitter.hasRef?.() ?? true;
+  emitter.ref = () => {
+    isReferenced = true;
+    return state.isReleased ? emitter : ref();
+  };
+  emitter.unref = () => {
+    isReferenced = false;
+    return unref();
+  };
+  const handle: Handle = { ref: () => isReferenced && ref(), unref };
   addHandle(handle);
-  handle.once(event, () => removeHandle(handle));
+  emitter.once(event, () => removeHandle(handle));
 }
 
 export function setReleased(isReleased: boolean): void {
@@ -53,8 +103,9 @@ export function setReleased(isReleased: boolean): void {
   for (const handle of state.handles) handle[isReleased ? 'unref' : 'ref']();
 }
 
-export function watchCalls(watcher: CallWatcher | undefined): void {
-  state.watcher = watcher;
+/** Also counts the later calls of a copy of 0.10.0 in this process. */
+export function countCallsOfEarlierRelease(): void {
+  state.watcher = keepingAlive;
 }
 
 /** The fields of a client's environment that tell whose client it is. */
@@ -63,12 +114,89 @@ interface Origin {
   readonly localRelay?: object | undefined;
 }
 
-/** False before a signal, and for the machines of a node in this thread, which also work for other processes. */
-export function areCallsWatched({ localNode, localRelay }: Origin = {}): boolean {
-  return state.watcher !== undefined && (localNode === undefined || localRelay !== undefined);
+/** False for the machines of a node in this thread, which also work for other processes. */
+export function areCallsCounted(origin?: Origin): boolean {
+  if (calls.isBackground) return false;
+  return origin?.localNode === undefined || origin.localRelay !== undefined;
 }
 
-/** Marks a call that the application waits for. A long poll is none, because it is repeated without end. */
+/** Counts a call until it settles. The result is a new promise, so a rejection that the caller ignores remains unhandled. */
 export function keepingAlive<Result>(call: Promise<Result>, origin?: Origin): Promise<Result> {
-  return state.watcher !== undefined && areCallsWatched(origin) ? state.watcher(call) : call;
+  if (!areCallsCounted(origin)) return call;
+  beginCall();
+  return call.then(onResolved, onRejected);
+}
+
+function onResolved<Result>(result: Result): Result {
+  endCall();
+  noteReply();
+  return result;
+}
+
+function onRejected(error: unknown): never {
+  endCall();
+  throw error;
+}
+
+/** Lets periodic work use a public call: `keepingAlive` has no effect until `start` returns. */
+export function inBackground<Result>(start: () => Result): Result {
+  const { isBackground } = calls;
+  calls.isBackground = true;
+  try {
+    return start();
+  } finally {
+    calls.isBackground = isBackground;
+  }
+}
+
+/** Counts a call without the cost of a promise. `endCall` must follow exactly once. */
+export function beginCall(): void {
+  if ((calls.inProgress += 1) === 1 && state.isReleased) updateKeeper();
+}
+
+export function endCall(): void {
+  if ((calls.inProgress -= 1) > 0) return;
+  if (state.isReleased) updateKeeper();
+  while (calls.onIdle.length > 0) calls.onIdle.pop()?.();
+}
+
+/** Resolves at the next moment without a call. */
+export async function withoutCalls(): Promise<void> {
+  if (calls.inProgress > 0) await new Promise<void>((resolve) => calls.onIdle.push(resolve));
+}
+
+/** Records that the cluster has answered a call, which ends an outage. */
+export function noteReply(): void {
+  if (!state.isReleased) return;
+  stopKeeper();
+  calls.unansweredMs = 0;
+  calls.hasReply = true;
+  updateKeeper();
+}
+
+/** Records that a live reader has received data. */
+export function noteDelivery(): void {
+  calls.hasDelivery = state.isReleased;
+}
+
+/** Returns whether both a call and a live reader have been answered since this was last called. */
+export function takeExchange(): boolean {
+  const hasExchange = calls.hasReply && calls.hasDelivery;
+  calls.hasReply = calls.hasDelivery = false;
+  return hasExchange;
+}
+
+function updateKeeper(): void {
+  if (!state.isReleased || calls.inProgress === 0) return stopKeeper();
+  calls.keeper ??= {
+    timer: setTimeout(() => {}, Math.max(0, outageMsMax - calls.unansweredMs)),
+    sinceMs: performance.now(),
+  };
+}
+
+function stopKeeper(): void {
+  if (calls.keeper === undefined) return;
+  clearTimeout(calls.keeper.timer);
+  calls.unansweredMs += performance.now() - calls.keeper.sinceMs;
+  calls.keeper = undefined;
 }

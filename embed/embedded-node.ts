@@ -3,6 +3,7 @@ import { EventEmitter } from 'node:events';
 import { join, resolve } from 'node:path';
 import type { CallOptions } from '../common/call-scope.js';
 import { callOptionTypes } from '../common/call-scope.js';
+import { keepingAlive } from '../common/keep-alive.js';
 import type { Client } from '../client/client.js';
 import { consoleHost, internal, streamsDirectory } from '../client/internal.js';
 import { remoteService } from '../client/transport/remote-service.js';
@@ -255,7 +256,8 @@ export class Node extends EventEmitter<NodeEvents> {
    * ```
    */
   status(): Promise<NodeStatus> {
-    return this.#server.service.status({}, new AbortController().signal).then(withProtocolVersion);
+    const status = this.#server.service.status({}, new AbortController().signal);
+    return keepingAlive(status).then(withProtocolVersion);
   }
 
   /**
@@ -273,7 +275,7 @@ export class Node extends EventEmitter<NodeEvents> {
    */
   async grow(options: CallOptions = {}): Promise<void> {
     checkOptions('grow', options, callOptionTypes);
-    await grow(this, this.#server.peers ?? {}, options);
+    await keepingAlive(grow(this, this.#server.peers ?? {}, options));
   }
 
   /**
@@ -291,7 +293,7 @@ export class Node extends EventEmitter<NodeEvents> {
     try {
       if (this.#sharedClient !== undefined) await this.#sharedClient.close();
     } finally {
-      await this.#server.stop();
+      await keepingAlive(this.#server.stop());
     }
   }
 

@@ -2,6 +2,7 @@
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import type { Client } from '../client/client.js';
+import { liveReadersOf } from '../client/read/live-readers.js';
 import type { ConnectOptions } from '../client/connect.js';
 import { connect } from '../client/connect.js';
 import { internal } from '../client/internal.js';
@@ -120,6 +121,7 @@ function windingDown({
     endFollowers() {
       streams[internal].endFollowers();
       records.endFollowers();
+      liveReadersOf(client.environment).end();
     },
   };
 }

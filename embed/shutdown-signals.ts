@@ -6,9 +6,15 @@
  * - If it has one, LogLog no longer keeps the process alive, and closes when nothing else does.
  */
 import { constants } from 'node:os';
+import timers from 'node:timers';
 import { withinLimits } from '../common/call-scope.js';
 import type { Timer } from '../common/clock.js';
-import { keepingAlive } from '../common/keep-alive.js';
+import {
+  countCallsOfEarlierRelease,
+  keepingAlive,
+  takeExchange,
+  withoutCalls,
+} from '../common/keep-alive.js';
 import { systemClock } from '../common/system.js';
 import { noteTermination } from '../common/termination.js';
 import { IdleProcess } from './idle-process.js';
@@ -31,14 +37,20 @@ export interface Departure {
   flush(): Promise<unknown>;
   /** Stops the node if it runs here. Later calls wait until their deadlines. */
   leave(): Promise<void>;
-  /** Fails the application's own live readers with CLOSED, and ends its watches of keys. */
+  /** Ends the application's own live readers, each in the way that `close` would. */
   endFollowers(): void;
 }
+
+// Taken now, because the tests of an application may replace it.
+const { setTimeout } = timers;
 
 const signals = ['SIGTERM', 'SIGINT'] as const;
 
 /** A follower may be feeding a response, for which `server.close` would wait without end. It has this long after the last job. */
 const followersMsMax = 20_000;
+
+/** The time that live readers get to receive the last write of an otherwise idle process. */
+const deliveryMs = 100;
 
 /** An instance without a `departure` keeps the process alive, so it is closed this long after the last job. */
 const earlierReleaseMs = 2000;
@@ -65,6 +77,7 @@ export class ShutdownSignals {
   readonly #idle = new IdleProcess();
   #signalledMs: number | undefined;
   #isExiting = false;
+  #hasEndedFollowers = false;
   #followersTimer: Timer | undefined;
 
   /** Returns a function that undoes it. */
@@ -78,7 +91,7 @@ export class ShutdownSignals {
       if (this.#running.size > 0) return;
       this.#unlisten();
       this.#followersTimer?.cancel();
-      this.#idle.stop();
+      this.#idle.retain();
     };
   }
 
@@ -86,7 +99,7 @@ export class ShutdownSignals {
     // This may run again: package managers forward signals, and NestJS raises its signal anew when it is done.
     this.isStopping = true;
     noteTermination();
-    this.#idle.start();
+    countCallsOfEarlierRelease();
     const running = [...this.#running];
     for (const instance of running) instance.endLiveReaders();
     this.#signalledMs ??= systemClock.monotonicMs();
@@ -109,12 +122,23 @@ export class ShutdownSignals {
     for (const each of this.#running)
       if (each.departure === undefined)
         systemClock.after(earlierReleaseMs, () => void each.close().catch(() => undefined));
-    const endFollowers = (): void => {
-      for (const { departure } of this.#running) departure?.endFollowers();
-    };
-    this.#followersTimer ??= systemClock.after(followersMsMax, endFollowers);
+    this.#followersTimer ??= systemClock.after(followersMsMax, () => this.#endFollowers());
+    this.#idle.release(this.#closeWhenIdle());
+  }
+
+  /** Each `yield` waits until the event loop has run empty again. The first also lets other `beforeExit` listeners work. */
+  *#closeWhenIdle(): Generator<void, void> {
+    // A hook may close a stream, await the loop that follows it, and then do the same with the next stream.
+    do yield void setTimeout(() => {}, deliveryMs);
+    while (takeExchange() && !this.#hasEndedFollowers);
     // The followers end first, so that their loops can still save a position.
-    this.#idle.release(endFollowers, () => void this.#onAll((each) => each.close()));
+    yield this.#endFollowers();
+    void this.#onAll((each) => each.close());
+  }
+
+  #endFollowers(): void {
+    this.#hasEndedFollowers = true;
+    for (const { departure } of this.#running) departure?.endFollowers();
   }
 
   /** The application is still serving, so no instance is closed under it. */
@@ -131,7 +155,7 @@ export class ShutdownSignals {
     systemClock.after(exitMsMax, exit);
     await handedOver;
     const flushed = this.#onAll((each) => each.departure?.flush());
-    const quiet = flushed.then(() => this.#idle.withoutCalls());
+    const quiet = flushed.then(withoutCalls);
     await Promise.all([flushed, upTo(quietMsMax, quiet)]);
     await this.#onAll((each) => each.departure?.leave() ?? each.close());
     // Process warnings, such as the last counts of suppressed failures, are printed on the next tick.

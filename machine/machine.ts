@@ -5,6 +5,7 @@
 import { EventEmitter } from 'node:events';
 import type { Client } from '../client/client.js';
 import type { CallOptions } from '../common/call-scope.js';
+import { liveReadersOf } from '../client/read/live-readers.js';
 import { callOptionTypes, deferred, Scope, withinLimits } from '../common/call-scope.js';
 import type { Deferred } from '../common/call-scope.js';
 import type { Logger } from '../common/logger.js';
@@ -94,6 +95,8 @@ export interface MachineInternals<Result> {
   spareSnapshots(): void;
   /** An estimate of the snapshots that appending so many bytes causes, if the state does not grow. */
   snapshotBytesFor(bytes: number): number;
+  /** Like `watch`, but a shutdown does not end it. */
+  watchUntilClosed(options: WatchOptions): AsyncGenerator<StateChange, void>;
 }
 
 /** While nothing is applied. */
@@ -138,6 +141,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     submitWithAllowance: (command, allowance, options) =>
       this.#submit(command, options, { ...treatments.ownGrowing, allowance }),
     submitAhead: (command, options = {}) => this.#submit(command, options, treatments.ahead),
+    watchUntilClosed: (options) => this.#watches.watch(options, () => this.#stopped?.reason),
     isRebuilding: () => this.#applier.isRebuilding,
     point: () => (this.#provenance.isVerified ? this.#provenance.point : undefined),
     term: () => this.#applier.term,
@@ -200,6 +204,15 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     ]);
     const codec = new CommandCodec(options.name);
     const client = 'client' in log ? log.client() : log;
+    return keepingAlive(Machine.#open(log, client, options, codec), client.environment);
+  }
+
+  static async #open<Result, State>(
+    log: MachineLog,
+    client: Client,
+    options: MachineOptions<Result, State>,
+    codec: CommandCodec,
+  ): Promise<Machine<Result, State>> {
     let machine: Machine<Result, State> | undefined;
     try {
       const limits = (options as OpeningLimits)[opening];
@@ -381,7 +394,8 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
    */
   watch(options: WatchOptions = {}): AsyncGenerator<StateChange, void> {
     checkOptions('watch', options, watchOptionTypes);
-    return this.#watches.watch(options, () => this.#stopped?.reason);
+    const shutdown = liveReadersOf(this.#client.environment).signal;
+    return this.#watches.watch(options, () => this.#stopped?.reason, shutdown);
   }
 
   /**
@@ -471,7 +485,8 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     if (this.#closing !== undefined) return this.#closing.catch(() => undefined);
     const { logId } = this.#snapshots.schedule;
     const inLog = [...this.#neighbors].filter((each) => each.logId === logId);
-    return (this.#closing = this.#close(this.#stopped === null ? inLog : []));
+    const closing = this.#close(this.#stopped === null ? inLog : []);
+    return (this.#closing = keepingAlive(closing, this.#client.environment));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

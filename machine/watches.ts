@@ -1,5 +1,7 @@
 /** Tells the application that the state has changed. Changes that a loop has not taken yet are merged, not queued. */
 import type { OptionTypes } from '../common/option-types.js';
+import { listenForAbort } from '../common/abort-listeners.js';
+import { noteDelivery } from '../common/keep-alive.js';
 import { optionTypes } from '../common/option-types.js';
 import { LogLogError } from '../proto/errors.js';
 import { KeyValueStore } from './store/key-value-store.js';
@@ -44,10 +46,11 @@ export class Watches {
     this.#store = store;
   }
 
-  /** `failure` is checked after every `wake`. */
+  /** `failure` is checked after every `wake`. `shutdown` ends the loop of an application. */
   async *watch(
     { prefix = '', signal }: WatchOptions,
     failure: () => LogLogError | undefined,
+    shutdown?: AbortSignal,
   ): AsyncGenerator<StateChange, void> {
     if (prefix !== '' && !(this.#store instanceof KeyValueStore)) {
       throw new LogLogError(
@@ -58,9 +61,9 @@ export class Watches {
     const watch: Watch = { prefix, keys: undefined };
     const onAbort = (): void => wake(watch);
     this.#watches.add(watch);
-    signal?.addEventListener('abort', onAbort);
+    const removers = [signal, shutdown].map((each) => each && listenForAbort(each, onAbort));
     try {
-      while (!signal?.aborted) {
+      while (!signal?.aborted && !shutdown?.aborted) {
         const reason = failure();
         if (reason !== undefined) throw reason;
         if (this.#isClosed) return;
@@ -70,10 +73,11 @@ export class Watches {
           continue;
         }
         watch.keys = new Set();
+        if (shutdown !== undefined) noteDelivery();
         yield { keys: keys && [...keys] };
       }
     } finally {
-      signal?.removeEventListener('abort', onAbort);
+      for (const remove of removers) remove?.();
       this.#watches.delete(watch);
     }
   }

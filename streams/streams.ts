@@ -1,5 +1,6 @@
 /** Named streams on a log: for application code, and over HTTP with the Durable Streams protocol. */
 import type { CallOptions } from '../common/call-scope.js';
+import { keepingAlive } from '../common/keep-alive.js';
 import { internal } from '../client/internal.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
 import type { MachineLog } from '../machine/machine.js';
@@ -124,7 +125,7 @@ export class Streams {
     log: MachineLog,
     options: StreamsOptions<States> = {},
   ): Promise<Streams> {
-    return new Streams(await openStreams(log, options as StreamsOptions));
+    return new Streams(await keepingAlive(openStreams(log, options as StreamsOptions)));
   }
 
   /**
@@ -144,8 +145,8 @@ export class Streams {
   static async enableTiering(log: MachineLog): Promise<void> {
     const client = 'client' in log ? log.client() : log;
     try {
-      await enableTiering(client);
-      await enableShardTiering(client);
+      await keepingAlive(enableTiering(client));
+      await keepingAlive(enableShardTiering(client));
     } finally {
       if (client !== log) await client.close();
     }
@@ -427,7 +428,7 @@ export class Streams {
     checkOptions('shard', options, { logs: optionTypes.limit }, ['logs']);
     try {
       const { client, perform } = this.#service;
-      const logs = await createShards(client, perform, prefix, options.logs);
+      const logs = await keepingAlive(createShards(client, perform, prefix, options.logs));
       await prepareShards(this.#service).catch(unlessDenied);
       return logs;
     } catch (error) {
@@ -461,7 +462,7 @@ export class Streams {
    * ```
    */
   async close(): Promise<void> {
-    await this.#service.close();
+    await keepingAlive(this.#service.close());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -2,7 +2,7 @@
 import type { Batch, BatchHeader } from '../../proto/batch.js';
 import type { ChainPoint } from '../../proto/chain-point.js';
 import type { OptionTypes } from '../../common/option-types.js';
-import { keepingAlive } from '../../common/keep-alive.js';
+import { keepingAlive, noteDelivery } from '../../common/keep-alive.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
 import type { Entry } from '../../proto/entries.js';
 import { entriesOf } from '../../proto/entries.js';
@@ -11,6 +11,7 @@ import { batchBytesMax } from '../../proto/limits.js';
 import type { LogBounds, ReadableEnd } from '../calls.js';
 import { routeTo } from '../calls.js';
 import type { ClusterView } from '../cluster-view.js';
+import { liveReadersOf } from './live-readers.js';
 import { BatchFeed, beyondEnd, beyondReach } from './pages.js';
 import type { Scope } from '../../common/call-scope.js';
 import { portReplies } from '../../proto/buffer-owners.js';
@@ -186,6 +187,9 @@ async function* pagesOf(
       verify = false,
       lineage,
     } = options;
+    // The reader of a machine outlasts the live readers, because their loops may still submit commands.
+    const isLive = follow && options[withoutGaps] !== true;
+    if (isLive) scope.endWith(liveReadersOf(cluster.environment).signal);
     const bytesMax = Math.min(options.pageBytes ?? pageBytesDefault, batchBytesMax);
     // Nothing lies after the end.
     if (from === 'end' && !follow) return;
@@ -218,6 +222,7 @@ async function* pagesOf(
     for (let next = wanted.from; next < wanted.to && wanted.count > 0;) {
       const page = await feed.next();
       ({ next } = page);
+      if (isLive && page.batches.length > 0) noteDelivery();
       yield new WantedEntries(page.batches, wanted, options[onBatch]);
       if (scope.reason !== undefined) throw scope.reason;
       const [first] = page.batches;

@@ -4,7 +4,13 @@
  */
 import type { Clock } from '../../common/clock.js';
 import type { OptionTypes } from '../../common/option-types.js';
-import { areCallsWatched, keepingAlive } from '../../common/keep-alive.js';
+import {
+  areCallsCounted,
+  beginCall,
+  endCall,
+  keepingAlive,
+  noteReply,
+} from '../../common/keep-alive.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
 import { SharedTimers } from '../../common/shared-timers.js';
 import type { Entry } from '../../proto/entries.js';
@@ -102,6 +108,8 @@ export class Writer {
   };
   #failure: LogLogError | undefined;
   #isClosed = false;
+  #isCounting = false;
+  #hasUncountedEntries = false;
   readonly #onEnd: () => void;
 
   /** `onEnd`: called when the writer needs no closing any more. */
@@ -137,10 +145,12 @@ export class Writer {
   async last(options: CallOptions = {}): Promise<Entry | undefined> {
     const limits = { timeoutMs: lastTimeoutMsDefault, ...options };
     const scope = new Scope(this.#clock, 'requesting the last entry', limits);
+    beginCall();
     try {
       const last = await this.#producer.last(scope.signal);
       return last && (await readLastEntry(this.#cluster, this.#bounds, last.offset, scope.signal));
     } finally {
+      endCall();
       scope.end();
     }
   }
@@ -176,8 +186,19 @@ export class Writer {
     submission.onSettled = this.#onSettled;
     const isBounded = this.#entryOptions.timeoutMs !== undefined || options.signal !== undefined;
     this.#producer.submit(submission, isBounded ? this.#scopeOf(submission, options) : undefined);
-    if (areCallsWatched(this.#cluster.environment)) void keepingAlive(this.#producer.settled());
+    this.#hasUncountedEntries = true;
+    if (!this.#isCounting) void this.#countEntries();
     return submission;
+  }
+
+  /** All entries that are not durable yet count as one call, so that an entry costs no promise. */
+  async #countEntries(): Promise<void> {
+    this.#isCounting = true;
+    while (this.#hasUncountedEntries) {
+      this.#hasUncountedEntries = false;
+      await keepingAlive(this.#producer.settled(), this.#cluster.environment);
+    }
+    this.#isCounting = false;
   }
 
   async #taken(submission: Submission): Promise<Ticket> {
@@ -326,7 +347,12 @@ export class Appender {
       const { timeoutMs = appendTimeoutMsDefault, signal } = options;
       const enclosing = options[enclosingScope];
       const scope = enclosing ?? new Scope(this.#timers, 'append', { timeoutMs, signal });
+      let isSettled = false;
+      let isCounted = false;
       submission.onSettled = (error) => {
+        isSettled = true;
+        if (isCounted) endCall();
+        if (isCounted && error === undefined) noteReply();
         if (enclosing === undefined) scope.end();
         if (error === undefined) resolve(submission.appended);
         else reject(error);
@@ -335,6 +361,8 @@ export class Appender {
         this.#producer = new Producer(this.#cluster, this.#limits, () => {});
       }
       this.#producer.submit(submission, scope);
+      isCounted = !isSettled && areCallsCounted(this.#cluster.environment);
+      if (isCounted) beginCall();
     });
   }
 

@@ -7,6 +7,7 @@
  * answered by the same replica. It misses no change, because the cursor is older than the list.
  */
 import { sleep, untilAborted } from '../../common/call-scope.js';
+import { keepingAlive } from '../../common/keep-alive.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Outcome } from '../core/refusal.js';
 import type { Call } from '../operations.js';
@@ -40,6 +41,8 @@ export class KeyWatch<Kind> {
   /** The version that the consumer has of each key. */
   #versions = new Map<string, number>();
   #hasExpiring = false;
+  /** Until the initial entries are complete, the watch keeps the process alive as `keys.list` does. */
+  #isCaughtUp = false;
 
   /** `signal` is that of a scope. */
   constructor(client: RecordClient, results: KeyResults, prefix: string, signal: AbortSignal) {
@@ -54,6 +57,7 @@ export class KeyWatch<Kind> {
     for (;;) {
       const opened = await this.#read(this.#callAt(undefined));
       yield* this.#list();
+      this.#isCaughtUp = true;
       if (isUnknown(opened)) await sleep(this.#client.caller.clock, pollMs, this.#signal);
       else yield* this.#follow((resultOf(opened) as KeyChanges).cursor);
     }
@@ -116,7 +120,8 @@ export class KeyWatch<Kind> {
   }
 
   #read(call: Call): Promise<Outcome> {
-    return this.#retried(() => this.#client.read(call));
+    const outcome = this.#retried(() => this.#client.read(call));
+    return this.#isCaughtUp ? outcome : keepingAlive(outcome);
   }
 
   async #wait(call: Call): Promise<Outcome> {

@@ -1,5 +1,6 @@
 /** A linearizable key-value store for all processes of a cluster. */
 import { reasonOf, Scope, untilAborted } from '../../common/call-scope.js';
+import { beginCall, endCall, keepingAlive, noteDelivery } from '../../common/keep-alive.js';
 import { checkOptions } from '../../common/option-types.js';
 import type { Value } from '../../machine/store/store-values.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
@@ -74,9 +75,14 @@ export class Keys {
   ): Promise<KeyEntry<Kind> | undefined> {
     checkKey(key);
     const read = (): Promise<Outcome> => this.#order.read(key, callOf('getKey', { key }));
-    const outcome = await this.#start(read, signalIn('keys.get', options), 'none');
-    const found = this.#results.of<'getKey'>(outcome);
-    return found === null ? undefined : entryOf(key, found);
+    beginCall();
+    try {
+      const outcome = await this.#start(read, signalIn('keys.get', options), 'none');
+      const found = this.#results.of<'getKey'>(outcome);
+      return found === null ? undefined : entryOf(key, found);
+    } finally {
+      endCall();
+    }
   }
 
   /** Replaces the value and, without `keepTtl`, the expiry. Rejects with CONDITION_FAILED if `expect` does not hold. */
@@ -90,9 +96,14 @@ export class Keys {
     const [ttlMs, expect] = [wholeTtlMs(options), expectedVersion(options)];
     const { json, base64 } = encodeValue(value);
     const name = options.keepTtl === true ? 'setKeyValue' : 'setKey';
-    const outcome = await this.#write(name, { key, json, base64, ttlMs, expect }, options);
-    if (name === 'setKeyValue') this.#results.checkKeepsTtl(outcome, 'the option keepTtl');
-    return matched(this.#results.of<'setKey'>(outcome), expect);
+    beginCall();
+    try {
+      const outcome = await this.#write(name, { key, json, base64, ttlMs, expect }, options);
+      if (name === 'setKeyValue') this.#results.checkKeepsTtl(outcome, 'the option keepTtl');
+      return matched(this.#results.of<'setKey'>(outcome), expect);
+    } finally {
+      endCall();
+    }
   }
 
   /** Adds to an integer. An absent key counts as 0. `ttlMs` applies only if the key has no expiry yet. */
@@ -103,8 +114,13 @@ export class Keys {
     checkKey(key);
     checkOptions('keys.increment', options, keyOptionTypes.increment);
     const request = { key, by: options.by ?? 1, ttlMs: wholeTtlMs(options) };
-    const outcome = await this.#write('incrementKey', request, options);
-    return entryOf(key, this.#results.of<'incrementKey'>(outcome));
+    beginCall();
+    try {
+      const outcome = await this.#write('incrementKey', request, options);
+      return entryOf(key, this.#results.of<'incrementKey'>(outcome));
+    } finally {
+      endCall();
+    }
   }
 
   /**
@@ -127,7 +143,12 @@ export class Keys {
     const update = { change, ttlMs: wholeTtlMs(options), signal: options.signal } as Update;
     const join = (): Promise<unknown> =>
       this.#updates.add(key, this.#order.joinUpdates(key), update);
-    return (await this.#start(join, options.signal, 'unknown')) as Kind;
+    beginCall();
+    try {
+      return (await this.#start(join, options.signal, 'unknown')) as Kind;
+    } finally {
+      endCall();
+    }
   }
 
   /** Resolves with whether the key existed. Rejects with CONDITION_FAILED if `expect` does not hold. */
@@ -135,8 +156,13 @@ export class Keys {
     checkKey(key);
     checkOptions('keys.delete', options, keyOptionTypes.delete);
     const expect = expectedVersion(options);
-    const outcome = await this.#write('deleteKey', { key, expect }, options);
-    return matched(this.#results.of<'deleteKey'>(outcome), expect).existed;
+    beginCall();
+    try {
+      const outcome = await this.#write('deleteKey', { key, expect }, options);
+      return matched(this.#results.of<'deleteKey'>(outcome), expect).existed;
+    } finally {
+      endCall();
+    }
   }
 
   /** Yields the keys with the prefix in order. It reads them in pages, so it may or may not see a later write. */
@@ -146,11 +172,13 @@ export class Keys {
   ): AsyncGenerator<KeyEntry<Kind>, void> {
     checkKey(prefix, 'a prefix', 0);
     const signal = signalIn('keys.list', options);
-    await this.#start(() => this.#order.afterWrites(prefix), signal, 'none');
+    await keepingAlive(this.#start(() => this.#order.afterWrites(prefix), signal, 'none'));
     let after: string | undefined;
     do {
       const call = callOf('listKeys', { prefix, after });
-      const outcome = await this.#start(() => this.#client.read(call), signal, 'none');
+      const outcome = await keepingAlive(
+        this.#start(() => this.#client.read(call), signal, 'none'),
+      );
       const page = this.#results.of<'listKeys'>(outcome);
       const { clock } = this.#client.caller;
       const readMs = clock.monotonicMs();
@@ -183,12 +211,14 @@ export class Keys {
     const scope = new Scope(clock, 'keys.watch', options, this.#client.following);
     try {
       // The watch itself waits for the end of an outage.
-      await this.#start(() => this.#order.afterWrites(prefix), options.signal, 'none').catch(
+      const ordered = this.#start(() => this.#order.afterWrites(prefix), options.signal, 'none');
+      await keepingAlive(untilAborted(ordered, scope.signal)).catch(
         (error: unknown) => outageIn(error) ?? Promise.reject(error),
       );
       const watch = new KeyWatch<Kind>(this.#client, this.#results, prefix, scope.signal);
       for await (const change of watch.run()) {
         if (scope.reason !== undefined) throw scope.reason;
+        noteDelivery();
         yield change;
       }
     } catch (error) {

@@ -135,7 +135,7 @@ export class Locks {
     try {
       lock = await keepingAlive(untilAborted(request.acquire(ifAvailable, signal), signal));
     } catch (error) {
-      void request.release();
+      void keepingAlive(request.release());
       throw error;
     }
     if (lock === null) return callback(null);
@@ -143,7 +143,7 @@ export class Locks {
     try {
       return await callback(lock);
     } finally {
-      await request.release();
+      await keepingAlive(request.release());
       running.add(-1);
     }
   }

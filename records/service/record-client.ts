@@ -1,5 +1,6 @@
 /** What the keys, locks and jobs of one process share: its sessions, batched reads and waits. */
 import { Scope, sleep, withinLimits } from '../../common/call-scope.js';
+import { keepingAlive, noteReply } from '../../common/keep-alive.js';
 import type { Client } from '../../client/client.js';
 import type { Logger } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -167,7 +168,10 @@ export class RecordClient {
 
   /** The workers and event readers of all processes. */
   async clientLines(): Promise<string[]> {
-    return namesIn([...(await this.#endpoint.attendance()), this.presence.attendance]);
+    return namesIn([
+      ...(await keepingAlive(this.#endpoint.attendance())),
+      this.presence.attendance,
+    ]);
   }
 
   /** Waits up to `timeoutMs` for the writes in progress, whose outcome would otherwise be unknown. */
@@ -230,6 +234,7 @@ export class RecordClient {
           reading?.resolve(outcome);
           reading?.turn?.leave();
         }
+        noteReply();
       }
     } catch (error) {
       for (const { call, turn, reject } of readings.slice(answered)) {

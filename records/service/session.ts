@@ -6,6 +6,7 @@
  * again instead. The later operations of its source wait behind it, and those of other sources continue.
  */
 import { sleep } from '../../common/call-scope.js';
+import { noteReply } from '../../common/keep-alive.js';
 import type { CallTurn } from '../../host/call-order.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { BatchedCall } from '../command.js';
@@ -234,6 +235,7 @@ export class Session {
   #settle(batch: readonly Waiting[], outcomes: readonly Outcome[]): void {
     if (outcomes.length < batch.length)
       throw new LogLogError('INTERNAL', 'an operation has no outcome', { outcome: 'unknown' });
+    noteReply();
     batch.forEach(({ resolve, turn }, index) => {
       resolve(outcomes[index] as Outcome);
       turn?.leave();

@@ -1,5 +1,6 @@
 /** The direct calls that return an async iterable. */
 import { reasonOf, Scope, untilAborted } from '../../common/call-scope.js';
+import { noteDelivery } from '../../common/keep-alive.js';
 import { checkOptions } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import { asArray } from '../state/json-messages.js';
@@ -54,6 +55,7 @@ export async function* read<Message>(
               ? nextLive(service, follower, perAppend)
               : follower.next(isUpToDate ? 'last' : 'now', { perAppend }));
       if (found === undefined) break;
+      if (follow) noteDelivery();
       const page: Page = end === undefined ? found : pageBefore(found, end);
       const { stream, position } = page;
       for (const chunk of chunksIn<Message>(page, perAppend)) {

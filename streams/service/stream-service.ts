@@ -4,6 +4,7 @@
  */
 import type { CallOptions } from '../../common/call-scope.js';
 import { Scope } from '../../common/call-scope.js';
+import { internal } from '../../client/internal.js';
 import type { Client } from '../../client/client.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
@@ -171,7 +172,7 @@ export class StreamService {
   }
 
   async #followRoutes({ parts: { machine } }: Gateway): Promise<void> {
-    for await (const _ of machine.watch({ prefix: routesKey })) {
+    for await (const _ of machine[internal].watchUntilClosed({ prefix: routesKey })) {
       this.router.routes = routesIn(machine.store);
       this.#shards?.setLogs(this.router.routes.flatMap(({ logs }) => logs));
     }

@@ -141,7 +141,7 @@ class StreamCall implements RoutedCall<object> {
 
   get isBackground(): boolean {
     if (this.#name === 'page') return (this.#request as RequestOf<'page'>).mode === 'wait';
-    return this.#name === 'awaitWork' || this.#name === 'awaitAnyWork';
+    return this.#name === 'renew' || this.#name === 'awaitWork' || this.#name === 'awaitAnyWork';
   }
 
   attemptInThread(): Promise<object> | undefined {

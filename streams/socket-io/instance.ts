@@ -4,6 +4,7 @@
  */
 import { internal } from '../../client/internal.js';
 import { Scope, untilAborted } from '../../common/call-scope.js';
+import { beginCall, endCall, keepingAlive } from '../../common/keep-alive.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Streams } from '../streams.js';
 import type { Context } from './context.js';
@@ -87,6 +88,7 @@ export class Instance {
   async start(): Promise<void> {
     const { clock, leaving } = this.context;
     const scope = new Scope(clock, 'createAdapter', { timeoutMs: startMsMax }, leaving);
+    beginCall();
     try {
       await untilAborted(this.reader.load(), scope.signal);
       void this.reader.follow();
@@ -96,6 +98,7 @@ export class Instance {
       await this.#leave();
       throw error;
     } finally {
+      endCall();
       scope.end();
     }
   }
@@ -127,7 +130,7 @@ export class Instance {
     for (const step of [...this.outbox.pendingAppends(), this.#left]) {
       const scope = new Scope(clock, 'closing', { timeoutMs: flushMsMax });
       try {
-        await untilAborted(step, scope.signal);
+        await keepingAlive(untilAborted(step, scope.signal));
       } catch {
         // The outbox reports the messages that it cannot store.
         return;

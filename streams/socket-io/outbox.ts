@@ -4,6 +4,7 @@
  */
 import type { Deferred } from '../../common/call-scope.js';
 import { Backoff, deferred, reasonOf, sleep } from '../../common/call-scope.js';
+import { keepingAlive } from '../../common/keep-alive.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { Context } from './context.js';
 import { encodeAppend, encodeFrame } from './encoding.js';
@@ -123,7 +124,7 @@ export class Outbox {
         if (batch === this.#open) this.#open = undefined;
         const bytes = encodeAppend(batch.frames);
         const timer = this.#context.clock.after(quietRetryMs, () => (this.#isStalled = true));
-        await this.#append(bytes).finally(() => timer.cancel());
+        await keepingAlive(this.#append(bytes)).finally(() => timer.cancel());
         this.#isStalled = false;
         this.#bytes -= batch.bytes;
         // Before the shift, because a message that finds no batch starts another drain.

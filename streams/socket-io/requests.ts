@@ -1,5 +1,6 @@
 /** Collects the replies to this instance's requests, and sends its replies to those of others. */
 import type { Timer } from '../../common/clock.js';
+import { beginCall, endCall } from '../../common/keep-alive.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { Context } from './context.js';
 import type { Envelope, Reply, Request } from './messages.js';
@@ -43,6 +44,7 @@ export class Requests {
     const { seq } = this.#outbox.send(request);
     const timer = clock.after(collector.timeoutMs, () => this.#timeOut(seq));
     this.#pending.set(seq, { type: request.type, collector, timer });
+    beginCall();
   }
 
   onStored(seq: number, members: ReadonlySet<string>): void {
@@ -121,7 +123,7 @@ export class Requests {
 
   #end(seq: number, error?: LogLogError): void {
     const pending = this.#pending.get(seq);
-    this.#pending.delete(seq);
+    if (this.#pending.delete(seq)) endCall();
     pending?.timer.cancel();
     try {
       pending?.collector.onEnd(error);

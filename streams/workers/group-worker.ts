@@ -1,6 +1,7 @@
 /** A member of a consumer group. It shares its slots among the logs that the group spans. */
 import type { CallOptions } from '../../common/call-scope.js';
 import { callOptionTypes, deferred, Scope, untilAborted } from '../../common/call-scope.js';
+import { keepingAlive } from '../../common/keep-alive.js';
 import { checkOptions } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import { callError } from '../api/call-errors.js';
@@ -107,11 +108,12 @@ export class GroupWorker implements StreamWorker {
       this.#service.workers.delete(this);
     });
     this.#dispatch();
-    await untilAborted(this.#closing, deadline.signal).catch(() => {
+    const closed = untilAborted(this.#closing, deadline.signal).catch(() => {
       this.#abortLeases(new LogLogError('CLOSED', 'the worker is closing'));
       const timer = this.#service.clock.after(abortGraceMs, () => this.#drained.resolve());
       return this.#closing?.finally(() => timer.cancel());
     });
+    await keepingAlive(closed);
     deadline.end();
   }
 

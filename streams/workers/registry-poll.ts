@@ -1,5 +1,6 @@
 /** Tells workers of new shards and of the deletion of their group. All workers of a service share one poll. */
 import type { StreamService } from '../service/stream-service.js';
+import { inBackground } from '../../common/keep-alive.js';
 import type { GroupIdentity } from '../state/groups.js';
 import type { Registered } from './registry.js';
 import { groupAmong, registeredGroups } from './registry.js';
@@ -47,7 +48,7 @@ class RegistryPoll {
     // The result may lack a group that is created during the call.
     const followers = [...this.#followers];
     // The lanes report outages.
-    const groups = await registeredGroups(this.#service).catch(() => undefined);
+    const groups = await inBackground(() => registeredGroups(this.#service)).catch(() => undefined);
     for (const { group, stopped, onLogs, onDeleted } of followers) {
       if (groups === undefined || stopped.aborted) continue;
       try {

@@ -4,8 +4,10 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
+import { outageMsMax } from '../../common/keep-alive.js';
 import type { LogLog, OpenOptions } from '../../index.js';
 import { open } from '../../index.js';
 import { owned } from '../harness/processes.js';
@@ -13,7 +15,7 @@ import { temporaryDirectory } from '../harness/temporary.js';
 import { freePorts, until } from '../hosts/host-process.js';
 import { textOf } from '../streams/simulated-streams.js';
 
-t.jobs = 4;
+t.jobs = 6;
 
 class Application {
   output = '';
@@ -127,7 +129,7 @@ const withoutHandler = `
   }, 5);
   await keys.get('k');`;
 
-// This test and the next mostly wait, so they start first.
+// The first four tests mostly wait, so they start first.
 t.test('calls that are repeated during an outage do not keep the process alive', async (t) => {
   const body = `
     process.once('SIGTERM', () => {
@@ -139,13 +141,27 @@ t.test('calls that are repeated during an outage do not keep the process alive',
   t.same(await application.terminate(), [0, null]);
 });
 
-t.test('a follower that feeds a response does not keep the server open', async (t) => {
+t.test('live readers that feed responses do not keep the server open', async (t) => {
   const [port] = await freePorts(1);
+  const readers = {
+    "streams.read('s', { follow: true })": 'CLOSED',
+    'keys.watch()': 'ended',
+    'client.read({ follow: true })': 'ended',
+    'log.read({ follow: true })': 'ended',
+    'loglog.node.client().read({ follow: true })': 'ended',
+    'machine.watch()': 'ended',
+  };
   const body = `
+    const log = await client.logs.create('own').then(() => client.log('own'));
+    const machine = await Machine.open(log, { name: 'own', apply: ({ command }) => String(command) });
+    const readers = [${Object.keys(readers)
+      .map((reader) => `() => ${reader}`)
+      .join()}];
     const server = createServer(async (request, response) => {
       response.setHeader('connection', 'close').flushHeaders();
       try {
-        for await (const { data } of streams.read('s', { follow: true })) response.write(data);
+        for await (const _ of readers[request.url.slice(1)]());
+        response.end(await machine.submit('ended'));
       } catch ({ code }) {
         response.end(code);
       }
@@ -153,8 +169,102 @@ t.test('a follower that feeds a response does not keep the server open', async (
     await new Promise((resolve) => server.once('listening', resolve));
     process.once('SIGTERM', () => server.close());`;
   const { application } = await start(t, 'alone', body);
-  const response = await fetch(`http://127.0.0.1:${port}`);
-  t.same(await Promise.all([application.terminate(), response.text()]), [[0, null], 'CLOSED']);
+  const responses = await Promise.all(
+    Object.keys(readers).map((_, index) => fetch(`http://127.0.0.1:${port}/${index}`)),
+  );
+  const texts = Promise.all(responses.map((response) => response.text()));
+  t.same(await Promise.all([application.terminate(), texts]), [[0, null], Object.values(readers)]);
+});
+
+t.test('a loop of long polls ends with the live readers', async (t) => {
+  const body = `
+    const { end: offset } = await client.logs.create('own').then(() => client.log('own').end());
+    process.once('SIGTERM', () => {});
+    (async () => {
+      for (;;) await client.log('own').readPage({ offset, limit: 1, waitMs: 1000 });
+    })().catch(({ code }) => console.log(code));`;
+  const { application } = await start(t, 'alone', body);
+  t.same([await application.terminate(), application.output], [[0, null], 'ready\nCLOSED\n']);
+});
+
+/** A worker without a server or timer. SIGUSR2 starts its loop. */
+const workerOf = (call: string): string => `
+  let stopping = false;
+  process.once('SIGTERM', () => console.log('stopping', (stopping = true)));
+  process.once('SIGUSR2', async () => {
+    while (!stopping) await Promise.all([${call}, console.log('called')]);
+    await keys.set('position', 1);
+  });`;
+
+async function signalDuringCall(application: Application, delayMs: number): Promise<void> {
+  application.child.kill('SIGUSR2');
+  await application.printed('called');
+  application.child.kill('SIGTERM');
+  await application.printed('stopping');
+  await sleep(delayMs);
+}
+
+t.test(
+  'a request for a lock from before the signal is no outage, however long it waits',
+  async (t) => {
+    const body = workerOf("locks.request('l', { leaseMs: 3_600_000 }, () => {})");
+    const { application, stored } = await start(t, 'attached', body);
+    const { locks, keys } = await stored();
+    await locks.request('l', () => signalDuringCall(application, outageMsMax + 1000));
+    t.same(await application.exited, [0, null], application.output);
+    t.equal((await keys.get('position'))?.value, 1);
+  },
+);
+
+for (const call of ["client.append('x')", "streams.append('s', 'x')", "keys.increment('k')"])
+  t.test(`${call} from before the signal outlasts a restart of the server`, async (t) => {
+    let server: LogLog | undefined;
+    const directory = await temporaryDirectory(t, async () => server?.close());
+    const listen = `127.0.0.1:${(await freePorts(1)).join()}`;
+    server = await open({ directory, listen, handleSignals: false });
+    const application = new Application(t, { cluster: listen }, workerOf(call));
+    await application.printed('ready');
+    await server.close();
+    await signalDuringCall(application, 1000);
+    server = await open({ directory, listen, handleSignals: false });
+    t.same(await application.exited, [0, null], application.output);
+    t.equal((await server.keys.get('position'))?.value, 1);
+  });
+
+for (const gapMs of [50, 150, 300])
+  t.test(`two processes of a directory exit on signals ${gapMs} ms apart`, async (t) => {
+    const body = "process.once('SIGTERM', () => sleep(500).then(loglog.close));";
+    const { application: owner, directory } = await start(t, 'alone', body);
+    const second = new Application(t, { directory }, body);
+    await second.printed('ready');
+    const exits = [owner.terminate(), sleep(gapMs).then(() => second.terminate())];
+    for (const exit of exits) t.same(await exit, [0, null]);
+  });
+
+t.test('the calls of an unreferenced timer do not keep the process alive', async (t) => {
+  const body = `
+    await keys.get('k');
+    setInterval(() => keys.get('k').catch(() => {}), 50).unref();
+    process.once('SIGTERM', () => {});`;
+  const { application } = await start(t, 'alone', body);
+  t.same(await application.terminate(), [0, null]);
+});
+
+t.test('a hook can close streams one by one, and await their followers', async (t) => {
+  const body = `
+    const loops = new Map();
+    for (const path of ['a', 'b', 'c']) {
+      await streams.create(path);
+      loops.set(path, (async () => {
+        for await (const _ of streams.read(path, { follow: true }));
+      })());
+    }
+    process.once('SIGTERM', async () => {
+      for (const [path, loop] of loops) await streams.closeStream(path).then(() => loop);
+      console.log('drained');
+    });`;
+  const { application } = await start(t, 'without a thread, with ports', body);
+  t.same([await application.terminate(), application.output], [[0, null], 'ready\ndrained\n']);
 });
 
 for (const mode of Object.keys(modes)) {

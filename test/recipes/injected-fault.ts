@@ -7,7 +7,12 @@ import { appendFileSync, existsSync, renameSync } from 'node:fs';
 import { Server } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deferred } from '../../common/call-scope.js';
-import { watchCalls } from '../../common/keep-alive.js';
+import { Client } from '../../client/client.js';
+import { areCallsCounted } from '../../common/keep-alive.js';
+import type { RoutedCall } from '../../host/router.js';
+import { Router } from '../../host/router.js';
+import { Machine } from '../../machine/machine.js';
+import { Endpoint } from '../../records/service/endpoint.js';
 import type { LogLog, open } from '../../index.js';
 
 export type Fault = 'owner killed' | 'owner stopped' | 'SIGTERM' | 'SIGTERM with a slow handler';
@@ -51,7 +56,6 @@ function causeFault(): Promise<unknown> | undefined {
   } catch {
     return undefined;
   }
-  watchCalls(undefined);
   const { fault, ownerPid, moment } = plan;
   if (ownerPid !== undefined && fault.startsWith('owner')) {
     process.kill(ownerPid, fault === 'owner killed' ? 'SIGKILL' : 'SIGTERM');
@@ -91,6 +95,22 @@ function watchJobs(target: object, method: string, isHandler = false): void {
   const withJob: Work = (...args) =>
     original.call(target, ...args.slice(0, -1), asJob(args.at(-1) as Work));
   Reflect.set(target, method, isHandler ? asJob(original) : withJob);
+}
+
+/** Passes each request of the application through `watch`, except long polls and the requests of job workers. */
+function watchCalls(watch: (call: Promise<unknown>) => Promise<unknown>): void {
+  const wrap = (target: object, method: string, isCall = (..._: unknown[]) => true): void => {
+    const original = Reflect.get(target, method) as (...args: unknown[]) => Promise<unknown>;
+    Reflect.set(target, method, function (this: Partial<Client>, ...args: unknown[]) {
+      const call = original.apply(this, args);
+      return areCallsCounted(this.environment) && isCall(...args) ? watch(call) : call;
+    });
+  };
+  wrap(Router.prototype, 'run', (call) => (call as RoutedCall<unknown>).isBackground !== true);
+  wrap(Endpoint.prototype, 'read');
+  wrap(Endpoint.prototype, 'write', (_command, _demand, timeoutMs) => timeoutMs !== Infinity);
+  for (const method of ['append', 'fence', 'end', 'status']) wrap(Client.prototype, method);
+  for (const method of ['submit', 'barrier']) wrap(Machine.prototype, method);
 }
 
 export function withFault(realOpen: typeof open, bullWorker?: { prototype: object }): typeof open {

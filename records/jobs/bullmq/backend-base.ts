@@ -2,6 +2,8 @@
 import { hostname } from 'node:os';
 import type { StreamReadRaw, WorkerOptions } from 'bullmq';
 import { sleep, timeoutMsMax } from '../../../common/call-scope.js';
+import { keepingAlive, noteDelivery } from '../../../common/keep-alive.js';
+import { awaitedJobsOf } from './awaited-jobs.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { shown } from '../../../common/option-types.js';
 import type { EventId } from '../state/event-ring.js';
@@ -94,13 +96,16 @@ export class BackendBase {
     const addr = `${hostname()}:${process.pid}`;
     const fields = { since: Date.now(), id: `${addr}/${(announcements += 1)}`, addr, name };
     const pairs = Object.entries(fields).map((pair) => pair.join('=').replaceAll(/\s/g, '_'));
-    this.#ready = this.connection.client.presence.set(this.connection, pairs.join(' '));
+    this.#ready = keepingAlive(
+      this.connection.client.presence.set(this.connection, pairs.join(' ')),
+    );
   }
 
   /** QueueEvents calls it before it reads. Once it is ready, it must receive every later event. */
   async setName(name: string): Promise<void> {
     if (this.closing !== undefined) return;
     this.announce(name);
+    awaitedJobsOf(this.connection.client).addReader(this.connection, this.qualifiedName);
     this.#newEvents = undefined;
     this.#ready = Promise.allSettled([this.#ready, this.#startOfNewEvents()]);
     await this.#ready;
@@ -178,6 +183,9 @@ export class BackendBase {
     // A reader that asks for all events expects only those that remain.
     if (found.hasLostResults || (found.isAfterGap && (id === '$' || after.timeMs > 0)))
       this.connection.emit('error', missedEvents(this.name));
+    noteDelivery();
+    const awaited = awaitedJobsOf(this.connection.client);
+    for (const { event } of found.events) awaited.onEvent(this.qualifiedName, event);
     const entries = found.events.map(({ timeMs, number, event }): [string, string[]] => [
       `${timeMs}-${number}`,
       ['event', ...event],

@@ -1,6 +1,7 @@
 /** The part of a BullMQ backend that reads. */
 import type { DependenciesOpts, IQueueBackend, JobJson, JobState, JobType } from 'bullmq';
 import type { ChildEntry, ChildOutcome } from '../state/flows.js';
+import { awaitedJobsOf } from './awaited-jobs.js';
 import type { JobState as State } from '../../core/store-keys.js';
 import { jobStates } from '../../core/store-keys.js';
 import { keysMax } from '../../core/limits.js';
@@ -57,11 +58,19 @@ export class BackendGetters extends BackendBase {
 
   /** BullMQ's codes: 0 unfinished, 1 completed, 2 failed, -1 missing. */
   async isFinished(jobId: string, returnValue = false): Promise<number | [number, string]> {
-    const { job } = (await this.find(jobId)) ?? {};
+    // Only `waitUntilFinished` asks for the value. Its wait is counted first, because the event may precede the reply.
+    const awaited = returnValue ? awaitedJobsOf(this.connection.client) : undefined;
+    awaited?.begin(this.connection, this.qualifiedName, jobId);
+    const found = await this.find(jobId).catch((error: unknown) => {
+      awaited?.end(this.qualifiedName, jobId);
+      throw error;
+    });
+    const job = found?.job;
     let result: [number, string] = [0, ''];
     if (job === undefined) result = [-1, `Missing key for job ${this.toKey(jobId)}. isFinished`];
     else if (job.state === 'completed') result = [1, job.returnValue ?? 'null'];
     else if (job.state === 'failed') result = [2, job.failedReason ?? ''];
+    if (result[0] !== 0) awaited?.end(this.qualifiedName, jobId);
     return returnValue ? result : result[0];
   }
 

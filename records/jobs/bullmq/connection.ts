@@ -4,6 +4,7 @@
  */
 import { EventEmitter, once } from 'node:events';
 import { Scope, untilAborted, withinLimits } from '../../../common/call-scope.js';
+import { beginCall, endCall, keepingAlive } from '../../../common/keep-alive.js';
 import type { RecordClient } from '../../service/record-client.js';
 import { callOf, resultOf } from '../../service/record-client.js';
 import { RecordOrder } from '../../service/record-order.js';
@@ -11,6 +12,7 @@ import type { Session } from '../../service/session.js';
 import type { Call, OperationName, RequestOf, ResultOf } from '../../operations.js';
 import type { NotYet } from '../../core/operation.js';
 import type { Outcome } from '../../core/refusal.js';
+import { awaitedJobsOf } from './awaited-jobs.js';
 import type { ErrorContext } from './errors.js';
 import { closedConnection, errorFor } from './errors.js';
 import type { StartTimer } from './standing-waits.js';
@@ -34,6 +36,8 @@ export class Connection extends EventEmitter {
   /** Aborted while waits are interrupted. */
   #waits: Scope;
   #isClosed = false;
+  /** Calls in progress. They keep the process alive until the connection is closed, as on a Redis connection. */
+  #calls = 0;
 
   constructor(client: RecordClient, session: Session) {
     super();
@@ -56,11 +60,13 @@ export class Connection extends EventEmitter {
       expectedBytes,
     });
     this.#lastWrite = sent;
+    this.#beginCall();
     try {
       return resultOf<Name>(await sent);
     } catch (error) {
       throw errorFor(error, context ?? { command: name });
     } finally {
+      this.#endCall();
       if (this.#lastWrite === sent) this.#lastWrite = undefined;
     }
   }
@@ -70,7 +76,12 @@ export class Connection extends EventEmitter {
     if (this.#session !== this.client.workers) return this.write('extendLocks', request);
     if (this.#isClosed) throw closedConnection();
     this.#renewals ??= this.client.renewalSession();
-    return resultOf<'extendLocks'>(await this.#renewals.send(callOf('extendLocks', request)));
+    this.#beginCall();
+    try {
+      return resultOf<'extendLocks'>(await this.#renewals.send(callOf('extendLocks', request)));
+    } finally {
+      this.#endCall();
+    }
   }
 
   /** Also for an operation that rarely has an effect: it is written to the log only if it has one. */
@@ -79,14 +90,25 @@ export class Connection extends EventEmitter {
     request: RequestOf<Name>,
   ): Promise<ResultOf<Name>> {
     if (this.#isClosed) throw closedConnection();
+    this.#beginCall();
     try {
       const outcome = await this.#order.read(wholeConnection, callOf(name, request));
       if (outcome.refused !== 'needsWrite') return resultOf<Name>(outcome);
     } catch (error) {
       // During an outage, a check for stalled jobs outlives its worker, which would emit the failure.
       throw this.#isClosed ? closedConnection() : errorFor(error, { command: name });
+    } finally {
+      this.#endCall();
     }
     return this.write(name, request);
+  }
+
+  #beginCall(): void {
+    if ((this.#calls += 1) === 1) beginCall();
+  }
+
+  #endCall(): void {
+    if ((this.#calls -= 1) === 0 && !this.#isClosed) endCall();
   }
 
   /** Undefined while waits are interrupted. */
@@ -120,7 +142,8 @@ export class Connection extends EventEmitter {
     expectedBytes: number,
   ): Promise<ResultOf<'claim'> | undefined> {
     await this.#lastWrite?.catch(() => undefined);
-    const outcome = await this.#poll(this.client.read(callOf('claim', request)));
+    const read = untilAborted(this.client.read(callOf('claim', request)), this.#waits.signal);
+    const outcome = await this.#poll(keepingAlive(read));
     if (outcome?.refused === 'needsWrite')
       return this.write('claim', request, undefined, expectedBytes);
     const claim = outcome && resultOf<'claim'>(outcome);
@@ -155,13 +178,15 @@ export class Connection extends EventEmitter {
   }
 
   close(force: boolean): Promise<void> {
-    return (this.closing ??= this.#close(force));
+    return (this.closing ??= keepingAlive(this.#close(force)));
   }
 
   async #close(force: boolean): Promise<void> {
     this.interruptWaits();
     if (!force) await this.#lastWrite?.catch(() => undefined);
     this.#isClosed = true;
+    if (this.#calls > 0) endCall();
+    awaitedJobsOf(this.client).onClosed(this);
     const announced = this.client.presence.set(this, undefined);
     const limits = { timeoutMs: force ? 0 : farewellMs };
     await withinLimits(this.client.caller.clock, 'closing', limits, () => announced).catch(

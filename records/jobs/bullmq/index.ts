@@ -1,6 +1,7 @@
 /** The entry `@loglog/loglog/bullmq`. It imports only the types of BullMQ. */
 import type { BackendFactory, IQueueBackend, QueueBaseOptions } from 'bullmq';
 import { internal } from '../../../client/internal.js';
+import { keepingAlive } from '../../../common/keep-alive.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { Locks } from '../../locks/locks.js';
 import { Backend } from './backend.js';
@@ -34,7 +35,7 @@ export async function createBackend(loglog: { readonly locks: Locks }): Promise<
   const client = (loglog as Partial<typeof loglog> | undefined)?.locks?.[internal];
   if (client === undefined)
     throw new LogLogError('INVALID_ARGUMENT', 'createBackend needs the result of await open()');
-  await client.ready();
+  await keepingAlive(client.ready());
   return (name, options, { withBlockingConnection: isWorker = false } = {}) => {
     const connection = new OrderedConnection(client, isWorker ? client.workers : client.producers);
     const backend = new Backend(connection, name, options, true);
