@@ -3,6 +3,7 @@
  * when its parent scope is.
  */
 import { setMaxListeners } from 'node:events';
+import { listenForAbort } from './abort-listeners.js';
 import type { Clock, RandomSource, Timer } from './clock.js';
 import type { OptionTypes } from './option-types.js';
 import { optionTypes } from './option-types.js';
@@ -115,12 +116,9 @@ export class Scope {
 
   #follow(signal: AbortSignal, error: () => LogLogError): void {
     if (signal.aborted) return this.abort(error());
-    const onAbort = () => this.abort(error());
-    // Ten thousand readers under one signal are no leak: each removes its listener when it ends.
+    // The transports add listeners of their own to a shared signal. They are no leak: each is removed when its call ends.
     allowManyListeners(signal);
-    signal.addEventListener('abort', onAbort, { once: true });
-    this.#unfollow ??= [];
-    this.#unfollow.push(() => signal.removeEventListener('abort', onAbort));
+    (this.#unfollow ??= []).push(listenForAbort(signal, () => this.abort(error())));
   }
 }
 
@@ -159,8 +157,8 @@ export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promi
   return new Promise((resolve, reject) => {
     const onAbort = () => reject(reasonOf(signal));
     if (signal.aborted) onAbort();
-    else signal.addEventListener('abort', onAbort, { once: true });
-    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
+    const unlisten = signal.aborted ? undefined : listenForAbort(signal, onAbort);
+    promise.then(resolve, reject).finally(unlisten);
   });
 }
 

@@ -1,4 +1,5 @@
 /** `keys.watch` on a simulated cluster, and across the owners of a directory. */
+import { getEventListeners } from 'node:events';
 import t from 'tap';
 import { deferred } from '../../common/call-scope.js';
 import { feedBytesMax } from '../../records/service/key-feeds.js';
@@ -152,3 +153,23 @@ for (const how of ['closes', 'is killed'])
     };
     await world.cluster.clock.run(test());
   });
+
+// Node.js searches the listeners of a signal whenever one is added or removed.
+simulated('watches and calls share one listener on each signal', async (t, jobs) => {
+  const process = jobs.outside();
+  const controller = new AbortController();
+  const { signal } = controller;
+  const listeners = () =>
+    [signal, process.jobs.following].map((each) => getEventListeners(each, 'abort').length);
+  const names = Array.from({ length: 100 }, (_, index) => `${index}/`);
+  const steps = names.map((name) => process.keys.watch(name, { signal }).next());
+  const reads = names.map((name) => process.keys.get(name, { signal }));
+  t.same(listeners(), [1, 1]);
+  await Promise.all(reads);
+  controller.abort();
+  t.same(
+    await Promise.all(steps),
+    names.map(() => ({ done: true, value: undefined })),
+  );
+  t.same(listeners(), [0, 0]);
+});
