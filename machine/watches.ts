@@ -1,5 +1,7 @@
 /** Tells the application that the state has changed. Changes that a loop has not taken yet are merged, not queued. */
 import type { OptionTypes } from '../common/option-types.js';
+import type { OnInterrupt } from '../common/interruptible.js';
+import { interruptible } from '../common/interruptible.js';
 import { listenForAbort } from '../common/abort-listeners.js';
 import { noteDelivery } from '../common/keep-alive.js';
 import { optionTypes } from '../common/option-types.js';
@@ -47,10 +49,19 @@ export class Watches {
   }
 
   /** `failure` is checked after every `wake`. `shutdown` ends the loop of an application. */
-  async *watch(
-    { prefix = '', signal }: WatchOptions,
+  watch(
+    options: WatchOptions,
     failure: () => LogLogError | undefined,
     shutdown?: AbortSignal,
+  ): AsyncGenerator<StateChange, void> {
+    return interruptible((onInterrupt) => this.#watch(options, failure, shutdown, onInterrupt));
+  }
+
+  async *#watch(
+    { prefix = '', signal }: WatchOptions,
+    failure: () => LogLogError | undefined,
+    shutdown: AbortSignal | undefined,
+    onInterrupt: OnInterrupt,
   ): AsyncGenerator<StateChange, void> {
     if (prefix !== '' && !(this.#store instanceof KeyValueStore)) {
       throw new LogLogError(
@@ -59,11 +70,16 @@ export class Watches {
       );
     }
     const watch: Watch = { prefix, keys: undefined };
-    const onAbort = (): void => wake(watch);
+    let hasEnded = signal?.aborted === true || shutdown?.aborted === true;
+    const end = (): void => {
+      hasEnded = true;
+      wake(watch);
+    };
+    onInterrupt(end);
     this.#watches.add(watch);
-    const removers = [signal, shutdown].map((each) => each && listenForAbort(each, onAbort));
+    const removers = [signal, shutdown].map((each) => each && listenForAbort(each, end));
     try {
-      while (!signal?.aborted && !shutdown?.aborted) {
+      while (!hasEnded) {
         const reason = failure();
         if (reason !== undefined) throw reason;
         if (this.#isClosed) return;

@@ -16,11 +16,13 @@ export interface KeyOptions {
   readonly expect?: number | null;
   /** What `increment` adds; 1 by default. It may be negative. */
   readonly by?: number | undefined;
+  /** `watch` calls it once, when the loop has processed the initial entries, even if there are none. */
+  readonly onCaughtUp?: (() => void) | undefined;
   /** Aborting it ends the call. A write that has begun may still take effect. */
   readonly signal?: AbortSignal | undefined;
 }
 
-const { ttlMs, keepTtl, expect, by, signal }: OptionTypes<KeyOptions> = {
+const { ttlMs, keepTtl, expect, by, onCaughtUp, signal }: OptionTypes<KeyOptions> = {
   ttlMs: {
     what: 'a positive number of milliseconds',
     accepts: (value) =>
@@ -32,6 +34,7 @@ const { ttlMs, keepTtl, expect, by, signal }: OptionTypes<KeyOptions> = {
     accepts: (value) => value === null || (Number.isSafeInteger(value) && Number(value) > 0),
   },
   by: { what: 'a safe integer', accepts: Number.isSafeInteger },
+  onCaughtUp: optionTypes.callback,
   signal: optionTypes.signal,
 };
 
@@ -40,13 +43,13 @@ export const keyOptionTypes: {
   readonly increment: OptionTypes<Pick<KeyOptions, 'ttlMs' | 'by' | 'signal'>>;
   readonly update: OptionTypes<Pick<KeyOptions, 'ttlMs' | 'signal'>>;
   readonly delete: OptionTypes<Pick<KeyOptions, 'expect' | 'signal'>>;
-  readonly watch: OptionTypes<Pick<KeyOptions, 'signal'>>;
+  readonly watch: OptionTypes<Pick<KeyOptions, 'signal' | 'onCaughtUp'>>;
 } = {
   set: { ttlMs, keepTtl, expect, signal },
   increment: { ttlMs, by, signal },
   update: { ttlMs, signal },
   delete: { expect, signal },
-  watch: { signal },
+  watch: { signal, onCaughtUp },
 };
 
 /** For the calls that have ignored a second argument in earlier releases, such as the index that `Array.map` passes. */

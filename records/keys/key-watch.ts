@@ -31,7 +31,7 @@ interface GoneKey {
   readonly ttlMs: undefined;
 }
 
-type Change<Kind> = KeyEntry<Kind> | GoneKey;
+export type Change<Kind> = KeyEntry<Kind> | GoneKey;
 
 export class KeyWatch<Kind> {
   readonly #client: RecordClient;
@@ -53,10 +53,11 @@ export class KeyWatch<Kind> {
   }
 
   /** Ends only by throwing. It waits for the end of an outage, however long that takes. */
-  async *run(): AsyncGenerator<Change<Kind>, void> {
+  async *run(onCaughtUp?: () => void): AsyncGenerator<Change<Kind>, void> {
     for (;;) {
       const opened = await this.#read(this.#callAt(undefined));
       yield* this.#list();
+      if (!this.#isCaughtUp && !this.#signal.aborted) onCaughtUp?.();
       this.#isCaughtUp = true;
       if (isUnknown(opened)) await sleep(this.#client.caller.clock, pollMs, this.#signal);
       else yield* this.#follow((resultOf(opened) as KeyChanges).cursor);

@@ -1,5 +1,7 @@
 /** A linearizable key-value store for all processes of a cluster. */
 import { reasonOf, Scope, untilAborted } from '../../common/call-scope.js';
+import type { OnInterrupt } from '../../common/interruptible.js';
+import { interruptible } from '../../common/interruptible.js';
 import { beginCall, endCall, keepingAlive, noteDelivery } from '../../common/keep-alive.js';
 import { checkOptions } from '../../common/option-types.js';
 import type { Value } from '../../machine/store/store-values.js';
@@ -11,6 +13,7 @@ import type { KeyEntry } from './key-results.js';
 import { entryOf, KeyResults } from './key-results.js';
 import type { Update } from './key-updates.js';
 import { KeyUpdates } from './key-updates.js';
+import type { Change } from './key-watch.js';
 import { KeyWatch } from './key-watch.js';
 import { failureOf, outageIn } from '../service/failures.js';
 import type { RecordClient } from '../service/record-client.js';
@@ -197,18 +200,29 @@ export class Keys {
    * may skip values that were replaced, but never goes back, and always reaches the latest. Aborting the signal or closing
    * LogLog ends the loop, except that `AbortSignal.timeout()` throws DEADLINE.
    */
-  async *watch<Kind = Value>(
+  watch<Kind = Value>(
     prefix = '',
-    options: Pick<KeyOptions, 'signal'> = {},
+    options: Pick<KeyOptions, 'signal' | 'onCaughtUp'> = {},
   ): AsyncGenerator<
     KeyEntry<Kind> | { key: string; value: undefined; version: undefined; ttlMs: undefined },
     void
   > {
+    return interruptible((onInterrupt) => this.#watch<Kind>(prefix, options, onInterrupt));
+  }
+
+  async *#watch<Kind>(
+    prefix: string,
+    options: Pick<KeyOptions, 'signal' | 'onCaughtUp'>,
+    onInterrupt: OnInterrupt,
+  ): AsyncGenerator<Change<Kind>, void> {
     checkKey(prefix, 'a prefix', 0);
     checkOptions('keys.watch', options, keyOptionTypes.watch);
     const { clock, closing } = this.#client.caller;
     if (closing.aborted) throw failureOf('keyChanges', closing.reason);
     const scope = new Scope(clock, 'keys.watch', options, this.#client.following);
+    onInterrupt(() => scope.abort(new LogLogError('CANCELLED', 'the watch has ended')));
+    // An error at the `yield` comes from the caller's `throw`.
+    let isYielding = false;
     try {
       // The watch itself waits for the end of an outage.
       const ordered = this.#start(() => this.#order.afterWrites(prefix), options.signal, 'none');
@@ -216,13 +230,15 @@ export class Keys {
         (error: unknown) => outageIn(error) ?? Promise.reject(error),
       );
       const watch = new KeyWatch<Kind>(this.#client, this.#results, prefix, scope.signal);
-      for await (const change of watch.run()) {
+      for await (const change of watch.run(options.onCaughtUp)) {
         if (scope.reason !== undefined) throw scope.reason;
         noteDelivery();
+        isYielding = true;
         yield change;
+        isYielding = false;
       }
     } catch (error) {
-      if (scope.reason === undefined) throw error;
+      if (scope.reason === undefined || isYielding) throw error;
       if (scope.reason.code === 'DEADLINE') throw scope.reason;
     } finally {
       scope.end();

@@ -1,5 +1,7 @@
 /** The direct calls that return an async iterable. */
 import { reasonOf, Scope, untilAborted } from '../../common/call-scope.js';
+import type { OnInterrupt } from '../../common/interruptible.js';
+import { interruptible } from '../../common/interruptible.js';
 import { noteDelivery } from '../../common/keep-alive.js';
 import { checkOptions } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -20,11 +22,23 @@ import { locateRange, pageBefore } from './read-range.js';
 
 const retryMs = 500;
 
-export async function* read<Message>(
+export function read<Message>(
   service: StreamService,
   name: string,
   options: StreamReadOptions,
   isLasting = false,
+): AsyncGenerator<StreamChunk<Message>, void> {
+  return interruptible((onInterrupt) =>
+    chunksOf<Message>(service, name, options, isLasting, onInterrupt),
+  );
+}
+
+async function* chunksOf<Message>(
+  service: StreamService,
+  name: string,
+  options: StreamReadOptions,
+  isLasting: boolean,
+  onInterrupt: OnInterrupt,
 ): AsyncGenerator<StreamChunk<Message>, void> {
   checkReadOptions(options);
   const { last, follow = false, perAppend = false, signal } = options;
@@ -33,6 +47,7 @@ export async function* read<Message>(
   const scope = new Scope(service.clock, 'read', { signal });
   const stop = (): void => follower?.stop();
   scope.onAbort(stop);
+  if (follow) onInterrupt(() => scope.abort(new LogLogError('CANCELLED', 'the read has ended')));
   const locate = (): Promise<ReadRange | undefined> =>
     inReadTurn(service, path, async () => {
       path = await service.resolve(path);

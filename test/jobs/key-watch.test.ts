@@ -173,3 +173,46 @@ simulated('watches and calls share one listener on each signal', async (t, jobs)
   );
   t.same(listeners(), [0, 0]);
 });
+
+simulated(
+  'onCaughtUp follows the initial entries, of which a cache keeps no deleted one',
+  async (t, jobs) => {
+    const [{ keys }, other] = [jobs.outside(), jobs.on('n2').keys];
+    const names = Array.from({ length: 1200 }, (_, index) => `k/${1000 + index}`);
+    await Promise.all(names.map((name) => other.set(name, 1)));
+    const cache = new Set<string>();
+    const sizes: number[] = [];
+    for await (const { key, value } of keys.watch('k/', {
+      onCaughtUp: () => sizes.push(cache.size),
+    })) {
+      if (value === undefined) cache.delete(key);
+      else cache.add(key);
+      if (value === undefined) break;
+      // One key is in the page that has been read, and one in the next.
+      if (cache.size === 1) await Promise.all([other.delete('k/1001'), other.delete('k/2199')]);
+    }
+    t.same(sizes, [1199]);
+    t.same(
+      names.filter((name) => !cache.has(name)),
+      ['k/1001', 'k/2199'],
+    );
+  },
+);
+
+simulated(
+  'onCaughtUp is called without entries, and return ends an idle watch',
+  async (t, jobs) => {
+    const { keys } = jobs.outside();
+    const caughtUp = deferred<void>();
+    const watch = keys.watch('', { onCaughtUp: () => caughtUp.resolve() });
+    const step = watch.next();
+    await caughtUp.promise;
+    await jobs.cluster.sleep(1000);
+    t.same([(await watch.return()).done, (await step).done], [true, true]);
+    await t.rejects(keys.watch('', { onCaughtUp: () => JSON.parse('{') }).next(), SyntaxError);
+    await keys.set('k', 1);
+    const suspended = keys.watch();
+    await suspended.next();
+    await t.rejects(suspended.throw(new Error('thrown')), /thrown/);
+  },
+);
