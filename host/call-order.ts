@@ -16,6 +16,7 @@ export type Conflicts<Kind> = (one: Kind, other: Kind) => boolean;
 
 /** What a call needs of its turn. */
 export interface CallTurn {
+  readonly name: string;
   /** Undefined once the turn has started. Never rejects. */
   readonly blocked: Promise<void> | undefined;
   /** Set if an earlier turn has ended in an outage. The call has waited as long, and should fail with it. */

@@ -72,6 +72,7 @@ export class KeyUpdates {
           backoff.reset();
         } else {
           round = [];
+          this.#client.keys.setContended(key, true);
           await sleep(clock, backoff.next(), closing);
           this.#giveUp(turn, waiting, count);
         }
@@ -86,6 +87,7 @@ export class KeyUpdates {
       }
     }
     this.#waiting.delete(turn);
+    this.#client.keys.setContended(key, false);
   }
 
   /** Settles the updates and returns true, unless another process has written first. */

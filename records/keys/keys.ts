@@ -43,7 +43,8 @@ const derivations: Readonly<Record<KeyWrite, Derivation | undefined>> = {
 
 /**
  * Every write is synced on a quorum before it resolves, and takes effect once. The calls of one process on one key take
- * effect in their order, whether or not they are awaited, and so do all of its writes except updates.
+ * effect in their order, whether or not they are awaited, and so do all of its writes, except updates and the writes
+ * that wait for a contended one.
  *
  * ```js
  * import { open } from '@loglog/loglog';

@@ -74,6 +74,10 @@ export class Session {
   #waiting: Waiting[] = [];
   /** By source, a result that was refused for disk space, and the operations after it. */
   readonly #postponed = new Map<object | undefined, Waiting[]>();
+  /** See `setContended`. */
+  readonly #contended = new Set<string>();
+  /** Ends the wait in `#awaitTurn`. */
+  #wake: (() => void) | undefined;
   #last: Promise<unknown> | undefined;
   /** Set while operations are waiting or in flight. */
   #sending: Promise<void> | undefined;
@@ -118,10 +122,22 @@ export class Session {
       const demand = demandOf(call, expectedBytes);
       this.#enqueue({ name: call[0], call: batched, demand, source, turn, resolve, reject });
       isQueued = true;
+      if (this.#contended.size > 0) this.#wake?.();
       this.#sending ??= this.#sendAll();
     });
     if (!isQueued) turn?.leave();
     return (this.#last = outcome);
+  }
+
+  /** An update that has lost a round may retry for seconds. Meanwhile, other writes pass those that wait for it. */
+  setContended(name: string, isContended: boolean): void {
+    if (isContended) this.#contended.add(name);
+    else if (!this.#contended.delete(name)) return;
+    this.#wake?.();
+  }
+
+  #isPassable(turn: CallTurn | undefined): boolean {
+    return turn?.blocked !== undefined && this.#contended.has(turn.name);
   }
 
   /** Resolves when the operations so far have their outcomes. */
@@ -162,23 +178,33 @@ export class Session {
   }
 
   #nextBatch(): Waiting[] {
+    if (this.#contended.size === 0) return this.#takeBatch(this.#waiting);
+    const batch = this.#takeBatch(this.#waiting.filter(({ turn }) => !this.#isPassable(turn)));
+    const taken = new Set(batch);
+    this.#waiting = this.#waiting.filter((each) => !taken.has(each));
+    return batch;
+  }
+
+  #takeBatch(waiting: Waiting[]): Waiting[] {
     let [count, length] = [0, 0];
-    for (const { call, turn } of this.#waiting) {
+    for (const { call, turn } of waiting) {
       if (turn !== undefined && (turn.blocked !== undefined || this.#failsWith(turn) !== undefined))
         break;
       length += lengthOf(call);
       if (count === operationsMax || (count > 0 && length > batchLengthMax)) break;
       count += 1;
     }
-    return this.#waiting.splice(0, count);
+    return waiting.splice(0, count);
   }
 
-  /** Waits for the turn of the first operation. Throws if the calls before that have failed in an outage. */
+  /** Waits until an operation may be sendable. Throws if the calls before the next one have failed in an outage. */
   async #awaitTurn(): Promise<void> {
-    const turn = this.#waiting[0]?.turn;
-    if (turn === undefined) return;
-    await turn.blocked;
-    const failure = this.#failsWith(turn);
+    const turn = this.#waiting.find((each) => !this.#isPassable(each.turn))?.turn;
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve;
+      if (turn !== undefined) void Promise.resolve(turn.blocked).then(resolve);
+    });
+    const failure = turn && this.#failsWith(turn);
     if (failure !== undefined) throw failure;
   }
 

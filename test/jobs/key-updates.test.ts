@@ -174,3 +174,29 @@ simulated('a signal ends every call', async (t, jobs) => {
   await t.rejects(keys.get('k', { signal: 1 } as never), { message: /must be an AbortSignal/ });
   t.equal((await Promise.all(['set'].map(keys.get.bind(keys) as never))).length, 1);
 });
+
+simulated('writes of other keys pass those that wait for a contended update', async (t, jobs) => {
+  const [{ keys, jobs: client }, winner] = [jobs.outside(), jobs.on('n1')];
+  await Promise.all([keys.get('k'), winner.keys.get('k')]);
+  const send = client.keyUpdates.send.bind(client.keyUpdates);
+  client.keyUpdates.send = (call) => winner.keys.set('k', 10).then(() => send(call));
+  const held = Promise.all([
+    keys.update<number>('k', (value = 0) => 2 * value),
+    keys.increment('k').then(({ value }) => value),
+    keys.get('k').then((found) => found?.value),
+    keys.delete('k'),
+  ]);
+  await keys.set('queued before the first retry', 1);
+  await jobs.cluster.sleep(1000);
+  const last = keys.increment('k');
+  await Promise.all([keys.get('other'), keys.increment('other'), keys.delete('other')]);
+  client.keyUpdates.send = send;
+  t.same([await held, (await last).value], [[20, 21, 21, true], 1]);
+
+  const [, first, second] = await Promise.all([
+    keys.update('k', () => 0),
+    keys.set('k', 1),
+    keys.set('other', 1),
+  ]);
+  t.ok(first.version < second.version, 'without contention, all writes keep their order');
+});
