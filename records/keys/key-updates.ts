@@ -12,6 +12,7 @@ import type { RecordClient } from '../service/record-client.js';
 import { callOf } from '../service/record-client.js';
 import { decodeValue, encodeValue } from './key-arguments.js';
 import type { KeyResults } from './key-results.js';
+import type { KeyWarnings } from './key-warnings.js';
 import type { EncodedValue, FoundKey } from './operations.js';
 
 /** An update fails when other processes have won every round for this long. */
@@ -36,10 +37,12 @@ type Attempt = { readonly value: EncodedValue } | { readonly error: unknown };
 export class KeyUpdates {
   readonly #client: RecordClient;
   readonly #results: KeyResults;
+  readonly #warnings: KeyWarnings;
   /** By the turn that they share, in the order of the calls. */
   readonly #waiting = new Map<CallTurn, Waiting[]>();
 
-  constructor(client: RecordClient, results: KeyResults) {
+  constructor(client: RecordClient, results: KeyResults, warnings: KeyWarnings) {
+    this.#warnings = warnings;
     this.#client = client;
     this.#results = results;
   }
@@ -99,7 +102,7 @@ export class KeyUpdates {
     let value: EncodedValue | undefined = found ?? undefined;
     let ttlMs: number | undefined;
     const attempts = round.map((update) => {
-      const attempt = attemptOf(update, value);
+      const attempt = attemptOf(update, value, this.#warnings);
       if ('value' in attempt) [value, ttlMs] = [attempt.value, ttlMs ?? update.ttlMs];
       return attempt;
     });
@@ -134,7 +137,11 @@ export class KeyUpdates {
 }
 
 /** Each function gets a copy of its own, so one that changes its argument and then throws affects no other. */
-function attemptOf({ change, signal }: Update, before: EncodedValue | undefined): Attempt {
+function attemptOf(
+  { change, signal }: Update,
+  before: EncodedValue | undefined,
+  warnings: KeyWarnings,
+): Attempt {
   try {
     signal?.throwIfAborted();
     const after = change(before && decodeValue(before));
@@ -144,7 +151,9 @@ function attemptOf({ change, signal }: Update, before: EncodedValue | undefined)
     }
     if (after === undefined)
       throw invalid('returned undefined; return the new value, or call keys.delete');
-    return { value: encodeValue(after) };
+    const value = encodeValue(after);
+    if (value.json !== undefined) warnings.checkValue('keys.update', after);
+    return { value };
   } catch (error) {
     return { error };
   }

@@ -1,5 +1,6 @@
 /** A linearizable key-value store for all processes of a cluster. */
 import { reasonOf, Scope, untilAborted } from '../../common/call-scope.js';
+import { internal } from '../../client/internal.js';
 import type { OnInterrupt } from '../../common/interruptible.js';
 import { interruptible } from '../../common/interruptible.js';
 import { beginCall, endCall, keepingAlive, noteDelivery } from '../../common/keep-alive.js';
@@ -13,6 +14,7 @@ import type { KeyEntry } from './key-results.js';
 import { entryOf, KeyResults } from './key-results.js';
 import type { Update } from './key-updates.js';
 import { KeyUpdates } from './key-updates.js';
+import { KeyWarnings } from './key-warnings.js';
 import type { Change } from './key-watch.js';
 import { KeyWatch } from './key-watch.js';
 import { failureOf, outageIn } from '../service/failures.js';
@@ -59,6 +61,8 @@ const derivations: Readonly<Record<KeyWrite, Derivation | undefined>> = {
  * ```
  */
 export class Keys {
+  /** For the stores. */
+  readonly [internal]: KeyWarnings;
   readonly #client: RecordClient;
   readonly #order: RecordOrder;
   readonly #results: KeyResults;
@@ -66,10 +70,11 @@ export class Keys {
 
   /** Use the property `keys` of `open`. */
   constructor(client: RecordClient) {
+    this[internal] = new KeyWarnings(client.logger);
     this.#client = client;
     this.#order = new RecordOrder(client.keys, client);
     this.#results = new KeyResults(client);
-    this.#updates = new KeyUpdates(client, this.#results);
+    this.#updates = new KeyUpdates(client, this.#results, this[internal]);
   }
 
   /** Resolves with undefined if the key is absent or has expired. */
@@ -99,6 +104,7 @@ export class Keys {
     checkOptions('keys.set', options, keyOptionTypes.set);
     const [ttlMs, expect] = [wholeTtlMs(options), expectedVersion(options)];
     const { json, base64 } = encodeValue(value);
+    if (json !== undefined) this[internal].checkValue('keys.set', value);
     const name = options.keepTtl === true ? 'setKeyValue' : 'setKey';
     beginCall();
     try {

@@ -45,6 +45,7 @@ export function resultOf<Name extends OperationName>(outcome: Outcome): ResultOf
 
 export class RecordClient {
   readonly caller: Caller;
+  readonly logger: Logger | undefined;
   /** Each kind of caller has its own session, so that none waits behind jobs that wait for disk space. */
   readonly producers: Session;
   /** It outlasts any outage: BullMQ would fail a job whose completion has failed. */
@@ -58,7 +59,6 @@ export class RecordClient {
   readonly #scope: Scope;
   readonly #endpoint: Endpoint;
   readonly #waits: Waits;
-  readonly #logger: Logger | undefined;
   #following: Scope | undefined;
   #readings: Reading[] = [];
   /** Batches of reads that are being collected or are in flight, waits for the store to load, and updates of keys. */
@@ -68,7 +68,7 @@ export class RecordClient {
 
   /** Tests replace `local`, the node of the data directory. */
   constructor(client: Client, logger?: Logger, local = client.environment.localRelay) {
-    this.#logger = logger;
+    this.logger = logger;
     const { clock, random } = client.environment;
     this.#scope = new Scope(clock, 'keys, locks and jobs', {});
     const endpoint = (this.#endpoint = new Endpoint(client, this.#scope.signal, local));
@@ -186,7 +186,7 @@ export class RecordClient {
     ).catch(() => undefined);
     const { names, count } = this.running.unfinished();
     if (count > 0 && !this.#hasReportedJobs)
-      this.#logger?.warn(
+      this.logger?.warn(
         { jobs: names, count },
         'closing while jobs are running; they will run again',
       );
@@ -215,7 +215,7 @@ export class RecordClient {
     const nowMs = this.caller.clock.monotonicMs();
     if (nowMs - this.#warnedMs < spaceWarningIntervalMs) return;
     this.#warnedMs = nowMs;
-    this.#logger?.warn({ reason }, 'job workers are waiting for disk space');
+    this.logger?.warn({ reason }, 'job workers are waiting for disk space');
   }
 
   readonly #readAll = (): void => {

@@ -1,6 +1,7 @@
 /** The options and results of direct calls, and the checks of their arguments. */
 import { types } from 'node:util';
 import { checkAttached } from '../../client/arguments.js';
+import { hasJsonKind, kindOf } from '../../common/json-kinds.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { isPlainName, normalizedName } from '../../common/stream-names.js';
@@ -314,25 +315,9 @@ export function checkWellFormed(text: string): void {
   );
 }
 
-function kindOf(value: unknown): string {
-  return Object.prototype.toString.call(value).slice('[object '.length, -1);
-}
-
-/** JSON would turn a Promise, a Map or an ArrayBuffer into {}, and drop a function or a symbol. */
-const jsonKinds: ReadonlySet<string> = new Set([
-  'Object',
-  'Array',
-  'String',
-  'Number',
-  'Boolean',
-  'Null',
-  'Undefined',
-]);
-
 /** A replacer, so `value` is the result of `toJSON`. */
 function checkedValue(key: string, value: unknown): unknown {
-  if (typeof value === 'string' || typeof value === 'number' || jsonKinds.has(kindOf(value)))
-    return value;
+  if (hasJsonKind(value)) return value;
   throw new TypeError(
     `property ${shown(key)} has the type ${kindOf(value)}; await it, or convert it to a JSON value`,
   );

@@ -4,8 +4,10 @@
  */
 import { createHash } from 'node:crypto';
 import type { Value } from '../../../machine/store/store-values.js';
+import { internal } from '../../../client/internal.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { decodeValue, encodeValue } from '../key-arguments.js';
+import type { KeyWarnings } from '../key-warnings.js';
 import type { KeyEntry, KeyOptions, Keys } from '../keys.js';
 import { msMax, valueBytesMax } from '../../core/limits.js';
 import { Rounds } from './rounds.js';
@@ -36,6 +38,11 @@ export class KeySpace {
     this.keys = keys;
     this.prefix = prefix;
     this.order = new Rounds(keys, prefix);
+  }
+
+  /** Undefined if the instance belongs to a copy of an earlier release. */
+  get warnings(): KeyWarnings | undefined {
+    return this.keys[internal];
   }
 
   child(name: string): KeySpace {

@@ -155,6 +155,7 @@ function prepareWrite(space: KeySpace, { key, value, ttl = 0 }: KeyvEntry): () =
       ? Buffer.byteLength(value)
       : jsonBytes(value);
   const copy = storableCopy(key, encode(value), 'the serialized Keyv entry', passedBytes);
+  if ('json' in copy) space.warnings?.checkValue('the Keyv store', value);
   return () => space.set(key, copy, ttl ? { ttlMs: clampTtlMs(ttl) } : {});
 }
 
