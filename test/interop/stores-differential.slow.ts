@@ -30,11 +30,11 @@ interface Library {
 
 const [noError, oneError] = ["'0 errors'", "'1 errors'"];
 
-/** `setResult` is what `set` resolves with after an error of Redis. */
-const keyvDifferences = (setResult: boolean): Differences => ({
+/** `setResult` is what `set` resolves with after an error of Redis, and `shared` the result of a second namespace. */
+const keyvDifferences = (setResult: boolean, shared: string): Differences => ({
   'one store with two namespaces': {
     guide: 'refuses a second instance with another namespace',
-    loglog: ["'INVALID_ARGUMENT',1", "'INVALID_ARGUMENT',1"],
+    loglog: [shared, shared],
     redis: ["'cache',undefined", "'cache',undefined"],
   },
   'an entry of 2 MiB': {
@@ -93,7 +93,7 @@ const libraries: readonly Library[] = [
     program: 'keyv',
     scenarios: 26,
     differences: {
-      ...keyvDifferences(true),
+      ...keyvDifferences(true, "'cache',1"),
       'a negative TTL': {
         guide: 'a negative TTL deletes the entry',
         loglog: ['true', '[ true, undefined ]', noError],
@@ -117,7 +117,7 @@ const keyv6: Library = {
   name: 'Keyv 6',
   program: 'keyv',
   scenarios: 25,
-  differences: keyvDifferences(false),
+  differences: keyvDifferences(false, "'INVALID_ARGUMENT',1"),
 };
 
 const [, guideSection] = readText('docs/guide/stores.md').split('\n## Differences');

@@ -84,7 +84,7 @@ t.test('the entry compiles and loads without the libraries', async (t) => {
 const suites = [
   // Three of Keyv's tests read a key that has a TTL of 1 or 3 s, which a stalled disk can exceed.
   { name: 'keyv-suite', count: 42, retries: 3 },
-  { name: 'libraries', count: 12, retries: 0 },
+  { name: 'libraries', count: 19, retries: 0 },
 ];
 
 for (const { name, count, retries } of suites) {

@@ -47,6 +47,7 @@ export const storePackages = [
   'keyv@5.6.0',
   'keyv-6@npm:keyv@6.2.0',
   'cache-manager@7.2.9',
+  'cacheable@2.6.0',
   '@keyv/test-suite@2.1.2',
   'vitest@4.1.12',
   '@types/express@5.0.4',

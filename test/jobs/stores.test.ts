@@ -349,19 +349,19 @@ simulated('the session store takes null for a missing callback', async (t, a) =>
   t.equal(await store.get('id'), null);
 });
 
-simulated('Keyv: a store refuses a second instance with another namespace', async (t, a) => {
+simulated('Keyv: a store that two namespaces share refuses only ambiguous calls', async (t, a) => {
   const store = await createKeyvStore(a);
   /** What the constructor of Keyv 5 does. */
-  const attach = (namespace: string): void => {
-    const keyv = new EventEmitter();
-    store.on('error', (error) => keyv.emit('error', error));
-    store.namespace = namespace;
+  const attach = (namespace: string) => {
+    store.on('error', () => {}).namespace = namespace;
+    return store.iterator.bind(store);
   };
-  attach('users');
-  attach('users');
-  t.throws(() => attach('cache'), /'users', .* 'cache'; call createKeyvStore once for each/);
-  t.equal(store.namespace, 'users');
-  store.on('error', () => {});
-  store.namespace = 'later';
-  t.equal(store.namespace, 'later');
+  const users = attach('users');
+  await store.set('users:k', 1);
+  const cache = attach('cache');
+  await store.set('cache:k', 2);
+  t.same(await store.getMany(['users:k', 'cache:k']), [1, 2]);
+  t.same((await cache().next()).value, ['cache:k', 2]);
+  for (const call of [() => store.clear(), () => store.get('k'), () => users().next()])
+    await t.rejects(call, /'users' and .* 'cache'; call createKeyvStore once for each/);
 });

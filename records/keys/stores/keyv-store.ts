@@ -1,9 +1,10 @@
 /** A storage adapter with the contract of Keyv 5, in which a TTL is relative. Keyv 6 wraps such adapters itself. */
 import { EventEmitter } from 'node:events';
 import { types } from 'node:util';
-import { LogLogError } from '../../../proto/errors.js';
-import type { KeySpace } from './key-space.js';
+import type { Found, KeySpace } from './key-space.js';
 import { clampTtlMs, jsonBytes, storableCopy } from './key-space.js';
+import type { KeyvInstance } from './keyv-namespaces.js';
+import { KeyvNamespaces } from './keyv-namespaces.js';
 
 /** Keyv passes a string by default, but a custom serializer can return bytes. */
 type Encoded = { readonly json: unknown } | { readonly base64: string };
@@ -12,6 +13,14 @@ interface KeyvEntry {
   readonly key: string;
   readonly value: unknown;
   readonly ttl?: number | undefined;
+}
+
+/** Where an entry is stored. */
+interface Place {
+  readonly key: string;
+  readonly space: KeySpace;
+  /** Before 0.11.0, a shared store kept the entries of all instances in the namespace that was assigned last. */
+  readonly former: KeySpace | undefined;
 }
 
 /** Keyv 6 does not accept the `Function[]` that older versions of @types/node declare for these methods. */
@@ -25,77 +34,78 @@ export class KeyvStore extends EventEmitter {
   /** Keyv 5 offers `iterator` only for a fixed list of dialects. */
   readonly opts: Record<string, unknown> = { dialect: 'etcd' };
   readonly #root: KeySpace;
-  #namespace: string | undefined;
-  #isKeyv6 = false;
-  /** Whether a Keyv instance already depends on the namespace. */
-  #isInUse = false;
-  /** True from the moment that a new Keyv instance subscribes to errors until it has assigned its namespace, if any. */
-  #isAttaching = false;
+  readonly #namespaces: KeyvNamespaces;
 
   constructor(root: KeySpace) {
     super();
     this.#root = root;
-    // The versions expect different results from `deleteMany`. Only Keyv 6 reads this property, once for each instance.
-    const noteKeyv6 = (): undefined => {
-      this.#isInUse ||= this.#isKeyv6;
-      this.#isKeyv6 = true;
-    };
-    Object.defineProperty(this, 'capabilities', { get: noteKeyv6 });
-    this.on('newListener', (event: unknown, listener: unknown) => {
-      // Keyv's listener forwards the error, unlike the usual listener of an application.
-      if (event !== 'error' || !String(listener).includes('.emit(')) return;
-      this.#isAttaching = true;
-      queueMicrotask(() => (this.#isAttaching = false));
+    const namespaces = new KeyvNamespaces((reason) => root.warnings?.reportSharedStore(reason));
+    this.#namespaces = namespaces;
+    this.on('newListener', (event: unknown) => {
+      if (event === 'error') namespaces.onSubscription();
+    });
+    Object.defineProperty(this, 'capabilities', { get: () => namespaces.onCapabilitiesRead() });
+    let iterator: unknown = this.iterator.bind(this);
+    Object.defineProperty(this, 'iterator', {
+      configurable: true,
+      get: () => {
+        const instance = namespaces.onIteratorRead();
+        return instance === undefined ? iterator : () => this.#entries(instance);
+      },
+      set: (replacement: unknown) => (iterator = replacement),
     });
   }
 
   get namespace(): string | undefined {
-    return this.#namespace;
+    return this.#namespaces.current;
   }
 
-  /**
-   * Keyv sets it. A call such as `clear` does not say which instance has made it, so a store cannot serve two namespaces.
-   * A second instance with another namespace is refused, but an assignment to `keyv.namespace` is not.
-   */
+  /** Keyv sets it. */
   set namespace(namespace: string | undefined) {
-    const isAttaching = this.#isAttaching;
-    this.#isAttaching = false;
-    if (isAttaching && this.#isInUse && (namespace ?? '') !== (this.#namespace ?? '')) {
-      const message = `this store belongs to a Keyv instance with ${describe(this.#namespace)}, so it cannot serve one with ${describe(namespace)}; call createKeyvStore once for each instance`;
-      throw new LogLogError('INVALID_ARGUMENT', message);
-    }
-    this.#isInUse ||= isAttaching;
-    this.#namespace = namespace;
+    this.#namespaces.assign(namespace);
   }
 
-  get #space(): KeySpace {
-    return this.#root.child(this.#namespace ?? '');
+  #placeOf(key: string): Place {
+    const [namespace, current] = [this.#namespaces.ofKey(key), this.namespace ?? ''];
+    const space = this.#root.child(namespace);
+    return { key, space, former: namespace === current ? undefined : this.#root.child(current) };
+  }
+
+  #one<Result>(key: string, call: (place: Place) => Promise<Result>): Promise<Result> {
+    const place = this.#placeOf(key);
+    return place.space.order.single(key, () => call(place));
+  }
+
+  /** `prepare` runs for all keys before the first call. They come from one instance, whose order they take. */
+  async #each<Result>(
+    keys: readonly string[],
+    prepare: (place: Place, index: number) => () => Promise<Result>,
+  ): Promise<Result[]> {
+    const places = keys.map((key) => this.#placeOf(key));
+    const calls = places.map(prepare);
+    return places[0]?.space.each(keys, (_key, index) => calls[index]?.() as Promise<Result>) ?? [];
   }
 
   async get<Kind = unknown>(key: string): Promise<Kind | undefined> {
-    const space = this.#space;
-    return space.order.single(key, () => read<Kind>(space, key));
+    return this.#one(key, read<Kind>);
   }
 
   async getMany<Kind = unknown>(keys: readonly string[]): Promise<(Kind | undefined)[]> {
-    const space = this.#space;
-    return space.each(keys, (key) => read<Kind>(space, key));
+    return this.#each(keys, (place) => () => read<Kind>(place));
   }
 
   async has(key: string): Promise<boolean> {
-    const space = this.#space;
-    return space.order.single(key, () => exists(space, key));
+    return this.#one(key, exists);
   }
 
   async hasMany(keys: readonly string[]): Promise<boolean[]> {
-    const space = this.#space;
-    return space.each(keys, (key) => exists(space, key));
+    return this.#each(keys, (place) => () => exists(place));
   }
 
   /** As in Keyv, a TTL of 0 never expires, and a negative one has expired. */
   async set(key: string, value: unknown, ttlMs = 0): Promise<boolean> {
-    const space = this.#space;
-    await space.order.single(key, prepareWrite(space, { key, value, ttl: ttlMs }));
+    const place = this.#placeOf(key);
+    await place.space.order.single(key, prepareWrite(place, { key, value, ttl: ttlMs }));
     return true;
   }
 
@@ -104,59 +114,71 @@ export class KeyvStore extends EventEmitter {
    * call before it has written anything, because Keyv reports every entry of a failed call as not stored.
    */
   async setMany<Results = boolean[]>(entries: readonly KeyvEntry[]): Promise<Results> {
-    const space = this.#space;
-    const writes = entries.map((entry) => prepareWrite(space, entry));
     const keys = entries.map(({ key }) => key);
-    await space.each(keys, async (_key, index) => writes[index]?.());
+    await this.#each(keys, (place, index) => prepareWrite(place, entries[index] as KeyvEntry));
     return keys.map(() => true) as Results;
   }
 
   async delete(key: string): Promise<boolean> {
-    const space = this.#space;
-    return space.order.single(key, () => space.delete(key));
+    return this.#one(key, remove);
   }
 
   /** Resolves with whether each key existed for Keyv 6, and with whether any did for Keyv 5. */
   async deleteMany<Result = boolean | boolean[]>(keys: readonly string[]): Promise<Result> {
-    const space = this.#space;
-    const existed = await space.each(keys, (key) => space.delete(key));
-    return (this.#isKeyv6 ? existed : existed.includes(true)) as Result;
+    const existed = await this.#each(keys, (place) => () => remove(place));
+    return (this.#namespaces.isKeyv6 ? existed : existed.includes(true)) as Result;
   }
 
   async clear(): Promise<void> {
-    const space = this.#space;
+    const space = this.#root.child(this.#namespaces.only('clear'));
     return space.order.whole(() => space.clear());
   }
 
-  async *iterator<Kind = unknown>(): AsyncGenerator<[string, Awaited<Kind>], void> {
-    for await (const [key, value] of this.#space.entries<Encoded>())
+  iterator<Kind = unknown>(): AsyncGenerator<[string, Awaited<Kind>], void> {
+    return this.#entries<Kind>(undefined);
+  }
+
+  async *#entries<Kind>(
+    instance: KeyvInstance | undefined,
+  ): AsyncGenerator<[string, Awaited<Kind>], void> {
+    const space = this.#root.child(this.#namespaces.ofIterator(instance));
+    for await (const [key, value] of space.entries<Encoded>())
       yield [key, decode<Awaited<Kind>>(value)];
   }
 }
 
-function describe(namespace: string | undefined): string {
-  return namespace ? `the namespace '${namespace}'` : 'no namespace';
+/** A write stores the new entry before it deletes the former one, so reading in the opposite order finds one of them. */
+function find({ key, space, former }: Place): Promise<Found<Encoded> | undefined> {
+  if (former === undefined) return space.get(key);
+  const both = Promise.all([former.get<Encoded>(key), space.get<Encoded>(key)]);
+  return both.then(([old, found]) => found ?? old);
 }
 
-async function read<Kind>(space: KeySpace, key: string): Promise<Kind | undefined> {
-  const found = await space.get<Encoded>(key);
+async function read<Kind>(place: Place): Promise<Kind | undefined> {
+  const found = await find(place);
   return found && decode<Kind>(found.value);
 }
 
-async function exists(space: KeySpace, key: string): Promise<boolean> {
-  return (await space.get(key)) !== undefined;
+async function exists(place: Place): Promise<boolean> {
+  return (await find(place)) !== undefined;
+}
+
+async function remove({ key, space, former }: Place): Promise<boolean> {
+  return (await Promise.all([former?.delete(key), space.delete(key)])).includes(true);
 }
 
 /** Checks and copies the value, and returns the function that writes it. */
-function prepareWrite(space: KeySpace, { key, value, ttl = 0 }: KeyvEntry): () => Promise<unknown> {
-  if (ttl < 0) return () => space.delete(key);
+function prepareWrite(place: Place, { key, value, ttl = 0 }: KeyvEntry): () => Promise<unknown> {
+  const { space, former } = place;
+  if (ttl < 0) return () => remove(place);
   const passedBytes = (): number =>
     typeof value === 'string' || types.isUint8Array(value)
       ? Buffer.byteLength(value)
       : jsonBytes(value);
   const copy = storableCopy(key, encode(value), 'the serialized Keyv entry', passedBytes);
   if ('json' in copy) space.warnings?.checkValue('the Keyv store', value);
-  return () => space.set(key, copy, ttl ? { ttlMs: clampTtlMs(ttl) } : {});
+  const write = (): Promise<unknown> => space.set(key, copy, ttl ? { ttlMs: clampTtlMs(ttl) } : {});
+  return former === undefined ? write : () => Promise.all([write(), former.delete(key)]);
 }
 
 function encode(value: unknown): Encoded {

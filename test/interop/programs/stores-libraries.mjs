@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import { open } from '@loglog/loglog';
 import { createKeyvStore, createRateLimitStore, createSessionStore } from '@loglog/loglog/stores';
 import { createCache } from 'cache-manager';
+import { Cacheable } from 'cacheable';
 import express from 'express';
 import { rateLimit } from 'express-rate-limit';
 import { rateLimit as rateLimit7 } from 'express-rate-limit-7';
@@ -67,6 +68,80 @@ describe.each([
       await keyv.disconnect();
     }
   });
+});
+
+describe('a shared store', () => {
+  const inNamespaces = (store, options) =>
+    ['a', 'b'].map((namespace) => new Keyv({ store, namespace, ...options }));
+  const codesOf = (keyv) => {
+    const codes = [];
+    keyv.on('error', ({ code }) => codes.push(code));
+    return codes;
+  };
+
+  test('two Cacheable instances with one namespace', async () => {
+    const secondary = await createKeyvStore(loglog, { prefix: 'cacheable-1/' });
+    const [one, other] = [1, 2].map(() => new Cacheable({ secondary, namespace: 'app' }));
+    await one.set('k', 1);
+    expect(await other.get('k')).toBe(1);
+    await one.clear();
+    expect(await ttlsBelow('cacheable-1/')).toEqual([]);
+  });
+
+  test('Cacheable instances with their own namespaces', async () => {
+    const secondary = await createKeyvStore(loglog, { prefix: 'cacheable-2/' });
+    const caches = [];
+    for (const [index, namespace] of [undefined, 'a', 'b'].entries()) {
+      caches.push(new Cacheable({ secondary, namespace }));
+      await caches[index].set('k', index);
+    }
+    expect(await Promise.all(caches.map((cache) => cache.secondary.get('k')))).toEqual([0, 1, 2]);
+  });
+
+  test('Keyv 5 keeps the entries of two namespaces where separate stores find them', async () => {
+    const create = () => createKeyvStore(loglog, { prefix: 'shared/' });
+    const [a, b] = inNamespaces(await create());
+    await Promise.all([a.set('k', 'a'), b.setMany([{ key: 'k', value: 'b' }])]);
+    const codes = codesOf(a);
+    await a.clear();
+    expect(codes).toEqual(['INVALID_ARGUMENT']);
+    await expect(a.iterator().next()).rejects.toThrow('once for each instance');
+    expect([await a.get(['k']), await b.get('k')]).toEqual([['a'], 'b']);
+    for (const namespace of ['a', 'b'])
+      expect(await new Keyv({ store: await create(), namespace }).get('k')).toBe(namespace);
+  });
+
+  test('Keyv 5 finds, replaces and deletes the entries that 0.9.1 kept in the last namespace', async () => {
+    for (const key of ['x', 'y'])
+      await loglog.keys.set(`former/b/a:${key}`, { value: { json: '{"value":1}' } });
+    const [a] = inNamespaces(await createKeyvStore(loglog, { prefix: 'former/' }));
+    expect(await a.get(['x', 'y'])).toEqual([1, 1]);
+    expect([await a.set('x', 2), await a.delete('y')]).toEqual([true, true]);
+    expect(await a.get(['x', 'y'])).toEqual([2, undefined]);
+    expect(await ttlsBelow('former/b/')).toEqual([]);
+  });
+
+  test('keys without a namespace are refused', async () => {
+    const [a] = inNamespaces(await createKeyvStore(loglog), { useKeyPrefix: false });
+    const codes = codesOf(a);
+    expect([await a.set('k', 1), codes]).toEqual([false, ['INVALID_ARGUMENT']]);
+    const store = await createKeyvStore(loglog);
+    for (const _ of [1, 2]) expect(new Keyv6({ store, namespace: 'a' }).namespace).toBe('a');
+    expect(() => new Keyv6({ store, namespace: 'b' })).toThrow('once for each instance');
+  });
+
+  test.each([Keyv, Keyv6])(
+    'a listener that forwards errors is not an instance',
+    async (Library) => {
+      const store = await createKeyvStore(loglog, { prefix: 'forwarded/' });
+      const keyv = new Library({ store, namespace: 'a' });
+      store.on('error', (error) => keyv.emit('failure', error));
+      keyv.namespace = 'b';
+      expect(await keyv.set('k', 1)).toBe(true);
+      await keyv.clear();
+      expect(await keyv.has('k')).toBe(false);
+    },
+  );
 });
 
 test('cache-manager', async () => {
