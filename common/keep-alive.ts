@@ -5,12 +5,7 @@
  *
  * A public call must be counted for its whole duration, including its pauses. Live readers and periodic work are not calls.
  */
-import { performance } from 'node:perf_hooks';
-import timers from 'node:timers';
 import { sharedAcrossCopies } from '../proto/copies.js';
-
-// Taken now, because the tests of an application may replace them.
-const { setTimeout, clearTimeout } = timers;
 
 /**
  * Calls stop keeping the process alive when they have waited this long without any reply, which exceeds their default
@@ -31,14 +26,16 @@ interface Handles {
   watcher: typeof keepingAlive | undefined;
 }
 
+/** The only referenced handle of a released process; see embed/call-keeper.ts. */
+export interface Keeper extends Handle {
+  onReply(): void;
+}
+
 interface Calls {
   inProgress: number;
   /** True during `inBackground`. */
   isBackground: boolean;
-  /** The time for which calls have kept the process alive since the last reply, excluding that of `keeper`. */
-  unansweredMs: number;
-  /** The only referenced handle of a released process. It exists while calls are in progress. */
-  keeper: { readonly timer: NodeJS.Timeout; readonly sinceMs: number } | undefined;
+  keeper: Keeper | undefined;
   onIdle: (() => void)[];
   /** See `takeExchange`. */
   hasReply: boolean;
@@ -51,19 +48,22 @@ const state = sharedAcrossCopies<Handles>('keep-alive', () => ({
   watcher: undefined,
 }));
 
-const calls = sharedAcrossCopies<Calls>('calls', () => {
-  // As a handle, the keeper follows `setReleased` of every copy.
-  state.handles.add({ ref: updateKeeper, unref: updateKeeper });
-  return {
-    inProgress: 0,
-    isBackground: false,
-    unansweredMs: 0,
-    keeper: undefined,
-    onIdle: [],
-    hasReply: false,
-    hasDelivery: false,
-  };
-});
+const calls = sharedAcrossCopies<Calls>('calls', () => ({
+  inProgress: 0,
+  isBackground: false,
+  keeper: undefined,
+  onIdle: [],
+  hasReply: false,
+  hasDelivery: false,
+}));
+
+/** Only the first keeper of a process is used. */
+export function installKeeper(keeper: Keeper): void {
+  if (calls.keeper !== undefined) return;
+  calls.keeper = keeper;
+  // This makes the keeper follow `setReleased` of every copy.
+  addHandle({ ref: updateKeeper, unref: updateKeeper });
+}
 
 /** The handle must be referenced, and be removed when it is closed. */
 export function addHandle(handle: Handle): void {
@@ -168,10 +168,8 @@ export async function withoutCalls(): Promise<void> {
 /** Records that the cluster has answered a call, which ends an outage. */
 export function noteReply(): void {
   if (!state.isReleased) return;
-  stopKeeper();
-  calls.unansweredMs = 0;
   calls.hasReply = true;
-  updateKeeper();
+  calls.keeper?.onReply();
 }
 
 /** Records that a live reader has received data. */
@@ -187,16 +185,6 @@ export function takeExchange(): boolean {
 }
 
 function updateKeeper(): void {
-  if (!state.isReleased || calls.inProgress === 0) return stopKeeper();
-  calls.keeper ??= {
-    timer: setTimeout(() => {}, Math.max(0, outageMsMax - calls.unansweredMs)),
-    sinceMs: performance.now(),
-  };
-}
-
-function stopKeeper(): void {
-  if (calls.keeper === undefined) return;
-  clearTimeout(calls.keeper.timer);
-  calls.unansweredMs += performance.now() - calls.keeper.sinceMs;
-  calls.keeper = undefined;
+  if (state.isReleased && calls.inProgress > 0) calls.keeper?.ref();
+  else calls.keeper?.unref();
 }

@@ -1,11 +1,12 @@
 /** One call that gives an application a node or client, and its streams. */
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
-import { keepingAlive } from '../common/keep-alive.js';
+import { installKeeper, keepingAlive } from '../common/keep-alive.js';
 import type { Keys } from '../records/keys/keys.js';
 import type { Locks } from '../records/locks/locks.js';
 import { sharedAcrossCopies } from '../proto/copies.js';
 import type { Streams } from '../streams/streams.js';
+import { CallKeeper } from './call-keeper.js';
 import { sameDirectoryIn } from './data-directory.js';
 import type { Node } from './embedded-node.js';
 import type { OpenOptions, OpenSettings } from './open-settings.js';
@@ -96,6 +97,7 @@ async function start(
   onClosed: () => void,
 ): Promise<Shared> {
   const { temporary = false, handleSignals = !temporary } = options;
+  installKeeper(new CallKeeper());
   const running = await keepingAlive(startInstance(settings, temporary));
   const { node, client, streams, records, logger, departure } = running;
   const close = (): Promise<void> => {

@@ -116,11 +116,20 @@ export class Reader implements AsyncIterableIterator<Entry> {
   #waiting = 0;
   /** Undefined for a follower, which must not keep the process alive after a signal. */
   readonly #environment: ClusterView['environment'] | undefined;
+  readonly #isLive: boolean;
   #lastWaiting: Promise<unknown> = Promise.resolve();
 
-  constructor(cluster: ClusterView, bounds: LogBounds, options: ReadOptions, scope: Scope) {
+  constructor(
+    cluster: ClusterView,
+    bounds: LogBounds,
+    options: ReadOptions & GapOption,
+    scope: Scope,
+  ) {
     this.#scope = scope;
     this.#environment = options.follow === true ? undefined : cluster.environment;
+    // The reader of a machine outlasts the live readers, because their loops may still submit commands.
+    this.#isLive = options.follow === true && !options[withoutGaps];
+    if (this.#isLive) scope.endWith(liveReadersOf(cluster.environment).signal);
     this.#pages = pagesOf(cluster, bounds, options, scope);
   }
 
@@ -156,6 +165,7 @@ export class Reader implements AsyncIterableIterator<Entry> {
         const page = await this.#pages.next();
         if (page.done === true) return { done: true, value: undefined };
         this.#page = page.value;
+        if (this.#isLive) noteDelivery();
       }
     } catch (error) {
       // A caller that aborts the signal or closes the client wants the loop to end, not an error to handle.
@@ -187,9 +197,6 @@ async function* pagesOf(
       verify = false,
       lineage,
     } = options;
-    // The reader of a machine outlasts the live readers, because their loops may still submit commands.
-    const isLive = follow && options[withoutGaps] !== true;
-    if (isLive) scope.endWith(liveReadersOf(cluster.environment).signal);
     const bytesMax = Math.min(options.pageBytes ?? pageBytesDefault, batchBytesMax);
     // Nothing lies after the end.
     if (from === 'end' && !follow) return;
@@ -222,7 +229,6 @@ async function* pagesOf(
     for (let next = wanted.from; next < wanted.to && wanted.count > 0;) {
       const page = await feed.next();
       ({ next } = page);
-      if (isLive && page.batches.length > 0) noteDelivery();
       yield new WantedEntries(page.batches, wanted, options[onBatch]);
       if (scope.reason !== undefined) throw scope.reason;
       const [first] = page.batches;

@@ -19,7 +19,7 @@ export class KeyWarnings {
     const steps = lost.path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`));
     this.#logger?.warn(
       { call, path: `value${steps.join('')}`, type: lost.kind },
-      'part of a value cannot be stored as JSON; convert it to a JSON value',
+      'a value is stored only in part; convert it to JSON',
     );
   }
 

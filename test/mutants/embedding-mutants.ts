@@ -11,7 +11,7 @@ export const embeddingMutations: readonly Mutation[] = [
     'Pipe',
   ]),
   breaks(asGiven, 'nested-values-unchecked', 'stores a nested promise or Set as {}', [
-    'jsonKinds.has(kindOf(value))',
+    'hasJsonKind(value)',
     'true',
     'checkedValue',
   ]),

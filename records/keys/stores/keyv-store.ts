@@ -52,7 +52,9 @@ export class KeyvStore extends EventEmitter {
         const instance = namespaces.onIteratorRead();
         return instance === undefined ? iterator : () => this.#entries(instance);
       },
-      set: (replacement: unknown) => (iterator = replacement),
+      set: (replacement: unknown) => {
+        iterator = replacement;
+      },
     });
   }
 
