@@ -23,7 +23,7 @@ export class KeyWarnings {
     );
   }
 
-  /** Keyv 5 passes a store's errors only to its `error` listeners, if it has any. */
+  /** Keyv 5 passes a store's errors only to its `error` listeners, which are optional. */
   reportSharedStore(reason: string): void {
     if (!this.#hasReportedStore)
       this.#logger?.warn({ reason }, 'a shared Keyv store has refused a call');

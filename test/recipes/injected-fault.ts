@@ -7,12 +7,9 @@ import { appendFileSync, existsSync, renameSync } from 'node:fs';
 import { Server } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deferred } from '../../common/call-scope.js';
-import { Client } from '../../client/client.js';
+import type { Client } from '../../client/client.js';
 import { areCallsCounted } from '../../common/keep-alive.js';
 import type { RoutedCall } from '../../host/router.js';
-import { Router } from '../../host/router.js';
-import { Machine } from '../../machine/machine.js';
-import { Endpoint } from '../../records/service/endpoint.js';
 import type { LogLog, open } from '../../index.js';
 
 export type Fault = 'owner killed' | 'owner stopped' | 'SIGTERM' | 'SIGTERM with a slow handler';
@@ -98,7 +95,17 @@ function watchJobs(target: object, method: string, isHandler = false): void {
 }
 
 /** Passes each request of the application through `watch`, except long polls and the requests of job workers. */
-function watchCalls(watch: (call: Promise<unknown>) => Promise<unknown>): void {
+async function watchCalls(
+  packageUrl: string,
+  watch: (call: Promise<unknown>) => Promise<unknown>,
+): Promise<void> {
+  // The recipe uses the installed copy of the package.
+  const prototypeOf = async (name: string, file: string): Promise<object> =>
+    (await import(new URL(`dist/${file}.js`, packageUrl).href))[name].prototype as object;
+  const router = await prototypeOf('Router', 'host/router');
+  const endpoint = await prototypeOf('Endpoint', 'records/service/endpoint');
+  const client = await prototypeOf('Client', 'client/client');
+  const machine = await prototypeOf('Machine', 'machine/machine');
   const wrap = (target: object, method: string, isCall = (..._: unknown[]) => true): void => {
     const original = Reflect.get(target, method) as (...args: unknown[]) => Promise<unknown>;
     Reflect.set(target, method, function (this: Partial<Client>, ...args: unknown[]) {
@@ -106,14 +113,18 @@ function watchCalls(watch: (call: Promise<unknown>) => Promise<unknown>): void {
       return areCallsCounted(this.environment) && isCall(...args) ? watch(call) : call;
     });
   };
-  wrap(Router.prototype, 'run', (call) => (call as RoutedCall<unknown>).isBackground !== true);
-  wrap(Endpoint.prototype, 'read');
-  wrap(Endpoint.prototype, 'write', (_command, _demand, timeoutMs) => timeoutMs !== Infinity);
-  for (const method of ['append', 'fence', 'end', 'status']) wrap(Client.prototype, method);
-  for (const method of ['submit', 'barrier']) wrap(Machine.prototype, method);
+  wrap(router, 'run', (call) => (call as RoutedCall<unknown>).isBackground !== true);
+  wrap(endpoint, 'read');
+  wrap(endpoint, 'write', (_command, _demand, timeoutMs) => timeoutMs !== Infinity);
+  for (const method of ['append', 'fence', 'end', 'status']) wrap(client, method);
+  for (const method of ['submit', 'barrier']) wrap(machine, method);
 }
 
-export function withFault(realOpen: typeof open, bullWorker?: { prototype: object }): typeof open {
+export function withFault(
+  realOpen: typeof open,
+  packageUrl: string,
+  bullWorker?: { prototype: object },
+): typeof open {
   note(`process ${process.pid}`);
   // A sandboxed processor is no application: it gets neither the fault nor the handler.
   if (process.send !== undefined && !cluster.isWorker) return realOpen;
@@ -128,7 +139,7 @@ export function withFault(realOpen: typeof open, bullWorker?: { prototype: objec
     watchJobs(opened.locks, 'request');
     let calls = 0;
     if (plan.moment !== 'job')
-      watchCalls((call) => {
+      await watchCalls(packageUrl, (call) => {
         const effect = existsSync('armed') && ++calls === plan.moment ? causeFault() : undefined;
         return effect === undefined ? call : Promise.allSettled([call, effect]).then(() => call);
       });

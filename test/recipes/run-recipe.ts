@@ -32,7 +32,7 @@ export async function installProject(t: Test, ...packages: string[]): Promise<st
     const { RECIPE_PLAN, RECIPE_BULLMQ } = process.env;
     const fault = RECIPE_PLAN && (await import('${new URL('injected-fault.js', import.meta.url).href}'));
     const bullmq = RECIPE_BULLMQ && (await import('bullmq'));
-    export const open = fault ? fault.withFault(realOpen, bullmq?.Worker) : realOpen;`;
+    export const open = fault ? fault.withFault(realOpen, import.meta.url, bullmq?.Worker) : realOpen;`;
   manifest.exports['.'].default = './with-fault.js';
   await writeFile(join(installed, 'with-fault.js'), entry);
   await writeFile(join(installed, 'package.json'), JSON.stringify(manifest));

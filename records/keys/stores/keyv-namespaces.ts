@@ -83,17 +83,17 @@ export class KeyvNamespaces {
       this.#earlier.add(prefix);
       return prefix;
     }
-    return current === '' || this.#earlier.has('') ? '' : this.only('a key without a prefix');
+    return current === '' || this.#earlier.has('') ? '' : this.ofAll('a key without a prefix');
   }
 
   /** Keyv 5 drops the entries that lack the store's current namespace, so no other one can be iterated. */
   ofIterator(instance: KeyvInstance | undefined): string {
     const current = this.current ?? '';
-    return (instance?.namespace ?? current) === current ? current : this.only('this iterator');
+    return (instance?.namespace ?? current) === current ? current : this.ofAll('this iterator');
   }
 
   /** Returns the namespace of all instances. Throws if they have several. */
-  only(what: string): string {
+  ofAll(what: string): string {
     const current = this.current ?? '';
     for (const other of this.#earlier) {
       if (other === current) continue;

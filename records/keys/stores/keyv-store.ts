@@ -132,7 +132,7 @@ export class KeyvStore extends EventEmitter {
   }
 
   async clear(): Promise<void> {
-    const space = this.#root.child(this.#namespaces.only('clear'));
+    const space = this.#root.child(this.#namespaces.ofAll('clear'));
     return space.order.whole(() => space.clear());
   }
 
