@@ -1,17 +1,32 @@
 /**
- * Completes the restore of all logs into a new directory. It runs the node once, without a port and excluding other
- * processes, so that the application finds nothing to adopt, finalize or rebuild.
+ * Restores a cluster into a new directory. After writing the logs, it runs the node once, without a port and excluding other
+ * processes, so that the application finds nothing to adopt or rebuild.
  */
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
 import { quiet } from '../common/logger.js';
+import { isUrl } from '../common/parse/archive-url.js';
 import { systemClock } from '../common/system.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { Inspector, itemsOf } from '../records/inspector.js';
-import { storedReplicas, systemDisk } from '../server/index.js';
+import type {
+  RestoreEnvironment,
+  RestoreObserver,
+  RestoreOutcome,
+  RestoreRequest,
+  RestoreResult,
+} from '../server/index.js';
+import {
+  isDefaultLogComplete,
+  loadProgress,
+  removeProgress,
+  restoreAll,
+  storedReplicas,
+  systemDisk,
+} from '../server/index.js';
 import type { Streams } from '../streams/streams.js';
 import { Node } from './embedded-node.js';
 import { openMachines } from './machines.js';
@@ -36,34 +51,73 @@ interface Names {
   readonly clusterName: string;
 }
 
-/** Calls `writeLogs`, unless an interrupted run of the same `request` has done that, and then completes the restore. */
-export async function restoreDirectory<Result>(
-  names: Names,
-  request: string,
-  writeLogs: () => Promise<Result>,
-): Promise<{ readonly result: Result; readonly contents: RestoredContents }> {
-  const { directory } = names;
-  const hasNode = (): boolean => existsSync(join(directory, 'identity'));
-  const marker = await loadMarker<Result>(directory);
-  if (marker === undefined ? hasNode() : (marker.request ?? request) !== request) {
-    const what = marker === undefined ? 'the data of a node' : 'another unfinished restore';
-    const message = `${directory} has ${what}; stop the application, move that directory aside, and repeat the command`;
+export interface DirectoryRestore extends RestoreRequest {
+  /** If false, the node does not run, and the operator adopts the named logs. A node can then start without a log that failed. */
+  readonly adopts: boolean;
+  /** Runs last, before an application can open the directory. */
+  readonly beforeOpening: () => Promise<void>;
+}
+
+export interface RestoredDirectory extends RestoreOutcome {
+  /** Set if the node has run. */
+  readonly contents?: RestoredContents;
+}
+
+/** Repeating the request resumes it. */
+export async function restoreDirectory(
+  environment: RestoreEnvironment,
+  request: DirectoryRestore,
+  observer: RestoreObserver,
+): Promise<RestoredDirectory> {
+  const { data: directory, id, clusterName } = request;
+  const outcome = await writeLogs(environment, request, observer);
+  const adopts = request.adopts && outcome.isDefaultOnly !== true;
+  if (adopts && outcome.omitted.length > 0) return outcome;
+  const contents = adopts && (await complete({ directory, id, clusterName }));
+  await request.beforeOpening();
+  await removeMarker(directory);
+  return { ...outcome, ...(contents && { contents }) };
+}
+
+async function writeLogs(
+  environment: RestoreEnvironment,
+  request: DirectoryRestore,
+  observer: RestoreObserver,
+): Promise<RestoreOutcome> {
+  const { disk } = environment;
+  const { source, data, id, clusterName, untilText, lineage, adopts } = request;
+  const signature = JSON.stringify([
+    isUrl(source) ? source : resolve(source),
+    id,
+    clusterName,
+    untilText,
+    lineage,
+  ]);
+  const marker = await loadMarker<RestoreResult>(data);
+  // An identity that cannot be read is that of a node too.
+  const hasNode = await isDefaultLogComplete(disk, data).catch(() => true);
+  const isResumed = marker !== undefined || (await loadProgress(disk, data)) !== undefined;
+  if (isResumed ? (marker?.request ?? signature) !== signature : hasNode) {
+    const what = isResumed ? 'another unfinished restore' : 'the data of a node';
+    const message = `${data} has ${what}; stop the application, move that directory aside, and repeat the command`;
     throw new LogLogError('DIRECTORY_NOT_EMPTY', message);
   }
-  let result = marker?.result;
-  if (result === undefined) {
-    await saveMarker(directory, {});
-    try {
-      result = await untilFree(writeLogs);
-    } catch (error) {
-      if (!hasNode()) await removeMarker(directory);
-      throw error;
-    }
-    await saveMarker(directory, { request, result });
+  if (marker?.result !== undefined) {
+    await removeProgress(disk, data);
+    return { restored: marker.result, omitted: [] };
   }
-  const contents = await complete(names);
-  await removeMarker(directory);
-  return { result, contents };
+  // A node that was left to start without some logs may be in use, and a marker would lock its application out.
+  if (adopts && !hasNode) await saveMarker(data, {});
+  const onWritten = (result: RestoreResult): Promise<void> =>
+    saveMarker(data, { request: signature, result });
+  try {
+    return await untilFree(() =>
+      restoreAll(environment, request, { ...observer, ...(adopts && { onWritten }) }),
+    );
+  } catch (error) {
+    if (!existsSync(join(data, 'identity'))) await removeMarker(data);
+    throw error;
+  }
 }
 
 /** An application that starts meanwhile holds the lock until it finds the marker. */

@@ -4,12 +4,16 @@ export { quiet } from '../common/logger.js';
 export { systemDisk } from './disk/system-disk.js';
 export type { CopiedLog } from './offline/backup.js';
 export { LogCopy, restoreBackup } from './offline/backup.js';
-export { OtherHistoryError } from './offline/backup-history.js';
-export { lockBackup } from './offline/backup-lock.js';
+export type { BackupOrigin } from './offline/backup-origin.js';
 export { backupOrigin } from './offline/backup-origin.js';
-export { finishRun, hasUnfinishedRun } from './offline/backup-progress.js';
-export type { BackupSource, CopyNamedLogs } from './offline/backup-update.js';
-export { updateBackup } from './offline/backup-update.js';
+export { hasUnfinishedRun } from './offline/backup-progress.js';
+export { earlierHistories } from './offline/backup-replacement.js';
+export type { BackupSelection, ClusterSource } from './offline/backup-run.js';
+export { runBackup } from './offline/backup-run.js';
+export type { FileOwner, Site } from './offline/backup-sites.js';
+export { loadSites } from './offline/backup-sites.js';
+export type { BackupSource } from './offline/backup-update.js';
+export { stoppedSource } from './offline/stopped-source.js';
 export type { Coverage } from './log/machine-coverage.js';
 export { describeMissing } from './log/machine-coverage.js';
 export type { Disk } from './disk/disk.js';
@@ -46,10 +50,16 @@ export type { DeprecatedNodeOptions } from './node/deprecated-options.js';
 export { currentOptions } from './node/deprecated-options.js';
 export { openStore, withStore } from './archive/stores/open-store.js';
 export type { Restored, RestorePoint } from './offline/archive-restore.js';
-export type { SourceEnvironment } from './offline/log-sources.js';
+export type { RestoreEnvironment, SourceEnvironment } from './offline/log-sources.js';
 export { storedLogs } from './offline/log-sources.js';
-export type { RestoreObserver, RestoreRequest, RestoreResult } from './offline/restore-logs.js';
-export { restoreAll, restoreDefaultLog, restoreNamedLog } from './offline/restore-logs.js';
+export type {
+  RestoreObserver,
+  RestoreOutcome,
+  RestoreRequest,
+  RestoreResult,
+} from './offline/restore-logs.js';
+export { isDefaultLogComplete, restoreAll, restoreNamedLog } from './offline/restore-logs.js';
+export { loadProgress, removeProgress } from './offline/restore-progress.js';
 export type { VerifiedLog, VerifyOptions } from './offline/verify-logs.js';
 export { verifyAll, verifyDefaultLog, verifyNamedLog } from './offline/verify-logs.js';
 export { archiveEndIfAhead } from './offline/archived-lineages.js';

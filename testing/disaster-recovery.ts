@@ -2,7 +2,9 @@
 import { batchBytesMax } from '../proto/limits.js';
 import type { ObjectStore } from '../server/archive/object-store.js';
 import { byName } from '../server/archive/object-store.js';
-import { LogCopy, restoreBackup } from '../server/offline/backup.js';
+import type { LogCopy } from '../server/offline/backup.js';
+import { restoreBackup } from '../server/offline/backup.js';
+import { backUpLog } from '../server/offline/backup-run.js';
 import { recoverNode } from '../server/offline/lineage.js';
 import type { RestoreEnvironment } from '../server/offline/log-sources.js';
 import type { DiskSnapshot } from './memory-disk.js';
@@ -55,16 +57,18 @@ export async function backUp(
   const { signal } = new AbortController();
   const disk = new MemoryDisk();
   const { piece: base, ...log } = await clock.run(service.readBase({ position: 0 }, signal));
-  const copy = await clock.run(
-    LogCopy.openBackup({ disk, clock }, backupDirectory, { ...log, base }),
-  );
-  for (;;) {
-    const request = { offset: copy.endOffset, limit: batchBytesMax, waitMs: 0 };
-    const { batches } = await clock.run(service.read(request, signal));
-    if (batches.length === 0) break;
-    await clock.run(copy.append(batches));
-  }
-  await clock.run(copy.close());
+  const { end } = await clock.run(service.end({ linearizable: false }, signal));
+  const copyTo = async (copy: LogCopy): Promise<void> => {
+    for (;;) {
+      const request = { offset: copy.endOffset, limit: batchBytesMax, waitMs: 0 };
+      const { batches } = await service.read(request, signal);
+      if (batches.length === 0) return;
+      await copy.append(batches);
+    }
+  };
+  const source = { ...log, base, end, reclaimed: undefined, copyTo };
+  const claim = { mayExtend: true, mayReturn: false };
+  await clock.run(backUpLog({ disk, clock }, backupDirectory, async () => source, claim));
   return disk;
 }
 

@@ -1,6 +1,7 @@
 /** `loglog recover`: rebuilds a cluster from one surviving node. */
 import { Command } from 'commander';
 import { access } from 'node:fs/promises';
+import { join } from 'node:path';
 import { systemClock, systemRandom } from '../../common/system.js';
 import { findShardStore } from '../../embed/salvage/stored-state.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -18,6 +19,7 @@ import {
 } from '../../server/index.js';
 import type { JsonOption } from '../shared/command-options.js';
 import { examples, jsonOption, logOption, withinDeadline } from '../shared/command-options.js';
+import { handOver, ownerOf } from '../shared/file-owner.js';
 import type { LogSelection } from '../shared/log-selection.js';
 import { adoptionAdvice, allOption, LogFailures } from '../shared/log-selection.js';
 import { describeError, printLines, warn } from '../shared/output.js';
@@ -60,7 +62,10 @@ export function recoverCommand(): Command {
       'after',
       examples('loglog recover --data /var/lib/loglog --id n1 --accept-loss-of orders'),
     )
-    .action(recover);
+    .action(async (options: RecoverCommandOptions) => {
+      const owner = await ownerOf(join(options.data, 'identity'));
+      await recover(options).finally(() => handOver(options.data, owner));
+    });
 }
 
 async function recover(options: RecoverCommandOptions): Promise<void> {

@@ -1,38 +1,44 @@
 /** `loglog restore`: bootstraps a new cluster from a backup or an archive. */
 import { Command } from 'commander';
-import { access } from 'node:fs/promises';
-import { basename, dirname, resolve } from 'node:path';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { isUrl } from '../../common/parse/archive-url.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
-import { removeMarker } from '../../embed/restore-marker.js';
+import { parsePath } from '../../common/paths.js';
+import { loadMarker } from '../../embed/restore-marker.js';
 import { LogLogError } from '../../proto/errors.js';
 import type {
+  BackupOrigin,
   RestoreObserver,
   RestorePoint,
   RestoreRequest,
-  RestoreResult,
 } from '../../server/index.js';
 import {
   backupOrigin,
-  restoreAll,
-  restoreDefaultLog,
+  checkName,
+  loadProgress,
   restoreNamedLog,
-  storedReplicas,
   systemDisk,
 } from '../../server/index.js';
 import type { JsonOption } from '../shared/command-options.js';
-import { examples, jsonOption, logOption, parseOffset } from '../shared/command-options.js';
+import {
+  examples,
+  invalid,
+  jsonOption,
+  logOption,
+  parseOffset,
+} from '../shared/command-options.js';
+import { handOver } from '../shared/file-owner.js';
 import type { LogSelection } from '../shared/log-selection.js';
 import { adoptionAdvice, allOption, LogFailures, warnOfOmitted } from '../shared/log-selection.js';
-import { printLines, printResult, warn, withProgress } from '../shared/output.js';
-import { keepPrivate } from '../shared/private-copy.js';
-import { sourceEnvironment, warnIfUnfinished } from '../shared/stored-logs.js';
-import { parsePath } from '../../common/paths.js';
+import { printLines, warn, withProgress } from '../shared/output.js';
+import { sourceEnvironment } from '../shared/stored-logs.js';
+import { checkBackupPath, isNamedLog, prepareDestination } from './restore/paths.js';
 
 interface RestoreCommandOptions extends JsonOption, LogSelection {
-  readonly data: string;
-  readonly id: string;
-  readonly clusterName: string;
+  readonly data?: string;
+  readonly id?: string;
+  readonly clusterName?: string;
   readonly lineage?: number;
   readonly from?: number;
   readonly until?: { readonly point: RestorePoint; readonly text: string };
@@ -43,8 +49,8 @@ export function restoreCommand(): Command {
     .summary('restore a backup or an archive as a new cluster')
     .description(
       'Restore everything in a backup or an archive into an empty data directory, ready for the application to start. ' +
-        'The source is not modified. With all of --data, --id and --cluster-name, it only writes the logs that you select, ' +
-        'and you adopt and finalize them. With --log, add one named log to the data directory of a stopped node instead.',
+        'The source is not modified. With all of --data, --id and --cluster-name, a directory that still has logs/ receives only the default log, ' +
+        'and --all leaves the named logs for you to adopt. With --log, add one named log to the data directory of a stopped node instead.',
     )
     .argument('<source>', "directory written by 'loglog backup', or archive URL")
     .option(
@@ -79,150 +85,115 @@ export function restoreCommand(): Command {
         'loglog restore s3://bucket/orders --data data --id n1 --cluster-name orders-2',
       ),
     )
-    .action(async (source: string, given: Partial<RestoreCommandOptions>) => {
-      const isWhole = [given.data, given.id, given.clusterName].includes(undefined);
-      if (isWhole && given.log !== undefined)
-        throw new LogLogError('CONFIG_INVALID', '--log requires --data, --id and --cluster-name');
-      checkFlags(source, isWhole ? { ...given, all: true } : given);
-      if (!isUrl(source)) await access(source);
-      await warnIfUnfinished(source, given.log);
-      if (isWhole) await restoreWhole(source, given);
-      else await restoreSelected(source, given as RestoreCommandOptions);
-    });
+    .action(restore);
 }
 
-function checkFlags(source: string, options: Partial<RestoreCommandOptions>): void {
-  for (const flag of ['until', 'from', 'lineage'] as const) {
-    if (options[flag] === undefined || isUrl(source)) continue;
-    throw new LogLogError('CONFIG_INVALID', `--${flag} requires an archive URL (s3:// or file://)`);
-  }
-  if (options.all && (options.from ?? options.until?.point.offset) !== undefined) {
-    const reason =
-      'an offset belongs to one log; to restore all logs, omit --from and give --until as a time; for the default log alone, give --data, --id and --cluster-name without --all';
-    throw new LogLogError('CONFIG_INVALID', reason);
-  }
-}
-
-function requestOf(source: string, options: RestoreCommandOptions): RestoreRequest {
-  const { log: _log, all: _all, json: _json, until, ...target } = options;
-  return { ...target, source, ...(until && { until: until.point, untilText: until.text }) };
-}
-
-function observerOf(failures: LogFailures): RestoreObserver {
-  return {
+async function restore(source: string, options: RestoreCommandOptions): Promise<void> {
+  const { log, all, json } = options;
+  const namesNode = ![options.data, options.id, options.clusterName].includes(undefined);
+  await checkArguments(source, options, namesNode);
+  const origin = isUrl(source) || namesNode ? undefined : await backupOrigin(systemDisk, source);
+  const request = requestOf(source, options, origin);
+  const owner = await prepareDestination(source, request.data);
+  const beforeOpening = (): Promise<void> => handOver(request.data, owner);
+  // These load the state machines, which --help does not need.
+  const { restoreDirectory } = await import('../../embed/restored.js');
+  const { reportContents, reportLog, reportNode } = await import('./restore/report.js');
+  const adoptsManually = namesNode && (all ?? log !== undefined);
+  const failures = new LogFailures();
+  const observer: RestoreObserver = {
     track: (work) => withProgress('restoring', work),
     onWarning: warn,
-    onFailure: ({ log, error }) => failures.add(log, error),
+    onFailure: (failure) => failures.add(failure.log, failure.error),
+    ...(adoptsManually && { onRestored: (stored, result) => reportLog(options, stored, result) }),
   };
+  if (log !== undefined) {
+    await restoreNamedLog(sourceEnvironment, request, log, observer);
+    await beforeOpening();
+    if (!json) await printLines(adoptionAdvice(log));
+    return;
+  }
+  const namedLogs = namesNode && !all ? await namedLogsFor(request) : 'all';
+  const adopts = !adoptsManually && namedLogs !== 'none';
+  const outcome = await restoreDirectory(
+    sourceEnvironment,
+    { ...request, namedLogs, adopts, beforeOpening },
+    observer,
+  );
+  const repeat = 'see the warnings above, and repeat the command';
+  if (adopts)
+    failures.check(
+      'restore',
+      `${repeat}; to start without those logs, repeat it with --all, --data, --id and --cluster-name`,
+    );
+  const { restored, contents, omitted, isDefaultOnly } = outcome;
+  if (isDefaultOnly) warnOfOmitted(omitted, 'were not restored');
+  if (contents && !namesNode)
+    await reportContents(options, request, restored, contents, origin?.lastTimeMs);
+  else await reportNode(options, request, outcome);
+  failures.check('restore', `${repeat} before starting the node`);
+}
+
+async function checkArguments(
+  source: string,
+  options: RestoreCommandOptions,
+  namesNode: boolean,
+): Promise<void> {
+  if (!namesNode && options.log !== undefined)
+    throw invalid('--log requires --data, --id and --cluster-name');
+  for (const flag of ['until', 'from', 'lineage'] as const) {
+    if (options[flag] !== undefined && !isUrl(source))
+      throw invalid(`--${flag} requires an archive URL (s3:// or file://)`);
+  }
+  if ((options.all ?? !namesNode) && (options.from ?? options.until?.point.offset) !== undefined) {
+    throw invalid(
+      'an offset belongs to one log; to restore all logs, omit --from and give --until as a time; for the default log alone, give --data, --id and --cluster-name without --all',
+    );
+  }
+  if (isUrl(source)) return;
+  await checkBackupPath(source, options.log);
+  if (!namesNode && (await isNamedLog(source)))
+    throw invalid(`${source} is one log of a backup; give the top directory of that backup`);
 }
 
 /** The names default as for `open`, which takes those that it is not given from the directory. */
-async function restoreWhole(source: string, given: Partial<RestoreCommandOptions>): Promise<void> {
-  const origin = isUrl(source) ? undefined : await backupOrigin(systemDisk, source);
+function requestOf(
+  source: string,
+  options: RestoreCommandOptions,
+  origin: BackupOrigin | undefined,
+): RestoreRequest {
   const { LOGLOG_DATA, LOGLOG_ID, LOGLOG_CLUSTER_NAME } = process.env;
   const {
     data = parsePath(LOGLOG_DATA ?? 'loglog-data'),
     id = LOGLOG_ID?.trim() ?? origin?.nodeId ?? 'n1',
     clusterName = LOGLOG_CLUSTER_NAME?.trim() ?? origin?.clusterName ?? 'loglog',
-  } = given;
-  if (!isUrl(source) && (await isNamedLog(source)))
-    throw new LogLogError(
-      'CONFIG_INVALID',
-      `${source} is one log of a backup; give the top directory of that backup`,
-    );
-  if (origin?.clusterName !== undefined) await keepPrivate(source, data);
-  const request = requestOf(source, { ...given, data, id, clusterName });
-  const writeLogs = async (): Promise<RestoreResult> => {
-    const failures = new LogFailures();
-    const outcome = await restoreAll(sourceEnvironment, request, observerOf(failures));
-    const remedy =
-      'see the warnings above, and repeat the command; to start without those logs, repeat it with --all, --data, --id and --cluster-name';
-    failures.check('restore', remedy);
-    return outcome.restored;
-  };
-  const { restoreDirectory, countedMax } = await import('../../embed/restored.js');
-  const signature = JSON.stringify([
-    isUrl(source) ? source : resolve(source),
+    lineage,
+    from,
+    until,
+  } = options;
+  checkName('id (--id)', id);
+  checkName('clusterName (--cluster-name)', clusterName);
+  return {
+    source,
+    data,
     id,
     clusterName,
-    given.until?.text,
-    given.lineage,
-  ]);
-  const { result: restored, contents } = await restoreDirectory(
-    { directory: data, id, clusterName },
-    signature,
-    writeLogs,
-  );
-  const timeMs = 'lastTimeMs' in restored ? restored.lastTimeMs : origin?.lastTimeMs;
-  const time = timeMs === undefined ? undefined : new Date(timeMs).toISOString();
-  const counts = Object.entries({ ...contents.application, 'named logs': contents.logs }).map(
-    ([kind, count]) => `${kind}: ${count === countedMax ? 'at least ' : ''}${count}`,
-  );
-  await printResult(
-    given,
-    {
-      ...restored,
-      directory: data,
-      id,
-      clusterName,
-      time,
-      logs: contents.logs,
-      ...contents.application,
-    },
-    `restored ${data} as node ${id} of cluster ${clusterName}, as of ${time ?? 'the last backup'}`,
-    counts.join(', '),
-    ...archiveLines(source, restored).slice(1),
-    'later changes are undone: deleted keys and sessions are back, and jobs that have finished since run again',
-  );
-}
-
-async function isNamedLog(source: string): Promise<boolean> {
-  const parent = dirname(resolve(source));
-  if (basename(parent) !== 'logs') return false;
-  const origin = await backupOrigin(systemDisk, dirname(parent)).catch(() => undefined);
-  return origin?.clusterName !== undefined;
-}
-
-async function restoreSelected(source: string, options: RestoreCommandOptions): Promise<void> {
-  const { log, all, json, ...target } = options;
-  const request = requestOf(source, options);
-  const failures = new LogFailures();
-  const observer: RestoreObserver = {
-    ...observerOf(failures),
-    onRestored({ name, location }, restored) {
-      const lines = [
-        `restored log ${name} up to offset ${restored.endOffset}`,
-        ...archiveLines(location, restored),
-      ];
-      return printLines(...(json ? [JSON.stringify({ log: name, ...restored })] : lines));
-    },
+    ...(lineage !== undefined && { lineage }),
+    ...(from !== undefined && { from }),
+    ...(until && { until: until.point, untilText: until.text }),
   };
-  if (log !== undefined) {
-    await restoreNamedLog(sourceEnvironment, request, log, observer);
-    if (!json) await printLines(adoptionAdvice(log));
-    return;
-  }
-  const outcome = await (all ? restoreAll : restoreDefaultLog)(
-    sourceEnvironment,
-    request,
-    observer,
-  );
-  const { restored } = outcome;
-  // This form leaves the rest to the operator, also after the other has failed.
-  await removeMarker(target.data);
-  if (!all) warnOfOmitted(outcome.omitted, 'were not restored');
-  const isPending =
-    all && (await storedReplicas(systemDisk, target.data)).some((each) => !each.isRegistered);
-  const lines = [
-    `${target.id} is the only member of ${target.clusterName}; restored up to offset ${restored.endOffset}`,
-    ...archiveLines(source, restored),
-    ...(isPending ? [adoptionAdvice('--all')] : []),
-  ];
-  await printLines(...(json ? [JSON.stringify(restored)] : lines));
-  failures.check(
-    'restore',
-    'see the warnings above, and repeat the command before starting the node',
-  );
+}
+
+/** An offset selects the default log alone. So does a directory `logs` that the operator has kept, whose replicas are newer than the source. */
+async function namedLogsFor({
+  data,
+  from,
+  until,
+}: RestoreRequest): Promise<'none' | 'unless-remote'> {
+  if ((from ?? until?.offset) !== undefined) return 'none';
+  const isResumed =
+    ((await loadMarker(data)) ?? (await loadProgress(systemDisk, data))) !== undefined;
+  return existsSync(join(data, 'logs')) && !isResumed ? 'none' : 'unless-remote';
 }
 
 /** A number is always an offset, never a Unix time or an age in seconds. */
@@ -235,18 +206,4 @@ export function parseRestorePoint(input: string): RestorePoint {
     'CONFIG_INVALID',
     `invalid --until '${text}': use an offset, an age (10m) or an ISO 8601 time (2026-01-31T12:00Z)`,
   );
-}
-
-function archiveLines(url: string, restored: RestoreResult): string[] {
-  if (!('localOffset' in restored)) return [];
-  const { firstOffset, localOffset, lastTimeMs } = restored;
-  const lines = [
-    `the log begins at offset ${firstOffset}, and was last written at ${new Date(lastTimeMs).toISOString()}`,
-  ];
-  if (firstOffset < localOffset) {
-    lines.push(
-      `offsets before ${localOffset} are read from ${url}; start the node with --archive to give it its own copy`,
-    );
-  }
-  return lines;
 }

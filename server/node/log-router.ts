@@ -8,17 +8,21 @@ import type { LogLogService, NodeStatus } from '../../proto/service.js';
 import { closedStream, closedTail } from '../replica/node-service.js';
 import { isLive } from '../log/catalogue.js';
 import type { LogHost } from './logs/log-host.js';
+import type { RunningReplica } from './logs/running-replica.js';
 import { Relays } from './relays.js';
 
 export interface LogRouter extends NodeApi, LogNames {
   readonly relays: RelayHost & LocalRelays;
 }
 
+/** The unary calls that a replica answers from its own copy of the log. */
+const contentCalls: ReadonlySet<keyof UnaryApi> = new Set(['read', 'end', 'readBase']);
+
 export function createRouter(host: LogHost): LogRouter {
   const nameOf = (id: string | undefined): string | undefined =>
     isNamed(host, id) ? host.findRecord(id)?.name : undefined;
   const unary = forwardUnary((name, request, signal, waitForCapacity) => {
-    const service = route(host, request.clusterId);
+    const service = route(host, request.clusterId, contentCalls.has(name));
     if (service instanceof LogLogError) return Promise.reject(service);
     // The calls that a single log lacks are replaced below.
     return (service as NodeApi as UnaryApi)[name](request, signal, waitForCapacity);
@@ -111,11 +115,21 @@ function checkCluster(host: LogHost, clusterId: string, signal: AbortSignal): Pr
   return host.defaultLog.service.end({ linearizable: false, clusterId }, signal);
 }
 
-function route(host: LogHost, id: string | undefined): LogLogService | LogLogError {
+/** A node creates an empty replica in place of a lost one. Until a leader fills it, the log is unavailable there, not empty. */
+function isPlaceholder({ replica: { control } }: RunningReplica): boolean {
+  return control.store.endOffset === 0 && !control.driver.admitted;
+}
+
+function route(
+  host: LogHost,
+  id: string | undefined,
+  needsContent = false,
+): LogLogService | LogLogError {
   const { service, identity } = host.defaultLog;
   if (!isNamed(host, id)) return service;
   const running = host.findReplica(id);
-  if (running !== undefined) return running.replica.service;
+  if (running !== undefined && !(needsContent && isPlaceholder(running)))
+    return running.replica.service;
   const record = host.findRecord(id);
   if (record === undefined) return service;
   if (!isLive(record))

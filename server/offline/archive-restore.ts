@@ -85,7 +85,7 @@ export async function restoreArchive(
       environment,
       directory,
       { ...manifest, clusterName, nodeId: id },
-      archive,
+      { archive, completesUpgrade: options.completesUpgrade },
     );
     return restored;
   });

@@ -14,11 +14,19 @@ export interface BackupOrigin {
   readonly lastTimeMs: number | undefined;
 }
 
+/** The state at the end of the last finished run, unless the checkpoints are lost. */
+export async function checkpointedState(
+  disk: Disk,
+  directory: string,
+): Promise<LogState | undefined> {
+  const checkpoint = await loadCheckpoint(disk, directory);
+  return checkpoint && LogState.fromJson(checkpoint.value);
+}
+
 export async function backupOrigin(disk: Disk, backup: string): Promise<BackupOrigin> {
   const directory = await currentBackup(disk, backup);
   const manifest = await loadManifest(disk, directory);
-  const checkpoint = await loadCheckpoint(disk, directory);
-  const state = checkpoint && LogState.fromJson(checkpoint.value);
+  const state = await checkpointedState(disk, directory);
   const [only, other] = state?.memberships.at(-1)?.members ?? [];
   const nodeId = other === undefined ? only?.id : undefined;
   return { clusterName: manifest?.clusterName, nodeId, lastTimeMs: state?.lastTimeMs };

@@ -34,12 +34,11 @@ export function keptIn(directory: string, firstOffset: number): string {
   return join(directory, `before-${String(firstOffset).padStart(16, '0')}`);
 }
 
-/**
- * The subdirectory for the backup of a history that a restore or a recovery has ended. It names the day of the backup's
- * last batch, and ends with the incarnation that began the new lineage.
- */
-export function historyName(lastTimeMs: number, incarnation: number): string {
-  return `previous-${new Date(lastTimeMs).toISOString().slice(0, 10)}-${incarnation}`;
+const historyPattern = /^previous-[\d-]+$/;
+
+/** The names of the subdirectories that hold the backups of other histories. */
+export async function earlierHistories(disk: Disk, directory: string): Promise<string[]> {
+  return (await disk.list(directory)).filter((name) => historyPattern.test(name));
 }
 
 /** What becomes of the old backup. */
@@ -95,7 +94,7 @@ async function retire(disk: Disk, directory: string, replacement: string): Promi
   const isKept = (await disk.list(replacement)).includes(keepName);
   if (isKept && (await hasSegments(disk, directory))) {
     const history = (await readWhole(disk, join(replacement, keepName))).toString();
-    const isOtherHistory = /^previous-[\d-]+$/.test(history);
+    const isOtherHistory = historyPattern.test(history);
     const kept = isOtherHistory
       ? join(directory, history)
       : keptIn(directory, (await loadBase(disk, replacement))?.endOffset ?? 0);

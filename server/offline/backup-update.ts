@@ -1,9 +1,11 @@
 /**
- * Brings a backup up to date with a running log. Normally that appends what is new. A log that reclaims space leaves
+ * Brings a backup up to date with a log. Normally that appends what is new. A log that reclaims space leaves
  * the backup behind, or fills it with superseded entries; a new copy of the log then replaces it. So it does after a
  * restore or a recovery, and the old backup is then kept.
  */
 import { join } from 'node:path';
+import type { Chain } from '../../proto/batch.js';
+import { decodeBatch, nextChain } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ReclaimedRange } from '../../proto/space.js';
 import { coversGap } from '../../proto/space.js';
@@ -17,19 +19,32 @@ import { coverageOf } from '../log/machine-coverage.js';
 import { isTooLate } from '../log/trim.js';
 import type { CopiedLog } from './backup.js';
 import { LogCopy, overtaken } from './backup.js';
-import { continues, isMismatch, newLineageIn, OtherHistoryError } from './backup-history.js';
-import { lockBackup, prepareBackup } from './backup-lock.js';
-import { beginRun, finishRun } from './backup-progress.js';
-import { commitReplacement, historyName, keptIn, stagingIn } from './backup-replacement.js';
+import { checkBackup, withDamageAdvice } from './backup-check.js';
+import {
+  continues,
+  hasLineageFrom,
+  historyName,
+  isMismatch,
+  OtherHistoryError,
+} from './backup-history.js';
+import { prepareBackup } from './backup-lock.js';
+import { checkpointedState } from './backup-origin.js';
+import { beginRun } from './backup-progress.js';
+import { commitReplacement, earlierHistories, keptIn, stagingIn } from './backup-replacement.js';
+import type { Claim } from './backup-sites.js';
 import type { OfflineEnvironment } from './offline-log.js';
 
 /** A node delays reclaiming for a reader, so an attempt is rarely overtaken after its first page. */
 const attemptsMax = 20;
 
-/** A running log at one moment. */
+/** A log at one moment. */
 export interface BackupSource extends CopiedLog {
   /** Determined after the base, so that the log up to here has the snapshots that allowed the trim. */
   readonly end: number;
+  /** The chain value at `end`, if it is known. It reveals another history of the same length. */
+  readonly endChain?: Chain | undefined;
+  /** Whether the source may be a volume snapshot, and so older than the backup. */
+  readonly mayBeSnapshot?: boolean;
   readonly reclaimed: ReclaimedRange | undefined;
   /** Appends the log up to `end`. Throws OFFSET_TRIMMED. */
   copyTo(copy: LogCopy): Promise<void>;
@@ -49,42 +64,37 @@ export interface BackupUpdate {
 /** Backs up the named logs in the catalogue of `state` below `directory`. */
 export type CopyNamedLogs = (directory: string, state: LogState) => Promise<void>;
 
+export interface UpdateRequest {
+  /** The log as the caller has found it. After a trim, `describe` finds it again. */
+  readonly first: BackupSource;
+  readonly describe: () => Promise<BackupSource>;
+  readonly claim: Claim;
+  /** If set, a new history replaces the old one only when its named logs are copied too. */
+  readonly copyNamedLogs?: CopyNamedLogs;
+}
+
 /**
- * With `copyNamedLogs`, a new history replaces the old one only when its named logs are copied too. The caller
- * then holds the lock of `lockBackup` for its whole run, updates the named logs, and calls `finishRun`.
- *
- * Throws as `LogCopy.openBackup`, and DATA_CORRUPT if the log has another history than the backup, but no new lineage.
+ * The caller holds the lock of `withBackupLock`, and calls `finishRun`. Throws OFFSET_TRIMMED if the log no longer has what
+ * follows the backup, and DATA_CORRUPT if the backup is damaged or has a history that the log may not displace.
  */
 export async function updateBackup(
   environment: OfflineEnvironment,
   directory: string,
-  describe: () => Promise<BackupSource>,
-  copyNamedLogs?: CopyNamedLogs,
+  request: UpdateRequest,
 ): Promise<BackupUpdate> {
-  const first = await describe();
-  const lock =
-    copyNamedLogs === undefined
-      ? await lockBackup(environment.disk, directory, first.clusterId)
-      : undefined;
-  try {
-    await prepareBackup(environment.disk, directory, first);
-    await beginRun(environment.disk, directory);
-    const backup = new Backup(environment, directory, copyNamedLogs);
-    for (let attempt = 1, source = first; ; attempt += 1, source = await describe()) {
-      if (source.clusterId !== first.clusterId)
-        throw new LogLogError('WRONG_CLUSTER', 'the log was deleted during the backup');
-      const update = await backup.update(source);
-      if (update !== undefined) {
-        if (copyNamedLogs === undefined) await finishRun(environment.disk, directory);
-        return update;
-      }
-      if (attempt === attemptsMax) {
-        const reason = `the log was trimmed faster than it was copied, ${attemptsMax} times`;
-        throw new LogLogError('OFFSET_TRIMMED', `${reason}; run the command again`);
-      }
+  const { first, describe } = request;
+  await prepareBackup(environment.disk, directory, first);
+  await beginRun(environment.disk, directory);
+  const backup = new Backup(environment, directory, request);
+  for (let attempt = 1, source = first; ; attempt += 1, source = await describe()) {
+    if (source.clusterId !== first.clusterId)
+      throw new LogLogError('WRONG_CLUSTER', 'the log was deleted during the backup');
+    const update = await backup.update(source);
+    if (update !== undefined) return update;
+    if (attempt === attemptsMax) {
+      const reason = `the log was trimmed faster than it was copied, ${attemptsMax} times`;
+      throw new LogLogError('OFFSET_TRIMMED', `${reason}; run the command again`);
     }
-  } finally {
-    await lock?.release();
   }
 }
 
@@ -101,10 +111,16 @@ class Backup {
   readonly #environment: OfflineEnvironment;
   readonly #directory: string;
   readonly #copyNamedLogs: CopyNamedLogs | undefined;
+  readonly #claim: Claim;
   /** Where the backup ended before this run. */
   #from: number | undefined;
 
-  constructor(environment: OfflineEnvironment, directory: string, copyNamedLogs?: CopyNamedLogs) {
+  constructor(
+    environment: OfflineEnvironment,
+    directory: string,
+    { claim, copyNamedLogs }: UpdateRequest,
+  ) {
+    this.#claim = claim;
     this.#copyNamedLogs = copyNamedLogs;
     this.#environment = environment;
     this.#directory = directory;
@@ -112,7 +128,10 @@ class Backup {
 
   /** Returns undefined if a trim has overtaken the attempt. */
   async update(source: BackupSource): Promise<BackupUpdate | undefined> {
-    const copy = await LogCopy.openAsIs(this.#environment, this.#directory, source);
+    const advise = (error: unknown): never => {
+      throw withDamageAdvice(error, this.#directory);
+    };
+    const copy = await LogCopy.openAsIs(this.#environment, this.#directory, source).catch(advise);
     let outcome: BackupUpdate | Obstacle | undefined;
     try {
       outcome = await this.#extend(copy, source);
@@ -122,21 +141,31 @@ class Backup {
     } finally {
       await copy.close();
     }
-    if (outcome === undefined || !('obstacle' in outcome)) return outcome;
-    return this.#replace(source, isEmpty(copy) ? undefined : copy.state, outcome);
+    if (outcome === undefined) return undefined;
+    if ('obstacle' in outcome)
+      return this.#replace(source, isEmpty(copy) ? undefined : copy.state, outcome);
+    await checkBackup(copy.store.files).catch(advise);
+    return outcome;
   }
 
   async #extend(copy: LogCopy, source: BackupSource): Promise<BackupUpdate | Obstacle | undefined> {
     const { firstOffset, reclaimed } = source;
     const from = (this.#from ??= copy.endOffset);
-    if (copy.endOffset > source.end) return { obstacle: 'history' };
+    const extended = (): BackupUpdate => {
+      const { endOffset: end, state } = copy;
+      return { from, end, state, coverage: coverageOf(state, copy.firstOffset) };
+    };
+    if (copy.endOffset > source.end)
+      return (await hasSnapshot(copy, source)) ? extended() : { obstacle: 'history' };
+    const { endChain = copy.state.endChain } = source;
+    if (copy.endOffset === source.end && copy.state.endChain !== endChain)
+      return { obstacle: 'history' };
+    copy.acceptsNewLineage = this.#claim.mayExtend || from === 0;
     // A first copy in place can be resumed. That of a reclaimed log would lack its snapshots until it is complete.
     if (copy.endOffset === 0 && reclaimed === undefined) await copy.begin();
     if (copy.endOffset >= firstOffset) {
       if (!(await unlessOvertaken(source.copyTo(copy)))) return undefined;
-      const { endOffset: end, state } = copy;
-      if (!isMostlyReclaimed(copy, source))
-        return { from, end, state, coverage: coverageOf(state, copy.firstOffset) };
+      if (!isMostlyReclaimed(copy, source)) return extended();
     } else if (!isEmpty(copy)) {
       if (!continues(copy.state, decodeBase(source.base, 'the base of the log')))
         return { obstacle: 'history' };
@@ -170,7 +199,14 @@ class Backup {
         previous !== undefined &&
         (reason.obstacle === 'history' || !continues(previous, state))
       ) {
-        const history = await this.#historyName(previous, state, reason);
+        const earlier = await Promise.all(
+          (await earlierHistories(disk, directory)).map(async (name) => ({
+            name,
+            state: await checkpointedState(disk, join(directory, name)),
+          })),
+        );
+        const history = historyName(previous, state, earlier, this.#claim);
+        if (history === undefined) throw new OtherHistoryError(previous, reason.cause);
         if (this.#copyNamedLogs !== undefined) {
           await disk.makeDirectory(join(staging, replicasDirectoryName));
           await this.#copyNamedLogs(staging, state);
@@ -187,15 +223,17 @@ class Backup {
       await disk.removeTree(staging);
     }
   }
+}
 
-  /** Each lineage displaces a backup only once, so two restored copies of a cluster cannot take turns in one directory. */
-  async #historyName(previous: LogState, state: LogState, { cause }: Obstacle): Promise<string> {
-    const incarnation = newLineageIn(state, previous);
-    const names = await this.#environment.disk.list(this.#directory);
-    if (incarnation === undefined || names.some((name) => name.endsWith(`-${incarnation}`)))
-      throw new OtherHistoryError(previous, cause);
-    return historyName(previous.lastTimeMs, incarnation);
-  }
+/** Whether the source is an earlier state of the lineage that the backup has. */
+async function hasSnapshot(
+  copy: LogCopy,
+  { end, endChain, mayBeSnapshot }: BackupSource,
+): Promise<boolean> {
+  if (mayBeSnapshot !== true || endChain === undefined) return false;
+  if (end < copy.firstOffset || hasLineageFrom(copy.state, end)) return false;
+  const next = decodeBatch((await copy.store.log.read(end, 1, copy.endOffset)).bytes, 0);
+  return next.ok && nextChain(endChain, next.batch.headerBytes) === next.batch.header.chain;
 }
 
 async function unlessOvertaken(copying: Promise<void>): Promise<boolean> {

@@ -20,7 +20,7 @@ import { loadCheckpoint } from '../log/checkpoint.js';
 import type { LogState } from '../log/log-state.js';
 import { fileHeaderBytes, segmentsIn } from '../log/segment.js';
 import { listSegments, openWindow } from '../log/segment-files.js';
-import { lockBackup, prepareBackup } from './backup-lock.js';
+import { beginsLineage } from './backup-history.js';
 import { currentBackup } from './backup-replacement.js';
 import type { LineageEnvironment } from './lineage.js';
 import { beginRestoredLineage } from './lineage.js';
@@ -36,48 +36,35 @@ export interface CopiedLog extends BackupManifest {
   readonly base: Buffer;
 }
 
-/** A copy that grows. Its lock is held until it is closed. */
+/** A copy that grows. The caller holds the lock on its directory. */
 export class LogCopy {
+  /** If false, `append` treats the start of a new lineage as a mismatch. */
+  acceptsNewLineage = true;
   readonly #log: OfflineLog;
   readonly #source: CopiedLog;
-  readonly #release: () => Promise<void>;
 
-  private constructor(log: OfflineLog, source: CopiedLog, release: () => Promise<void>) {
+  private constructor(log: OfflineLog, source: CopiedLog) {
     this.#log = log;
     this.#source = source;
-    this.#release = release;
   }
 
-  /**
-   * Begins a backup in an empty directory, or continues one. Throws DIRECTORY_NOT_EMPTY, WRONG_CLUSTER, and
-   * OFFSET_TRIMMED if the log no longer has what follows the backup.
-   */
-  static async openBackup(
+  /** Begins a copy in an empty directory. */
+  static async openRestored(
     environment: OfflineEnvironment,
     directory: string,
     source: CopiedLog,
   ): Promise<LogCopy> {
-    const lock = await lockBackup(environment.disk, directory, source.clusterId);
-    const release = () => lock.release();
+    const copy = await LogCopy.openAsIs(environment, directory, source);
     try {
-      await prepareBackup(environment.disk, directory, source);
-      return await LogCopy.#open(environment, directory, source, release);
+      await copy.begin();
+      return copy;
     } catch (error) {
-      await release();
+      await copy.close();
       throw error;
     }
   }
 
-  /** In an empty directory, whose lock the caller holds. */
-  static openRestored(
-    environment: OfflineEnvironment,
-    directory: string,
-    source: CopiedLog,
-  ): Promise<LogCopy> {
-    return LogCopy.#open(environment, directory, source, async () => undefined);
-  }
-
-  /** Opens a backup wherever it ends. The caller holds its lock. */
+  /** Opens a backup wherever it ends. */
   static async openAsIs(
     environment: OfflineEnvironment,
     directory: string,
@@ -86,24 +73,7 @@ export class LogCopy {
     const log = await OfflineLog.open(environment, directory, source);
     try {
       await log.start();
-      return new LogCopy(log, source, async () => undefined);
-    } catch (error) {
-      await log.close();
-      throw error;
-    }
-  }
-
-  static async #open(
-    environment: OfflineEnvironment,
-    directory: string,
-    source: CopiedLog,
-    release: () => Promise<void>,
-  ): Promise<LogCopy> {
-    const log = (await LogCopy.openAsIs(environment, directory, source)).#log;
-    const copy = new LogCopy(log, source, release);
-    try {
-      await copy.begin();
-      return copy;
+      return new LogCopy(log, source);
     } catch (error) {
       await log.close();
       throw error;
@@ -140,6 +110,8 @@ export class LogCopy {
   async append(bytes: Buffer): Promise<void> {
     const { endOffset, endChain } = this.#log.store.tip;
     const batches = verified(bytes, endOffset, endChain);
+    if (!this.acceptsNewLineage && beginsLineage(this.state, batches))
+      throw new LogLogError('DATA_CORRUPT', `the log was restored after offset ${endOffset}`);
     await this.#log.append(batches);
     this.#log.store.commit(this.endOffset);
     this.#checkBase();
@@ -147,7 +119,6 @@ export class LogCopy {
 
   async close(): Promise<void> {
     await this.#log.close();
-    await this.#release();
   }
 
   /** The log itself says which base it has. */
@@ -175,7 +146,12 @@ export async function restoreBackup(
   environment: LineageEnvironment,
   backup: string,
   directory: string,
-  { id, clusterName, beforeCompletion }: RestoreTarget<{ readonly endOffset: number }>,
+  {
+    id,
+    clusterName,
+    completesUpgrade,
+    beforeCompletion,
+  }: RestoreTarget<{ readonly endOffset: number }>,
 ): Promise<number> {
   const { disk } = environment;
   checkName('id (--id)', id);
@@ -201,7 +177,7 @@ export async function restoreBackup(
     const { clusterId, segmentBytesMax } = source;
     const cluster = { clusterId, segmentBytesMax, clusterName, nodeId: id };
     await beforeCompletion?.(copy.state, { endOffset });
-    await beginRestoredLineage(environment, directory, cluster);
+    await beginRestoredLineage(environment, directory, cluster, { completesUpgrade });
     return endOffset;
   });
 }

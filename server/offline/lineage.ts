@@ -13,6 +13,7 @@ import { printable } from '../../common/printable.js';
 import type { Batch } from '../../proto/batch.js';
 import { buildBatch } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
+import { packageVersion } from '../../proto/generated.js';
 import { lineagesDiffer } from '../../proto/service.js';
 import type { Disk } from '../disk/disk.js';
 import { drawIncarnation, drawNumber } from '../identity/directory.js';
@@ -30,6 +31,7 @@ import type { LogState } from '../log/log-state.js';
 import { membershipBody } from '../log/membership-body.js';
 import { findMember, foundedBy } from '../raft/membership.js';
 import type { Membership, NodeId } from '../raft/types.js';
+import { peerVersions } from '../raft/types.js';
 import { ownProposal } from '../replica/proposal.js';
 import type { OfflineEnvironment } from './offline-log.js';
 import { OfflineLog } from './offline-log.js';
@@ -246,17 +248,30 @@ async function beginLineage(
   return recovered;
 }
 
+export interface RestoredLineage {
+  /** Holds what was not downloaded. */
+  readonly archive?: ArchiveState;
+  /**
+   * Enables the formats of this release. A cluster has those of the release that bootstrapped it, which its log does not
+   * record, so a restore would otherwise take them away.
+   */
+  readonly completesUpgrade?: boolean | undefined;
+}
+
 /**
  * Completes a restore; the caller holds the directory's lock. There is no old identity to retire, so the
- * new one is saved last and marks the directory as complete. `archive` holds what was not downloaded.
+ * new one is saved last and marks the directory as complete.
  */
 export async function beginRestoredLineage(
   { disk, clock, random }: LineageEnvironment,
   directory: string,
   cluster: ClusterOfOne,
-  archive?: ArchiveState,
+  { archive, completesUpgrade }: RestoredLineage = {},
 ): Promise<void> {
-  const identity = newIdentity(cluster, random);
+  const identity = {
+    ...newIdentity(cluster, random),
+    ...(completesUpgrade && { bootstrapRelease: packageVersion }),
+  };
   const log = await OfflineLog.open({ disk, clock }, directory, cluster);
   const term = log.store.tip.lastTerm + 1;
   const append = (kind: FoundingKind, body: Buffer): Promise<void> =>
@@ -264,7 +279,11 @@ export async function beginRestoredLineage(
   try {
     await log.start();
     const alone = onlyMember(log.store.tip, identity);
-    const version = archive === undefined ? alone.version : Math.max(alone.version, archiveVersion);
+    const version = Math.max(
+      alone.version,
+      archive ? archiveVersion : 0,
+      completesUpgrade ? peerVersions.max : 0,
+    );
     await append('membership', membershipBody({ ...alone, version }));
     if (archive !== undefined) await append('archive', archiveBody(archive));
   } finally {

@@ -45,7 +45,7 @@ export type LogOptions = Pick<
   'id' | 'clusterName' | 'clusterId' | 'lineage' | 'from' | 'until'
 >;
 
-export interface SourceRestoreOptions extends LogOptions {
+export interface SourceRestoreOptions extends LogOptions, Pick<RestoreOptions, 'completesUpgrade'> {
   readonly beforeCompletion?: (state: LogState, restored: RestoreResult) => Promise<void>;
 }
 

@@ -14,6 +14,8 @@ import { segmentsIn } from '../log/segment.js';
 export interface RestoreTarget<Result = unknown> {
   readonly id: string;
   readonly clusterName: string;
+  /** Enables the formats of this release; see `RestoredLineage`. */
+  readonly completesUpgrade?: boolean;
   /** Restores named logs. It runs under the lock, before a node can start on the directory. */
   readonly beforeCompletion?: (state: LogState, result: Result) => Promise<void>;
 }

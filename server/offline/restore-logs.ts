@@ -6,6 +6,7 @@ import { hasIdentityOf, restoringIdentity } from '../identity/migration-state.js
 import { loadIdentity } from '../identity/identity.js';
 import { loadBase } from '../log/base.js';
 import type { Catalogue, LogIdentity } from '../log/catalogue.js';
+import type { LogState } from '../log/log-state.js';
 import { coverageOf, describeMissing } from '../log/machine-coverage.js';
 import { latestState } from './archive-restore.js';
 import { chooseLineage, findLineages } from './archived-lineages.js';
@@ -38,6 +39,11 @@ export interface RestoreRequest extends Omit<LogOptions, 'clusterId'> {
   readonly data: string;
   /** `until` as it was typed. */
   readonly untilText?: string;
+  /**
+   * Which named logs to restore; `all` by default. With `unless-remote`, they are skipped if the node was a member without
+   * any replica: it may be rewinding only the default log, while the other members still have the named ones.
+   */
+  readonly namedLogs?: 'all' | 'none' | 'unless-remote';
 }
 
 export interface RestoreObserver {
@@ -46,31 +52,16 @@ export interface RestoreObserver {
   readonly onRestored?: (log: StoredLog, restored: RestoreResult) => Promise<void>;
   readonly onFailure?: (failure: LogFailure) => void;
   readonly onWarning?: (message: string) => void;
+  /** Called when every log is written, while the request can still be repeated. */
+  readonly onWritten?: (restored: RestoreResult) => Promise<void>;
 }
 
 export interface RestoreOutcome {
   /** The result for the default log. */
   readonly restored: RestoreResult;
-  /** The named logs that were not restored. */
+  /** The named logs that were not restored: those that failed, or all if `isDefaultOnly`. */
   readonly omitted: readonly string[];
-}
-
-export async function restoreDefaultLog(
-  environment: RestoreEnvironment,
-  request: RestoreRequest,
-  observer: RestoreObserver = {},
-): Promise<RestoreOutcome> {
-  const { source, data } = request;
-  await checkReplicaOwners(environment.disk, data, request);
-  let omitted: readonly string[] = [];
-  const restored = await restoreLog(environment, source, data, observer, {
-    ...request,
-    async beforeCompletion({ catalogue }) {
-      omitted = logsInCatalogue(catalogue).map(({ name }) => name);
-      await removeProgress(environment.disk, data);
-    },
-  });
-  return { restored, omitted };
+  readonly isDefaultOnly?: boolean;
 }
 
 /** Adds an unregistered replica to the directory of a stopped node. */
@@ -104,7 +95,7 @@ export async function restoreAll(
   const { source, data } = given;
   await checkReplicaOwners(disk, data, given);
   const command = commandOf(given);
-  const earlier = await loadProgress(disk, data);
+  const earlier = given.namedLogs === 'none' ? undefined : await loadProgress(disk, data);
   if (earlier !== undefined && earlier.command !== command) {
     const reason = `${data} has an unfinished 'loglog restore ${earlier.command}'; repeat that command, or use an empty directory`;
     throw new LogLogError('DIRECTORY_NOT_EMPTY', reason);
@@ -121,19 +112,39 @@ export async function restoreAll(
     });
   } else {
     let omitted: readonly string[] = [];
+    let isDefaultOnly = false;
     const restored = await restoreLog(environment, source, data, observer, {
       ...request,
-      async beforeCompletion({ catalogue, lastTerm }, restored) {
+      completesUpgrade: true,
+      async beforeCompletion(state, restored) {
+        const { catalogue, lastTerm } = state;
+        isDefaultOnly = skipsNamedLogs(request, state);
+        if (isDefaultOnly) {
+          omitted = logsInCatalogue(catalogue).map(({ name }) => name);
+          return removeProgress(disk, data);
+        }
         const earlierKeys = earlier?.earlierKeys ?? (await unregisteredKeys(disk, data));
         const progress = { command, untilMs, earlierKeys, restored, lastTerm, catalogue };
         await saveProgress(disk, data, progress);
         omitted = await restoreRest(progress);
       },
     });
-    outcome = { restored, omitted };
+    outcome = { restored, omitted, isDefaultOnly };
   }
-  if (outcome.omitted.length === 0) await removeProgress(disk, data);
+  if (outcome.omitted.length > 0) return outcome;
+  await observer.onWritten?.(outcome.restored);
+  await removeProgress(disk, data);
   return outcome;
+}
+
+function skipsNamedLogs(
+  { id, namedLogs }: RestoreRequest,
+  { catalogue, memberships }: LogState,
+): boolean {
+  if (namedLogs !== 'unless-remote') return namedLogs === 'none';
+  const logs = logsInCatalogue(catalogue);
+  const wasMember = memberships.at(-1)?.members.some((member) => member.id === id) === true;
+  return wasMember && logs.length > 0 && !logs.some(({ holders }) => holders.includes(id));
 }
 
 function commandOf({ source, lineage, until, untilText }: RestoreRequest): string {
@@ -146,7 +157,7 @@ function commandOf({ source, lineage, until, untilText }: RestoreRequest): strin
   ].join(' ');
 }
 
-async function isDefaultLogComplete(disk: Disk, data: string): Promise<boolean> {
+export async function isDefaultLogComplete(disk: Disk, data: string): Promise<boolean> {
   if (!(await disk.list(data)).includes('identity')) return false;
   if (await hasIdentityOf(disk, data, restoringIdentity)) return false;
   return (await loadIdentity(disk, data)) !== undefined;

@@ -100,7 +100,9 @@ export async function writeSeededLog(
   } finally {
     await log.close();
   }
-  await beginRestoredLineage(environment, directory, cluster);
+  await beginRestoredLineage(environment, directory, cluster, {
+    completesUpgrade: version === peerVersions.max,
+  });
 }
 
 function emptyStateAt(clusterId: string, endOffset: number): LogState {

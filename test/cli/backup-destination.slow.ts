@@ -16,6 +16,7 @@ const root = await temporaryDirectory(t, () => Promise.all(running.map((each) =>
 const list = (path: string) => readdir(join(root, path));
 const modeOf = async (path: string) => (await stat(join(root, path))).mode & 0o777;
 process.umask(0o022);
+await chmod(root, 0o755);
 
 /** The application has a named log with the name of its directory. */
 async function start(name: string): Promise<LogLog> {
@@ -75,13 +76,13 @@ t.test('the copies of a private directory are private', async (t) => {
   t.equal(await modeOf('staging'), 0o700);
 });
 
-t.test('the original adds no named log to the backup of a restored copy', async (t) => {
+t.test('a restored copy adds no named log to the backup of the original', async (t) => {
   await start('staging');
-  await loglog('backup nightly --data staging');
-  t.equal(await modeOf('nightly'), 0o755, 'an existing directory keeps its mode');
+  await t.rejects(loglog('backup nightly --data staging'), /is another copy of that cluster/);
   await shop.client.logs.create('later');
-  await t.rejects(loglog('backup nightly --data shop'), /does not continue the backup/);
-  t.same(await list('nightly/logs'), ['shop', 'staging']);
+  t.match(await loglog('backup nightly --data shop'), 'nightly is readable by all users');
+  t.equal(await modeOf('nightly'), 0o755, 'an existing directory keeps its mode');
+  t.same(await list('nightly/logs'), ['later', 'shop']);
 });
 
 t.test('a backup inside the data directory gets a warning', async (t) => {

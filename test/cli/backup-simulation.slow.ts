@@ -1,9 +1,7 @@
 /** Backups of a cluster that reclaims space. */
 import assert from 'node:assert/strict';
 import t from 'tap';
-import { backUp } from '../../cli/commands/backup.js';
 import { restoreBackup } from '../../server/offline/backup.js';
-import { lockBackup } from '../../server/offline/backup-lock.js';
 import { hasUnfinishedRun } from '../../server/offline/backup-progress.js';
 import { recoverNode } from '../../server/offline/lineage.js';
 import { storedReplicas } from '../../server/offline/named-logs.js';
@@ -14,6 +12,7 @@ import type { ClusterOptions } from '../../testing/simulated-cluster.js';
 import { clusterName, directory, SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { Site } from '../archive/reclaiming-site.js';
 import { collect, textsOf } from '../client/helpers.js';
+import { backUp } from '../harness/back-up.js';
 import { sized } from '../harness/sizes.js';
 
 const backup = '/backup';
@@ -195,10 +194,13 @@ t.test('after a restore or a recovery, the backup of the earlier history is kept
   t.same(await contentsIn(disk), { old: 'one', forked: 'three' });
   t.same(await contentsIn(disk, kept), { old: 'one' });
   t.equal((await save(fork, disk)).kept, undefined);
-  await t.rejects(save(site, disk), refused, 'the original cluster');
   t.ok((await save(rival, disk)).kept);
-  await t.rejects(save(fork, disk), refused, 'two restored copies do not take turns');
   t.same(await contentsIn(disk), { old: 'one' });
+  t.ok((await save(fork, disk)).kept, 'a displaced lineage returns');
+  await t.rejects(save(rival, disk), refused, 'two restored copies do not take turns');
+  t.ok((await save(site, disk)).kept, 'the original cluster returns');
+  for (const copy of [fork, rival]) await t.rejects(save(copy, disk), refused);
+  t.same(await contentsIn(disk), { old: 'one', new: 'two' });
 
   const later = new MemoryDisk();
   await save(site, later);
@@ -225,12 +227,7 @@ t.test('after a restore or a recovery, the backup of the earlier history is kept
 
 t.test('a crash leaves a whole backup while one history displaces another', async (t) => {
   const site = await Site.start({ node: { keepHistory: true } });
-  const saveAll = async ({ admin }: Site, disk: MemoryDisk, path = backup): Promise<void> => {
-    const lock = await lockBackup(disk, path, (await admin.status()).clusterId);
-    for (const name of (await backUp(admin, path, 10_000, disk, true)).logs)
-      await backUp(admin.log(name), `${path}/logs/${name}`, 10_000, disk);
-    await lock.release();
-  };
+  const saveAll = ({ admin }: Site, disk: MemoryDisk) => backUp(admin, backup, 10_000, disk);
   const [early, original] = [new MemoryDisk(), new MemoryDisk()];
   await save(site, early);
   await site.run(site.admin.logs.create('old'));

@@ -105,7 +105,7 @@ t.test(
     await shell.output(['backup', backup, '--log', 'gone', ...timeout]);
     await Promise.all([client.log('a'), client.log('gone')].map(secured));
     await client.logs.delete('gone', patient);
-    t.match((await shell.run(['backup', backup, ...timeout])).stderr, /not backed up: a, b;/);
+    t.equal((await shell.lines('backup', backup, ...timeout)).length, 3);
     t.equal((await shell.lines('backup', backup, '--all', ...timeout)).length, 3);
     t.equal((await offline.lines('verify', backup, '--all', '--json')).length, 4);
     for (const name of ['a', 'b']) await client.log(name).append('+', patient);

@@ -1,7 +1,6 @@
 /** The steps that the procedures in docs/operations/backup-and-recovery.md have in common. */
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
-import { backUp } from '../../cli/commands/backup.js';
 import { furthestOf } from '../../cli/commands/survey.js';
 import { recoverNode } from '../../server/offline/lineage.js';
 import { recoverReplica, storedReplicas } from '../../server/offline/named-logs.js';
@@ -11,6 +10,7 @@ import { offlineEnvironment } from '../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import type { SimulatedNode } from '../../testing/simulated-cluster.js';
 import { clusterName, directory } from '../../testing/simulated-cluster.js';
+import { backUp } from '../harness/back-up.js';
 import type { LogName } from './facts.js';
 import type { App, Site } from './site.js';
 
@@ -47,11 +47,7 @@ export async function command<Result>(
 
 export async function takeBackup(site: Site): Promise<MemoryDisk> {
   const disk = new MemoryDisk();
-  const { admin } = site;
-  const { logs, coverage } = await site.run(backUp(admin, backupDirectory, 30_000, disk));
-  assert.deepEqual(coverage.missingMachines, []);
-  for (const name of logs)
-    await site.run(backUp(admin.log(name), `${backupDirectory}/logs/${name}`, 30_000, disk));
+  await site.run(backUp(site.admin, backupDirectory, 30_000, disk));
   return disk;
 }
 

@@ -2,11 +2,7 @@
 import assert from 'node:assert/strict';
 import { snapshotOf } from '../../machine/snapshots/detached-snapshot.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
-import {
-  restoreAll,
-  restoreDefaultLog,
-  restoreNamedLog,
-} from '../../server/offline/restore-logs.js';
+import { restoreAll, restoreNamedLog } from '../../server/offline/restore-logs.js';
 import { createSeededLog } from '../../server/offline/seeded-log.js';
 import { verifyDirectory } from '../../server/offline/verify-directory.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
@@ -164,7 +160,9 @@ async function restoreOnlyDefaultLog(scene: Scene): Promise<void> {
   const app = await afterBackup(scene, ['default']);
   for (const each of site.apps) await wipe(site, each, true);
   const request = { source: backupDirectory, ...targetOn(app) };
-  await command(site, app, (environment) => restoreDefaultLog(environment, request, failOnError));
+  await command(site, app, (environment) =>
+    restoreAll(environment, { ...request, namedLogs: 'none' }, failOnError),
+  );
   await regrow(site, app);
 }
 
@@ -197,7 +195,9 @@ async function restoreArchive(
   for (const each of site.apps) await wipe(site, each);
   const app = site.dice.pick(site.apps);
   const request = { source: archive, ...targetOn(app), ...(isUndo && { until: { timeMs } }) };
-  await command(site, app, (environment) => restoreDefaultLog(environment, request, failOnError));
+  await command(site, app, (environment) =>
+    restoreAll(environment, { ...request, namedLogs: 'none' }, failOnError),
+  );
   await regrow(site, app);
 }
 

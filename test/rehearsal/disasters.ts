@@ -88,10 +88,7 @@ export const disasters: Record<string, Procedure> = {
       const backup = `backup-${Number(isCareless)}`;
       if (isCareless) await stage.interrupt(1.5, `backup ${backup} --all`);
       await stage.drain();
-      assert.match(
-        await stage.run(`loglog backup ${backup} 2>&1`),
-        /named logs were not backed up/,
-      );
+      await stage.run(`loglog backup ${backup}`);
       await stage.site.stop(...everyNode);
       if (isCareless) await stage.refused(`loglog restore ${backup} ${target}`, /NOT_EMPTY/);
       await stage.run(keepOnlyLogs('n?'));

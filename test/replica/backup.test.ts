@@ -3,6 +3,7 @@ import { systemClock } from '../../common/system.js';
 import { encodeEntries, entriesOf } from '../../proto/entries.js';
 import type { CopiedLog } from '../../server/offline/backup.js';
 import { LogCopy } from '../../server/offline/backup.js';
+import { prepareBackup } from '../../server/offline/backup-lock.js';
 import { atEveryCrash } from '../disk/crash-points.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import { Batches, bytesOf, clusterId, directory } from '../log/log-fixture.js';
@@ -16,8 +17,11 @@ const source: CopiedLog = {
   base: Buffer.alloc(0),
 };
 
-const open = (disk: MemoryDisk) =>
-  LogCopy.openBackup({ disk, clock: systemClock }, directory, source);
+async function open(disk: MemoryDisk): Promise<LogCopy> {
+  await disk.makeDirectory(directory);
+  await prepareBackup(disk, directory, source);
+  return LogCopy.openAsIs({ disk, clock: systemClock }, directory, source);
+}
 
 function logOf(count: number): Batches {
   const batches = new Batches();

@@ -1,6 +1,5 @@
 /** A node keeps its log until the one that replaces it can rebuild every state machine. */
 import t from 'tap';
-import { backUp } from '../../cli/commands/backup.js';
 import { quiet } from '../../common/logger.js';
 import type { Command } from '../../index.js';
 import { Machine } from '../../index.js';
@@ -10,6 +9,7 @@ import { offlineEnvironment, startAlone } from '../../testing/disaster-recovery.
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import { clusterName, directory, SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { atEveryCrash } from '../disk/crash-points.js';
+import { backUp } from '../harness/back-up.js';
 import { add } from '../machine/machine-fixture.js';
 
 /** It keeps a large command, so that a snapshot spans segments. */
@@ -166,7 +166,10 @@ t.test('a backup and a node whose snapshot was trimmed are reported', async (t) 
   await clock.pass(1000);
   const missing = { missingMachines: ['counter'], isPartial: false };
   const backup = new MemoryDisk();
-  t.same((await clock.run(backUp(client, '/backup', 10_000, backup))).coverage, missing);
+  await t.rejects(clock.run(backUp(client, '/backup', 10_000, backup)), {
+    code: 'OFFSET_TRIMMED',
+    message: /incomplete: .* its latest snapshot was trimmed/,
+  });
   t.match(await verifyDirectory(backup, '/backup'), { ok: false, ...missing });
   await cluster.close();
   const { disk } = cluster.node('n1');

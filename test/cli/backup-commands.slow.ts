@@ -1,0 +1,190 @@
+/** Status 0 of `backup` and `restore` means a complete copy that is as private as its source, with any spelling of the flags. */
+import { execFileSync, spawn } from 'node:child_process';
+import { chmod, cp, mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import t from 'tap';
+import type { LogLog } from '../../index.js';
+import { open } from '../../index.js';
+import { collect, textsOf } from '../client/helpers.js';
+import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { loglogProgram } from '../harness/program.js';
+import { temporaryDirectory } from '../harness/temporary.js';
+import { resultOf } from './shell.js';
+
+const root = await temporaryDirectory(t);
+const at = (path: string): string => join(root, path);
+const modeOf = async (path: string) => (await stat(at(path))).mode & 0o777;
+const copy = (from: string, to: string) => cp(at(from), at(to), { recursive: true });
+const names = '--id n1 --cluster-name loglog';
+process.umask(0o022);
+await chmod(root, 0o755);
+
+async function loglog(line: string): Promise<{ readonly stdout: string; readonly stderr: string }> {
+  const child = spawn(process.execPath, [loglogProgram, ...line.split(' ')], { cwd: root });
+  const { status, stdout, stderr } = await resultOf(child);
+  if (status !== 0) throw new Error(stderr);
+  return { stdout: stdout.toString(), stderr };
+}
+
+async function inApplication<T>(
+  name: string,
+  work: (application: LogLog) => Promise<T>,
+): Promise<T> {
+  await using application = await open({ directory: at(name), handleSignals: false });
+  return await work(application);
+}
+
+const order = (name: string, item: string) =>
+  inApplication(name, ({ client }) => client.log('orders').append(item));
+const ordersIn = (name: string) =>
+  inApplication(name, async ({ client }) => textsOf(await collect(client.log('orders').read())));
+
+await inApplication('shop', async ({ client, streams }) => {
+  await streams.create('chat', { contentType: 'text/plain' });
+  await client.logs.create('orders');
+  await client.log('orders').append('tea');
+});
+await loglog('backup first --data shop');
+
+t.test(
+  'a cluster is backed up whole and privately, and a lost segment fails the next run',
+  async (t) => {
+    const cluster = await EmbeddedCluster.start(t, 1, { segmentBytesMax: 64 * 1024 });
+    const client = await cluster.client();
+    await client.logs.create('orders');
+    await client.log('orders').append('jam');
+    for (let i = 0; i < 4; i += 1) await client.append('x'.repeat(50_000));
+    const target = `--cluster ${cluster.addresses.join()} --timeout 2m`;
+    const { stdout, stderr } = await loglog(`backup remote --json ${target}`);
+    t.has(JSON.parse(stdout), { from: 0 }, 'one document');
+    t.equal(stderr, '');
+    t.equal(await modeOf('remote'), 0o700);
+    await loglog('restore remote --data from-remote');
+    t.same(await ordersIn('from-remote'), ['jam']);
+
+    const segments = (await readdir(at('remote/log'))).filter((name) => name.endsWith('.segment'));
+    await rm(at(`remote/log/${segments[1]}`));
+    await t.rejects(
+      loglog(`backup remote ${target}`),
+      /DATA_CORRUPT .* move the whole backup aside/,
+    );
+    await client.logs.create('other');
+    await t.rejects(loglog(`backup first --log other ${target}`), /WRONG_CLUSTER/);
+    t.same(await readdir(at('first/logs')), ['orders']);
+  },
+);
+
+t.test('spelling out the defaults restores every log', async (t) => {
+  const { stdout, stderr } = await loglog(`restore first --data spelled ${names} --json`);
+  t.same([Object.keys(JSON.parse(stdout) as object), stderr], [['endOffset'], '']);
+  t.same(await ordersIn('spelled'), ['tea']);
+
+  await order('spelled', 'undone');
+  await loglog(`restore first --log orders --data spelled ${names}`);
+  await loglog('logs adopt orders --replace --data spelled');
+  t.same(await ordersIn('spelled'), ['tea'], 'the logs can still be restored one by one');
+});
+
+t.test('a restore that lacks a log fails, and its advice works', async (t) => {
+  await copy('first', 'partial');
+  await rm(at('partial/logs'), { recursive: true });
+  const line = `restore partial --data lacking ${names}`;
+  await t.rejects(loglog(line), /could not restore log orders; .* repeat it with --all/);
+  await t.rejects(ordersIn('lacking'), /restore .* is unfinished/);
+  await t.rejects(loglog(`${line} --all`), /could not restore log orders/);
+  await t.rejects(ordersIn('lacking'), { code: 'UNAVAILABLE' });
+  await t.rejects(loglog(line), /a node has run/);
+});
+
+t.test('no restore or recovery undoes an upgrade', async (t) => {
+  await loglog(`restore first --all --data all ${names}`);
+  await mkdir(at('only-default/logs'), { recursive: true });
+  t.match(
+    (await loglog(`restore first --data only-default ${names}`)).stderr,
+    'not restored: orders',
+  );
+  await copy('shop', 'recovered');
+  await loglog('recover --data recovered --id n1 --accept-loss-of loglog');
+  for (const name of ['all', 'only-default', 'recovered'])
+    await t.resolves(
+      inApplication(name, ({ keys }) => keys.set('a', 1)),
+      name,
+    );
+});
+
+t.test('volume snapshots and the application share one backup', async (t) => {
+  for (const night of ['monday', 'tuesday']) {
+    await copy('shop', night);
+    await loglog(`backup nightly --data ${night}`);
+    await order('shop', night);
+  }
+  await inApplication('shop', () => loglog('backup nightly --data shop'));
+  t.match((await loglog('backup nightly --data monday')).stdout, '; 0 B copied');
+  t.equal((await loglog('restore nightly --data staging')).stderr, '');
+  t.same(await ordersIn('staging'), ['tea', 'monday', 'tuesday']);
+});
+
+t.test('a staging copy is refused, and a restore in place continues the backup', async (t) => {
+  await order('staging', 'test');
+  for (const flags of ['', ' --log orders'])
+    await t.rejects(
+      loglog(`backup nightly --data staging${flags}`),
+      /WRONG_CLUSTER .* another copy/,
+    );
+  t.equal((await loglog('backup nightly --data shop')).stderr, '');
+  await rename(at('shop'), at('shop.old'));
+  await loglog('restore nightly --data shop');
+  t.equal((await loglog('backup nightly --data shop')).stderr, '');
+  await t.rejects(loglog('backup nightly --data shop.old'), /WRONG_CLUSTER/);
+});
+
+t.test('the original takes back a backup that does not record its location', async (t) => {
+  await rm(at('nightly/sites'));
+  t.match((await loglog('backup nightly --data staging')).stderr, 'moved to nightly/previous-');
+  t.match((await loglog('restore nightly --data warned')).stderr, /restoring that of .*staging on/);
+  await loglog('backup nightly --data shop');
+  await t.rejects(loglog('backup nightly --data staging'), /does not continue the backup/);
+});
+
+t.test('a new copy is no more readable than its source', async (t) => {
+  await copy('shop', 'files');
+  execFileSync('find', [at('files'), '-type', 'f', '-exec', 'chmod', '600', '{}', '+']);
+  await loglog('backup of-files --data files');
+  await mkdir(at('home'), { mode: 0o700 });
+  await copy('shop', 'home/data');
+  await loglog('backup of-home --data home/data --log orders');
+  await mkdir(at('existing'));
+  await loglog(`restore of-files --all --data existing ${names}`);
+  for (const path of ['of-files', 'of-home', 'existing/log', 'existing/logs'])
+    t.equal(await modeOf(path), 0o700, path);
+});
+
+t.test(
+  "root restores for the application's user",
+  { skip: process.geteuid?.() !== 0 },
+  async (t) => {
+    await mkdir(at('service'));
+    await copy('first', 'theirs');
+    await rm(at('theirs/sites'));
+    execFileSync('chown', ['-R', '1234:1234', at('service'), at('theirs')]);
+    await loglog('restore first --data service');
+    await loglog(`restore theirs --all --data created ${names}`);
+    await loglog('recover --all --data service --id n1 --accept-loss-of loglog');
+    t.equal(
+      execFileSync('find', [at('service'), at('created'), '!', '-uid', '1234']).toString(),
+      '',
+    );
+  },
+);
+
+t.test('a wrong path is not reported as damage, and creates nothing', async (t) => {
+  await writeFile(at('backup.tar'), '');
+  for (const [line, reason] of [
+    ['backup.tar --data wrong', 'backup.tar is a file'],
+    ['shop --data wrong', 'shop is the data directory of a node'],
+    ['first/log --data wrong', `first/log has no backup; there is one in ${at('first')}`],
+    ['first --data backup.tar/data', `${at('backup.tar')} is a file`],
+  ])
+    await t.rejects(loglog(`restore ${line}`), { message: `CONFIG_INVALID ${reason}` });
+  await t.rejects(stat(at('wrong')), { code: 'ENOENT' });
+});
