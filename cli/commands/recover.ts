@@ -64,7 +64,11 @@ export function recoverCommand(): Command {
     )
     .action(async (options: RecoverCommandOptions) => {
       const owner = await ownerOf(join(options.data, 'identity'));
-      await recover(options).finally(() => handOver(options.data, owner));
+      try {
+        await recover(options);
+      } finally {
+        await handOver(options.data, owner);
+      }
     });
 }
 

@@ -1,5 +1,6 @@
 /** Files that root creates in the directory of a service must belong to that service, which could not use them otherwise. */
-import { lchown, lstat, readdir, realpath, stat } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { constants, open, readdir, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { FileOwner } from '../../server/index.js';
 import { describeError, warn } from './output.js';
@@ -15,21 +16,29 @@ export function ownerOf(path: string): Promise<FileOwner | undefined> {
 /** As root, gives root's files in a data directory or a backup to `owner`. */
 export async function handOver(directory: string, owner: FileOwner | undefined): Promise<void> {
   if (owner === undefined || owner.uid === 0 || process.geteuid?.() !== 0) return;
-  const giveAway = async (path: string): Promise<void> => {
-    const stats = await lstat(path);
-    if (stats.isDirectory()) {
-      for (const name of await readdir(path))
-        if (name !== 'lost+found') await giveAway(join(path, name));
-    }
-    // A link may lead to a file outside the directory.
-    const isInside = stats.isDirectory() || (stats.isFile() && stats.nlink === 1);
-    if (stats.uid === 0 && isInside) await lchown(path, owner.uid, owner.gid);
-  };
   try {
-    await giveAway(await realpath(directory));
+    await giveAway(await realpath(directory), owner);
   } catch (error) {
     warn(
       `cannot give the files in ${directory} to user ${owner.uid}: ${describeError(error).message}`,
     );
+  }
+}
+
+/** The new owner may be able to replace paths meanwhile, so this follows no link, and works through open descriptors. */
+async function giveAway(path: string, owner: FileOwner): Promise<void> {
+  const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  try {
+    const stats = await file.stat();
+    const held = [`/proc/self/fd/${file.fd}`].find(existsSync) ?? path;
+    for (const entry of stats.isDirectory() ? await readdir(held, { withFileTypes: true }) : []) {
+      if (entry.name !== 'lost+found' && (entry.isFile() || entry.isDirectory()))
+        await giveAway(join(held, entry.name), owner);
+    }
+    // A file with a second hard link may also be outside the directory.
+    if (stats.uid === 0 && (stats.isDirectory() || stats.nlink === 1))
+      await file.chown(owner.uid, owner.gid);
+  } finally {
+    await file.close();
   }
 }

@@ -199,12 +199,11 @@ async function copyLocal(
     const nextBase = bases.find((each) => each > offset) ?? Infinity;
     const count = Math.min(batchBytesMax, nextBase - offset, state.endOffset - offset);
     const file = await openSegmentFile(disk, segments, baseOffset);
-    const bytes = await readSegment(
-      file,
-      baseOffset,
-      positionOf(baseOffset, offset),
-      count,
-    ).finally(() => file.close());
-    await copy.append(wholeBatches(bytes, baseOffset, offset, count).bytes);
+    try {
+      const bytes = await readSegment(file, baseOffset, positionOf(baseOffset, offset), count);
+      await copy.append(wholeBatches(bytes, baseOffset, offset, count).bytes);
+    } finally {
+      await file.close();
+    }
   }
 }
