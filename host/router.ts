@@ -10,7 +10,7 @@
 import { Scope } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
-import { keepingAlive } from '../common/keep-alive.js';
+import { inBackground, keepingAlive } from '../common/keep-alive.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import type { LocalCall, LocalRelay } from '../proto/local-relay.js';
 import type { ListLogsReply } from '../proto/logs.js';
@@ -251,8 +251,8 @@ export class Router {
   #list(): Promise<ListLogsReply> {
     const { clock, closing: signal } = this.caller;
     this.#listedMs = clock.monotonicMs();
-    return (this.#listing ??= this.#client.logs
-      .list({ linearizable: false, timeoutMs: lookupTimeoutMs, signal })
+    const options = { linearizable: false, timeoutMs: lookupTimeoutMs, signal };
+    return (this.#listing ??= inBackground(() => this.#client.logs.list(options))
       .then((placement) => (this.#placement = placement))
       .finally(() => (this.#listing = undefined)));
   }

@@ -37,6 +37,7 @@ export function isPermanent({ code }: LogLogError): boolean {
 const finalError: NonNullable<RoutedCall<unknown>['finalError']> = (failure, attempts) =>
   isPermanent(failure) ? attempts.final(failure) : undefined;
 
+/** Its requests are background work for the router, because keys, locks and jobs count their own calls (keep-alive.ts). */
 export class Endpoint {
   readonly caller: Caller;
   readonly #client: Client;
@@ -76,8 +77,7 @@ export class Endpoint {
         throw new LogLogError('RESOURCE_EXHAUSTED', reply.noSpace);
       return reply;
     };
-    const isBackground = timeoutMs === Infinity;
-    return this.#router.run({ timeoutMs, isWrite: true, isBackground, attempt, finalError });
+    return this.#router.run({ timeoutMs, isWrite: true, isBackground: true, attempt, finalError });
   }
 
   /** Linearizable. Answers at least the first call, and the others as far as the size of a reply allows. */
@@ -127,7 +127,13 @@ export class Endpoint {
   }
 
   #retried<Reply>(attempt: RoutedCall<Reply>['attempt']): Promise<Reply> {
-    return this.#router.run({ timeoutMs: holdMs, isWrite: false, attempt, finalError });
+    return this.#router.run({
+      timeoutMs: holdMs,
+      isWrite: false,
+      isBackground: true,
+      attempt,
+      finalError,
+    });
   }
 
   #once<Reply>(attempt: (node: Target) => Promise<Reply>): Promise<Reply> {
