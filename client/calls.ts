@@ -161,6 +161,8 @@ export interface ReadableEnd extends InLineage, Pick<EndReply, 'reclaimed'> {
   readonly end: number;
   /** Whether a leader confirmed the end. Otherwise unreachable nodes may have more of the log. */
   readonly isConfirmed: boolean;
+  /** Whether each reachable node has only the empty replica that stands in for a lost one. */
+  readonly isLost?: boolean;
 }
 
 /** Electing a leader takes 1 to 3 s with default settings. */
@@ -208,7 +210,10 @@ export class LogBounds {
       const ends = nodes.flatMap((node) =>
         node.reachable ? [Math.min(node.commitOffset, node.durableOffset)] : [],
       );
-      if (ends.length > 0) return { end: Math.max(...ends), isConfirmed: false };
+      const isLost = nodes.every(
+        (node) => !node.reachable || (!node.admitted && node.endOffset === 0),
+      );
+      if (ends.length > 0) return { end: Math.max(...ends), isConfirmed: false, isLost };
     }
   }
 

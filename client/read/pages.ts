@@ -18,7 +18,7 @@ import type {
   TailRequest,
   TailStream,
 } from '../../proto/service.js';
-import type { LogBounds, Route } from '../calls.js';
+import type { LogBounds, ReadableEnd, Route } from '../calls.js';
 import { ask, Turns } from '../calls.js';
 import type { ClusterView } from '../cluster-view.js';
 import { HistoryGuard } from './history-guard.js';
@@ -162,7 +162,16 @@ export function readPage(
   });
 }
 
-export function beyondEnd(offset: number, end: number): LogLogError {
+/** Throws unless a read that found nothing more after `offset` may end normally. */
+export function checkReadable(offset: number, { end, isConfirmed, isLost }: ReadableEnd): void {
+  if (isLost === true) {
+    const message = "no reachable node has a replica of the log; see 'loglog status'";
+    throw new LogLogError('UNAVAILABLE', message);
+  }
+  if (offset > end) throw (isConfirmed ? beyondEnd : beyondReach)(offset, end);
+}
+
+function beyondEnd(offset: number, end: number): LogLogError {
   const message =
     `offset ${offset} is beyond the end of the log at ${end}; if it was saved earlier, ` +
     'the cluster has been restored or recovered since';
@@ -170,7 +179,7 @@ export function beyondEnd(offset: number, end: number): LogLogError {
 }
 
 /** The reachable nodes may all have lost their disks, and the entry may be on the others. */
-export function beyondReach(offset: number, end: number): LogLogError {
+function beyondReach(offset: number, end: number): LogLogError {
   const message = `reachable nodes have the log up to ${end}, not offset ${offset}, and no leader confirms where it ends`;
   return new LogLogError('UNAVAILABLE', message);
 }

@@ -12,7 +12,7 @@ import type { LogBounds, ReadableEnd } from '../calls.js';
 import { routeTo } from '../calls.js';
 import type { ClusterView } from '../cluster-view.js';
 import { liveReadersOf } from './live-readers.js';
-import { BatchFeed, beyondEnd, beyondReach } from './pages.js';
+import { BatchFeed, checkReadable } from './pages.js';
 import type { Scope } from '../../common/call-scope.js';
 import { portReplies } from '../../proto/buffer-owners.js';
 
@@ -237,9 +237,7 @@ async function* pagesOf(
       if (next < wanted.to) await end;
       if (next === page.commitOffset && next <= wanted.to) options.onCaughtUp?.(next);
     }
-    if (wanted.from > known.end) {
-      throw (known.isConfirmed ? beyondEnd : beyondReach)(wanted.from, known.end);
-    }
+    checkReadable(wanted.from, known);
     if (!known.isConfirmed && known.end < to && wanted.count > 0)
       options[onUnconfirmedEnd]?.(known.end);
   } finally {
