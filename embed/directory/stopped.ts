@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { deferred } from '../../common/call-scope.js';
+import { canPreserveOwner } from '../../common/file-owner.js';
 import { quiet } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
@@ -32,7 +33,7 @@ export async function checkOpenable(directory: string): Promise<void> {
     throw new LogLogError('UNAVAILABLE', message);
   }
   const { uid } = await stat(join(directory, 'identity'));
-  if (uid === (process.geteuid?.() ?? uid)) return;
+  if (uid === (process.geteuid?.() ?? uid) || canPreserveOwner()) return;
   const message = `the application of data directory ${directory} is stopped, and files that this user creates there could keep it from starting; run the command as its user, as with sudo -u '#${uid}'`;
   throw new LogLogError('PERMISSION_DENIED', message);
 }

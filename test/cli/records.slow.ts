@@ -1,6 +1,6 @@
 /** `loglog keys`, `jobs` and `locks`, on a running application and on the directory of a stopped one. */
 import assert from 'node:assert/strict';
-import { chown, cp, readdir } from 'node:fs/promises';
+import { cp, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
@@ -182,7 +182,7 @@ t.test('a command on a copy leaves the archive of the original alone', async (t)
   t.same(await contentsOf(bucket), archived);
 });
 
-t.test('a command creates no directory, and no files of another user', async (t) => {
+t.test('a command creates no directory', async (t) => {
   const parent = await temporaryDirectory(t);
   const directory = join(parent, 'data');
   const { failure, text } = commandsOn(directory);
@@ -191,7 +191,4 @@ t.test('a command creates no directory, and no files of another user', async (t)
   await (await open({ directory, handleSignals: false })).close();
   t.equal(await text('locks'), 'no lock is held\n');
   assert.ok(!(await readdir(directory)).includes('jobs'), 'reading creates no store');
-  if (process.geteuid?.() !== 0) return;
-  await chown(join(directory, 'identity'), 12_345, 12_345);
-  t.match(await failure('keys', 'list'), /^7 .*run the command as its user/);
 });

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { assignOwner, preserveOwner } from '../../common/file-owner.js';
 import { savedLeadIn } from '../../embed/clock-lead.js';
+import { loglogProgram } from '../harness/program.js';
 import { resultOf } from '../cli/shell.js';
 import { temporaryDirectory } from '../harness/temporary.js';
 
@@ -63,6 +64,20 @@ t.test('root with only CAP_CHOWN keeps its files', { skip: withoutSetpriv }, asy
   await chmod(directory, 0o777);
   const confined = ['setpriv', '--bounding-set=-all,+chown', '--inh-caps=-all'];
   t.equal(await runScript(directory, "await keys.set('key', 1).then(close)", confined), '');
+});
+
+t.test('root runs commands on a volume of another user', { skip: withoutSetpriv }, async (t) => {
+  const directory = await temporaryDirectory(t);
+  await chown(directory, service, service);
+  t.equal(await runScript(directory, 'await close()'), '');
+  const set = [process.execPath, loglogProgram, 'keys', 'set', 'a', '1', '--data', directory];
+  t.equal((await resultOf(spawn('env', set))).status, 0);
+  t.same(
+    namesIn(directory).filter((name) => lstatSync(join(directory, name)).uid !== service),
+    [],
+  );
+  const confined = spawn('setpriv', ['--bounding-set=-chown', '--inh-caps=-all', ...set]);
+  t.match(await resultOf(confined), { status: 7, stderr: /run the command as its user/ });
 });
 
 t.test('a link gives the service no file outside its directory', { skip }, async (t) => {
