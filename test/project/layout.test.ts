@@ -75,7 +75,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   ],
   [
     /^cli\//,
-    /^((cli|console|client|proto|common)\/|(server\/index|streams\/(entry-decoder|state\/json-syntax)|records\/inspector|embed\/(machines|pending-upgrade|restored|restore-marker|salvage|salvage\/stored-state|directory\/(connect|served-directory))|index)\.ts$)/,
+    /^((cli|console|client|proto|common)\/|(server\/index|streams\/(entry-decoder|state\/json-syntax)|records\/inspector|embed\/(machines|pending-upgrade|restored|restore-marker|salvage|salvage\/stored-state|directory\/(connect|served-directory|stopped))|index)\.ts$)/,
   ],
   [
     /^console\//,
