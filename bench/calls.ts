@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { Node, open } from '../index.js';
-import { countRange, number } from '../test/harness/command-line.js';
+import { countRange, number } from '../test/support/command-line.js';
 import { invocation, runProgram } from './command.js';
 import { repeat } from './driving.js';
 import { startLogLog } from './loglog.js';

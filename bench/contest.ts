@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import type { Command } from 'commander';
-import { countRange, number } from '../test/harness/command-line.js';
+import { countRange, number } from '../test/support/command-line.js';
 import { invocation, tell } from './command.js';
 import type { Contender, ContenderName } from './contender.js';
 import { checkDisk, idleMachine } from './machine.js';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { Command } from 'commander';
 import { untilStatus } from '../cli/serve/local-cluster.js';
 import type { Client } from '../index.js';
-import { countRange, number } from '../test/harness/command-line.js';
+import { countRange, number } from '../test/support/command-line.js';
 import { runProgram } from './command.js';
 import { startLogLog } from './loglog.js';
 import { checkDisk } from './machine.js';

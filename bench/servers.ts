@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { clientPorts, freeBasePort, localHost } from '../cli/serve/local-cluster.js';
 import { Subprocess } from '../cli/serve/subprocess.js';
-import { lastLinesOf } from '../test/harness/processes.js';
+import { lastLinesOf } from '../test/support/processes.js';
 
 const nodeCount = 3;
 const readyTimeoutMs = 30_000;

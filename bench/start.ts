@@ -6,7 +6,7 @@ import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { open } from '../index.js';
-import { countRange, number } from '../test/harness/command-line.js';
+import { countRange, number } from '../test/support/command-line.js';
 import { runProgram } from './command.js';
 import { idleMachine } from './machine.js';
 import { median, pairedRatio, ratioText } from './ratio.js';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { open } from '../index.js';
-import { countRange, number } from '../test/harness/command-line.js';
+import { countRange, number } from '../test/support/command-line.js';
 import { runProgram } from './command.js';
 import { median } from './ratio.js';
 import { table } from './report.js';

@@ -1,5 +1,5 @@
 // A bundle of the command line, for the quick size of the slow tests. They start it thousands of times, and loading its
-// 800 modules takes most of each command's CPU time. See test/harness/program.ts.
+// 800 modules takes most of each command's CPU time. See test/support/program.ts.
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';

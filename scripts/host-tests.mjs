@@ -4,16 +4,21 @@
 //
 // Every product file selects a test that runs its code. Only a file that exists for the sake of several hosts selects more.
 
-const pinnedVersions = 'test/interop/third-party.ts';
-const hostProcess = 'test/hosts/host-process.ts';
-const takeoverProgram = 'test/hosts/takeover-program.ts';
-const pm2 = [pinnedVersions, hostProcess, 'test/hosts/pm2-daemon.ts'];
+const pinnedVersions = 'test/support/third-party.ts';
+const hostProcess = 'test/support/host-process.ts';
+const takeoverProgram = 'test/third-party/platforms/takeover-program.ts';
+const pm2 = [pinnedVersions, hostProcess, 'test/support/pm2-daemon.ts'];
 const bundler = 'scripts/bundle.mjs';
 const lockFile = 'package-lock.json';
 const host = [pinnedVersions, hostProcess];
 const frameworks = [...host, 'docs/guide/frameworks.md'];
 const packaging = ['package.json', 'scripts/build.mjs', 'scripts/setup.mjs'];
-const npm = [pinnedVersions, ...packaging, 'README.md', 'test/project/install-commands.ts'];
+const npm = [
+  pinnedVersions,
+  ...packaging,
+  'README.md',
+  'test/third-party/toolchains/install-commands.ts',
+];
 
 /** @type {(directory: string, names: string[]) => string[]} */
 const below = (directory, names) => names.map((name) => `${directory}/${name}`);
@@ -22,7 +27,10 @@ const below = (directory, names) => names.map((name) => `${directory}/${name}`);
 const operations = (...names) => names.map((name) => `docs/operations/${name}.md`);
 
 const testsOfParts = {
-  'archive/s3-store': ['server/archive/stores/s3-store.ts', 'test/archive/store-contract.ts'],
+  'archive/s3-store': [
+    'server/archive/stores/s3-store.ts',
+    'test/server/archive/store-contract.ts',
+  ],
   'bench/scale': ['bench/scale/'],
   'console/console-pages': ['console/web/', 'test/console/console-page.ts'],
   'console/record-pages': ['console/backend/', 'test/console/console-page.ts'],
@@ -31,11 +39,11 @@ const testsOfParts = {
     ...below('examples', ['agent-sessions/', 'audit-log/', 'key-value/', 'streams-web/']),
     'test/streams/sse-events.ts',
   ],
-  'interop/node-versions': [pinnedVersions, lockFile, 'test/interop/programs/smoke.mjs'],
-  'node/upgrade': ['server/peers/', 'server/raft/', 'test/harness/next-release.ts'],
+  'interop/node-versions': [pinnedVersions, lockFile, 'test/third-party/programs/smoke.mjs'],
+  'node/upgrade': ['server/peers/', 'server/raft/', 'test/support/next-release.ts'],
   'observe/group-metrics': ['server/observe/'],
   'project/host-passes': below('scripts', ['host-passes.', 'slow-phases.', 'test-slow.']),
-  'project/programs': ['test/harness/command-line.ts', 'bench/command.ts'],
+  'project/programs': ['test/support/command-line.ts', 'bench/command.ts'],
   'project/test-commands': below('scripts', [
     'fast-groups.',
     'test-arguments.',
@@ -48,7 +56,7 @@ const testsOfParts = {
     'docs/reference/versions.md',
   ],
   'runbooks/default-log': operations('backup-and-recovery'),
-  'runbooks/jobs': [...operations('troubleshooting'), 'test/runbooks/job-site.ts'],
+  'runbooks/jobs': [...operations('troubleshooting'), 'test/manual/runbooks/job-site.ts'],
   'runbooks/maintenance': ['server/offline/', ...operations('backup-and-recovery', 'retention')],
   'runbooks/procedures': [
     'server/archive/',
@@ -67,7 +75,7 @@ export const hostTests = {
     ...below('server', ['access/', 'api/', 'identity/', 'settings/']),
     'deploy/loglog',
     'docs/operations/zones.md',
-    'test/deploy/boot-systemd.sh',
+    'test/third-party/platforms/boot-systemd.sh',
   ],
   'examples/other-languages': ['examples/clients/', 'proto/loglog/v1/'],
   'hosts/next': [...frameworks, bundler, 'embed/thread/worker-thread.ts', 'examples/nextjs/'],
@@ -80,23 +88,23 @@ export const hostTests = {
   'hosts/outbox': [
     hostProcess,
     'docs/guide/recipes.md',
-    'test/hosts/outbox-',
-    'test/hosts/postgres.ts',
+    'test/third-party/frameworks/outbox-',
+    'test/third-party/libraries/postgres.ts',
   ],
   'hosts/pm2': [...pm2, 'embed/shutdown-signals.ts', 'examples/nestjs/', 'docs/guide/running.md'],
   'hosts/pm2-redis': [
     ...pm2,
     'embed/shutdown-signals.ts',
-    'test/interop/programs/deployed-application.mjs',
+    'test/third-party/programs/deployed-application.mjs',
   ],
   'hosts/pm2-stores': [
     ...pm2,
     ...below('records/keys/stores', ['rate-limit-store.ts', 'sessions.ts']),
-    'test/interop/programs/stores-application.mjs',
+    'test/third-party/programs/stores-application.mjs',
   ],
   'hosts/recipes': [
     ...frameworks,
-    'test/recipes/',
+    'test/manual/recipes/',
     'docs/guide/recipes.md',
     'docs/guide/stores.md',
   ],
@@ -115,7 +123,7 @@ export const hostTests = {
     ...frameworks,
     ...packaging,
     'README.md',
-    'test/hosts/toolchain-program.ts',
+    'test/third-party/toolchains/toolchain-program.ts',
     'common/file-handle.ts',
   ],
   'hosts/windows': [
@@ -128,14 +136,14 @@ export const hostTests = {
   'interop/ai-sdk': [
     ...host,
     ...below('streams', ['resumable', 'workers/']),
-    'test/interop/programs/ai-',
+    'test/third-party/programs/ai-',
     'docs/guide/background-work.md',
   ],
   'interop/better-sqlite3': [pinnedVersions, 'machine/sqlite/'],
   'interop/failover': [
     pinnedVersions,
     'common/certificates.ts',
-    'test/interop/programs/express-node.mjs',
+    'test/third-party/programs/express-node.mjs',
   ],
   'interop/hosts': [
     pinnedVersions,
@@ -148,7 +156,11 @@ export const hostTests = {
       'tiering/',
     ]),
     ...below('streams', ['entry-decoder.', 'open-streams.', 'reply-status.', 'streams']),
-    ...below('test/interop', ['nginx.ts', 'programs/hosts.mjs', 'programs/readers.mjs']),
+    ...below('test/third-party/libraries', [
+      'nginx.ts',
+      'programs/hosts.mjs',
+      'programs/readers.mjs',
+    ]),
   ],
   'interop/nestjs': [
     ...host,
@@ -158,7 +170,7 @@ export const hostTests = {
       'examples/nestjs/',
       'docs/guide/replace-redis.md',
     ],
-    ...below('test/interop', ['bull-board.ts', 'programs/replace-redis.mts']),
+    ...below('test/third-party/libraries', ['bull-board.ts', 'programs/replace-redis.mts']),
   ],
   'interop/stores': [
     ...host,
@@ -174,13 +186,13 @@ export const hostTests = {
       'service/',
     ]),
     ...below('records/keys', ['key', 'operations.', 'stores/express-session.', 'stores/index.']),
-    'test/interop/programs/stores-',
+    'test/third-party/programs/stores-',
     'docs/guide/stores.md',
   ],
   'interop/stores-differential': [
     ...host,
     ...below('records/keys/stores', ['key', 'rate-limit-', 'rounds.', 'session', 'throttler-']),
-    'test/interop/programs/differential',
+    'test/third-party/programs/differential',
   ],
   'project/newest-npm': [...npm, lockFile],
   'project/oldest-npm': npm,

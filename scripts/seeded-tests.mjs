@@ -38,7 +38,7 @@ function titleOf({ expression }) {
 }
 
 /**
- * The titles of the top-level tests that use nothing from harness/seeds.js, directly or through other declarations.
+ * The titles of the top-level tests that use nothing from support/seeds.js, directly or through other declarations.
  *
  * @param {string} code
  * @returns {string[]}
@@ -47,7 +47,7 @@ export function unseededTitles(code) {
   const { body } = parse(code, { ecmaVersion: 'latest', sourceType: 'module' });
   const seeded = new Set(
     body
-      .filter(({ source }) => source?.value.endsWith('/harness/seeds.js'))
+      .filter(({ source }) => source?.value.endsWith('/support/seeds.js'))
       .flatMap(({ specifiers }) => specifiers.map(({ local }) => local.name)),
   );
   /** @param {AnyNode} statement */

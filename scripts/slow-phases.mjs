@@ -113,7 +113,7 @@ const isSlow = (file) => file.endsWith('.slow.js');
 const isSimulated = (file) => !isSlow(file) || isIn(simulations, file);
 
 /**
- * The variables that test/harness/seeds.ts and sizes.ts read.
+ * The variables that test/support/seeds.ts and sizes.ts read.
  *
  * @param {import('./failed-seeds.mjs').SeededRun} run
  */

@@ -30,7 +30,7 @@ function filesAt(given, ending) {
   if (isFile && /\.m?js$/.test(path)) return [path];
   const below = testFiles(ending).filter((file) => file.startsWith(`${path}/`));
   if (below.length > 0) return below;
-  return refuse(`'${given}' is not a compiled test, such as dist/test/raft/NAME${ending}`);
+  return refuse(`'${given}' is not a compiled test, such as dist/test/server/raft/NAME${ending}`);
 }
 
 /**

@@ -55,7 +55,7 @@ function parseExplore(option) {
 
 /** @param {string} file */
 function isRandom(file) {
-  return readFileSync(join(root, file), 'utf8').includes("/harness/seeds.js'");
+  return readFileSync(join(root, file), 'utf8').includes("/support/seeds.js'");
 }
 
 /** @param {string} file A test that is random, or that leaves its seeds to a module in its directory. */
@@ -156,7 +156,7 @@ async function run(files) {
     for (const file of omitted)
       console.log(`# Not selected, because it has passed on this tree: ${file}`);
   }
-  // Each run has its own directory, so no fixture (test/harness/fixtures.ts) is ever stale.
+  // Each run has its own directory, so no fixture (test/support/fixtures.ts) is ever stale.
   const directory = mkdtempSync(join(tmpdir(), 'loglog-fixtures-'));
   try {
     const env = {

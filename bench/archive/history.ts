@@ -6,9 +6,13 @@ import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../index.js';
 import { withStore } from '../../server/index.js';
-import { untilArchive, untilArchived, untilEvicted } from '../../test/archive/archive-processes.js';
-import type { ProcessCluster } from '../../test/harness/process-cluster.js';
-import { archiveUrl, bucket, startSeaweed, useEndpoint } from '../../test/harness/seaweed.js';
+import {
+  untilArchive,
+  untilArchived,
+  untilEvicted,
+} from '../../test/server/archive/archive-processes.js';
+import type { ProcessCluster } from '../../test/support/process-cluster.js';
+import { archiveUrl, bucket, startSeaweed, useEndpoint } from '../../test/support/seaweed.js';
 import { tell } from '../command.js';
 import { withRange } from '../compare/ratios.js';
 import { bytesBelow } from '../disk-usage.js';

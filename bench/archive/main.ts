@@ -2,8 +2,8 @@
 import { Command } from 'commander';
 import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
-import { countRange, number, secondsRange } from '../../test/harness/command-line.js';
-import { withoutSeaweed } from '../../test/harness/seaweed.js';
+import { countRange, number, secondsRange } from '../../test/support/command-line.js';
+import { withoutSeaweed } from '../../test/support/seaweed.js';
 import { names, runProgram } from '../command.js';
 import { checkDisk, idleMachine } from '../machine.js';
 import { measureHistory } from './history.js';

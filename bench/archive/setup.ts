@@ -2,7 +2,7 @@
 import type { Test } from 'tap';
 import type { Client } from '../../index.js';
 import { connect } from '../../index.js';
-import { ProcessCluster } from '../../test/harness/process-cluster.js';
+import { ProcessCluster } from '../../test/support/process-cluster.js';
 
 export type Scope = Pick<Test, 'teardown'>;
 

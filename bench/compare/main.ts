@@ -1,7 +1,7 @@
 /** `npm run bench:compare -- COMMIT`: the working tree against a commit, in alternating turns. */
 import { tmpdir } from 'node:os';
 import { Command } from 'commander';
-import { countRange, number, secondsRange } from '../../test/harness/command-line.js';
+import { countRange, number, secondsRange } from '../../test/support/command-line.js';
 import { repositoryRoot } from '../../test/project/repository.js';
 import { invocation, names, runProgram, tell } from '../command.js';
 import { checkDisk, idleMachine } from '../machine.js';

@@ -3,7 +3,7 @@ import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
-import { countRange, number } from '../../test/harness/command-line.js';
+import { countRange, number } from '../../test/support/command-line.js';
 import { invocation, names, runProgram, tell } from '../command.js';
 import { checkDisk, idleMachine } from '../machine.js';
 import { median, pairedRatio, ratioText } from '../ratio.js';

@@ -3,7 +3,7 @@ import { mkdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
-import { countRange, number } from '../../test/harness/command-line.js';
+import { countRange, number } from '../../test/support/command-line.js';
 import { repositoryRoot } from '../../test/project/repository.js';
 import { findBaseline } from '../compare/baseline.js';
 import { invocation, names, runProgram, tell } from '../command.js';

@@ -62,7 +62,7 @@ async function measureOne(task: Omit<Task, 'phase'>): Promise<Figures> {
     Object.assign(figures, await runPhase({ ...task, phase: 'overwrite' }));
     const file = `${directory}.shift`;
     await writeFile(file, String(twoDaysMs));
-    const clock = new URL('../../test/harness/shifted-clock.js', import.meta.url);
+    const clock = new URL('../../test/support/shifted-clock.js', import.meta.url);
     const env = { CLOCK_SHIFT_FILE: file, NODE_OPTIONS: `--import=${clock.href}` };
     Object.assign(figures, await runPhase({ ...task, phase: 'expire' }, env));
   }

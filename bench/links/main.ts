@@ -3,7 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
-import { countRange, number, secondsRange } from '../../test/harness/command-line.js';
+import { countRange, number, secondsRange } from '../../test/support/command-line.js';
 import { repositoryRoot } from '../../test/project/repository.js';
 import { invocation, names, runProgram, tell } from '../command.js';
 import { checkDisk, idleMachine } from '../machine.js';

@@ -7,7 +7,7 @@ import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
 import { connect } from '../../index.js';
 import { current, loglog } from '../../test/compat/releases.js';
-import { temporaryDirectory } from '../../test/harness/temporary.js';
+import { temporaryDirectory } from '../../test/support/temporary.js';
 import type { Scope } from '../archive/setup.js';
 import { scoped } from '../archive/setup.js';
 import { tell } from '../command.js';

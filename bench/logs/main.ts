@@ -2,7 +2,7 @@
 import { Command } from 'commander';
 import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
-import { countRange, number, secondsRange } from '../../test/harness/command-line.js';
+import { countRange, number, secondsRange } from '../../test/support/command-line.js';
 import { scoped } from '../archive/setup.js';
 import { invocation, names, runProgram } from '../command.js';
 import { checkDisk, idleMachine } from '../machine.js';

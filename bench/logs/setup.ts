@@ -5,7 +5,7 @@ import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import type { NodePlan } from '../../cli/serve/local-cluster.js';
 import { connect } from '../../index.js';
 import { current, loglog } from '../../test/compat/releases.js';
-import { ProcessCluster } from '../../test/harness/process-cluster.js';
+import { ProcessCluster } from '../../test/support/process-cluster.js';
 import type { Scope } from '../archive/setup.js';
 
 export interface Shape {

@@ -1,7 +1,7 @@
 /** What each node of a cluster consumes during some work, as Linux accounts for it. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import type { ProcessCluster } from '../../test/harness/process-cluster.js';
+import type { ProcessCluster } from '../../test/support/process-cluster.js';
 
 /** USER_HZ, the unit of CPU time in /proc. */
 const ticksPerSecond = 100;

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { tuneV8 } from '../../cli/shared/v8.js';
-import { number, secondsRange } from '../../test/harness/command-line.js';
+import { number, secondsRange } from '../../test/support/command-line.js';
 import { invocation } from '../command.js';
 import { checkDisk, idleMachine } from '../machine.js';
 import { table, writeReport } from '../report.js';

@@ -1,7 +1,7 @@
 /** The peak memory of nodes while much more data than fits their caches passes through them. */
 import { fill } from '../../cli/commands/bench/client-load.js';
 import { formatSize } from '../../common/wording.js';
-import { peakResidentBytes } from '../../test/harness/peak-memory.js';
+import { peakResidentBytes } from '../../test/support/peak-memory.js';
 import type { Row, ScaleOptions } from './row.js';
 import { mebibytes } from './row.js';
 import { ScaleCluster } from './scale-cluster.js';

@@ -1,5 +1,5 @@
 /** Peak memory of one node while much more data than fits its caches passes through it. */
-import { peakResidentBytes } from '../../test/harness/peak-memory.js';
+import { peakResidentBytes } from '../../test/support/peak-memory.js';
 import { rate, table } from '../report.js';
 import { StreamsCluster } from './loglog-streams.js';
 import { openAppenders } from './stream-load.js';

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { peakResidentBytes } from '../../test/harness/peak-memory.js';
+import { peakResidentBytes } from '../../test/support/peak-memory.js';
 import { repeat } from '../driving.js';
 import { median, pairedRatio, ratioText } from '../ratio.js';
 import { rate, table } from '../report.js';

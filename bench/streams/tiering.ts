@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseCount } from '../../cli/shared/command-options.js';
 import { connect, Streams } from '../../index.js';
-import { peakResidentBytes } from '../../test/harness/peak-memory.js';
+import { peakResidentBytes } from '../../test/support/peak-memory.js';
 import { runProgram } from '../command.js';
 import { bytesBelow } from '../disk-usage.js';
 import { rate, table } from '../report.js';

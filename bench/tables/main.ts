@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { packageVersion } from '../../proto/generated.js';
-import { number } from '../../test/harness/command-line.js';
+import { number } from '../../test/support/command-line.js';
 import { repositoryRoot } from '../../test/project/repository.js';
 import { chartOf } from '../chart.js';
 import { names, runProgram, tell } from '../command.js';

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import t from 'tap';
 import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { open } from '../../index.js';
-import { loglogProgram } from '../harness/program.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { loglogProgram } from '../support/program.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import type { CommandResult } from './shell.js';
 import { Printed, resultOf } from './shell.js';
 

@@ -1,8 +1,8 @@
 /** `loglog backup` by a client that may not read every log. */
 import { writeFile } from 'node:fs/promises';
 import t from 'tap';
-import { hashOf } from '../access/access-fixture.js';
-import { planWithTls } from '../runbooks/tls-deployment.js';
+import { hashOf } from '../server/access/access-fixture.js';
+import { planWithTls } from '../manual/runbooks/tls-deployment.js';
 
 t.test(
   'a backup covers the logs that the client may read, and --all demands the rest',

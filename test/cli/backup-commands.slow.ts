@@ -6,9 +6,9 @@ import t from 'tap';
 import type { LogLog } from '../../index.js';
 import { open } from '../../index.js';
 import { collect, textsOf } from '../client/helpers.js';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
-import { loglogProgram } from '../harness/program.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { EmbeddedCluster } from '../support/embedded-cluster.js';
+import { loglogProgram } from '../support/program.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { resultOf } from './shell.js';
 
 const root = await temporaryDirectory(t);

@@ -6,9 +6,9 @@ import t from 'tap';
 import type { LogLog } from '../../index.js';
 import { open } from '../../index.js';
 import { systemDisk } from '../../server/index.js';
-import { loglogProgram } from '../harness/program.js';
-import { temporaryDirectory } from '../harness/temporary.js';
-import { HostProcess, until } from '../hosts/host-process.js';
+import { loglogProgram } from '../support/program.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import { HostProcess, until } from '../support/host-process.js';
 import { resultOf } from './shell.js';
 
 const running: LogLog[] = [];

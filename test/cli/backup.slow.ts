@@ -7,9 +7,9 @@ import type { Client } from '../../index.js';
 import { Node, verifyDirectory } from '../../index.js';
 import { restoreBackup, systemDisk } from '../../server/index.js';
 import { collect, textsOf } from '../client/helpers.js';
-import { backUp } from '../harness/back-up.js';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { backUp } from '../support/back-up.js';
+import { EmbeddedCluster } from '../support/embedded-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { Shell } from './shell.js';
 
 const segmentBytesMax = 64 * 1024;

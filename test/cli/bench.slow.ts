@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../index.js';
-import { ProcessCluster } from '../harness/process-cluster.js';
-import { atQuickSize } from '../harness/sizes.js';
-import { stableLeaderFlags } from '../harness/stable-leader.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { atQuickSize } from '../support/sizes.js';
+import { stableLeaderFlags } from '../support/stable-leader.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { resultOf, Shell } from './shell.js';
 
 // Commands started here leave their temporary files where no other test does.

@@ -1,4 +1,4 @@
-import { fc } from '../harness/seeds.js';
+import { fc } from '../support/seeds.js';
 import t from 'tap';
 import {
   defaultCluster,

@@ -5,10 +5,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { frameEntry } from '../../cli/shared/frames.js';
 import { entryBytesMax } from '../../proto/limits.js';
-import { ProcessCluster } from '../harness/process-cluster.js';
-import { stableLeaderFlags } from '../harness/stable-leader.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { stableLeaderFlags } from '../support/stable-leader.js';
 import { seededRandom } from '../../testing/seeded-random.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { linesOf, resultOf, Shell } from './shell.js';
 
 const cluster = await ProcessCluster.start(t, 3, stableLeaderFlags);

@@ -9,8 +9,8 @@ import { Configuration, variableOf } from '../../cli/serve/configuration.js';
 import { nodeOptions, processOptions } from '../../cli/serve/serve-options.js';
 import { serveCommand } from '../../cli/serve/serve.js';
 import { checkNode } from '../../server/index.js';
-import { TestAuthority } from '../harness/certificates.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { TestAuthority } from '../support/certificates.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { readText } from '../project/repository.js';
 import { Shell } from './shell.js';
 

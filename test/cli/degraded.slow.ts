@@ -1,6 +1,6 @@
 /** What the commands say about a cluster that loses its nodes. */
 import t from 'tap';
-import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
+import { EmbeddedCluster, until } from '../support/embedded-cluster.js';
 import { Shell } from './shell.js';
 
 const cluster = await EmbeddedCluster.start(t, 3);

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import type { FlowJob } from 'bullmq';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
-import { until } from '../harness/embedded-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
-import { application } from '../jobs/application.js';
+import { until } from '../support/embedded-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import { application } from '../records/application.js';
 import { resultOf, Shell } from './shell.js';
 
 const shell = new Shell();

@@ -8,8 +8,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
 import { freeBasePort, mainFile, planNodes } from '../../cli/serve/local-cluster.js';
-import { atQuickSize } from '../harness/sizes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { atQuickSize } from '../support/sizes.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import type { CommandResult } from './shell.js';
 import { Printed, resultOf, Shell } from './shell.js';
 

@@ -1,4 +1,4 @@
-import { fc } from '../harness/seeds.js';
+import { fc } from '../support/seeds.js';
 import t from 'tap';
 import type { Framing } from '../../cli/shared/frames.js';
 import { entriesOf, frameEntry } from '../../cli/shared/frames.js';

@@ -1,7 +1,7 @@
 /** `loglog groups`. */
 import t from 'tap';
 import { Streams } from '../../index.js';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { EmbeddedCluster } from '../support/embedded-cluster.js';
 import { drain, failOn } from '../streams/failed-groups.js';
 import { createAsFirstRelease } from '../streams/simulated-streams.js';
 import { Shell } from './shell.js';

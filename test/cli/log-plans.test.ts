@@ -4,7 +4,7 @@ import type { Plan } from '../../common/log-plans.js';
 import { planDrain, planRebalance } from '../../common/log-plans.js';
 import type { ListLogsReply, LogHost, LogInfo } from '../../proto/logs.js';
 import { logsMax, replicasPerNodeMax } from '../../proto/logs.js';
-import { fc } from '../harness/seeds.js';
+import { fc } from '../support/seeds.js';
 
 type Cluster = Pick<ListLogsReply, 'logs' | 'nodes'>;
 

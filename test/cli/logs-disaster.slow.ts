@@ -6,10 +6,10 @@ import type { Test } from 'tap';
 import t from 'tap';
 import type { Client } from '../../index.js';
 import { connect } from '../../index.js';
-import { until } from '../harness/embedded-cluster.js';
-import { ProcessCluster } from '../harness/process-cluster.js';
-import { atQuickSize } from '../harness/sizes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { until } from '../support/embedded-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { atQuickSize } from '../support/sizes.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { Shell } from './shell.js';
 
 const patient = { timeoutMs: 120_000 };

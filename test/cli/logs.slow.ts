@@ -2,9 +2,9 @@
 import t from 'tap';
 import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
 import { connect } from '../../index.js';
-import { until } from '../harness/embedded-cluster.js';
-import { atQuickSize } from '../harness/sizes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { until } from '../support/embedded-cluster.js';
+import { atQuickSize } from '../support/sizes.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { Printed, resultOf, Shell } from './shell.js';
 
 const port = await freeBasePort(4);

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { freeBasePort } from '../../cli/serve/local-cluster.js';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { EmbeddedCluster } from '../support/embedded-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { Printed, Shell } from './shell.js';
 
 t.test('an operator replaces a node that is down', async (t) => {

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
 import { Node, open } from '../../index.js';
-import { contentsOf } from '../directory/user-process.js';
-import { until } from '../harness/embedded-cluster.js';
-import { owned } from '../harness/processes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
-import { application } from '../jobs/application.js';
+import { contentsOf } from '../embed/directory/user-process.js';
+import { until } from '../support/embedded-cluster.js';
+import { owned } from '../support/processes.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import { application } from '../records/application.js';
 import { Printed, Shell } from './shell.js';
 
 const shell = new Shell();

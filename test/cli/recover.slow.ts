@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
-import { loglogProgram } from '../harness/program.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { EmbeddedCluster } from '../support/embedded-cluster.js';
+import { loglogProgram } from '../support/program.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { Printed, Shell } from './shell.js';
 
 t.test(

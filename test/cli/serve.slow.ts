@@ -9,7 +9,7 @@ import { freeBasePort, localHost, mainFile } from '../../cli/serve/local-cluster
 import { open } from '../../index.js';
 import { createSlots } from '../../server/disk/slot-file.js';
 import { systemDisk } from '../../server/disk/system-disk.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { Printed, resultOf, Shell } from './shell.js';
 
 const port = await freeBasePort(3);

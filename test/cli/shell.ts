@@ -2,7 +2,7 @@
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { loglogProgram } from '../harness/program.js';
+import { loglogProgram } from '../support/program.js';
 
 type Input = string | Buffer;
 

@@ -6,7 +6,7 @@ import { checkJobs } from '../../console/backend/checks/job-checks.js';
 import { problemIn, statusJson, statusLines } from '../../cli/commands/status/status-report.js';
 import type { ClusterStatus } from '../../index.js';
 import { keysMax } from '../../records/core/limits.js';
-import { JobCluster } from '../jobs/job-cluster.js';
+import { JobCluster } from '../records/job-cluster.js';
 
 function reportOf(status: ClusterStatus, jobs: JobsCheck) {
   const logs = { ...noLogs, jobs };

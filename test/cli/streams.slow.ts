@@ -3,8 +3,8 @@ import t from 'tap';
 import { messageLines } from '../../cli/commands/streams/stream-data.js';
 import { internal } from '../../client/internal.js';
 import { Streams } from '../../index.js';
-import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
-import { fc, runs } from '../harness/seeds.js';
+import { EmbeddedCluster, until } from '../support/embedded-cluster.js';
+import { fc, runs } from '../support/seeds.js';
 import { Printed, resultOf, Shell } from './shell.js';
 
 const node = (await EmbeddedCluster.start(t, 1)).node('n1');

@@ -7,9 +7,9 @@ import { withClient } from '../../cli/shared/command-options.js';
 import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
 import { ConsoleSocket } from '../console/console-socket.js';
-import { until } from '../harness/embedded-cluster.js';
-import { owned } from '../harness/processes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { until } from '../support/embedded-cluster.js';
+import { owned } from '../support/processes.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { Printed, resultOf, Shell } from './shell.js';
 
 const shell = new Shell();

@@ -5,7 +5,7 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
 import { Node } from '../../index.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { Shell } from './shell.js';
 
 const shell = new Shell();

@@ -5,8 +5,8 @@ import { certsCommand } from '../../cli/commands/certs/certs.js';
 import { readable } from '../../cli/serve/serve.js';
 import type { NodeOptions } from '../../index.js';
 import { connect, Node } from '../../index.js';
-import { hashOf } from '../access/access-fixture.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { hashOf } from '../server/access/access-fixture.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { resultOf, Shell } from './shell.js';
 
 const directory = await temporaryDirectory(t);

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { parseSizeBytes } from '../../common/parse/size.js';
 import { conditionOf, formatSize, retentionText, roleOf } from '../../common/wording.js';
-import { fc } from '../harness/seeds.js';
+import { fc } from '../support/seeds.js';
 
 t.test('a size is short, and can be passed to a flag', async (t) => {
   const sizes = [0, 1023, 1536, 2 ** 20 - 1, 2 ** 28];

@@ -1,7 +1,7 @@
 /** How a reader that follows the log returns its credits, against a simulated node. */
 import t from 'tap';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
-import { firstSeed } from '../harness/seeds.js';
+import { firstSeed } from '../support/seeds.js';
 
 t.test('small pages share a message, and a large one restores the whole window', async (t) => {
   const cluster = await SimulatedCluster.start({ seed: firstSeed, size: 1 });

@@ -5,9 +5,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { rawSocket } from '../api/raw-http2.js';
-import { TestAuthority } from '../harness/certificates.js';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { rawSocket } from '../server/api/raw-http2.js';
+import { TestAuthority } from '../support/certificates.js';
+import { EmbeddedCluster } from '../support/embedded-cluster.js';
 
 /** Both kinds of variable are process-wide, so the client runs in a child. Returns what it printed. */
 async function connectWith(env: NodeJS.ProcessEnv, address: string, options = {}) {

@@ -7,7 +7,7 @@ import { appendsPerCallMax } from '../../proto/limits.js';
 import type { NodeApi } from '../../proto/methods.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
-import { firstSeed } from '../harness/seeds.js';
+import { firstSeed } from '../support/seeds.js';
 
 const { signal } = new AbortController();
 

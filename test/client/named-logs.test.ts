@@ -5,7 +5,7 @@ import { createClient } from '../../client/client.js';
 import { Machine } from '../../machine/machine.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import type { SimulatedCluster } from '../../testing/simulated-cluster.js';
-import { LogsCluster } from '../logs/logs-cluster.js';
+import { LogsCluster } from '../server/logs/logs-cluster.js';
 import { add } from '../machine/machine-fixture.js';
 
 const unknownLog = { code: 'UNKNOWN_LOG' };

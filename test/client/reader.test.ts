@@ -6,7 +6,7 @@ import { batchEnd, buildBatch, sumsOf } from '../../proto/batch.js';
 import type { Entry } from '../../proto/entries.js';
 import { encodeEntries } from '../../proto/entries.js';
 import { headerBytes } from '../../proto/limits.js';
-import { forge } from '../node/forgery.js';
+import { forge } from '../server/node/forgery.js';
 import { FakeCluster } from './fake-cluster.js';
 import { clientOf, collect, numbered, textsOf } from './helpers.js';
 

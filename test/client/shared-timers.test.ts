@@ -3,7 +3,7 @@ import type { Clock, Timer } from '../../common/clock.js';
 import { SharedTimers } from '../../common/shared-timers.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
-import { firstSeed } from '../harness/seeds.js';
+import { firstSeed } from '../support/seeds.js';
 
 function started(): { clock: VirtualClock; timers: Pick<Clock, 'after'> } {
   const clock = new VirtualClock();

@@ -1,6 +1,6 @@
 /** The upgrade from 0.9.1, which `loglog upgrade` has to complete. */
 import t from 'tap';
-import { atQuickSize } from '../harness/sizes.js';
+import { atQuickSize } from '../support/sizes.js';
 import { opensWhole, rollsUnderLoad } from './archived-shop.js';
 import { keepsBackgroundWork } from './background-work.js';
 import { keepsMachines, rollsWithMachines } from './machines-upgrade.js';

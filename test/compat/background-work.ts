@@ -1,7 +1,7 @@
 /** Consumer groups and schedules that two releases run in turn on one directory. */
 import type { Test } from 'tap';
-import { until } from '../harness/embedded-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { until } from '../support/embedded-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { text } from '../streams/simulated-streams.js';
 import type { Release } from './releases.js';
 import { current } from './releases.js';

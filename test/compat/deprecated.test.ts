@@ -6,7 +6,7 @@ import { describeError } from '../../cli/shared/output.js';
 import { quiet } from '../../common/logger.js';
 import { errorCodes, LogLogError, Node } from '../../index.js';
 import { Printed, resultOf, Shell } from '../cli/shell.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 
 t.test('createIfEmpty, ownProcess and a restart without a name work, with warnings', async (t) => {
   const warnings: string[] = [];

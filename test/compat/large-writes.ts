@@ -15,10 +15,10 @@ import {
   fingerprint,
   untilArchived,
   untilEvicted,
-} from '../archive/archive-processes.js';
-import { until } from '../harness/embedded-cluster.js';
-import { ProcessCluster } from '../harness/process-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+} from '../server/archive/archive-processes.js';
+import { until } from '../support/embedded-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import type { Release } from './releases.js';
 import { current, loglog } from './releases.js';
 import { switchNode } from './rolling-restart.js';

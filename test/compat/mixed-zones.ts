@@ -2,8 +2,8 @@
 import type { Test } from 'tap';
 import type { NodePlan } from '../../cli/serve/local-cluster.js';
 import { Shell } from '../cli/shell.js';
-import { until } from '../harness/embedded-cluster.js';
-import { ProcessCluster } from '../harness/process-cluster.js';
+import { until } from '../support/embedded-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 import type { Release } from './releases.js';
 import { loglog } from './releases.js';
 

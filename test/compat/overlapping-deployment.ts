@@ -2,7 +2,7 @@
 import type { Test } from 'tap';
 import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { text, textOf } from '../streams/simulated-streams.js';
 import type { Release } from './releases.js';
 

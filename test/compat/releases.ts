@@ -7,8 +7,8 @@ import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import * as library from '../../index.js';
 import type * as bullmq from '../../records/jobs/bullmq/index.js';
-import { sharedFixture } from '../harness/fixtures.js';
-import { loglogProgram } from '../harness/program.js';
+import { sharedFixture } from '../support/fixtures.js';
+import { loglogProgram } from '../support/program.js';
 import { repositoryRoot } from '../project/repository.js';
 
 const run = promisify(execFile);
@@ -92,7 +92,7 @@ export function exportUrl({ root }: Pick<Release, 'root'>, name: string): string
   return pathToFileURL(join(root, exports[name].default)).href;
 }
 
-/** The last argument of `application` in test/jobs. The release must be 0.5.0 or later. */
+/** The last argument of `application` in test/records. The release must be 0.5.0 or later. */
 export async function withBullmq(release: Release) {
   const url = exportUrl(release, './bullmq');
   const { createBackend } = (await import(url)) as typeof bullmq;

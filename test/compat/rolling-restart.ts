@@ -2,7 +2,7 @@
 import { untilStatus } from '../../cli/serve/local-cluster.js';
 import type { Client, LogLogError } from '../../index.js';
 import { packageVersion } from '../../proto/generated.js';
-import type { ProcessCluster } from '../harness/process-cluster.js';
+import type { ProcessCluster } from '../support/process-cluster.js';
 import type { Release } from './releases.js';
 import { current } from './releases.js';
 

@@ -6,7 +6,7 @@ import type { Client } from '../../index.js';
 import { connect } from '../../index.js';
 import { replicasIn } from '../../server/identity/replica-label.js';
 import { systemDisk } from '../../server/index.js';
-import { ProcessCluster } from '../harness/process-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 import type { Release } from './releases.js';
 import { current, loglog } from './releases.js';
 

@@ -1,7 +1,7 @@
 /** An application that uses what 0.2.0 introduced: named logs, tiered and sharded streams, consumers and reducers. */
 import { join } from 'node:path';
 import type { Client, Command, Machine, Streams } from '../../index.js';
-import { fingerprint } from '../archive/archive-processes.js';
+import { fingerprint } from '../server/archive/archive-processes.js';
 import type { Release } from './releases.js';
 
 export const patient = { timeoutMs: 120_000 };

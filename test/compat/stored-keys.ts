@@ -16,12 +16,12 @@ import * as stores from '../../records/keys/stores/index.js';
 import { KeySpace } from '../../records/keys/stores/key-space.js';
 import { Sessions } from '../../records/keys/stores/sessions.js';
 import { RelayClient } from '../../streams/shards/relay-client.js';
-import { until } from '../harness/embedded-cluster.js';
-import { ProcessCluster } from '../harness/process-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
-import { expressStorePackages } from '../interop/third-party.js';
-import { application } from '../jobs/application.js';
-import { churnUntilReclaimed } from '../jobs/backlog.js';
+import { until } from '../support/embedded-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import { expressStorePackages } from '../support/third-party.js';
+import { application } from '../records/application.js';
+import { churnUntilReclaimed } from '../records/backlog.js';
 import { all, text, textOf } from '../streams/simulated-streams.js';
 import type { Release, Version } from './releases.js';
 import { current, exportUrl, withBullmq } from './releases.js';
@@ -116,7 +116,7 @@ async function serveAt(t: Test, directory: string, omitted: readonly string[], n
     await rename(`${shiftFile}.new`, shiftFile);
   };
   const modules = [
-    new URL('../harness/shifted-clock.js', import.meta.url),
+    new URL('../support/shifted-clock.js', import.meta.url),
     pathToFileURL(current.program),
   ];
   const imports = modules.map((url) => `await import(${JSON.stringify(url)});`).join('\n');

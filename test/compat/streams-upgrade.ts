@@ -2,9 +2,9 @@
 import type { Test } from 'tap';
 import type { Streams, StreamsOptions } from '../../index.js';
 import { connect } from '../../index.js';
-import { until } from '../harness/embedded-cluster.js';
-import { ProcessCluster } from '../harness/process-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { until } from '../support/embedded-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { codeOf, json, messagesOf } from '../streams/simulated-streams.js';
 import type { Release } from './releases.js';
 import { current, loglog } from './releases.js';

@@ -6,8 +6,8 @@ import { join, relative } from 'node:path';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { packageVersion } from '../../proto/generated.js';
-import { owned } from '../harness/processes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { owned } from '../support/processes.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import type { Release } from './releases.js';
 import { buildRelease, current, isAtLeast, loglog, versions } from './releases.js';
 

@@ -8,9 +8,9 @@ import t from 'tap';
 import { serveNodeConsole } from '../../cli/serve/serve-console.js';
 import { queriesMax, sessionsMax } from '../../console/backend/console-session.js';
 import { Streams } from '../../index.js';
-import { hashOf } from '../access/access-fixture.js';
-import { TestAuthority } from '../harness/certificates.js';
-import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
+import { hashOf } from '../server/access/access-fixture.js';
+import { TestAuthority } from '../support/certificates.js';
+import { EmbeddedCluster, until } from '../support/embedded-cluster.js';
 import { failOn } from '../streams/failed-groups.js';
 import { ConsoleSocket } from './console-socket.js';
 

@@ -6,7 +6,7 @@ import type { LogRow, NodeRow, Overview } from '../../console/backend/console-me
 import { asJson, asText, hexDump } from '../../console/web/data-formats.js';
 import type { RateHistory } from '../../console/web/rate-history.js';
 import { historySeconds, withOverview } from '../../console/web/rate-history.js';
-import { fc } from '../harness/seeds.js';
+import { fc } from '../support/seeds.js';
 import { readText } from '../project/repository.js';
 
 function overviewOf(node: Partial<NodeRow>, log: Partial<LogRow>, timeMs = 1000): Overview {

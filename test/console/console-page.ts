@@ -1,7 +1,7 @@
 /** A page of the console in Chromium. */
 import type { Page } from 'playwright-core';
 import type { Test } from 'tap';
-import { launchBrowser } from '../harness/browser.js';
+import { launchBrowser } from '../support/browser.js';
 
 export const timeoutMs = 90_000;
 export const markup = '<script>document.title = "run"</script><img src="x">';

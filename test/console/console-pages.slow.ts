@@ -9,12 +9,12 @@ import { freeBasePort, localHost, untilLeader } from '../../cli/serve/local-clus
 import { rowsMax } from '../../console/backend/console-messages.js';
 import type { Client } from '../../index.js';
 import { connect, Streams } from '../../index.js';
-import { hashOf } from '../access/access-fixture.js';
+import { hashOf } from '../server/access/access-fixture.js';
 import { Printed, resultOf, Shell } from '../cli/shell.js';
-import { withoutBrowser as skip } from '../harness/browser.js';
-import { until } from '../harness/embedded-cluster.js';
-import { ProcessCluster } from '../harness/process-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { withoutBrowser as skip } from '../support/browser.js';
+import { until } from '../support/embedded-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { failOn } from '../streams/failed-groups.js';
 import { markup, openPage, timeoutMs } from './console-page.js';
 

@@ -9,7 +9,7 @@ import type {
   ResultOf,
   ToPage,
 } from '../../console/backend/console-messages.js';
-import { until } from '../harness/embedded-cluster.js';
+import { until } from '../support/embedded-cluster.js';
 
 export class ConsoleSocket {
   /** Everything that the server has sent. */

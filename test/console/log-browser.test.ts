@@ -3,8 +3,8 @@ import type { EntryMatch, EntryRange, Position } from '../../console/backend/con
 import { rowsMax } from '../../console/backend/console-messages.js';
 import { LogBrowser } from '../../console/backend/log-browser.js';
 import { below, pick, seededRandom } from '../../testing/seeded-random.js';
-import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
-import { firstSeed } from '../harness/seeds.js';
+import { EmbeddedCluster, until } from '../support/embedded-cluster.js';
+import { firstSeed } from '../support/seeds.js';
 
 const cluster = await EmbeddedCluster.start(t, 1, { segmentBytesMax: 64 * 1024 });
 const client = cluster.node('n1').client();

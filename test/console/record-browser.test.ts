@@ -8,7 +8,7 @@ import { RecordBrowser } from '../../console/backend/record-browser.js';
 import { queueName } from '../../common/wording.js';
 import { commandLine } from '../../common/shell-commands.js';
 import { Inspector } from '../../records/inspector.js';
-import { JobCluster } from '../jobs/job-cluster.js';
+import { JobCluster } from '../records/job-cluster.js';
 
 const namesOf = (count: number, prefix: string): string[] =>
   Array.from({ length: count }, (_, index) => `${prefix}${String(index).padStart(4, '0')}`);

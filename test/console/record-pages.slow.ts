@@ -2,9 +2,9 @@
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { Printed, resultOf, Shell } from '../cli/shell.js';
-import { withoutBrowser as skip } from '../harness/browser.js';
-import { temporaryDirectory } from '../harness/temporary.js';
-import { application } from '../jobs/application.js';
+import { withoutBrowser as skip } from '../support/browser.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import { application } from '../records/application.js';
 import { failOn } from '../streams/failed-groups.js';
 import { markup, openPage } from './console-page.js';
 

@@ -2,7 +2,7 @@ import t from 'tap';
 import { StreamBrowser } from '../../console/backend/stream-browser.js';
 import { Streams } from '../../index.js';
 import type { Allowed } from '../../server/index.js';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { EmbeddedCluster } from '../support/embedded-cluster.js';
 
 const cluster = await EmbeddedCluster.start(t, 1);
 const client = cluster.node('n1').client();

@@ -3,7 +3,7 @@ import type { StreamMatch, StreamPlace } from '../../console/backend/console-mes
 import type { SearchedPage } from '../../console/backend/stream-search.js';
 import { searchPages } from '../../console/backend/stream-search.js';
 import { TextFinder } from '../../console/backend/text-finder.js';
-import { fc, runs } from '../harness/seeds.js';
+import { fc, runs } from '../support/seeds.js';
 
 const matchesOf = (text: string, data: Buffer): string[] =>
   [...new TextFinder(text).matchesIn(data)].map(({ at, excerpt }) => `${at} ${excerpt.match}`);

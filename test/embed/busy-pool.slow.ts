@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 
 const program = fileURLToPath(new URL('busy-pool-main.js', import.meta.url));
 const skip = process.platform === 'win32' && 'it needs a FIFO';

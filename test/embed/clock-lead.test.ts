@@ -6,8 +6,8 @@ import t from 'tap';
 import { systemClock } from '../../common/system.js';
 import { savedLeadIn } from '../../embed/clock-lead.js';
 import { SteadyTime } from '../../records/service/steady-time.js';
-import { fc } from '../harness/seeds.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { fc } from '../support/seeds.js';
+import { temporaryDirectory } from '../support/temporary.js';
 
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
 

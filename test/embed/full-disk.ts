@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { quiet } from '../../common/logger.js';
 import type { Streams } from '../../index.js';
 import { open } from '../../index.js';
-import { until } from '../hosts/host-process.js';
+import { until } from '../support/host-process.js';
 
 const [volume = '', directory = ''] = process.argv.slice(2);
 const filler = join(volume, 'filler');

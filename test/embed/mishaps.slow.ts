@@ -7,8 +7,8 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
-import { temporaryDirectory } from '../harness/temporary.js';
-import { HostProcess } from '../hosts/host-process.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import { HostProcess } from '../support/host-process.js';
 import { codeOf } from '../streams/simulated-streams.js';
 
 const importOpen = `import { open } from '${new URL('../../index.js', import.meta.url).href}';`;

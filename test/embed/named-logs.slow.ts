@@ -9,10 +9,10 @@ import { isUpgradePending } from '../../embed/pending-upgrade.js';
 import type { LogLog } from '../../index.js';
 import { Node, open } from '../../index.js';
 import { systemDisk } from '../../server/index.js';
-import { loglogProgram } from '../harness/program.js';
-import { atQuickSize } from '../harness/sizes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
-import { freePorts, until } from '../hosts/host-process.js';
+import { loglogProgram } from '../support/program.js';
+import { atQuickSize } from '../support/sizes.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import { freePorts, until } from '../support/host-process.js';
 import { text, textOf } from '../streams/simulated-streams.js';
 
 const ids = ['n1', 'n2', 'n3'];

@@ -8,9 +8,9 @@ import type { Test } from 'tap';
 import t from 'tap';
 import type { LogLog } from '../../index.js';
 import { Machine, Node, open, Streams } from '../../index.js';
-import { owned } from '../harness/processes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
-import { freePorts, until } from '../hosts/host-process.js';
+import { owned } from '../support/processes.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import { freePorts, until } from '../support/host-process.js';
 import { codeOf, json, request, text, textOf } from '../streams/simulated-streams.js';
 
 /** The messages of the process warnings from now on. */

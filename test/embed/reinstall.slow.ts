@@ -17,10 +17,10 @@ import module from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
-import { owned } from '../harness/processes.js';
-import { sized } from '../harness/sizes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
-import { until } from '../hosts/host-process.js';
+import { owned } from '../support/processes.js';
+import { sized } from '../support/sizes.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import { until } from '../support/host-process.js';
 import { repositoryRoot } from '../project/repository.js';
 
 /** On a message, it uses each feature for the first time. */

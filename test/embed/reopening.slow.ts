@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 
 const program = fileURLToPath(new URL('reopening-main.js', import.meta.url));
 const skip = process.platform !== 'linux' && 'it counts threads in /proc';

@@ -10,9 +10,9 @@ import t from 'tap';
 import { outageMsMax } from '../../common/keep-alive.js';
 import type { LogLog, OpenOptions } from '../../index.js';
 import { open } from '../../index.js';
-import { owned } from '../harness/processes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
-import { freePorts, until } from '../hosts/host-process.js';
+import { owned } from '../support/processes.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import { freePorts, until } from '../support/host-process.js';
 import { textOf } from '../streams/simulated-streams.js';
 
 t.jobs = 6;

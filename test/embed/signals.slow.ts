@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import type { Test } from 'tap';
 import t from 'tap';
 import { open } from '../../index.js';
-import { owned } from '../harness/processes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { owned } from '../support/processes.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { textOf } from '../streams/simulated-streams.js';
 
 const hosts = {

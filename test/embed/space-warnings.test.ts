@@ -4,8 +4,8 @@ import { quiet } from '../../common/logger.js';
 import { systemRandom } from '../../common/system.js';
 import { adviceFor } from '../../embed/disk-wait.js';
 import { open } from '../../index.js';
-import { until } from '../harness/embedded-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { until } from '../support/embedded-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
 
 const KiB = 2 ** 10;
 const MiB = 2 ** 20;

@@ -7,7 +7,7 @@ import { salvage } from '../../embed/salvage.js';
 import { Machine, open } from '../../index.js';
 import { StoreFailure } from '../../machine/failures.js';
 import { toDiskError } from '../../server/disk/system-errors.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { add } from '../machine/machine-fixture.js';
 
 const names = { id: 'n1', clusterName: 'loglog' };

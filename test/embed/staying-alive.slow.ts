@@ -5,8 +5,8 @@ import { fileURLToPath } from 'node:url';
 import type { Test } from 'tap';
 import t from 'tap';
 import { Machine, open } from '../../index.js';
-import { owned } from '../harness/processes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { owned } from '../support/processes.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { publicCalls, withoutRow } from './public-calls.js';
 
 t.jobs = 3;

@@ -1,9 +1,9 @@
 /** A node loses its peers, while clients still reach it. */
 import t from 'tap';
 import { deferred } from '../../common/call-scope.js';
-import { firstSeed } from '../harness/seeds.js';
-import type { JobProcess } from '../jobs/job-cluster.js';
-import { JobCluster } from '../jobs/job-cluster.js';
+import { firstSeed } from '../support/seeds.js';
+import type { JobProcess } from '../records/job-cluster.js';
+import { JobCluster } from '../records/job-cluster.js';
 
 async function start(seed: number) {
   const jobs = await JobCluster.start(seed);

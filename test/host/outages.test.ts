@@ -9,9 +9,9 @@ import { Endpoint } from '../../records/service/endpoint.js';
 import { callOf } from '../../records/service/record-client.js';
 import { StreamService } from '../../streams/service/stream-service.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
-import { firstSeed } from '../harness/seeds.js';
-import { JobCluster, queue } from '../jobs/job-cluster.js';
-import { isIntact, KiB, put, SmallCluster } from '../space/small-cluster.js';
+import { firstSeed } from '../support/seeds.js';
+import { JobCluster, queue } from '../records/job-cluster.js';
+import { isIntact, KiB, put, SmallCluster } from '../simulation/space/small-cluster.js';
 
 /** The newest store fails its next write. The one that replaces it works. */
 function breakStore(small: SmallCluster): void {

@@ -8,8 +8,8 @@ import { Router } from '../../host/router.js';
 import { opening } from '../../machine/machine-options.js';
 import { Machine } from '../../machine/machine.js';
 import type { RelayRight } from '../../proto/relay.js';
-import { SimulatedDirectory } from '../directory/simulated-directory.js';
-import { firstSeed } from '../harness/seeds.js';
+import { SimulatedDirectory } from '../embed/directory/simulated-directory.js';
+import { firstSeed } from '../support/seeds.js';
 
 const policy = { service: 'names', prefersLeader: true, unservedMessage: 'no node serves names' };
 

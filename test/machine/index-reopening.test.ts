@@ -10,8 +10,8 @@ import { LevelDisk } from '../../machine/level/level-disk.js';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import type { Value } from '../../machine/store/store-values.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
-import { firstSeed } from '../harness/seeds.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { firstSeed } from '../support/seeds.js';
+import { temporaryDirectory } from '../support/temporary.js';
 
 const savePolicy = { keysMin: 10, changeBytesMin: 4000 };
 

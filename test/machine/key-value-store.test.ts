@@ -6,8 +6,8 @@ import { KeyIndex } from '../../machine/index/key-index.js';
 import type { StateDisk } from '../../machine/store/state-disk.js';
 import { LevelDisk } from '../../machine/level/level-disk.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
-import { firstSeed } from '../harness/seeds.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { firstSeed } from '../support/seeds.js';
+import { temporaryDirectory } from '../support/temporary.js';
 
 const owner = 'test';
 

@@ -6,8 +6,8 @@ import t from 'tap';
 import type { Command, LogLogError, MachineOptions } from '../../index.js';
 import { Machine, Node } from '../../index.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
-import { EmbeddedCluster, until } from '../harness/embedded-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { EmbeddedCluster, until } from '../support/embedded-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
 
 /** Adds a number, and returns the sum. */
 function add({ command, store }: Command): number {

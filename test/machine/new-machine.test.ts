@@ -2,10 +2,10 @@
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { Machine } from '../../index.js';
-import { HostedRecords } from '../jobs/hosted-records.js';
+import { HostedRecords } from '../records/hosted-records.js';
 import { ProcessClock } from '../../testing/process-clock.js';
-import { JobProcess } from '../jobs/job-cluster.js';
-import { churn, KiB, MiB, SmallCluster } from '../space/small-cluster.js';
+import { JobProcess } from '../records/job-cluster.js';
+import { churn, KiB, MiB, SmallCluster } from '../simulation/space/small-cluster.js';
 import { add } from './machine-fixture.js';
 
 const archive = 's3://bucket/new';

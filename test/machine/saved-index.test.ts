@@ -7,7 +7,7 @@ import { SavedIndex } from '../../machine/index/saved-index.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import type { Dice } from '../../testing/seeded-random.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
-import { seeds } from '../harness/seeds.js';
+import { seeds } from '../support/seeds.js';
 
 const directory = '/store';
 const path = `${directory}/index`;

@@ -5,7 +5,7 @@ import type { FrozenPages } from '../../machine/index/sorted-keys.js';
 import { SortedKeys } from '../../machine/index/sorted-keys.js';
 import type { Dice } from '../../testing/seeded-random.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
-import { seeds } from '../harness/seeds.js';
+import { seeds } from '../support/seeds.js';
 
 const units = ['a', 'b', '\0', '\x7f', '\x80', 'é', '\u07ff', '\u0800', '\ud83d', '\ude00'].concat([
   '\ufeff',

@@ -20,7 +20,7 @@ import { StoreDamaged } from '../../machine/failures.js';
 import { findLibrary } from '../../machine/sqlite/sqlite-database.js';
 import { SqliteStore } from '../../machine/sqlite/sqlite-store.js';
 import { below, seededRandom } from '../../testing/seeded-random.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 
 const skip = await findLibrary().then(
   () => false,

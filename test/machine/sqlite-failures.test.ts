@@ -9,7 +9,7 @@ import { Machine, Node, sqliteStore } from '../../index.js';
 import { findLibrary } from '../../machine/sqlite/sqlite-database.js';
 import { backUp, restore, startAlone } from '../../testing/disaster-recovery.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { simulatedSqlite } from './machine-fixture.js';
 
 const skip = await findLibrary().then(

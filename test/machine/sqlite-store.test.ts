@@ -9,7 +9,7 @@ import { Machine, sqliteStore } from '../../index.js';
 import { findLibrary, openReadOnly } from '../../machine/sqlite/sqlite-database.js';
 import { lockStore } from '../../machine/sqlite/sqlite-lock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { simulatedSqlite } from './machine-fixture.js';
 
 const skip = await findLibrary().then(

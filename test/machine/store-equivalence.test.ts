@@ -6,8 +6,8 @@ import { Readable } from 'node:stream';
 import t from 'tap';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { LevelDisk } from '../../machine/level/level-disk.js';
-import { fc, runs } from '../harness/seeds.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { fc, runs } from '../support/seeds.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { ClassicLevel } from 'classic-level';
 
 const openLevel = async (directory: string) =>

@@ -29,7 +29,7 @@ export type Check = (
 const testSilenceMsMax = 120_000;
 
 /** It compares the core's exact messages with the documentation, so it fails for harmless changes too. */
-const transcriptTest = 'raft/transcripts.test.js';
+const transcriptTest = 'server/raft/transcripts.test.js';
 
 /** What a file of tests has been good for, so far. */
 interface TestRecord {

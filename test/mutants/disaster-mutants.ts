@@ -1,4 +1,4 @@
-/** Ways to lose the state of a machine in a recovery procedure. The simulation in test/disasters must find each. */
+/** Ways to lose the state of a machine in a recovery procedure. The simulation in test/simulation/disasters must find each. */
 import { breaks } from './mutation.js';
 import type { Mutation } from './mutation.js';
 

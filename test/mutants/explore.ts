@@ -1,6 +1,6 @@
 /** The search of the core's states, one scope after the other: explore.js SECONDS */
-import { scopes } from '../model/scope.js';
-import { search } from '../model/search.js';
+import { scopes } from '../simulation/model/scope.js';
+import { search } from '../simulation/model/search.js';
 import type { Finding } from './finding.js';
 
 /** Most is found soon, in one scope or another. */

@@ -1,6 +1,6 @@
 /** `npm run mutants -- …`: shows for every deliberate fault which check catches it. */
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { countRange, number, secondsRange, seedRange } from '../harness/command-line.js';
+import { countRange, number, secondsRange, seedRange } from '../support/command-line.js';
 import { checks } from './checks.js';
 import type { Area } from './mutants.js';
 import { areas, mutations } from './mutants.js';

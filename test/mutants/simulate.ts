@@ -1,5 +1,5 @@
 /** The simulator on seeds of its own, up to the first violation: simulate.js SECONDS */
-import { Campaign } from '../sim/campaign.js';
+import { Campaign } from '../simulation/cluster/campaign.js';
 import type { Finding } from './finding.js';
 
 /** The same for every mutant, and no kept seed is among them. */

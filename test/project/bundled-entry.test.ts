@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { repositoryRoot } from './repository.js';
 
 async function outputOf(program: string, env = {}): Promise<unknown> {

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import t from 'tap';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { EmbeddedCluster } from '../support/embedded-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { repositoryRoot } from './repository.js';
 
 const run = promisify(execFile);

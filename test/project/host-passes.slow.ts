@@ -5,7 +5,7 @@ import { delimiter, dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import t from 'tap';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { repositoryRoot } from './repository.js';
 
 const script = (name: string) => import(pathToFileURL(join(repositoryRoot, 'scripts', name)).href);
@@ -41,7 +41,7 @@ async function repository(t: Test, seconds = 1) {
   write('.gitignore', 'node_modules\ndist\n.tap\n*.log\n');
   for (const path of [
     'machine/a.ts',
-    'test/interop/programs/express-node.mjs',
+    'test/third-party/programs/express-node.mjs',
     'README.md',
     passesFile,
   ])
@@ -100,9 +100,12 @@ t.test('a pass on another tree is not recorded', async (t) => {
   const name = 'interop/failover';
   const passNow = () => ({ digest: digestsOf(root).get(name), seconds: 1 });
   const before = passNow();
-  write('test/interop/programs/express-node.mjs', 'changed');
+  write('test/third-party/programs/express-node.mjs', 'changed');
   t.match(recordPass(root, name, before), 'changed while it ran');
-  t.match(recordPass(root, name, passNow()), 'commit test/interop/programs/express-node.mjs first');
+  t.match(
+    recordPass(root, name, passNow()),
+    'commit test/third-party/programs/express-node.mjs first',
+  );
   t.same(stale(), [name]);
   commit();
   t.equal(recordPass(root, name, passNow()), undefined);
@@ -115,7 +118,7 @@ t.test('the gate runs the stale tests that fit, and otherwise refuses at once', 
   t.equal(listed().stdout, 'dist/test/other.slow.js\n');
   write('machine/a.ts', 'changed');
   t.match(listed().stdout, /^\S+test-runners\.slow\.js\n\S+other\.slow\.js\n$/);
-  write('test/interop/programs/express-node.mjs', 'changed');
+  write('test/third-party/programs/express-node.mjs', 'changed');
   const refusal = /test-runners: \d+ s\n +interop\/failover: \d+ s\n.*'\.ci\/run --hosts'/;
   t.match(runSlow(root, '--quick'), { status: 2, stdout: /^$/, stderr: refusal });
   write(passesFile, '');
@@ -136,7 +139,12 @@ t.test('--hosts runs the stale tests, and records only complete passes', async (
     write(`test/${name}.slow.ts`, body);
     write(`dist/test/${name}.slow.js`, testOf(body));
   }
-  const filtered = runSlow(root, '--hosts', '--grep=none', 'dist/test/hosts/runtimes.slow.js');
+  const filtered = runSlow(
+    root,
+    '--hosts',
+    '--grep=none',
+    'dist/test/third-party/platforms/runtimes.slow.js',
+  );
   t.match(filtered, { status: 1, stdout: /Failed to record hosts\/runtimes: filter/ });
   t.match(runSlow(root, '--hosts'), {
     status: 1,
@@ -145,7 +153,7 @@ t.test('--hosts runs the stale tests, and records only complete passes', async (
   t.same(stale(), ['hosts/next', 'hosts/servers', 'hosts/windows']);
 
   for (const name of stale()) write(`dist/test/${name}.slow.js`, testOf('t.pass();'));
-  t.equal(runSlow(root, 'dist/test/hosts/next.slow.js').status, 0);
+  t.equal(runSlow(root, 'dist/test/third-party/frameworks/next.slow.js').status, 0);
   t.equal(stale().length, 3, 'no other run writes the record');
   t.match(runSlow(root, '--hosts'), { status: 0, stdout: /^# \{ total: 3, pass: 3 \}$/m });
   t.match(runSlow(root, '--hosts'), { status: 0, stdout: /Every host test has passed/ });

@@ -179,7 +179,7 @@ t.test('no line is left for later', async (t) => {
 });
 
 t.test('what a test draws follows from a seed', async (t) => {
-  // test/harness/seeds.ts hands fast-check on, with the seed of the run.
+  // test/support/seeds.ts hands fast-check on, with the seed of the run.
   const chance = /\bMath\.random\b|\brandom(Bytes|Int|UUID)\b|from 'fast-check'/;
   const found = filesBelow('test', '.test.ts')
     .filter((path) => path !== 'test/project/layout.test.ts')

@@ -5,12 +5,12 @@ import t from 'tap';
 import { repositoryRoot } from './repository.js';
 
 const programs = {
-  sim: 'sim/main.js',
-  model: 'model/main.js',
+  sim: 'simulation/cluster/main.js',
+  model: 'simulation/model/main.js',
   mutants: 'mutants/main.js',
-  nemesis: 'nemesis/main.js',
-  linearizability: 'linearizability/main.js',
-  check: 'checker/check.js',
+  nemesis: 'system/nemesis/main.js',
+  linearizability: 'system/linearizability/main.js',
+  check: 'simulation/checker/check.js',
   bench: '../bench/main.js',
   scale: '../bench/scale/main.js',
 } as const;

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { appendFileSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t from 'tap';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { repositoryRoot } from './repository.js';
 
 const build = `

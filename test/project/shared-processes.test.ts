@@ -23,7 +23,7 @@ function runTogether(t: Test, sources: Record<string, string>, shared = 'whole')
   ]);
   const directory = t.testdir({
     ...Object.fromEntries(modules),
-    harness: { [seedsFile]: 'export const firstSeed = 7;' },
+    support: { [seedsFile]: 'export const firstSeed = 7;' },
   });
   const files = modules.map(([name = '']) => relative(repositoryRoot, join(directory, name)));
   const journal = join(directory, 'journal');
@@ -86,7 +86,7 @@ for (const [name, culprit] of Object.entries(fatal)) {
 
 t.test('a new seed repeats only the tests that depend on it', async (t) => {
   const random = `
-    import { firstSeed as seed } from './harness/${seedsFile}';
+    import { firstSeed as seed } from './support/${seedsFile}';
     const draw = () => dice();
     function dice() { return { seed }; }
     t.test('direct', async (t) => t.ok(seed));

@@ -122,7 +122,7 @@ t.test('every slow file and every failed seed has a process', async (t) => {
   t.same(own.flatMap(({ files }: { files: [] }) => files).toSorted(), slow.toSorted());
   t.equal(processes.length, slow.length + failed.length);
   for (const { file, seed, size, count = '' } of failed) {
-    t.match(readText(file), '/harness/seeds.js', `${file} uses a seed`);
+    t.match(readText(file), '/support/seeds.js', `${file} uses a seed`);
     const env = { TEST_SEED: seed, TEST_SIZE: size, TEST_SEEDS: count };
     t.ok(processes.some((each: { env: object }) => isDeepStrictEqual(each.env, env)));
   }
@@ -131,14 +131,14 @@ t.test('every slow file and every failed seed has a process', async (t) => {
 t.test('a failed seed is recorded once, and a mistyped line is an error', async (t) => {
   const directory = t.testdir({
     edited: '\ufeff# comment\r\n\r\nsim/sim.slow\t42  full 1 # a reason\r\nraft/a.test 7 quick',
-    mistyped: 'sim/sim.slow 1 full\nsim/sim.slow 42\n',
+    mistyped: 'simulation/cluster/sim.slow 1 full\nsim/sim.slow 42\n',
   });
   const path = join(directory, 'edited');
-  const failed = { file: 'dist/test/logs/simulation.slow.js', seed: '9', size: 'quick' };
+  const failed = { file: 'dist/test/simulation/logs/simulation.slow.js', seed: '9', size: 'quick' };
   for (let count = 0; count < 2; count++) recordFailedSeed(path, failed);
   t.same(readFailedSeeds(path), [
-    { file: 'dist/test/sim/sim.slow.js', seed: '42', size: 'full', count: '1' },
-    { file: 'dist/test/raft/a.test.js', seed: '7', size: 'quick', count: undefined },
+    { file: 'dist/test/simulation/cluster/sim.slow.js', seed: '42', size: 'full', count: '1' },
+    { file: 'dist/test/server/raft/a.test.js', seed: '7', size: 'quick', count: undefined },
     { ...failed, count: undefined },
   ]);
   t.match(readFileSync(path, 'utf8'), /7 quick\nlogs\/simulation.slow 9 quick\n$/);

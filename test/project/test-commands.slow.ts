@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { Test } from 'tap';
 import t from 'tap';
-import { owned } from '../harness/processes.js';
-import { until } from '../hosts/host-process.js';
+import { owned } from '../support/processes.js';
+import { until } from '../support/host-process.js';
 import { repositoryRoot } from './repository.js';
 
 const passing = `t.test('passes', async (t) => t.pass());`;
@@ -69,7 +69,7 @@ t.test("a contributor's variables neither reach nor skip a test", async (t) => {
 t.test('a mistyped file or seed is refused', async (t) => {
   const files = writeTests(t, { passing });
   for (const script of ['fast', 'slow'] as const) {
-    t.match(await start(t, script, [...files, 'dist/test/raft/none.test.js']).ended, {
+    t.match(await start(t, script, [...files, 'dist/test/server/raft/none.test.js']).ended, {
       status: 2,
       stderr: /none\.test\.js' is not a compiled test/,
     });

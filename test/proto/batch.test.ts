@@ -1,4 +1,4 @@
-import { fc } from '../harness/seeds.js';
+import { fc } from '../support/seeds.js';
 import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
 import type { Test } from 'tap';

@@ -1,4 +1,4 @@
-import { fc } from '../harness/seeds.js';
+import { fc } from '../support/seeds.js';
 import { createRequire } from 'node:module';
 import { crc32 } from 'node:zlib';
 import t from 'tap';

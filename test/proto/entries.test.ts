@@ -1,4 +1,4 @@
-import { fc } from '../harness/seeds.js';
+import { fc } from '../support/seeds.js';
 import t from 'tap';
 import type { Batch } from '../../proto/batch.js';
 import { buildBatch, genesisChain, noKey, noProducer, sumsOf } from '../../proto/batch.js';

@@ -1,5 +1,5 @@
 import { deepStrictEqual } from 'node:assert/strict';
-import { fc } from '../harness/seeds.js';
+import { fc } from '../support/seeds.js';
 import t from 'tap';
 import { errorFromGrpc, statusFromError } from '../../proto/grpc.js';
 import { loglogMethods } from '../../proto/methods.js';

@@ -1,6 +1,6 @@
 /** `npm run rehearsal [-- PATTERN]`: every procedure of the rehearsal, or those whose names match. */
 import t from 'tap';
-import { withoutSeaweed } from '../harness/seaweed.js';
+import { withoutSeaweed } from '../support/seaweed.js';
 import { rehearse } from './rehearse.js';
 
 const pattern = new RegExp(process.argv[2] ?? '');

@@ -1,7 +1,7 @@
 /** Procedures on a running cluster. */
 import assert from 'node:assert/strict';
 import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
-import { issueAll } from '../runbooks/tls-deployment.js';
+import { issueAll } from '../manual/runbooks/tls-deployment.js';
 import type { Procedure } from './stage.js';
 import { everyNode, voters } from './stage.js';
 

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import type { Test } from 'tap';
 import type { LogInfo } from '../../index.js';
 import { connect } from '../../index.js';
-import { untilCommand } from '../harness/embedded-cluster.js';
-import { archiveUrl, startSeaweed } from '../harness/seaweed.js';
-import type { Deployment } from '../runbooks/deployment.js';
-import { filesOf, planWithTls } from '../runbooks/tls-deployment.js';
+import { untilCommand } from '../support/embedded-cluster.js';
+import { archiveUrl, startSeaweed } from '../support/seaweed.js';
+import type { Deployment } from '../manual/runbooks/deployment.js';
+import { filesOf, planWithTls } from '../manual/runbooks/tls-deployment.js';
 import { Load } from './load.js';
 
 export const voters = ['n1', 'n2', 'n3'];

@@ -2,7 +2,7 @@
  * A second implementation of schedules' calendars, which shares no code with the first. It reads the local clock of
  * every minute from `Intl`, and compares it with sets of values. Expressions are generated together with those sets.
  */
-import { fc } from '../harness/seeds.js';
+import { fc } from '../support/seeds.js';
 
 const minuteMs = 60_000;
 export const hourMs = 60 * minuteMs;

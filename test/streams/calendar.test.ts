@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
 import { Calendar } from '../../streams/workers/calendar.js';
-import { fc, runs } from '../harness/seeds.js';
+import { fc, runs } from '../support/seeds.js';
 import type { Fields, Readings } from './calendar-oracle.js';
 import {
   dayMs,

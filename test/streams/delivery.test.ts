@@ -5,8 +5,8 @@ import { get } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { stream as readStream } from '@durable-streams/client';
 import t from 'tap';
-import { until } from '../harness/embedded-cluster.js';
-import { fc, runs } from '../harness/seeds.js';
+import { until } from '../support/embedded-cluster.js';
+import { fc, runs } from '../support/seeds.js';
 import { allEvents, dataOf, eventsOf } from './sse-events.js';
 import { callerOf, nextOffset, serveListener, serveStreams } from './streams-server.js';
 

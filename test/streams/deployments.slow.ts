@@ -12,9 +12,9 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { connect, Streams } from '../../index.js';
 import { createResumableStreamContext } from '../../streams/resumable.js';
-import { until } from '../harness/embedded-cluster.js';
-import { skipFileAtQuickSize } from '../harness/sizes.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { until } from '../support/embedded-cluster.js';
+import { skipFileAtQuickSize } from '../support/sizes.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import type { Fields } from './calendar-oracle.js';
 import { expectedTicks, readingsOf } from './calendar-oracle.js';
 import type { AppEvent, AppMessage, AppSettings, Job } from './deployed-app-main.js';
@@ -110,7 +110,7 @@ async function resume(
 /** The wall clock of the processes that are started from now on. */
 function shiftedClock(directory: string): { set(timeMs: number): void; nowMs(): number } {
   const file = join(directory, 'shift');
-  const preload = new URL('../harness/shifted-clock.js', import.meta.url);
+  const preload = new URL('../support/shifted-clock.js', import.meta.url);
   process.env['CLOCK_SHIFT_FILE'] = file;
   process.env['NODE_OPTIONS'] = `--import ${preload.href}`;
   let shiftMs = 0;

@@ -5,8 +5,8 @@ import type { Sent } from '../../machine/command.js';
 import { CommandCodec } from '../../machine/command.js';
 import { decodeEntry, isRecord, lineOf } from '../../streams/entry-decoder.js';
 import { encodeCommand } from '../../streams/state/stream-command.js';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
-import { fc, runs } from '../harness/seeds.js';
+import { EmbeddedCluster } from '../support/embedded-cluster.js';
+import { fc, runs } from '../support/seeds.js';
 
 const numRuns = runs(300, 20_000);
 const bytes = fc.uint8Array().map((array) => Buffer.from(array));

@@ -1,7 +1,7 @@
 /** Consumer groups with failures, for tests on real nodes. */
 import { internal } from '../../client/internal.js';
 import type { ConsumeOptions, Streams } from '../../index.js';
-import { until } from '../harness/embedded-cluster.js';
+import { until } from '../support/embedded-cluster.js';
 
 /** Appends one text to each of `paths`, and lets the group fail on it. No worker remains. */
 export async function failOn(

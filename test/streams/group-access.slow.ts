@@ -5,9 +5,9 @@ import t from 'tap';
 import { advisoryMagic, startsWith } from '../../proto/machine-entries.js';
 import { shardNames } from '../../streams/state/routes.js';
 import { connect, Streams } from '../../index.js';
-import { hashOf } from '../access/access-fixture.js';
-import { TestAuthority } from '../harness/certificates.js';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
+import { hashOf } from '../server/access/access-fixture.js';
+import { TestAuthority } from '../support/certificates.js';
+import { EmbeddedCluster } from '../support/embedded-cluster.js';
 import { drain, failOn } from './failed-groups.js';
 import { all, codeOf } from './simulated-streams.js';
 

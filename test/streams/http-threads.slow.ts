@@ -11,11 +11,11 @@ import { connect } from 'node:tls';
 import t from 'tap';
 import { freeBasePort, mainFile } from '../../cli/serve/local-cluster.js';
 import { Printed } from '../cli/shell.js';
-import { runExample } from '../examples/run-example.js';
-import type { CertificateFiles } from '../harness/certificates.js';
-import { TestAuthority } from '../harness/certificates.js';
-import { until } from '../harness/embedded-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { runExample } from '../manual/examples/run-example.js';
+import type { CertificateFiles } from '../support/certificates.js';
+import { TestAuthority } from '../support/certificates.js';
+import { until } from '../support/embedded-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { serveArguments, serveNode, severalThreads } from './served-node.js';
 
 /** Enough to reach every thread. No assertion depends on how the kernel distributes them. */

@@ -4,7 +4,7 @@ import { connect } from 'node:http2';
 import { text } from 'node:stream/consumers';
 import type { Test } from 'tap';
 import { readCertificates } from '../../common/certificates.js';
-import type { CertificateFiles } from '../harness/certificates.js';
+import type { CertificateFiles } from '../support/certificates.js';
 
 /** Resolves when the response headers arrive. */
 export type Http2Call = (

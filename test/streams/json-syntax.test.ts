@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import { asArray, messagesIn } from '../../streams/state/json-messages.js';
 import { Rejected } from '../../streams/state/rejected.js';
-import { fc, runs } from '../harness/seeds.js';
+import { fc, runs } from '../support/seeds.js';
 
 function agrees(text: string): boolean {
   const bytes = Buffer.from(text);

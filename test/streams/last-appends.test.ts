@@ -8,7 +8,7 @@ import { pageBefore } from '../../streams/api/read-range.js';
 import { streamAt } from '../../streams/state/stream-record.js';
 import type { Dice } from '../../testing/seeded-random.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
-import { firstSeed, seeds } from '../harness/seeds.js';
+import { firstSeed, seeds } from '../support/seeds.js';
 import { ShardedCluster } from './sharded-cluster.js';
 import {
   all,

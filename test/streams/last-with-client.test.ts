@@ -1,7 +1,7 @@
 /** `last` through the protocol's client, which adds `offset` and repeats the other parameters in every request. */
 import { stream } from '@durable-streams/client';
 import t from 'tap';
-import { until } from '../harness/embedded-cluster.js';
+import { until } from '../support/embedded-cluster.js';
 import { callerOf, serveStreams } from './streams-server.js';
 
 const json = { 'content-type': 'application/json' };

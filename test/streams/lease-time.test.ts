@@ -14,7 +14,7 @@ import type { Settlement } from '../../streams/state/leases.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import type { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
-import { firstSeed } from '../harness/seeds.js';
+import { firstSeed } from '../support/seeds.js';
 import { LocalStreams } from './local-streams.js';
 import { itemsOf } from './random-commands.js';
 import { ShardedCluster } from './sharded-cluster.js';

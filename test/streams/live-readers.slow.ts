@@ -1,7 +1,7 @@
 /** Live readers keep a stream with a TTL alive. */
 import { once } from 'node:events';
 import t from 'tap';
-import { until } from '../harness/embedded-cluster.js';
+import { until } from '../support/embedded-cluster.js';
 import { callerOf, serveStreams } from './streams-server.js';
 
 t.test('a stream outlives its TTL while it has a reader, and expires afterwards', async (t) => {

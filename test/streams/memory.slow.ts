@@ -7,7 +7,7 @@ import { Agent, request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
-import { sized } from '../harness/sizes.js';
+import { sized } from '../support/sizes.js';
 import { serveNode, severalThreads } from './served-node.js';
 
 const residentMibMax = 768;

@@ -5,7 +5,7 @@ import t from 'tap';
 import type { Client, ClusterStatus } from '../../index.js';
 import { connect } from '../../index.js';
 import { hasLeader, untilStatus } from '../../cli/serve/local-cluster.js';
-import { sized } from '../harness/sizes.js';
+import { sized } from '../support/sizes.js';
 import { StreamsProcesses } from './streams-processes.js';
 
 const messages = sized(500, 5000);

@@ -8,9 +8,9 @@ import { text as textOf } from 'node:stream/consumers';
 import t from 'tap';
 import { readCertificates } from '../../common/certificates.js';
 import { Printed } from '../cli/shell.js';
-import { runExample } from '../examples/run-example.js';
-import { TestAuthority } from '../harness/certificates.js';
-import { loglogProgram } from '../harness/program.js';
+import { runExample } from '../manual/examples/run-example.js';
+import { TestAuthority } from '../support/certificates.js';
+import { loglogProgram } from '../support/program.js';
 import { connectHttp2 } from './http2-client.js';
 
 const text = { 'content-type': 'text/plain' };

@@ -15,7 +15,7 @@ import { sweepCommand } from '../../streams/state/sweep.js';
 import { HotData } from '../../streams/tiering/hot-data.js';
 import type { Dice } from '../../testing/seeded-random.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
-import { seeds } from '../harness/seeds.js';
+import { seeds } from '../support/seeds.js';
 import { pagesOf } from './tiered-cluster.js';
 import { LocalStreams } from './local-streams.js';
 import { paths } from './random-commands.js';

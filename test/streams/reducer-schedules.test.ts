@@ -1,7 +1,7 @@
 /** A reducer's result does not depend on when its state was read, cached or saved. */
 import assert from 'node:assert/strict';
 import t from 'tap';
-import { fc, runs } from '../harness/seeds.js';
+import { fc, runs } from '../support/seeds.js';
 import { codeOf, json, simulated } from './simulated-streams.js';
 
 interface Item {

@@ -9,8 +9,8 @@ import type { StreamAccess } from '../../index.js';
 import { Machine } from '../../index.js';
 import { applyCommand } from '../../streams/state/apply.js';
 import { encodeCommand } from '../../streams/state/stream-command.js';
-import { until } from '../harness/embedded-cluster.js';
-import { fc, runs } from '../harness/seeds.js';
+import { until } from '../support/embedded-cluster.js';
+import { fc, runs } from '../support/seeds.js';
 import { callerOf, serveListener, serveStreams } from './streams-server.js';
 
 const text = { 'content-type': 'text/plain' };

@@ -5,7 +5,7 @@ import type { Client, ScheduleOptions, StreamWorker, Tick } from '../../index.js
 import { Machine } from '../../index.js';
 import { applyCommand } from '../../streams/state/apply.js';
 import { encodeCommand, sessionsVersion } from '../../streams/state/stream-command.js';
-import { fc, seeds } from '../harness/seeds.js';
+import { fc, seeds } from '../support/seeds.js';
 import { codeOf, json, request, simulated } from './simulated-streams.js';
 
 const path = '__schedules/s/ticks';

@@ -6,9 +6,9 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import t from 'tap';
 import { connect, Streams } from '../../index.js';
-import { serialNumberAt } from '../harness/certificates.js';
-import { until } from '../harness/embedded-cluster.js';
-import { filesOf, issueAll, planWithTls } from '../runbooks/tls-deployment.js';
+import { serialNumberAt } from '../support/certificates.js';
+import { until } from '../support/embedded-cluster.js';
+import { filesOf, issueAll, planWithTls } from '../manual/runbooks/tls-deployment.js';
 import { connectHttp2 } from './http2-client.js';
 import { textOf } from './simulated-streams.js';
 

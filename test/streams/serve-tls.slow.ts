@@ -8,11 +8,11 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { readCertificates } from '../../common/certificates.js';
 import { Printed, Shell } from '../cli/shell.js';
-import { runExample } from '../examples/run-example.js';
-import { launchBrowser, withoutBrowser } from '../harness/browser.js';
-import { TestAuthority } from '../harness/certificates.js';
-import { loglogProgram } from '../harness/program.js';
-import { atQuickSize } from '../harness/sizes.js';
+import { runExample } from '../manual/examples/run-example.js';
+import { launchBrowser, withoutBrowser } from '../support/browser.js';
+import { TestAuthority } from '../support/certificates.js';
+import { loglogProgram } from '../support/program.js';
+import { atQuickSize } from '../support/sizes.js';
 import { connectHttp2 } from './http2-client.js';
 import { serveListener } from './streams-server.js';
 

@@ -3,7 +3,7 @@ import type { Test } from 'tap';
 import { mainFile } from '../../cli/serve/local-cluster.js';
 import { canShareAPort } from '../../cli/serve/http-threads.js';
 import { Printed } from '../cli/shell.js';
-import { runExample } from '../examples/run-example.js';
+import { runExample } from '../manual/examples/run-example.js';
 
 /** Four where the platform allows it. */
 export const severalThreads = canShareAPort(process.platform, process.versions.node) ? 4 : 2;

@@ -4,7 +4,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { get } from 'node:http';
 import { Readable } from 'node:stream';
 import t from 'tap';
-import { until } from '../harness/embedded-cluster.js';
+import { until } from '../support/embedded-cluster.js';
 import { allEvents, dataOf } from './sse-events.js';
 import { serveListener, serveStreams } from './streams-server.js';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
 import type { Streams } from '../../index.js';
-import { fc, runs } from '../harness/seeds.js';
+import { fc, runs } from '../support/seeds.js';
 import {
   all,
   codeOf,

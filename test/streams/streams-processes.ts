@@ -2,8 +2,8 @@
 import { rm } from 'node:fs/promises';
 import type { NodePlan } from '../../cli/serve/local-cluster.js';
 import { localHost } from '../../cli/serve/local-cluster.js';
-import { until } from '../harness/embedded-cluster.js';
-import { ProcessCluster } from '../harness/process-cluster.js';
+import { until } from '../support/embedded-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 
 /** Above the port for clients. */
 const streamsPort = 2;

@@ -11,8 +11,8 @@ import type { Gateway } from '../../streams/service/gateway.js';
 import { requestHandler } from '../../streams/http/http.js';
 import { HttpMemory } from '../../streams/http/http-memory.js';
 import { StreamService } from '../../streams/service/stream-service.js';
-import { EmbeddedCluster } from '../harness/embedded-cluster.js';
-import { temporaryDirectory } from '../harness/temporary.js';
+import { EmbeddedCluster } from '../support/embedded-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { settings } from './tiered-cluster.js';
 
 export interface StreamsServer {

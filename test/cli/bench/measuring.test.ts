@@ -3,7 +3,7 @@ import type { Snapshot } from '../../../cli/commands/bench/measurement.js';
 import { Latencies, Tally, usageBetween } from '../../../cli/commands/bench/measurement.js';
 import type { ReachableNode } from '../../../index.js';
 import { LogLogError } from '../../../index.js';
-import { status } from '../../api/recording-service.js';
+import { status } from '../../server/api/recording-service.js';
 
 t.test('latencies are reported as percentiles in milliseconds', async (t) => {
   const latencies = new Latencies();

@@ -6,7 +6,7 @@ import type { BehaviorCase, Stage } from './stage.js';
 
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
 
-const shiftedClock = new URL('../../harness/shifted-clock.js', import.meta.url).href;
+const shiftedClock = new URL('../../support/shifted-clock.js', import.meta.url).href;
 
 const set = (ttlMs: number) => `await keys.set('a', 1, { ttlMs: ${ttlMs} })`;
 const get = `result((await keys.get('a')) ? 'kept' : 'expired')`;

@@ -1,6 +1,6 @@
 /** Host names, TLS and impaired nodes. */
 import assert from 'node:assert/strict';
-import { withNamedHosts, withoutNamedHosts } from '../../harness/named-hosts.js';
+import { withNamedHosts, withoutNamedHosts } from '../../support/named-hosts.js';
 import type { BehaviorCase, Stage } from './stage.js';
 
 /** Longer than the default lease of a lock, plus the time that a node takes to notice its isolation. */

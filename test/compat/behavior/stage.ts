@@ -3,8 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
-import { temporaryDirectory } from '../../harness/temporary.js';
-import { HostProcess, until } from '../../hosts/host-process.js';
+import { temporaryDirectory } from '../../support/temporary.js';
+import { HostProcess, until } from '../../support/host-process.js';
 import type { Release, Version } from '../releases.js';
 import { moduleUrl } from '../releases.js';
 

@@ -1,0 +1,11 @@
+/** Runs alert-remedies.ts, in a mount namespace if possible: two remedies need small volumes. */
+import t from 'tap';
+import { canMount, commandInNamespace } from '../../system/nemesis/namespace.js';
+
+const isInNamespace = process.argv.includes('--in-namespace');
+
+if (!isInNamespace && (await canMount())) {
+  await t.spawn(...commandInNamespace(['--in-namespace']), {}, 'in a mount namespace');
+} else {
+  (await import('./alert-remedies.js')).testRemedies(isInNamespace);
+}

@@ -1,0 +1,130 @@
+/** The destructive procedures for named logs and the archive, with the commands of the manual. */
+import { pathToFileURL } from 'node:url';
+import t from 'tap';
+import { atQuickSize } from '../../support/sizes.js';
+import { Deployment } from './deployment.js';
+import { Procedure } from './procedure.js';
+
+t.test('named logs', async (t) => {
+  const site = await Deployment.start(t, 3);
+  const untilUnregistered = (): Promise<void> => site.retry('loglog logs list | grep unregistered');
+  await site.retry('loglog logs create orders');
+  await site.run('loglog append --log orders first');
+
+  await t.test('delete a log, and restore it', async (t) => {
+    const deletion = new Procedure(t, site, 'named-logs.md: Delete a log');
+    deletion.values.set('delete orders', 'delete orders --yes');
+    await deletion.run(1);
+    await deletion.run(2);
+    t.notMatch(await deletion.run(3), /^orders /m);
+
+    const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore one log');
+    await site.stop('n1');
+    await restore.run(1);
+    await site.start('n1');
+    await untilUnregistered();
+    await restore.retry(2);
+    t.match(await restore.retry(3, /^orders .*n1,n2,n3/m), /first$/);
+  });
+
+  await t.test('recover a log', async (t) => {
+    const recovery = new Procedure(
+      t,
+      site,
+      'backup-and-recovery.md: Recover one log from quorum loss',
+    );
+    await site.stop('n1', 'n2');
+    t.match(await recovery.run(1), 'n2/data');
+    await recovery.run(2, 'n2');
+    await site.start('n1', 'n2');
+    await untilUnregistered();
+    await recovery.retry(3);
+    t.match(await recovery.retry(4, /^orders .*n1,n2,n3/m), /first$/);
+  });
+
+  await t.test('replace a failed replica', { skip: atQuickSize }, async (t) => {
+    const repair = new Procedure(t, site, 'troubleshooting.md: Failed replica of a named log');
+    const { logs } = JSON.parse(await repair.run(1)) as { logs: { key: string }[] };
+    repair.values.set('KEY', logs[0]?.key ?? '');
+    await site.stop('n3');
+    await repair.run(2, 'n3');
+    await site.start('n3');
+    await repair.retry(4);
+    t.equal(await site.run('loglog cat --log orders --node n3 --timeout 1m'), 'first');
+  });
+
+  await t.test('scale in', { skip: atQuickSize }, async (t) => {
+    const scaling = new Procedure(t, site, 'named-logs.md: Scale in');
+    await site.add('n1', 'n4');
+    await site.retry('loglog logs move orders n2,n3,n4');
+    await scaling.retry(1);
+    await scaling.retry(2);
+    await site.stop('n4');
+    t.notMatch(await scaling.retry(3), /^orders .*n4/m);
+  });
+
+  await t.test('restore the whole cluster', async (t) => {
+    const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore the cluster');
+    await site.run('rm -r backup; loglog backup backup --all');
+    await restore.run(1);
+    await site.killAll();
+    await site.run('rm -r n?/data');
+    await restore.run(3);
+    await restore.serve(4);
+    await restore.retry(5);
+    await restore.retry(6);
+    t.notMatch(await restore.retry(7, /^orders .*n1/m), 'unregistered');
+    t.equal(await site.run('loglog cat --log orders'), 'first');
+  });
+});
+
+t.test('the archive', async (t) => {
+  const site = await Deployment.plan(t, 1, { 'segment-bytes': '64KiB', 'retain-bytes': '128KiB' });
+  const url = pathToFileURL(site.path('archive')).href;
+  const { flags } = site.node('n1');
+  Object.assign(flags, { archive: url, 'archive-interval': '1s' });
+  await site.start('n1');
+  await site.run(`loglog append first; ${Deployment.appendKibibytes(512, 32)}; loglog append last`);
+  await site.retry("loglog status | grep 'lag 0 bytes' | grep 'on disk from [1-9]'");
+
+  await t.test('restore it', async (t) => {
+    const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore the cluster');
+    restore.values.set('/backup/orders', url).set('serve', `serve --archive ${url}`);
+    await restore.run(1);
+    await site.killAll();
+    await site.run('rm -r n1/data');
+    await restore.run(3);
+    await restore.serve(4);
+    t.match(await restore.retry(5), /last$/);
+    await restore.retry(6);
+    await restore.retry(7);
+  });
+
+  await t.test('revert to a copy, and move it', async (t) => {
+    const revert = new Procedure(t, site, 'backup-and-recovery.md: Revert all nodes to copies');
+    revert.values.set('/mnt/copy', 'copy');
+    await site.stop('n1');
+    await site.run('cp -a n1/data copy');
+    // The restored node was started with the flags of the manual.
+    flags['archive-interval'] = '1s';
+    await site.start('n1');
+    await site.run('loglog append abandoned');
+    await site.retry("loglog status | grep 'lag 0 bytes'");
+    await site.stop('n1');
+    await revert.run(2);
+    flags['archive'] = `${url}-2`;
+    await site.start('n1');
+    t.match(await revert.retry(4, /archive-2: .*lag 0 bytes/), /last$/);
+  });
+
+  await t.test('switch it off', { skip: atQuickSize }, async (t) => {
+    const off = new Procedure(t, site, 'archive.md: Switch the archive off');
+    await off.run(1);
+    await site.stop('n1');
+    flags['archive'] = 'off';
+    await site.start('n1');
+    await site.healthy(({ firstOffset }) => firstOffset > 0);
+    t.notMatch(await off.run(3), /^archive/m);
+    t.match(await site.attempt('grep -rq first backup/log'), { status: 0 }, 'evicted entries');
+  });
+});

@@ -1,0 +1,72 @@
+/** A deployment with sharded streams, for the procedures that salvage them. */
+import { readdirSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Test } from 'tap';
+import { shardNames, shardOf } from '../../../streams/state/routes.js';
+import { untilCommand } from '../../support/embedded-cluster.js';
+import { Deployment } from './deployment.js';
+
+/** Stores are written within a second of a change. */
+const storeLagMs = 2500;
+
+export const chats: readonly string[] = Array.from({ length: 10 }, (_, i) => `chats/${i}`);
+
+/** `rooms/` has a shard without streams. */
+export const paths: readonly string[] = [...chats, 'plain', 'rooms/1'];
+
+export function logOfChat(path: string): string {
+  return shardOf([{ prefix: 'chats/', logs: shardNames('chats/', 2) }], path)?.log ?? '';
+}
+
+export function urlOf(site: Deployment, path: string, id = 'n1'): string {
+  return `http://${site.node(id).streamsAddress}/v1/stream/${path}`;
+}
+
+/** Each stream contains its path. */
+export async function startSharded(t: Test, count: number): Promise<Deployment> {
+  const site = await Deployment.plan(t, count, { 'segment-bytes': '64KiB' });
+  for (const id of site.ids) site.node(id).flags['streams'] = site.node(id).streamsAddress;
+  await site.start(...site.ids);
+  await site.retry('loglog streams shard chats/ --logs 2; loglog streams shard rooms/ --logs 2');
+  for (const path of paths) {
+    const request = { method: 'PUT', headers: { 'Content-Type': 'text/plain' }, body: path };
+    const { status } = await fetch(urlOf(site, path), request);
+    if (status !== 201) throw new Error(`creating ${path} has status ${status}`);
+  }
+  await sleep(storeLagMs);
+  return site;
+}
+
+export function contentsOf(site: Deployment, wanted = paths, id = 'n1'): Promise<string[]> {
+  return Promise.all(wanted.map(async (path) => (await fetch(urlOf(site, path, id))).text()));
+}
+
+/** The key and the id of a named log. */
+export async function logNamed(
+  site: Deployment,
+  name: string,
+): Promise<{ key: string; id: string }> {
+  const { logs } = JSON.parse(await site.run('loglog logs list --json')) as {
+    logs: { name: string; key: string; id: string }[];
+  };
+  const log = logs.find((each) => each.name === name);
+  if (log === undefined) throw new Error(`there is no log ${name}`);
+  return log;
+}
+
+export function shardStoresOf(site: Deployment, id: string): string[] {
+  return readdirSync(site.path(`${id}/data/streams/shards`));
+}
+
+/** Waits until `loglog status` fails with this in its output, and returns the output. */
+export async function failingStatus(site: Deployment, expected: RegExp): Promise<string> {
+  let output = '';
+  await untilCommand(`status to print ${expected}`, async () => {
+    const { status, stdout } = await site.attempt('loglog status');
+    output = stdout.toString();
+    return status === 3 && expected.test(output);
+  }).catch((cause: unknown) => {
+    throw new Error(`status printed: ${output}`, { cause });
+  });
+  return output;
+}

@@ -1,0 +1,152 @@
+import t from 'tap';
+import { batchEnd } from '../../../proto/batch.js';
+import { fileHeaderBytes, indexName, positionOf } from '../../../server/log/segment.js';
+import { directory, openLog } from '../log/log-fixture.js';
+import { scrubSegment } from '../../../server/repair/scrubber.js';
+import type { MemoryDisk } from '../../../testing/memory-disk.js';
+import type { ClosedLog } from './repair-fixture.js';
+import {
+  baseOf,
+  basesOn,
+  copyOf,
+  differences,
+  options,
+  pathOf,
+  repairFrom,
+  closedLog,
+  TestDonor,
+} from './repair-fixture.js';
+
+const noPause = () => Promise.resolve();
+
+function committedEnd({ batches }: ClosedLog) {
+  return () => batches.place;
+}
+
+t.test('an intact log is read completely, at the requested pace', async (t) => {
+  const log = await closedLog(60, 2500);
+  const disk = log.disk.crash();
+  const donor = new TestDonor();
+  const { log: opened } = await openLog(disk, options);
+  const repair = repairFrom(disk, opened, {
+    donor,
+    committedEnd: committedEnd(log),
+    onRepaired: () => undefined,
+  });
+  const { writes } = disk;
+  for (const base of opened.segments) {
+    let bytesRead = 0;
+    const scrubbed = await scrubSegment(repair, base, async (bytes) => {
+      bytesRead += bytes;
+      await Promise.resolve();
+    });
+    t.match(scrubbed, { ranges: 0, bytes: 0, unproven: undefined });
+    const next = opened.segments.find((other) => other > base) ?? log.batches.endOffset;
+    t.ok(bytesRead >= next - base);
+  }
+  t.equal(disk.writes, writes, 'nothing is written');
+  t.equal(donor.requests, 0);
+  await opened.close();
+});
+
+t.test('corruption in any part of a segment is found and repaired', async (t) => {
+  const log = await closedLog(60, 2500);
+  const [, second = 0] = log.bases;
+  const index = `${directory}/log/${indexName(second)}`;
+  const kinds: Readonly<Record<string, (disk: MemoryDisk) => void | Promise<void>>> = {
+    'a file header': (disk) => disk.flipBit(pathOf(second), 60),
+    'a batch header': (disk) => disk.flipBit(pathOf(second), fileHeaderBytes + 9),
+    'a body': (disk) => disk.flipBit(pathOf(second), fileHeaderBytes + 200),
+    'an index': (disk) => disk.flipBit(index, 9),
+    'a sector': (disk) => disk.spoilSectors(pathOf(second), fileHeaderBytes + 5000, 1),
+    'a sector of the index': (disk) => disk.spoilSectors(index, 9, 1),
+    'a file that is gone': (disk) => disk.remove(pathOf(second)),
+    'an index that is gone': (disk) => disk.remove(index),
+  };
+  for (const [what, spoil] of Object.entries(kinds)) {
+    const disk = log.disk.crash();
+    const { log: opened } = await openLog(disk, options);
+    const repair = repairFrom(disk, opened, {
+      donor: copyOf(log),
+      committedEnd: committedEnd(log),
+      onRepaired: () => undefined,
+    });
+    await spoil(disk);
+    const scrubbed = await scrubSegment(repair, second, noPause);
+    t.equal(scrubbed.unproven, undefined, what);
+    t.equal(scrubbed.ranges > 0, !what.includes('index'), what);
+    t.same(repair.counters, { ranges: scrubbed.ranges, bytes: scrubbed.bytes }, what);
+    t.same(await differences(log, disk), [], what);
+    t.ok(disk.contentOf(index).equals(log.disk.contentOf(index)), what);
+    const again = await scrubSegment(repair, second, noPause);
+    t.match(again, { ranges: 0, unproven: undefined }, what);
+    await opened.close();
+  }
+});
+
+t.test('corruption that no donor can repair is reported', async (t) => {
+  const log = await closedLog(60, 2500);
+  const { all } = log.batches;
+  const disk = log.disk.crash();
+  const { log: opened } = await openLog(disk, options);
+  const repair = repairFrom(disk, opened, {
+    donor: new TestDonor(all.slice(0, 3)),
+    committedEnd: committedEnd(log),
+    onRepaired: () => undefined,
+  });
+  for (const i of [1, 5]) disk.flipBit(pathOf(0), positionOf(0, all[i]?.header.offset ?? 0) + 20);
+  const scrubbed = await scrubSegment(repair, 0, noPause);
+  t.equal(scrubbed.ranges, 1);
+  t.match(scrubbed.unproven, {
+    unanswered: 0,
+    corruption: {
+      code: 'DATA_CORRUPT',
+      kind: 'within',
+      baseOffset: 0,
+      offset: all[5]?.header.offset,
+    },
+  });
+  await opened.close();
+});
+
+t.test('uncommitted batches are not scrubbed', async (t) => {
+  const log = await closedLog(60, 2500);
+  const disk = log.disk.crash();
+  const { log: opened } = await openLog(disk, options);
+  const last = log.batches.all[30]?.header;
+  if (last === undefined) return t.fail('the log is short');
+  const end = { offset: batchEnd(last), chain: last.chain };
+  const repair = repairFrom(disk, opened, {
+    donor: copyOf(log),
+    committedEnd: () => end,
+    onRepaired: () => undefined,
+  });
+  const base = baseOf(log, end.offset);
+  disk.flipBit(pathOf(base), positionOf(base, end.offset) + 5);
+  t.match(await scrubSegment(repair, base, noPause), { ranges: 0, unproven: undefined });
+  const later = log.bases.find((other) => other > end.offset) ?? 0;
+  t.match(await scrubSegment(repair, later, noPause), { ranges: 0, unproven: undefined });
+  await opened.close();
+});
+
+t.test('a segment that was cut off meanwhile is not created again', async (t) => {
+  const { disk, batches } = await closedLog(60, 2500);
+  const { log, told } = await openLog(disk, options);
+  const repair = repairFrom(disk, log, {
+    donor: new TestDonor(batches.all),
+    committedEnd: () => batches.place,
+    onRepaired: () => undefined,
+  });
+  const removed = log.segments.at(-1) ?? 0;
+  const cutAt = batches.all.find(({ header }) => batchEnd(header) === removed)?.header.offset ?? 0;
+  log.truncate(cutAt, 1);
+  batches.truncate(cutAt);
+  log.append([batches.next(1), ...batches.many(60, 2500)]);
+  await told.durableUpTo(batches.endOffset);
+  t.notOk(log.segments.includes(removed), 'the log goes on in other segments');
+  const scrubbed = await scrubSegment(repair, removed, noPause);
+  t.match(scrubbed, { ranges: 0, unproven: undefined });
+  t.same(scrubbed.created, []);
+  t.same(await basesOn(disk), log.segments);
+  await log.close();
+});

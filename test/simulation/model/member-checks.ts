@@ -1,0 +1,29 @@
+/** What has to hold between the nodes while members change, whoever of them is up. */
+import { checkElectable, demand, isMajority } from '../../server/raft/invariants.js';
+import type { Voter } from '../../server/raft/invariants.js';
+import type { Membership, NodeId } from '../../../server/raft/types.js';
+
+/** `holds` tells which nodes have on disk all that is committed. */
+export function checkMembers(
+  nodes: readonly Voter[],
+  committed: Membership,
+  holds: (id: NodeId) => boolean,
+): void {
+  const isChanging = committed.previousVoters.length > 0;
+  const isHeld = isChanging
+    ? !isMajority(committed, (id) => !holds(id))
+    : isMajority(committed, holds);
+  demand(isHeld, 'a quorum holds what is committed');
+  for (const up of subsetsOf(nodes)) {
+    const isUp = (id: NodeId) => up.some((node) => node.id === id);
+    const isQuorum = ({ membership, isAdmitted }: Voter) =>
+      isAdmitted && isMajority(membership, isUp);
+    if (isMajority(committed, isUp) && up.every(isQuorum)) checkElectable(up);
+  }
+}
+
+function subsetsOf<Item>(items: readonly Item[]): Item[][] {
+  return Array.from({ length: 2 ** items.length }, (_, bits) =>
+    items.filter((_item, index) => (bits & (1 << index)) !== 0),
+  );
+}

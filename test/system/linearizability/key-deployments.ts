@@ -1,0 +1,130 @@
+/** The ways in which processes share the key-value store, each with its faults. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { NodePlan } from '../../../cli/serve/local-cluster.js';
+import {
+  freeBasePort,
+  LocalCluster,
+  serveArguments,
+  startTimeoutMs,
+  untilLeader,
+} from '../../../cli/serve/local-cluster.js';
+import { connect } from '../../../index.js';
+import type { Dice } from '../../../testing/seeded-random.js';
+import { loglogProgram } from '../../support/program.js';
+import { Network } from '../nemesis/proxy-network.js';
+import { kill } from './disturbances.js';
+import type { KeyWorkload } from './key-workload.js';
+
+const electionTimeoutMs = 500;
+/** Longer than it takes the others to elect a leader. */
+const outageMs = 3 * electionTimeoutMs;
+
+/** By name. All processes run again when a fault resolves. */
+export type Faults = Readonly<Record<string, () => Promise<unknown>>>;
+
+export interface Setting {
+  readonly directory: string;
+  readonly workload: KeyWorkload;
+  readonly dice: Dice;
+  /** Registers a step of the cleanup. */
+  readonly defer: (step: () => unknown) => void;
+}
+
+export const deployments = { cluster: startCluster, directory: shareDirectory };
+
+export type Deployment = keyof typeof deployments;
+
+/** Its nodes reach each other through the proxies of the nemesis. */
+class ProxiedCluster extends LocalCluster {
+  network: Network | undefined;
+
+  override argumentsOf(node: NodePlan): string[] {
+    const nodes = this.nodes.map((each) => {
+      const proxy = each.id === node.id ? undefined : this.network?.address(node.id, each.id);
+      return { ...each, peerAddress: proxy ?? each.peerAddress };
+    });
+    return [
+      ...serveArguments('keys', node, nodes),
+      '--streams',
+      '127.0.0.1:0',
+      '--election-timeout',
+      `${electionTimeoutMs}ms`,
+    ];
+  }
+
+  override restart(id: string): Promise<void> {
+    return super.restart(id, loglogProgram);
+  }
+}
+
+async function startCluster({ directory, workload, dice, defer }: Setting): Promise<Faults> {
+  const basePort = await freeBasePort(3);
+  const cluster = new ProxiedCluster({
+    directory,
+    basePort,
+    count: 3,
+    name: 'keys',
+    logLevel: 'error',
+  });
+  const network = (cluster.network = await Network.start([], cluster.nodes));
+  defer(() => network.close());
+  defer(() => (cluster.kill(), cluster.stop()));
+  await cluster.start(loglogProgram);
+  const client = await connect(cluster.addresses);
+  defer(() => client.close());
+  const leader = async () => (await untilLeader(client, startTimeoutMs)).leader ?? '';
+  const othersThan = (id: string) => network.nodes.filter((each) => each !== id);
+  const startApplication = () => workload.start({ cluster: cluster.addresses });
+  await leader();
+  await Promise.all([1, 2, 3].map(startApplication));
+  return {
+    'kill the leader': async () => kill(cluster, [await leader()], 0),
+    'kill all nodes': () => kill(cluster, network.nodes, 0),
+    async 'pause the leader'() {
+      const process = cluster.processes.get(await leader());
+      process?.signal('SIGSTOP');
+      await sleep(outageMs);
+      process?.signal('SIGCONT');
+    },
+    // Its clients still reach it.
+    async 'isolate the leader'() {
+      const id = await leader();
+      for (const other of othersThan(id)) network.setBoth(id, other, { type: 'held' });
+      await sleep(outageMs);
+      network.heal();
+    },
+    // The node may be too far behind.
+    'transfer leadership': async () =>
+      client
+        .transfer(dice.pick(othersThan(await leader())), { timeoutMs: outageMs })
+        .catch(() => undefined),
+    'kill an application': () =>
+      workload.kill([dice.pick(workload.processes)]).then(startApplication),
+  };
+}
+
+async function shareDirectory({ directory, workload, dice }: Setting): Promise<Faults> {
+  const startApplication = () => workload.start({ directory: join(directory, 'data') });
+  const startAll = () => Promise.all([1, 2, 3].map(startApplication));
+  const owner = async () => {
+    const processId = await dice.pick(workload.processes).owner();
+    const found = workload.processes.find((each) => each.processId === processId);
+    assert.ok(found, 'an application owns the directory');
+    return found;
+  };
+  const killOwner = async () => workload.kill([await owner()]).then(startApplication);
+  await startAll();
+  return {
+    'kill the owner': killOwner,
+    'kill two owners in a row': () => killOwner().then(killOwner),
+    'kill all applications': () => workload.kill(workload.processes).then(startAll),
+    async 'pause the owner'() {
+      const process = await owner();
+      process.signal('SIGSTOP');
+      await sleep(outageMs);
+      process.signal('SIGCONT');
+    },
+  };
+}
