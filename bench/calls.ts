@@ -1,4 +1,4 @@
-/** `npm run bench:calls`: what the usual calls of an application cost, each beside a simpler one. */
+/** `npm run bench -- calls`: what the usual calls of an application cost, each beside a simpler one. */
 import { randomBytes } from 'node:crypto';
 import { constants, readdirSync, readFileSync } from 'node:fs';
 import { open as openFile, writeFile } from 'node:fs/promises';
@@ -42,7 +42,7 @@ interface Turn {
 
 type Defer = (stop: () => Promise<unknown>) => void;
 
-const script = 'bench:calls';
+const script = 'calls';
 const warmUpTurns = 4;
 const blockBytes = 4096;
 const blocks = 1024;

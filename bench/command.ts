@@ -27,7 +27,7 @@ export function invocation(script: string): string {
   const args = process.argv
     .slice(2)
     .filter((arg, index, all) => !arg.startsWith('--json') && all[index - 1] !== '--json');
-  return ['npm run', script, ...(args.length === 0 ? [] : ['--', ...args])].join(' ');
+  return ['npm run bench --', script, ...args].join(' ');
 }
 
 /** The first signal stops what runs and removes its data; a second one ends this process. */

@@ -1,4 +1,4 @@
-/** `npm run bench:disk`: the bytes that a node writes to its disk per byte of large entries. */
+/** `npm run bench -- disk`: the bytes that a node writes to its disk per byte of large entries. */
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -20,7 +20,7 @@ interface Flags {
 const entryBytes = 2 ** 20;
 const catchUpMsMax = 60_000;
 
-const command = new Command('bench:disk')
+const command = new Command('disk')
   .description('measures the bytes that each of three nodes writes per byte of 1 MiB entries')
   .addOption(number('--entries <count>', 'entries to append', countRange, 512))
   .addOption(number('--concurrency <count>', 'appends in flight', countRange, 8))

@@ -1,4 +1,4 @@
-/** `npm run bench:peers`: LogLog and others at the same work, in one run. */
+/** `npm run bench -- peers`: LogLog and others at the same work, in one run. */
 import { Command } from 'commander';
 import { names, runProgram } from './command.js';
 import type { Contender } from './contender.js';
@@ -12,7 +12,7 @@ import { workloads } from './workloads.js';
 
 const contenders: readonly Contender[] = [loglog, etcd, jetstream, jetstreamSynced, redis];
 
-const script = 'bench:peers';
+const script = 'peers';
 const workloadNames = workloads.map(({ name }) => name);
 const contenderNames = contenders.map(({ name }) => name);
 

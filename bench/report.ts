@@ -53,7 +53,7 @@ export interface ReportContext {
 
 /** What `--json` writes. */
 export interface SavedResults extends Summary {
-  /** The npm script. */
+  /** The name of the benchmark in scripts/bench.mjs. */
   readonly script: string;
   readonly context: ReportContext;
   /** Markdown for measurements that have no competitor. */
@@ -104,7 +104,7 @@ export async function writeReport(
   page = 'bench/RESULTS.md',
 ): Promise<void> {
   const path = join(repositoryRoot, page);
-  const begin = `<!-- Written by \`npm run ${script}\`: -->`;
+  const begin = `<!-- Written by \`npm run bench -- ${script}\`: -->`;
   const end = `<!-- Up to here: ${script}. -->`;
   const old = existsSync(path) ? readFileSync(path, 'utf8') : '# Benchmarks\n';
   const [before = '', rest] = old.split(begin);

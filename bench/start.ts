@@ -13,7 +13,7 @@ import { median, pairedRatio, ratioText } from './ratio.js';
 import { table } from './report.js';
 import { inDirectory } from './run.js';
 
-const command = new Command('bench:start')
+const command = new Command('start')
   .description(
     'measures the time from spawning a process to its first durable write; needs Node.js 22.13',
   )

@@ -15,7 +15,7 @@ import { inDirectory } from './run.js';
 
 const appendBytes = 64 * 2 ** 10;
 
-const command = new Command('bench:takeover')
+const command = new Command('takeover')
   .description('measures the pause of calls when the owner of a data directory closes or is killed')
   .addOption(number('--mib <count>', 'MiB of live stream data', countRange, 100))
   .addOption(number('--rounds <count>', 'takeovers of each kind', countRange, 5));

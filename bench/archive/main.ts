@@ -1,4 +1,4 @@
-/** `npm run bench:archive`: the cost of an S3 archive, with three nodes and SeaweedFS on this machine. */
+/** `npm run bench -- archive`: the cost of an S3 archive, with three nodes and SeaweedFS on this machine. */
 import { Command } from 'commander';
 import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
@@ -21,7 +21,7 @@ interface Flags extends Omit<ArchiveBenchOptions, 'signal'> {
   readonly directory: string;
 }
 
-const command = new Command('bench:archive')
+const command = new Command('archive')
   .description('measures append latency, cold reads, disk space and memory with an S3 archive')
   .addOption(names('--only <part,...>', 'parts to run', parts))
   .addOption(number('--rounds <count>', 'rounds of each comparison', countRange, 3))

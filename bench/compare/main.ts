@@ -1,4 +1,4 @@
-/** `npm run bench:compare -- COMMIT`: the working tree against a commit, in alternating turns. */
+/** `npm run bench -- compare COMMIT`: the working tree against a commit, in alternating turns. */
 import { tmpdir } from 'node:os';
 import { Command } from 'commander';
 import { countRange, number, secondsRange } from '../../test/support/command-line.js';
@@ -22,7 +22,7 @@ interface Flags {
   readonly directory: string;
 }
 
-const script = 'bench:compare';
+const script = 'compare';
 
 const layerRows = Object.keys(layers);
 const allRows = [...workloads.map(({ name }) => name), ...layerRows, ...openedRows];

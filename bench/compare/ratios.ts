@@ -1,4 +1,4 @@
-/** The table of `bench:compare`. Ratios are formed within each round, which cancels slow drift. */
+/** The table of `npm run bench -- compare`. Ratios are formed within each round, which cancels slow drift. */
 import { milliseconds, rate, table } from '../report.js';
 import { median } from '../ratio.js';
 import { isLatency } from '../workloads.js';

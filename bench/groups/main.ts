@@ -1,4 +1,4 @@
-/** `npm run bench:groups`: consumer groups against other work queues. */
+/** `npm run bench -- groups`: consumer groups against other work queues. */
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ interface Flags {
   readonly report: boolean;
 }
 
-const script = 'bench:groups';
+const script = 'groups';
 const parts = ['drain', 'overheads', 'idle'];
 
 const systems = [

@@ -1,4 +1,4 @@
-/** What the work queues of `bench:groups` have in common. */
+/** What the work queues of `npm run bench -- groups` have in common. */
 
 export const concurrency = 256;
 

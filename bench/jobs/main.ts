@@ -1,4 +1,4 @@
-/** `npm run bench:jobs`: BullMQ on LogLog, Redis and PostgreSQL, in alternating turns. */
+/** `npm run bench -- jobs`: BullMQ on LogLog, Redis and PostgreSQL, in alternating turns. */
 import { mkdir, chmod } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ interface Flags {
   readonly directory: string;
 }
 
-const script = 'bench:jobs';
+const script = 'jobs';
 const concurrencies = ['1', '16', '256'];
 const turnMs = 400;
 /** Three nodes compile their code only after some thousand batches. */

@@ -1,4 +1,4 @@
-/** `npm run bench:keys`: the keys of LogLog and of a Redis that syncs every write, in alternating turns. */
+/** `npm run bench -- keys`: the keys of LogLog and of a Redis that syncs every write, in alternating turns. */
 import { mkdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -32,7 +32,7 @@ interface Flags {
   readonly directory: string;
 }
 
-const script = 'bench:keys';
+const script = 'keys';
 const concurrencies = ['256', '64', '16', '1'];
 const keyCount = 10_000;
 const turnMs = 400;

@@ -1,4 +1,4 @@
-/** The stores that `bench:keys` compares. Each stays up for the whole run. */
+/** The stores that `npm run bench -- keys` compares. Each stays up for the whole run. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { Redis } from 'ioredis';

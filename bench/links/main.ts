@@ -1,4 +1,4 @@
-/** `npm run bench:links`: append throughput when network links are the bottleneck. */
+/** `npm run bench -- links`: append throughput when network links are the bottleneck. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -32,7 +32,7 @@ interface Flags {
   readonly directory: string;
 }
 
-const script = 'bench:links';
+const script = 'links';
 const sizes = ['3', '5'];
 const workloadNames = linkWorkloads.map(({ name }) => name);
 const programs = { jetstreamSynced: 'nats-server', etcd: 'etcd' };

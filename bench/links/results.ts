@@ -1,4 +1,4 @@
-/** What `bench:links` measures, and its tables and chart. */
+/** What `npm run bench -- links` measures, and its tables and chart. */
 import { drawChart } from '../chart.js';
 import type { Ratio } from '../ratio.js';
 import { pairedRatio, ratioText, tieOf } from '../ratio.js';

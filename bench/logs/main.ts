@@ -1,4 +1,4 @@
-/** `npm run bench:logs`: how named logs spread the work over the nodes, and what many replicas cost. */
+/** `npm run bench -- logs`: how named logs spread the work over the nodes, and what many replicas cost. */
 import { Command } from 'commander';
 import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
@@ -20,7 +20,7 @@ interface Flags extends Omit<SpreadOptions, 'signal'> {
   readonly report: boolean;
 }
 
-const command = new Command('bench:logs')
+const command = new Command('logs')
   .description(
     'measures the cost per node of 18 logs on 3, 6 and 9 nodes, of 32 replicas, and the gain of a node per core',
   )
@@ -44,11 +44,8 @@ await runProgram(command, async ({ only = parts, directory, report, ...flags }: 
     console.log(['', ...lines].join('\n'));
     if (part !== 'cores' || !report) continue;
     const day = new Date().toISOString().slice(0, 10);
-    const run = ['```sh', invocation('bench:logs'), '```'];
-    await writeReport(
-      'bench:logs',
-      [`${day}; ${machine()}.`, '', ...run, '', ...lines, ''].join('\n'),
-    );
+    const run = ['```sh', invocation('logs'), '```'];
+    await writeReport('logs', [`${day}; ${machine()}.`, '', ...run, '', ...lines, ''].join('\n'));
   }
 });
 

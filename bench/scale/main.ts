@@ -1,4 +1,4 @@
-/** `npm run bench:scale`: what grows with the log, with the cluster and with its readers, and what failures cost. */
+/** `npm run bench -- scale`: what grows with the log, with the cluster and with its readers, and what failures cost. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -46,7 +46,7 @@ interface Flags {
   readonly directory: string;
 }
 
-const command = new Command('bench:scale')
+const command = new Command('scale')
   .description(
     'measures a long log, more nodes, many readers, failover, memory and the worker thread',
   )
@@ -89,7 +89,7 @@ async function main(flags: Flags): Promise<void> {
     `${day}; ${machine()}. Each side of a ratio ran for ${seconds} s, in turns of ${size.turnSeconds} s.`,
     '',
     '```sh',
-    invocation('bench:scale'),
+    invocation('scale'),
     '```',
     '',
     ...table([['what', 'measured'], ...rows]),
@@ -97,7 +97,7 @@ async function main(flags: Flags): Promise<void> {
   ];
   process.stdout.write(report.join('\n'));
   const isWhole = flags.only === undefined && flags.quick === undefined;
-  if (flags.report && isWhole) await writeReport('bench:scale', report.join('\n'));
+  if (flags.report && isWhole) await writeReport('scale', report.join('\n'));
 }
 
 function parseParts(text: string): Part[] {

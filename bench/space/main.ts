@@ -1,4 +1,4 @@
-/** `npm run bench:space`: disk use, memory and throughput of default `open` while streams are created and deleted. */
+/** `npm run bench -- space`: disk use, memory and throughput of default `open` while streams are created and deleted. */
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { Command, Option } from 'commander';
@@ -39,7 +39,7 @@ function size(flags: string, description: string, value: string, parse = parseBy
     .default(parse(value), value);
 }
 
-const command = new Command('bench:space')
+const command = new Command('space')
   .description('creates and deletes streams through open(), and samples disk use and memory')
   .option('--total <size>', 'data to write (default: 20GB, or 2GB per turn)', (text) =>
     parseBytes(text),

@@ -112,7 +112,7 @@ async function measure({ mebibytes, lastOf }: Flags): Promise<void> {
 
 if (process.send !== undefined) await application(String(process.argv[2]), Number(process.argv[3]));
 else {
-  await new Command('bench:embedded')
+  await new Command('embedded')
     .option(
       '--mebibytes <count>',
       'stream data to write',

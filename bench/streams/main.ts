@@ -1,4 +1,4 @@
-/** `npm run bench:streams`: LogLog and Ursula over HTTP, or with `--url` any Durable Streams server. */
+/** `npm run bench -- streams`: LogLog and Ursula over HTTP, or with `--url` any Durable Streams server. */
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { names, runProgram } from '../command.js';
 import type { Contender, ContenderName } from '../contender.js';
@@ -16,7 +16,7 @@ interface Flags extends ContestFlags {
   readonly url?: string;
 }
 
-const script = 'bench:streams';
+const script = 'streams';
 const coldSeconds = 6;
 const rows = [...streamWorkloads.map(({ name }) => name), 'memory'];
 

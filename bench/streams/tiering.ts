@@ -1,4 +1,4 @@
-/** `npm run bench:tiering`: disk space and memory of one node whose streams are much larger than its store. */
+/** `npm run bench -- tiering`: disk space and memory of one node whose streams are much larger than its store. */
 import { Command } from 'commander';
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
@@ -89,7 +89,7 @@ async function measure(directory: string, gigabytes: number, signal: AbortSignal
   }
 }
 
-const command = new Command('bench:tiering')
+const command = new Command('tiering')
   .description('measures the disk space and memory of a node with tiered streams')
   .option(
     '--gigabytes <count>',

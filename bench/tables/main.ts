@@ -1,4 +1,4 @@
-/** `npm run bench:tables`: measures the published tables in several runs, each with new processes. */
+/** `npm run bench -- tables`: measures the published tables in several runs, each with new processes. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -32,7 +32,7 @@ interface Saved {
   readonly tables: Partial<Record<TableName, Turns[]>>;
 }
 
-const script = 'bench:tables';
+const script = 'tables';
 const tableNames = Object.keys(layouts) as TableName[];
 const publishedRunsMin = 4;
 

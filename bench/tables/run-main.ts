@@ -1,4 +1,4 @@
-/** The process of one run of `bench:tables`. It writes its turns to a file. */
+/** The process of one run of `npm run bench -- tables`. It writes its turns to a file. */
 import { writeFileSync } from 'node:fs';
 import { Command } from 'commander';
 import { runProgram } from '../command.js';

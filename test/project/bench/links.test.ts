@@ -7,7 +7,7 @@ function resultsOf(client: Row['client'], ours: number, theirs: number): Results
   return {
     day: '2026-01-01',
     machine: 'a machine',
-    commands: [`npm run bench:links -- --client ${client}`],
+    commands: [`npm run bench -- links --client ${client}`],
     settings: {
       mbit: 100,
       clientMbit: 100,

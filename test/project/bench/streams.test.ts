@@ -1,4 +1,4 @@
-/** The load generator of `bench:streams`, against a stream server that can misbehave. */
+/** The load generator of `npm run bench -- streams`, against a stream server that can misbehave. */
 import type { RequestListener } from 'node:http';
 import type { Test } from 'tap';
 import t from 'tap';

@@ -1,0 +1,37 @@
+// `npm run bench -- NAME [OPTIONS]`: runs one benchmark. bench/README.md describes them.
+import { fileURLToPath } from 'node:url';
+
+/** The program of each benchmark, below dist/bench/. */
+const programs = new Map(
+  Object.entries({
+    archive: 'archive/main.js',
+    calls: 'calls.js',
+    compare: 'compare/main.js',
+    disk: 'disk-writes.js',
+    embedded: 'streams/embedded.js',
+    groups: 'groups/main.js',
+    jobs: 'jobs/main.js',
+    keys: 'keys/main.js',
+    links: 'links/main.js',
+    logs: 'logs/main.js',
+    peers: 'main.js',
+    scale: 'scale/main.js',
+    space: 'space/main.js',
+    start: 'start.js',
+    streams: 'streams/main.js',
+    tables: 'tables/main.js',
+    takeover: 'takeover.js',
+    tiering: 'streams/tiering.js',
+  }),
+);
+
+const name = process.argv[2] ?? '';
+if (!programs.has(name)) {
+  console.error(
+    `usage: npm run bench -- NAME [--help]\nNAME is one of: ${[...programs.keys()].join(', ')}`,
+  );
+  process.exit(['--help', '-h'].includes(name) ? 0 : 2);
+}
+const program = new URL(`../dist/bench/${programs.get(name)}`, import.meta.url);
+process.argv.splice(1, 2, fileURLToPath(program));
+await import(program.href);
