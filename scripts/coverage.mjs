@@ -33,7 +33,7 @@ async function run(files) {
 
 const passed = await Promise.all(
   ['.test.js', '.slow.js'].map((ending) =>
-    run(testFiles(ending).filter((file) => file.startsWith('dist/test/server/raft/'))),
+    run(testFiles(ending).filter((file) => /^dist\/test\/(server|simulation)\/raft\//.test(file))),
   ),
 );
 

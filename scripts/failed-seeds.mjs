@@ -12,7 +12,7 @@ import { appendFileSync, readFileSync } from 'node:fs';
 
 /** @typedef {SeededRun & { file: string }} FailedSeed */
 
-const linePattern = /^([\w/-]+\.(?:slow|test)) +(\d{1,10}) +(quick|full)(?: +([1-9]\d{0,9}))?$/;
+const linePattern = /^([\w./-]+\.(?:slow|test)) +(\d{1,10}) +(quick|full)(?: +([1-9]\d{0,9}))?$/;
 
 /** @param {FailedSeed} failed */
 export function lineOf({ file, seed, size, count }) {
@@ -34,7 +34,7 @@ export function readFailedSeeds(path) {
       const [, name, seed, size, count] = linePattern.exec(text) ?? [];
       if (name !== undefined) return { file: `dist/test/${name}.js`, seed, size, count };
       throw new Error(
-        `${path}:${index + 1}: expected 'FILE SEED quick|full [COUNT]', as in 'sim/sim.slow 42 full 1'`,
+        `${path}:${index + 1}: expected 'FILE SEED quick|full [COUNT]', as in 'simulation/cluster/sim.slow 42 full 1'`,
       );
     });
 }

@@ -2,27 +2,18 @@
 // An entry is the beginning of a path below test/, so a new file does not move any other.
 
 /** These change or measure the whole process. */
-const alone = [
-  'api/flow-control.test',
-  'cli/output.test',
-  'compat/deprecated.test',
-  'log/recent.test',
-  'machine/application-memory.test',
-  'observe/tracing.test',
-  'peers/peer-transport.test',
-];
+const alone = ['cli/output.test', 'server/api/flow-control.test', 'server/observe/tracing.test'];
 
-/**
- * Longest first. Three run at a time, because `jobs` and `network` often wait. A file is in the group with
- * its longest entry.
- */
+/** Longest first. Three run at a time, because some often wait. A file is in the group with its longest entry. */
 const groups = {
-  streams: ['streams/', 'space/'],
-  jobs: ['jobs/', 'embed/', 'socket-io/'],
+  server: ['server/'],
+  streams: ['streams/', 'simulation/'],
+  records: ['records/', 'embed/', 'host/', 'machine/'],
+  network: [
+    'client/',
+    ...['access', 'api', 'node', 'observe', 'peers'].map((name) => `server/${name}/`),
+  ],
   others: [''],
-  logs: ['logs/', 'archive/', 'replica/'],
-  machine: ['machine/', 'cli/', 'console/'],
-  network: ['node/', 'client/', 'api/', 'access/', 'peers/', 'observe/'],
 };
 
 /**

@@ -1,17 +1,22 @@
 // Starts tap on processes that it runs in a given order.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, existsSync, mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
+import { openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { summarizer } from './tap-summary.mjs';
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const plainTests = new URL('plain-tests.mjs', import.meta.url).href;
 const testProcess = new URL('test-process.mjs', import.meta.url).href;
 
-/** The summary lists the files that take at least this long. */
-const listedMsMin = 10_000;
+/** The summary lists the files of shared processes that take at least this long, and so should be slow tests. */
+const listedMsMin = 20_000;
+
+/** How much of the tests' standard error a failed run shows. */
+const errorLinesMax = 100;
 
 /**
  * @typedef {object} TestProcess
@@ -21,7 +26,6 @@ const listedMsMin = 10_000;
  *   it, the only file runs as the main program.
  * @property {Record<string, string>} [env] An empty value removes a variable.
  * @property {boolean} [collectsRarely] Trades memory for speed.
- * @property {number} [startBeforeMs] After this wall-clock time, the remaining files are skipped.
  */
 
 /**
@@ -29,8 +33,7 @@ const listedMsMin = 10_000;
  * @property {string[]} args For tap.
  * @property {NodeJS.ProcessEnv} env
  * @property {(file: string, testProcess: TestProcess) => void} onFailure Prints how to repeat a file.
- * @property {(record: FileRecord) => void} [onPass] Called for each file of a process that has passed.
- * @property {(name: string) => string} repeatProcess The command that repeats a process.
+ * @property {(name: string) => string} [repeatProcess] The command that repeats a process of several files.
  */
 
 /**
@@ -43,6 +46,11 @@ export function testFiles(ending) {
     .map((name) => `dist/test/${name.replaceAll('\\', '/')}`)
     .filter((file) => file.endsWith(ending))
     .toSorted();
+}
+
+/** @param {string} file */
+export function sourceOf(file) {
+  return file.replace(/^dist\/(.*)\.js$/, '$1.ts');
 }
 
 /** @type {(file: string) => TestProcess} */
@@ -67,17 +75,23 @@ let interruption;
 /**
  * @param {string[]} args
  * @param {NodeJS.ProcessEnv} env
+ * @param {string} [errorFile] Receives standard error. With it, the output is summarized.
  * @returns {Promise<boolean>} Whether it succeeded.
  */
-async function runTap(args, env) {
+async function runTap(args, env, errorFile) {
   if (interruption !== undefined) return false;
+  const errors = errorFile === undefined ? undefined : openSync(join(root, errorFile), 'w');
   // npm has put the programs of the packages on the path.
   const tap = spawn('tap', args, {
     cwd: root,
-    stdio: 'inherit',
+    stdio: errors === undefined ? 'inherit' : ['ignore', 'pipe', errors],
     env: { ...inheritedVariables(), ...env },
     shell: process.platform === 'win32',
   });
+  if (errors !== undefined) {
+    closeSync(errors);
+    createInterface(tap.stdout).on('line', summarizer(console.log));
+  }
   // This process outlives tap, so that it can remove its files.
   const forward = (signal) => {
     interruption = signal;
@@ -86,7 +100,7 @@ async function runTap(args, env) {
     setTimeout(() => tap.kill('SIGKILL'), interruptionGraceMs).unref();
   };
   process.on('SIGINT', forward).on('SIGTERM', forward);
-  const [status] = await once(tap, 'exit');
+  const [status] = await once(tap, 'close');
   process.off('SIGINT', forward).off('SIGTERM', forward);
   return status === 0 && interruption === undefined;
 }
@@ -116,16 +130,18 @@ export async function runProcesses(processes, options) {
     const entries = processes.map((each, index) => writeEntry(directory, index, each));
     const failures = `${directory}/failures`;
     const env = { ...options.env, NODE_OPTIONS: `--import=${plainTests}` };
-    const passed = await runTap([`--save=${failures}`, ...options.args, ...entries], env);
+    const args = [`--save=${failures}`, ...options.args, ...entries];
+    const errorFile = `${directory}/errors`;
+    const passed = options.args.some((each) => /^(-R|--reporter|-h$|--help$)/.test(each))
+      ? await runTap(args, env)
+      : await runTap(['--reporter=tap', ...args], env, errorFile);
     if (interruption !== undefined) return false;
     const failed = linesOf(failures);
     const journals = entries.map(readJournal);
-    printTimes(journals.flat());
-    // If tap has failed without naming a process, none is known to have passed.
-    const isExplained = passed || failed.length > 0;
+    printTimes(journals.filter((records) => records.length > 1).flat());
+    if (!passed) for (const line of linesOf(errorFile).slice(-errorLinesMax)) console.error(line);
     for (const [index, each] of processes.entries()) {
       if (failed.includes(entries[index])) printFailures(each, journals[index], options);
-      else if (isExplained) for (const record of journals[index]) options.onPass?.(record);
     }
     return passed;
   } finally {
@@ -165,7 +181,7 @@ function readJournal(entry) {
 function printTimes(records) {
   const listed = records.filter(({ elapsedMs = 0 }) => elapsedMs >= listedMsMin);
   for (const { file, elapsedMs } of listed.toSorted((a, b) => b.elapsedMs - a.elapsedMs))
-    console.log(`# Took ${Math.round(elapsedMs / 1000)} s: ${file}`);
+    console.log(`# Took ${Math.round(elapsedMs / 1000)} s: ${sourceOf(file)}`);
 }
 
 /** @type {(testProcess: TestProcess, records: FileRecord[], options: RunOptions) => void} */
@@ -174,11 +190,11 @@ function printFailures(testProcess, records, { onFailure, repeatProcess }) {
   const isAlone = files.length === 1;
   const failed = isAlone ? files : records.filter(({ passed }) => !passed).map(({ file }) => file);
   for (const file of failed) {
-    console.log(`# Failed: ${file}`);
+    console.log(`# Failed: ${sourceOf(file)}`);
     onFailure(file, testProcess);
   }
   if (isAlone) return;
-  const left = files.slice(records.length);
+  const left = files.slice(records.length).map(sourceOf);
   if (failed.length === 0) console.log(`# Failed: the process '${name}', outside of its files`);
   if (left.length > 0) console.log(`# Not run, because their process ended: ${left.join(' ')}`);
   console.log(`# To repeat it in its shared process: ${repeatProcess(name)}`);

@@ -1,7 +1,7 @@
 // The arguments and variables of `npm test` and `npm run test:slow`. Tap ignores a mistyped file, and would pass without it.
 import { statSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
-import { root, testFiles } from './run-tap.mjs';
+import { root } from './run-tap.mjs';
 
 /** These options of tap may have their value in the next argument. */
 const takesValue = /^(-[gjRt]|--(grep|jobs|reporter|timeout))$/;
@@ -12,25 +12,49 @@ export function refuse(message) {
   process.exit(2);
 }
 
+const omitOption = '--omit=';
+
 /**
- * @param {string[]} args
- * @param {'.test.js' | '.slow.js'} ending Selects the files below a directory.
- * @returns {{ files: string[], options: string[] }}
+ * @typedef {object} Selection
+ * @property {string[]} files The files that are named, as compiled paths.
+ * @property {(file: string) => boolean} isInFolders Whether a compiled test is in a named folder. Without any path,
+ *   all folders but test/third-party count as named.
+ * @property {string[]} options The other arguments.
  */
-export function splitArguments(args, ending) {
+
+/**
+ * A path is that of a source or of its compiled form. `--omit=FOLDER` excludes a folder.
+ *
+ * @type {(args: string[]) => Selection}
+ */
+export function splitArguments(args) {
   const isOption = (each, index) => each.startsWith('-') || takesValue.test(args[index - 1] ?? '');
-  const paths = args.filter((each, index) => !isOption(each, index));
-  return { files: paths.flatMap((path) => filesAt(path, ending)), options: args.filter(isOption) };
+  const paths = args.filter((each, index) => !isOption(each, index)).map(compiledPath);
+  const omitted = args
+    .filter((each) => each.startsWith(omitOption))
+    .map((each) => compiledPath(each.slice(omitOption.length)));
+  if (paths.length === 0) {
+    paths.push('dist/test');
+    omitted.push('dist/test/third-party');
+  }
+  const isBelow = (folders, file) => folders.some((folder) => file.startsWith(`${folder}/`));
+  return {
+    files: paths.filter((path) => /\.m?js$/.test(path)),
+    isInFolders: (file) => isBelow(paths, file) && !isBelow(omitted, file),
+    options: args.filter((each, index) => isOption(each, index) && !each.startsWith(omitOption)),
+  };
 }
 
-/** @type {(given: string, ending: '.test.js' | '.slow.js') => string[]} */
-function filesAt(given, ending) {
-  const path = relative(root, resolve(root, given)).replaceAll('\\', '/');
-  const isFile = statSync(resolve(root, path), { throwIfNoEntry: false })?.isFile();
-  if (isFile && /\.m?js$/.test(path)) return [path];
-  const below = testFiles(ending).filter((file) => file.startsWith(`${path}/`));
-  if (below.length > 0) return below;
-  return refuse(`'${given}' is not a compiled test, such as dist/test/server/raft/NAME${ending}`);
+/** @param {string} given */
+function compiledPath(given) {
+  const path = relative(root, resolve(root, given))
+    .replaceAll('\\', '/')
+    .replace(/^test(?=\/|$)/, 'dist/test')
+    .replace(/\.ts$/, '.js');
+  const stat = statSync(resolve(root, path), { throwIfNoEntry: false });
+  const form = stat?.isDirectory() ? /^dist\/test(\/|$)/ : /\.((test|slow)\.js|mjs)$/;
+  if (stat !== undefined && form.test(path)) return path;
+  return refuse(`'${given}' is not a test or a folder of tests, such as test/proto/batch.test.ts`);
 }
 
 /**

@@ -1,16 +1,21 @@
 // `npm test`: runs the *.test.ts files, in the shared processes of fast-groups.mjs.
-// `npm test -- FILE …` gives each file its own process, and `npm test -- --group=NAME` runs one shared process.
+// `npm test -- PATH …` selects folders, or files that then get their own process.
+// `npm test -- --group=NAME` runs one shared process.
 import { groupFiles } from './fast-groups.mjs';
-import { ownProcess, runProcesses, testFiles } from './run-tap.mjs';
+import { ownProcess, runProcesses, sourceOf, testFiles } from './run-tap.mjs';
 import { commandWith, refuse, seedsFromVariables, splitArguments } from './test-arguments.mjs';
 
 const groupOption = '--group=';
 
-const { files, options } = splitArguments(process.argv.slice(2), '.test.js');
+const { files, isInFolders, options } = splitArguments(process.argv.slice(2));
 const seeds = seedsFromVariables();
 
 function selectGroups() {
-  const all = groupFiles(testFiles('.test.js'));
+  const all = groupFiles(testFiles('.test.js').filter(isInFolders));
+  if (all.length === 0)
+    return files.length > 0
+      ? []
+      : refuse("no *.test.ts file is selected; use 'npm run test:slow' for *.slow.ts files");
   const name = options.find((each) => each.startsWith(groupOption))?.slice(groupOption.length);
   const groups = all.filter((group) => name === undefined || group.name === name);
   if (groups.length > 0) return groups;
@@ -19,7 +24,6 @@ function selectGroups() {
 
 /** @returns {import('./run-tap.mjs').TestProcess[]} */
 function selectProcesses() {
-  if (files.length > 0) return files.map(ownProcess);
   const groups = selectGroups();
   // Tap's filters apply to top-level tests, which in a shared process are the files.
   if (options.some((each) => /^(-[gO]|--grep|--only)/.test(each)))
@@ -31,7 +35,7 @@ function selectProcesses() {
   }));
 }
 
-const passed = await runProcesses(selectProcesses(), {
+const passed = await runProcesses([...files.map(ownProcess), ...selectProcesses()], {
   args: options.filter((each) => !each.startsWith(groupOption)),
   env: {
     TEST_SEED: seeds.seed,
@@ -39,7 +43,8 @@ const passed = await runProcesses(selectProcesses(), {
     // These tests use no network. With extra CAs, every process parses all root certificates at startup.
     NODE_EXTRA_CA_CERTS: undefined,
   },
-  onFailure: (file) => console.log(`# To repeat it: ${commandWith(seeds, ['npm test --', file])}`),
+  onFailure: (file) =>
+    console.log(`# To repeat it: ${commandWith(seeds, ['npm test --', sourceOf(file)])}`),
   repeatProcess: (group) => commandWith(seeds, [`npm test -- ${groupOption}${group}`]),
 });
 process.exitCode = passed ? 0 : 1;

@@ -13,7 +13,6 @@ import { setFlagsFromString } from 'node:v8';
  * @property {string} file
  * @property {number} [elapsedMs]
  * @property {boolean} [passed]
- * @property {string[]} [skips] Why tests were skipped. Only a file with its own process has it.
  */
 
 /** @typedef {Omit<import('./run-tap.mjs').TestProcess, 'name'> & { journal?: string }} Plan */
@@ -41,7 +40,7 @@ function collectRarely() {
 /**
  * Returns the function that records the end of the file.
  *
- * @type {(file: string, journal: string | undefined) => (result: Pick<FileRecord, 'passed' | 'skips'>) => void}
+ * @type {(file: string, journal: string | undefined) => (result: Pick<FileRecord, 'passed'>) => void}
  */
 function recordStart(file, journal) {
   const startMs = performance.now();
@@ -75,15 +74,12 @@ async function runAsMain(file, journal) {
   process.argv[1] = resolve(file);
   const root = await startTap();
   root.testdirName = testdirOf(file);
-  /** @type {string[]} */
-  const skips = [];
-  root.parser.on('line', (line) => skips.push(...(line.match(/(?<=^ *ok .* # SKIP\b).*/) ?? [])));
   let isLoaded = false;
   process.once('exit', (status) => {
     // Tap would report both as a success. A file that skips itself gives a reason.
     const { planEnd, planComment } = root.parser;
     const isSkipped = planEnd === 0 && !['', 'no tests found'].includes(planComment);
-    recordEnd({ passed: status === 0, skips: isSkipped ? [planComment] : skips });
+    recordEnd({ passed: status === 0 });
     if (isSkipped || (isLoaded && root.count > 0)) return;
     console.error(`${file} ${isLoaded ? 'has no tests' : 'ended while it was loading'}`);
     process.exitCode ||= 1;
@@ -93,7 +89,7 @@ async function runAsMain(file, journal) {
 }
 
 /** @param {Plan} plan */
-async function runAsSubtests({ files, shared, journal, startBeforeMs = Infinity }) {
+async function runAsSubtests({ files, shared, journal }) {
   const root = await startTap();
   const seededTests = shared === 'seeded' ? await import('./seeded-tests.mjs') : undefined;
   const test = root.test.bind(root);
@@ -105,7 +101,6 @@ async function runAsSubtests({ files, shared, journal, startBeforeMs = Infinity 
   // All files are queued at once, because tap ends as soon as both its queue and the event loop are empty.
   for (const file of files) {
     void test(file, { testdir: testdirOf(file) }, async (t) => {
-      if (Date.now() > startBeforeMs) return t.plan(0, 'the time is over');
       const recordEnd = recordStart(file, journal);
       const errorsBefore = uncaughtErrors;
       // The timeout applies to each file.

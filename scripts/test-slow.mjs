@@ -1,22 +1,18 @@
-// Runs the slow tests (*.slow.ts). Without options, it runs them and the randomized tests of `npm test` at full size, with
-// a new seed or with LOGLOG_SEED. Files as arguments run alone. Other options go to tap.
+// Runs the slow tests (*.slow.ts) of the given files and folders, or of all folders but test/third-party. By default, it runs
+// them and the randomized tests of `npm test` at full size, with a new seed or with LOGLOG_SEED. Other options go to tap.
 //
-//   --quick            the gate: quick size, fixed seeds, and only the stale host tests; refuses if they take too long
-//   --hosts            only the stale host tests, or those that are given, and records their passes (host-passes.mjs)
-//   --explore=SECONDS  only randomized tests, at quick size and with a new seed; none starts after that time
-//   --record           adds the seed of each randomized test that fails to test/failed-seeds.txt
-//   --group=NAME       only this process of the run (slow-phases.mjs)
-//   --list             prints the files of the run
+//   --quick        quick size and fixed seeds, as in the gate
+//   --omit=FOLDER  excludes a folder
+//   --record       adds the seed of each randomized test that fails to test/failed-seeds.txt
+//   --list         prints the processes of the run
 import { randomInt } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { bundleCli } from './bundle-cli.mjs';
 import { lineOf, readFailedSeeds, recordFailedSeed } from './failed-seeds.mjs';
-import { digestsOf, excessOf, passesFile, recordPass, staleTests } from './host-passes.mjs';
-import { hostOf } from './host-tests.mjs';
-import { ownProcess, root, runProcesses, testFiles } from './run-tap.mjs';
-import { explorationOf, phasesOf, variablesOf } from './slow-phases.mjs';
+import { ownProcess, root, runProcesses, sourceOf, testFiles } from './run-tap.mjs';
+import { phasesOf, replayOf, seededProcess, variablesOf } from './slow-phases.mjs';
 import { commandWith, refuse, seedsFromVariables, splitArguments } from './test-arguments.mjs';
 
 /** @typedef {import('./failed-seeds.mjs').SeededRun} SeededRun */
@@ -25,33 +21,20 @@ import { commandWith, refuse, seedsFromVariables, splitArguments } from './test-
 const failedSeedsFile = 'test/failed-seeds.txt';
 
 const commandLine = process.argv.slice(2);
-const exploreMs = parseExplore(commandLine.find((each) => each.startsWith('--explore')));
-const { files: given, options: args } = splitArguments(commandLine, '.slow.js');
-const selection = args.filter((each) => /^--(quick$|hosts$|explore)/.test(each));
-const isOwn = (each) => selection.includes(each) || /^--(record$|group=|list$)/.test(each);
+const { files: given, isInFolders, options: args } = splitArguments(commandLine);
+const isQuick = args.includes('--quick');
 const tapOptions = [
-  `--timeout=${args.includes('--quick') ? 900 : 1800}`,
-  ...args.filter((each) => !isOwn(each)),
+  `--timeout=${isQuick ? 900 : 1800}`,
+  ...args.filter((each) => !['--quick', '--record', '--list'].includes(each)),
 ];
-const group = args.find((each) => each.startsWith('--group='))?.slice('--group='.length);
-const isGate = args.includes('--quick') && exploreMs === undefined;
-const recordsHosts = args.includes('--hosts');
 const chosen = seedsFromVariables();
 
 /** @type {SeededRun} */
 const ownRun = {
-  size: isGate || exploreMs !== undefined ? 'quick' : 'full',
-  seed: chosen.seed ?? (isGate ? undefined : String(randomInt(2 ** 31))),
+  size: isQuick ? 'quick' : 'full',
+  seed: chosen.seed ?? (isQuick ? undefined : String(randomInt(2 ** 31))),
   count: chosen.count,
 };
-
-/** @param {string | undefined} option */
-function parseExplore(option) {
-  if (option === undefined) return undefined;
-  const seconds = /^--explore=([1-9]\d{0,5})$/.exec(option)?.[1];
-  if (seconds !== undefined) return 1000 * Number(seconds);
-  return refuse(`--explore=SECONDS needs a positive whole number, got '${option}'`);
-}
 
 /** @param {string} file */
 function isRandom(file) {
@@ -64,25 +47,15 @@ function dependsOnSeed(file) {
   return [file, ...Array.from(imports, ([, path]) => join(dirname(file), path))].some(isRandom);
 }
 
-function selectFiles() {
-  if (given.length > 0) return given;
-  const slow = testFiles('.slow.js');
-  if (recordsHosts || isGate) {
-    const stale = staleTests(root);
-    const excess = recordsHosts || group !== undefined ? undefined : excessOf(stale);
-    if (excess !== undefined) refuse(excess);
-    const isStale = (file) => stale.some(({ name }) => name === hostOf(file));
-    return slow.filter((file) => (hostOf(file) === undefined ? !recordsHosts : isStale(file)));
-  }
-  const all = [...slow, ...testFiles('.test.js').filter(isRandom)];
-  return exploreMs === undefined ? all : all.filter(isRandom);
-}
-
-/** @type {(files: string[]) => Phase[]} */
-function selectPhases(files) {
-  if (given.length > 0) return [{ name: 'files', jobs: 3, processes: files.map(ownProcess) }];
-  if (exploreMs !== undefined) return [explorationOf(files, Number(ownRun.seed), exploreMs)];
-  return phasesOf(files, recordsHosts ? [] : readFailedSeeds(join(root, failedSeedsFile)));
+/** @returns {Phase[]} */
+function selectPhases() {
+  const seeded = isQuick ? [] : testFiles('.test.js').filter(isRandom);
+  const failedSeeds = readFailedSeeds(join(root, failedSeedsFile));
+  return phasesOf([
+    ...given.map(ownProcess),
+    ...[...testFiles('.slow.js'), ...seeded].filter(isInFolders).map(seededProcess),
+    ...failedSeeds.filter(({ file }) => isInFolders(file)).map(replayOf),
+  ]);
 }
 
 /** @type {(run: SeededRun, words: string[]) => string} */
@@ -92,7 +65,7 @@ function commandOf(seeds, words) {
 
 /** @type {(file: string, run: SeededRun) => string} */
 function repeatFile(file, run) {
-  return commandOf(run, run.size === 'quick' ? ['--quick', file] : [file]);
+  return commandOf(run, [...(run.size === 'quick' ? ['--quick'] : []), sourceOf(file)]);
 }
 
 /** @param {string} file A test that failed with the seed of this run. */
@@ -103,59 +76,27 @@ function reportSeed(file) {
   console.log(`# To repeat it in every run, ${failedSeedsFile} needs: ${lineOf(failed)}`);
 }
 
-/** As in `.ci/run`, a test may be skipped for lack of a privilege or a kernel feature, but not of a program. */
-const incompleteSkip = /is not installed|cannot be reached|filter:/;
-
-/**
- * Returns false if the pass of a host test cannot be recorded.
- *
- * @type {(record: import('./test-process.mjs').FileRecord, digests: Map<string, string>) => boolean}
- */
-function recordHost({ file, elapsedMs, passed, skips }, digests) {
-  const name = hostOf(file);
-  if (name === undefined) return true;
-  const pass = { digest: digests.get(name), seconds: Math.ceil(elapsedMs / 1000) };
-  const obstacle = passed
-    ? (skips.find((skip) => incompleteSkip.test(skip))?.trim() ?? recordPass(root, name, pass))
-    : 'it did not run to its end';
-  if (obstacle === undefined) console.log(`# Recorded in ${passesFile}: ${name}`);
-  else console.log(`# Failed to record ${name}: ${obstacle}`);
-  return obstacle === undefined;
-}
-
 /** @type {(phases: Phase[], env: NodeJS.ProcessEnv) => Promise<boolean>} */
 async function runPhases(phases, env) {
   const results = [];
-  const digests = recordsHosts ? digestsOf(root) : undefined;
   for (const { name, jobs, processes } of phases) {
-    const selected = processes.filter((each) => group === undefined || each.name === group);
-    if (selected.length === 0) continue;
     console.log(`# Phase: ${name}, ${jobs} at a time`);
-    const passed = await runProcesses(selected, {
+    const passed = await runProcesses(processes, {
       args: [`--jobs=${jobs}`, ...tapOptions],
       env,
       onFailure(file, { replayed }) {
         console.log(`# To repeat it: ${repeatFile(file, replayed ?? ownRun)}`);
         if (replayed === undefined) reportSeed(file);
       },
-      onPass: digests && ((record) => void results.push(recordHost(record, digests))),
-      repeatProcess: (each) => commandOf(ownRun, [...selection, `--group=${each}`]),
     });
     results.push(passed);
   }
-  if (results.length === 0) console.error(`--group=${group} names no process of this run`);
-  return results.length > 0 && results.every(Boolean);
+  return results.every(Boolean);
 }
 
-/** @param {string[]} files */
-async function run(files) {
-  const words = [...selection, ...(group === undefined ? given : [`--group=${group}`])];
-  console.log(`# To repeat this run: ${commandOf(ownRun, words)}`);
-  if (isGate && !recordsHosts && given.length === 0) {
-    const omitted = testFiles('.slow.js').filter((file) => !files.includes(file));
-    for (const file of omitted)
-      console.log(`# Not selected, because it has passed on this tree: ${file}`);
-  }
+/** @param {Phase[]} phases */
+async function run(phases) {
+  console.log(`# To repeat this run: ${commandOf(ownRun, commandLine)}`);
   // Each run has its own directory, so no fixture (test/support/fixtures.ts) is ever stale.
   const directory = mkdtempSync(join(tmpdir(), 'loglog-fixtures-'));
   try {
@@ -163,16 +104,17 @@ async function run(files) {
       ...variablesOf(ownRun),
       SHARED_FIXTURES: directory,
       NODE_COMPILE_CACHE: join(directory, 'compile-cache'),
-      TEST_PROGRAM: isGate ? await bundleCli(join(directory, 'cli')) : undefined,
+      TEST_PROGRAM: isQuick ? await bundleCli(join(directory, 'cli')) : undefined,
     };
-    return await runPhases(selectPhases(files), env);
+    return await runPhases(phases, env);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
 }
 
-const runFiles = selectFiles();
-if (args.includes('--list')) console.log(runFiles.join('\n'));
-else if (recordsHosts && runFiles.length === 0)
-  console.log('# Every host test has passed on this tree');
-else process.exitCode = (await run(runFiles)) ? 0 : 1;
+const selected = selectPhases();
+if (selected.length === 0)
+  refuse("no *.slow.ts file is selected; use 'npm test' for *.test.ts files");
+if (args.includes('--list'))
+  console.log(selected.flatMap(({ processes }) => processes.map(({ name }) => name)).join('\n'));
+else process.exitCode = (await run(selected)) ? 0 : 1;

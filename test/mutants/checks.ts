@@ -1,5 +1,5 @@
 /** The checks that every mutant has to pass by. They are the project's own and know of none. */
-import { existsSync, readdirSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { basename } from 'node:path';
 import type { Ended } from './child.js';
 import { runMutant } from './child.js';
@@ -79,8 +79,8 @@ function findingOf({ stdout, stderr }: Ended): Finding {
  * ones run only where all others pass.
  */
 async function plainTests(mutation: Mutation, { tests }: Area): Promise<Caught | undefined> {
-  const own = `${basename(findPlace(product, mutation).module.file, '.js')}.test.js`;
-  const isOwn = (file: string) => Number(basename(file) === own);
+  const own = `${basename(findPlace(product, mutation).module.file, '.js')}.`;
+  const isOwn = (file: string) => Number(basename(file).startsWith(own));
   const isSlow = (file: string) => Number(file.endsWith('.slow.js'));
   const candidates = tests.flatMap(testFilesIn).filter((file) => file !== transcriptTest);
   const files = [...new Set(candidates)].toSorted(
@@ -129,6 +129,6 @@ function recordOf(file: string): TestRecord {
 function testFilesIn(folder: string): string[] {
   if (folder.endsWith('.js')) return [folder];
   const directory = new URL(`../${folder}/`, import.meta.url);
-  const names = existsSync(directory) ? readdirSync(directory) : [];
+  const names = readdirSync(directory);
   return names.filter((name) => /\.(test|slow)\.js$/.test(name)).map((name) => `${folder}/${name}`);
 }

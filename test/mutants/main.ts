@@ -1,4 +1,5 @@
 /** `npm run mutants -- …`: shows for every deliberate fault which check catches it. */
+import { appendFileSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { countRange, number, secondsRange, seedRange } from '../support/command-line.js';
 import { checks } from './checks.js';
@@ -16,6 +17,7 @@ interface Flags {
   readonly seconds: number;
   readonly sample?: number;
   readonly round: number;
+  readonly record?: string;
   readonly json?: true;
 }
 
@@ -47,6 +49,10 @@ const flags = new Command('mutants')
   .addOption(
     number('--round <number>', 'which sample; consecutive rounds cover all mutants', seedRange, 0),
   )
+  .option(
+    '--record <file>',
+    'skip the mutants in this file, and add those that pass; it is reset when all have',
+  )
   .option('--json', 'nothing but the last line on standard output')
   .parse()
   .opts<Flags>();
@@ -54,7 +60,7 @@ const flags = new Command('mutants')
 await main();
 
 async function main(): Promise<void> {
-  const outcomes = await tryAll(sampleOf(choose(flags.only)), flags.seconds);
+  const outcomes = await tryAll(sampleOf(unrecorded(choose(flags.only))), flags.seconds);
   say('');
   for (const outcome of outcomes) say(describe(outcome));
   for (const outcome of outcomes.filter(isWrong)) {
@@ -75,6 +81,8 @@ async function tryAll(
     for (const [mutation, area] of queue) {
       const outcome = await tryOne(mutation, area, seconds);
       outcomes.push(outcome);
+      if (flags.record !== undefined && !isWrong(outcome))
+        appendFileSync(flags.record, `${mutation.name}\n`);
       say(`${outcomes.length}/${chosen.length} ${describe(outcome)}`);
     }
   };
@@ -98,9 +106,20 @@ function choose(names: readonly string[] | undefined): (readonly [Mutation, Area
   return all.filter(([mutation, area]) => isNamed(mutation.name) || isNamed(area.name));
 }
 
+function unrecorded(all: (readonly [Mutation, Area])[]): (readonly [Mutation, Area])[] {
+  if (flags.record === undefined || !existsSync(flags.record)) return all;
+  const passed = new Set(readFileSync(flags.record, 'utf8').split('\n'));
+  const left = all.filter(([{ name }]) => !passed.has(name));
+  say(`${all.length - left.length} of ${all.length} mutants have passed in earlier runs`);
+  if (left.length > 0) return left;
+  rmSync(flags.record);
+  return all;
+}
+
 function sampleOf<Item>(all: readonly Item[]): Item[] {
-  const stride = Math.ceil(all.length / (flags.sample ?? all.length));
-  return all.filter((_, index) => index % stride === flags.round % stride);
+  const count = Math.min(flags.sample ?? all.length, all.length);
+  // This holds for exactly `count` positions, at even distances.
+  return all.filter((_, index) => ((index + flags.round) * count) % all.length < count);
 }
 
 function parseNames(text: string): string[] {

@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import t from 'tap';
-import { mutations } from './mutants.js';
+import { areas, mutations } from './mutants.js';
 import { findPlace, mutate } from './mutation.js';
 import { totalsOf } from './outcome.js';
 import { rules } from './rules.js';
@@ -43,6 +44,15 @@ t.test('every mutant fits one place of the product, and leaves a program', async
   });
   t.same(problemsOf(modules), []);
   t.equal(problemsOf([{ name: 'broken', source: 'const = 1;' }]).length, 1, 'it would be noticed');
+});
+
+// A missing file would fail, and so count as having caught its mutants.
+t.test('the tests of every area exist', async (t) => {
+  const paths = areas.flatMap(({ tests }) => tests);
+  t.same(
+    paths.filter((path) => !existsSync(new URL(`../${path}`, import.meta.url))),
+    [],
+  );
 });
 
 t.test('names are unique', async (t) => {

@@ -26,7 +26,7 @@ function start(t: Test, script: 'fast' | 'slow', args: string[], variables = {})
   const inherited = Object.entries(process.env).filter(([name]) => !/^(_?TAP|TEST_)/.test(name));
   const bin = join(repositoryRoot, 'node_modules', '.bin');
   const env = { ...Object.fromEntries(inherited), PATH: `${bin}:${process.env['PATH']}` };
-  const child = spawn(process.execPath, [`scripts/test-${script}.mjs`, '-R', 'tap', ...args], {
+  const child = spawn(process.execPath, [`scripts/test-${script}.mjs`, ...args], {
     cwd: repositoryRoot,
     env: { ...env, ...variables },
     detached: true,
@@ -66,12 +66,27 @@ t.test("a contributor's variables neither reach nor skip a test", async (t) => {
   t.match(await ended, { status: 0, stdout: /^# \{ total: 1, pass: 1 \}$/m });
 });
 
+t.test('a passing run is brief, and a failing one shows the values and the warnings', async (t) => {
+  const [good = '', bad = ''] = writeTests(t, {
+    good: `process.emitWarning('stray'); ${passing}`,
+    bad: `process.emitWarning('a clue'); t.test('sums', async (t) => t.equal(40 + 1, 42));`,
+  });
+  const passed = await start(t, 'fast', [good, 'test/proto/errors.test.ts']).ended;
+  t.strictSame([passed.status, passed.stderr], [0, '']);
+  t.match(passed.stdout, /^ok 1 .*\nok 2 - proto-errors\.test .*\n# \{ total: .*\n$/);
+  t.match(await start(t, 'fast', [bad]).ended, {
+    status: 1,
+    stdout: /-42\s+\+41[^]*not ok 1 - sums/,
+    stderr: /a clue/,
+  });
+});
+
 t.test('a mistyped file or seed is refused', async (t) => {
   const files = writeTests(t, { passing });
   for (const script of ['fast', 'slow'] as const) {
-    t.match(await start(t, script, [...files, 'dist/test/server/raft/none.test.js']).ended, {
+    t.match(await start(t, script, [...files, 'test/server/raft/none.test.ts']).ended, {
       status: 2,
-      stderr: /none\.test\.js' is not a compiled test/,
+      stderr: /none\.test\.ts' is not a test/,
     });
     for (const variables of [{ LOGLOG_SEED: '4 2' }, { LOGLOG_SEEDS: '0' }])
       t.match(await start(t, script, files, variables).ended, { status: 2, stderr: /needs a/ });

@@ -1,0 +1,101 @@
+# What the gate and each part run. Sourced by .ci/run.
+
+node_version=24.24.0
+oldest_node_version=20.15.1
+newest_node_version=26.15.1
+
+# In the order of --all.
+parts=(
+  checks simulation server cli features system manual compat
+  frameworks libraries platforms pm2 toolchains node-versions mutants
+)
+
+# The parts that run the slow tests of some folders.
+declare -A folders=(
+  [simulation]='test/simulation'
+  [server]='test/server test/client test/common test/proto test/machine test/host test/testing'
+  [cli]='test/cli test/console test/project test/mutants'
+  [features]='test/embed test/records test/streams'
+  [system]='test/system'
+  [manual]='test/manual'
+  [compat]='test/compat'
+  [frameworks]='test/third-party/frameworks'
+  [libraries]='test/third-party/libraries'
+  [platforms]='test/third-party/platforms'
+  [pm2]='test/third-party/pm2'
+  [toolchains]='test/third-party/toolchains'
+)
+
+# The arguments of `need` in install.sh.
+declare -A needs=(
+  [gate]='browser network prometheus redis s3 shells'
+  [checks]='shells'
+  [server]='prometheus s3'
+  [cli]='browser shells'
+  [features]='browser redis s3'
+  [system]='network s3'
+  [manual]='browser network prometheus s3'
+  [compat]='network s3'
+  [frameworks]='browser'
+  [libraries]='browser postgres redis'
+  [platforms]='kubernetes systemd wine'
+  [pm2]='redis'
+)
+
+# What loads, bundles, opens, takes over and closes, for the oldest release of Node.js.
+oldest_node_files=(
+  test/embed/directory/processes.slow.ts
+  test/embed/open.slow.ts
+  test/embed/reinstall.slow.ts
+  test/project/bundles.slow.ts
+  test/embed/signals.slow.ts
+  test/cli/v8.test.ts
+  test/embed/directory/socket-link.test.ts
+  test/project/bundled-entry.test.ts
+  test/project/client-entry.test.ts
+)
+
+# They are named, so that a new mutant does not change what the gate runs.
+gate_mutants=vote-not-saved,unadmitted-acknowledges,backup-without-digests,end-unsaved,cursor-ignored
+gate_mutants+=,undrained-removed,state-trimmed,second-copy-unknown,sum-unverified,job-version-ignored
+
+# The coverage runs the tests of the core, so the other steps omit them.
+run_checks() {
+  step npm run --silent lint
+  step npm run --silent coverage
+  suite npm test -- --omit=test/server/raft
+  step install_node "$oldest_node_version" &&
+    suite on_node "$oldest_node_version" npm run test:slow -- --quick "${oldest_node_files[@]}"
+  step npm run --silent mutants -- --sample 10 --only "$gate_mutants"
+}
+
+# run_part NAME
+run_part() {
+  local words version count=10
+  read -ra words <<<"${needs[$1]:-}"
+  need "${words[@]}"
+  case $1 in
+    gate)
+      run_checks
+      suite npm run test:slow -- --quick --omit=test/simulation/raft
+      ;;
+    checks) run_checks ;;
+    node-versions)
+      for version in "$oldest_node_version" "$newest_node_version"; do
+        step install_node "$version" && suite on_node "$version" npm test
+      done
+      ;;
+    mutants)
+      if [ "$size" = full ]; then count=60; fi
+      step npm run --silent mutants -- --sample "$count" --round "$seed" --record "$records/mutants"
+      ;;
+    *)
+      read -ra words <<<"${folders[$1]}"
+      if [ "$size" = full ]; then
+        suite env LOGLOG_SEED="$seed" npm run test:slow -- --record "${words[@]}"
+      else
+        suite npm run test:slow -- --quick "${words[@]}"
+      fi
+      ;;
+  esac
+}
