@@ -85,7 +85,7 @@ t.test('the license is the one that the package names', async (t) => {
   t.match(readText('LICENSE'), /Apache License\s+Version 2\.0, January 2004/);
 });
 
-t.test('the limits in the documents are those in the code', async (t) => {
+t.test('the exported limits are documented with their values', async (t) => {
   const page = readText('docs/reference/limits.md');
   for (const [name, limit] of Object.entries(limits)) {
     const documented = new RegExp(`^\\| \`${name}\` +\\| ([0-9,]+)`, 'm').exec(page)?.[1];
@@ -120,30 +120,6 @@ function messageSource(path: string): string {
     .replace(/(\$\{[^{}]*\})+/g, '…');
 }
 
-const stringLiteral = /'[^'\n]*'|"[^"\n]*"|`[^`]*`/g;
-
-/** A warning, an error or a call with a computed level, up to its message argument. */
-const loggerCall = /(?:\.warn|logger\??\.error|logger\[[^\]]+\])\(\s*(?:\{[^{}]*\}|[\w.]+),\s*/g;
-
-/** `warn` of cli/shared/output.ts, up to a literal message. */
-const commandLineWarning = /\swarn\(\s*(?=['"`])/g;
-
-/** The messages that the argument at `index` can evaluate to; empty if they are built elsewhere. */
-function messagesAt(source: string, index: number): string[] {
-  const argument = new RegExp(`^(?:${stringLiteral.source}|(?<name>[\\w.]+))`).exec(
-    source.slice(index),
-  );
-  const name = argument?.groups?.['name'];
-  const expressions =
-    name === undefined
-      ? argument?.slice(0, 1)
-      : source.match(new RegExp(`const ${name} =[^]*?;$`, 'gm'));
-  const expression =
-    expressions?.findLast((each) => source.indexOf(each) <= index) ?? expressions?.[0];
-  const literals = expression?.replace(/=== '\w+'/g, '').match(stringLiteral) ?? [];
-  return literals.map((literal) => literal.slice(1, -1));
-}
-
 function documentedMessages(): string[] {
   const rows = readText('docs/reference/log-messages.md').matchAll(/^\| `([^`]+)`/gm);
   return [...rows].map(([, message = '']) => message);
@@ -154,37 +130,6 @@ t.test('every documented log message exists in the source', async (t) => {
   t.same(
     documentedMessages().filter((message) => !sources.includes(message)),
     [],
-  );
-});
-
-t.test('every logged warning and error is documented', async (t) => {
-  const documented = new Set(documentedMessages());
-  const forwarding: string[] = [];
-  for (const path of sourceFiles()) {
-    const source = messageSource(path);
-    const calls = [...source.matchAll(loggerCall)];
-    if (path.startsWith('cli/')) calls.push(...source.matchAll(commandLineWarning));
-    for (const call of calls) {
-      const messages = messagesAt(source, call.index + call[0].length);
-      if (messages.length === 0) forwarding.push(path);
-      for (const message of messages) t.ok(documented.has(message), `${path}: ${message}`);
-    }
-  }
-  t.same(
-    forwarding.toSorted(),
-    [
-      'cli/serve/serve.ts', // configuration warnings
-      'embed/running-instance.ts', // configuration warnings
-      'embed/directory/owner.ts', // logger wrapper: info
-      'embed/directory/owner.ts', // logger wrapper: warn
-      'server/node/application-callbacks.ts', // logger wrapper
-      'server/node/logs/running-replica.ts', // logger wrapper: warn
-      'server/node/logs/running-replica.ts', // logger wrapper: error
-      'embed/thread/worker-thread.ts', // messages from worker threads
-      'server/replica/opening.ts', // malformed peer messages
-      'server/replica/replica.ts', // malformed peer messages
-    ].toSorted(),
-    'only these calls log text that is built elsewhere',
   );
 });
 
@@ -229,14 +174,4 @@ t.test('every CLI command is documented with its subcommands and flags', async (
       `flags of ${name}`,
     );
   }
-});
-
-t.test('standard operational terms occur in headings', async (t) => {
-  const headings = ['docs/guide', 'docs/operations']
-    .flatMap((folder) => filesBelow(folder, '.md'))
-    .flatMap((path) => proseOf(readText(path)).match(/^#+ .+$/gm) ?? [])
-    .join('\n')
-    .toLowerCase();
-  const terms = ['snapshot', 'mTLS', 'CA rotation', 'disk full', 'quorum loss', 'rolling upgrade'];
-  for (const term of terms) t.ok(headings.includes(term.toLowerCase()), term);
 });

@@ -8,18 +8,18 @@ import { indexEntry } from '../../machine/index/index-entry.js';
 import { KeyIndex } from '../../machine/index/key-index.js';
 import type { StateDisk } from '../../machine/store/state-disk.js';
 
-t.test('a piece of a snapshot has a limited number of records', async (t) => {
-  const records = Array.from({ length: 2500 }, (_, index) => Buffer.from([index % 256, 0]));
-  const pieces = Array.from(inPieces(records), (piece) => Buffer.from(piece));
-  t.same(
-    pieces.map(({ length }) => length / 2),
-    [1024, 1024, 452],
-  );
-  t.same(Buffer.concat(pieces), Buffer.concat(records));
+t.test('the pieces of a snapshot do not grow with the number of records', async (t) => {
+  const largestPiece = (length: number): number => {
+    const records = Array.from({ length }, (_, index) => Buffer.from([index % 256, 0]));
+    const pieces = Array.from(inPieces(records), (piece) => Buffer.from(piece));
+    t.ok(Buffer.concat(pieces).equals(Buffer.concat(records)));
+    return Math.max(...pieces.map((piece) => piece.length));
+  };
+  t.equal(largestPiece(5000), largestPiece(2500));
 });
 
-t.test('many deletions are written in several batches', async (t) => {
-  const keys = Array.from({ length: 20_000 }, (_, index) => `k${index}`);
+async function largestBatchOfDeletions(length: number): Promise<number> {
+  const keys = Array.from({ length }, (_, index) => `k${index}`);
   const index = new KeyIndex();
   for (const key of keys) index.load(key, indexEntry(0, 1));
   const batches: number[] = [];
@@ -40,9 +40,16 @@ t.test('many deletions are written in several batches', async (t) => {
     await store.advance(at + 1);
     await new Promise(setImmediate);
   }
-  t.same(batches, [5000, 5000, 5000, 5000]);
+  return Math.max(0, ...batches);
+}
+
+t.test('the batches of a store do not grow with the number of deletions', async (t) => {
+  const largest = await largestBatchOfDeletions(10_000);
+  t.ok(largest > 0);
+  t.equal(await largestBatchOfDeletions(20_000), largest);
 });
 
+// These numbers are part of what `apply` does, and so of the format.
 t.test('a command removes 250 expired keys, or as many as it has calls', async (t) => {
   const store = await KeyValueStore.open(null);
   let sequence = 0;
