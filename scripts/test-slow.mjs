@@ -51,10 +51,12 @@ function dependsOnSeed(file) {
 function selectPhases() {
   const seeded = isQuick ? [] : testFiles('.test.js').filter(isRandom);
   const failedSeeds = readFailedSeeds(join(root, failedSeedsFile));
+  // The gate omits a folder that the coverage runs, but the coverage replays no seeds.
+  const named = splitArguments(commandLine.filter((each) => !each.startsWith('--omit=')));
   return phasesOf([
     ...given.map(ownProcess),
     ...[...testFiles('.slow.js'), ...seeded].filter(isInFolders).map(seededProcess),
-    ...failedSeeds.filter(({ file }) => isInFolders(file)).map(replayOf),
+    ...failedSeeds.filter(({ file }) => named.isInFolders(file)).map(replayOf),
   ]);
 }
 

@@ -6,13 +6,11 @@ import { loglogProgram } from '../../support/program.js';
 import { HostProcess, until } from '../../support/host-process.js';
 import { filesBelow, readText } from '../../project/repository.js';
 
-export interface Block {
+interface Block {
   /** `page.md: Heading` */
   readonly section: string;
   readonly language: string;
   readonly code: string;
-  /** Whether project/package.slow.ts runs it, because of a `test` comment. */
-  readonly isMarked: boolean;
 }
 
 const pages = [
@@ -21,22 +19,22 @@ const pages = [
 ];
 
 const headingOrBlock =
-  /^#+ (?<heading>[^\n]*)$|(?<mark><!-- test: \w+ -->\s*)?^(?<indent> *)```(?<language>\w*)\n(?<code>[^]*?)^ *```$/gm;
+  /^#+ (?<heading>[^\n]*)$|^(?<indent> *)```(?<language>\w*)\n(?<code>[^]*?)^ *```$/gm;
 
-export const blocks: readonly Block[] = pages.flatMap((page) => {
+const blocks: readonly Block[] = pages.flatMap((page) => {
   let section = '';
   return [...readText(page).matchAll(headingOrBlock)].flatMap(({ groups = {} }) => {
-    const { heading, mark, indent, language = '', code = '' } = groups;
+    const { heading, indent, language = '', code = '' } = groups;
     if (heading === undefined) {
       const plain = code.replace(new RegExp(`^${indent}`, 'gm'), '');
-      return [{ section, language, code: plain, isMarked: mark !== undefined }];
+      return [{ section, language, code: plain }];
     }
     section = `${basename(page)}: ${heading}`;
     return [];
   });
 });
 
-export function isCode({ language }: Block): boolean {
+function isCode({ language }: Block): boolean {
   return ['sh', 'console', 'js', 'ts'].includes(language);
 }
 
