@@ -1,0 +1,186 @@
+/** `verify --all` and `restore --all` take their logs from the catalogue, and can be repeated. */
+import t from 'tap';
+import { storeFailure, storeRefusal } from '../../../server/archive/object-store.js';
+import { decodeManifest, encodeManifest } from '../../../server/log/backup-manifest.js';
+import { storedReplicas } from '../../../server/offline/named-logs.js';
+import { verifyDefaultLog } from '../../../server/offline/verify-logs.js';
+import { backUp, offlineEnvironment } from '../../../testing/disaster-recovery.js';
+import { MemoryDisk } from '../../../testing/memory-disk.js';
+import { directory } from '../../../testing/simulated-cluster.js';
+import { ArchivedLogs, url } from '../../server/archive/archived-logs.js';
+
+const intact = { default: 'ok', a: 'ok', b: 'ok' };
+
+t.test('a log that only the catalogue lists is reported missing', async (t) => {
+  const logs = await ArchivedLogs.start();
+  const { site } = logs;
+  t.same(await logs.verify(), intact);
+  const backup = await backUp(site.cluster, await site.cluster.leader());
+  const { key } = await site.info('a');
+  site.crash('n1');
+  const missing = /^log a is in the catalogue, but missing from/;
+
+  logs.removeObjects('a');
+  t.match(await logs.verify(), { ...intact, a: missing });
+  const environment = offlineEnvironment(site.cluster, backup);
+  t.same((await site.run(verifyDefaultLog(environment, url))).unchecked, ['a', 'b']);
+  t.match(await logs.verify('/backup', backup), { default: 'ok', a: missing, b: /missing/ });
+  await backup.removeTree('/backup/log');
+  for (const { path } of backup.files()) if (path.includes('checkpoint')) await backup.remove(path);
+  t.match(await logs.verify('/backup', backup), { default: /1 problem/ }, 'an empty backup');
+
+  const { disk } = site.cluster.node('n1');
+  t.same(await logs.verify(directory, disk), intact);
+  await site.run(disk.removeTree(`${directory}/logs/${key}`));
+  t.match(await logs.verify(directory, disk), { ...intact, a: missing });
+});
+
+t.test('the objects of a deleted log do not stand in for a new log of its name', async (t) => {
+  const logs = await ArchivedLogs.start();
+  const { site } = logs;
+  const old = [...logs.storeOf('a').objects.keys()];
+  await site.run(site.admin.logs.delete('a'));
+  await site.create('a');
+  await site.pass(3000);
+  site.crash('n1');
+  t.same(await logs.verify(), intact);
+  const current = [...logs.storeOf('a').objects.keys()].filter((name) => !old.includes(name));
+  logs.removeObjects('a', current);
+  t.match(await logs.verify(), { ...intact, a: /another log of that name/ });
+  t.same(await logs.restore(new MemoryDisk()), ['a']);
+});
+
+t.test('after a restore, either lineage of a named log may be the one that is gone', async (t) => {
+  const logs = await ArchivedLogs.start();
+  const { site } = logs;
+  const timeMs = site.cluster.clock.wallMs();
+  await site.pass(1000);
+  await site.append('a', 'later');
+  await site.pass(3000);
+  site.crash('n1');
+  const old = [undefined, 'a', 'b'].map((log) => ({
+    log,
+    names: [...logs.storeOf(log).objects.keys()],
+  }));
+  const first = new MemoryDisk();
+  await logs.restore(first);
+  await logs.startFrom(first);
+  await site.append('a', 'in the new lineage');
+  await site.pass(3000);
+  site.crash('n1');
+  const [, putBackA] = old.map(({ log, names }) => logs.removeObjects(log, names));
+  t.same(await logs.verify(), intact);
+
+  const putBackNew = logs.removeObjects('a');
+  putBackA?.();
+  t.match(await logs.verify(), { ...intact, a: /lists lineage \d+ of log a, which is missing/ });
+  t.same(await logs.restore(new MemoryDisk()), ['a'], 'the old lineage lacks entries');
+  t.match(logs.failures[0], /replace --all with --log a; set --lineage to \d+/);
+  logs.removeObjects('a');
+  putBackNew();
+
+  const second = new MemoryDisk();
+  t.same(await logs.restore(second, { until: { timeMs } }), []);
+  await logs.startFrom(second);
+  t.same([await site.read('a'), await site.read('b')], [['a'], ['b']]);
+});
+
+t.test('a log that the catalogue lacks is restored only if this cluster wrote it', async (t) => {
+  const logs = await ArchivedLogs.start();
+  const { site } = logs;
+  const shard = 'streams-0123abcd-00';
+  const catalogue = new Map(logs.storeOf().objects);
+  for (const name of [shard, 'foreign']) await site.create(name);
+  await site.pass(3000);
+  site.crash('n1');
+  logs.removeObjects();
+  for (const [name, bytes] of catalogue) logs.storeOf().objects.set(name, bytes);
+  const { objects } = logs.storeOf('foreign');
+  for (const [name, bytes] of objects) {
+    if (!name.endsWith('/backup')) continue;
+    objects.set(name, encodeManifest({ ...decodeManifest(bytes, name), clusterName: 'other' }));
+  }
+  const disk = new MemoryDisk();
+  t.same(await logs.restore(disk), []);
+  t.same(logs.copied, ['a', 'b', shard]);
+  await logs.startFrom(disk);
+  t.equal((await site.info(shard)).owner, 'streams');
+});
+
+t.test('a failed restore resumes at the same point in time', async (t) => {
+  const logs = await ArchivedLogs.start();
+  const { site } = logs;
+  const tenMinutesAgo = () => ({
+    untilText: '10m',
+    until: { timeMs: site.cluster.clock.wallMs() - 600_000 },
+  });
+  await site.pass(60_000);
+  await site.append('b', 'mistake');
+  await site.pass(3000);
+  site.crash('n1');
+  await site.pass(540_000 - 3000);
+  const disk = new MemoryDisk();
+  logs.storeOf('b').faults = { outage: 1 };
+  t.same(await logs.restore(disk, tenMinutesAgo()), ['b']);
+  logs.storeOf('b').faults = {};
+  await site.pass(120_000);
+  await t.rejects(logs.restore(disk), {
+    code: 'DIRECTORY_NOT_EMPTY',
+    message: /unfinished 'loglog restore s3:\/\/bucket\/shop --all --until 10m'/,
+  });
+  t.same(await logs.restore(disk, tenMinutesAgo()), []);
+  t.same(logs.copied, ['b']);
+  await t.rejects(logs.restore(disk, tenMinutesAgo()), /use an empty directory/, 'it is complete');
+  await logs.startFrom(disk);
+  t.same([await site.read('a'), await site.read('b')], [['a'], ['b']]);
+});
+
+t.test(
+  'a restore neither resumes after the node has run, nor trusts an earlier copy',
+  async (t) => {
+    const logs = await ArchivedLogs.start();
+    const { site } = logs;
+    site.crash('n1');
+    const putBack = logs.removeObjects('b');
+    const disk = new MemoryDisk();
+    t.same(await logs.restore(disk), ['b']);
+    putBack();
+
+    const emptied = new MemoryDisk();
+    emptied.restore(disk.snapshot());
+    await emptied.removeTree(`${directory}/log`);
+    for (const { path } of emptied.files())
+      if (!path.includes('/logs/')) await emptied.remove(path);
+    for (let attempt = 0; attempt < 2; attempt++) {
+      t.same(await logs.restore(emptied), ['a']);
+      t.match(logs.failures[0], /has a copy from an earlier restore/);
+    }
+    const [copy] = await storedReplicas(emptied, directory);
+    await emptied.removeTree(copy?.location ?? '');
+    t.same(await logs.restore(emptied), []);
+
+    await logs.startFrom(disk);
+    site.crash('n1');
+    await t.rejects(logs.restore(site.cluster.node('n1').disk), /a node has run .* --log NAME/);
+  },
+);
+
+t.test('every request is retried after an outage, and none after a refusal', async (t) => {
+  const logs = await ArchivedLogs.start();
+  logs.site.crash('n1');
+  let requests = 0;
+  for (const log of [undefined, 'a', 'b']) {
+    logs.storeOf(log).onRequest = (operation, name) => {
+      if (++requests % 4 !== 0) throw storeFailure(operation, name, 'SlowDown');
+    };
+  }
+  t.same(await logs.verify(), intact);
+  t.same(await logs.restore(new MemoryDisk()), []);
+  requests = 0;
+  logs.storeOf().onRequest = (operation, name) => {
+    requests += 1;
+    throw storeRefusal(operation, name, 'InvalidAccessKeyId');
+  };
+  await t.rejects(logs.restore(new MemoryDisk()), { code: 'CONFIG_INVALID' });
+  t.equal(requests, 1);
+});
