@@ -47,7 +47,7 @@ const { setTimeout } = timers;
 const signals = ['SIGTERM', 'SIGINT'] as const;
 
 /** A follower may be feeding a response, for which `server.close` would wait without end. It has this long after the last job. */
-const followersMsMax = 20_000;
+export const followersMsMax = 20_000;
 
 /** The time that live readers get to receive the last write of an otherwise idle process. */
 const deliveryMs = 100;

@@ -1,5 +1,5 @@
 /**
- * Runs every row of public-calls.ts as the only work of this process, and prints the cells in which the event loop ran empty.
+ * Runs every row of public-calls.ts as the only work of this process, and fails if the event loop runs empty during one.
  * Arguments: the options of `open` as JSON, and the process ID of the owner if that is another process.
  *
  * A process has only one first signal. So a call that begins before the signal is followed by the signal's effect, the
@@ -8,6 +8,8 @@
 import { once } from 'node:events';
 import { MessagePort } from 'node:worker_threads';
 import { setReleased } from '../../common/keep-alive.js';
+import { systemClock } from '../../common/system.js';
+import { followersMsMax } from '../../embed/shutdown-signals.js';
 import type { OpenOptions } from '../../index.js';
 import { open } from '../../index.js';
 import { publicCalls } from './public-calls.js';
@@ -46,7 +48,7 @@ async function runTable(begun: 'before' | 'after'): Promise<void> {
       const use = await prepare(`cell-${(cells += 1)}-x`);
       const onIdle = (): void => {
         console.log(`NOT COUNTED: ${row}, ${speed}, begun ${begun} the signal`);
-        setReleased(false);
+        process.exit(1);
       };
       process.once('beforeExit', onIdle);
       let resume = speed === 'slow' ? stallNode() : undefined;
@@ -77,6 +79,9 @@ async function expectIdle(row: string): Promise<void> {
 }
 
 await runTable('before');
+// On a busy host, the table outlasts the limit on long polls and awaited jobs. shutdown.slow.ts tests that timer.
+const after = systemClock.after.bind(systemClock);
+systemClock.after = (delayMs, run) => after(delayMs, delayMs === followersMsMax ? () => {} : run);
 process.kill(process.pid, 'SIGTERM');
 await once(process, 'SIGTERM');
 await runTable('after');

@@ -11,6 +11,8 @@ import { publicCalls, withoutRow } from './public-calls.js';
 
 t.jobs = 3;
 
+const cellMsMax = 60_000;
+
 async function startOwner(t: Test, directory: string) {
   const source = `
     import { open } from '${new URL('../../index.js', import.meta.url).href}';
@@ -35,7 +37,11 @@ for (const mode of ['as the owner', 'attached', 'as a client of a cluster'])
     let [output, errors] = ['', ''];
     child.stdout.on('data', (data: Buffer) => (output += data.toString()));
     child.stderr.on('data', (data: Buffer) => (errors += data.toString()));
+    // A cell that hangs is then named by the last line.
+    const watchdog = setTimeout(() => child.kill('SIGKILL'), cellMsMax);
+    child.stdout.on('data', () => watchdog.refresh());
     const exit = await once(child, 'close');
+    clearTimeout(watchdog);
     if (owner?.child.kill('SIGKILL') === true) await once(owner.child, 'exit');
     const lines = output.trim().split('\n');
     t.same(
