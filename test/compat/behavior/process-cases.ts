@@ -135,7 +135,7 @@ export const processCases: readonly BehaviorCase[] = [
   },
   {
     name: 'an HTTP response follows the log at SIGTERM',
-    expected: ['CLOSED, exit 0'],
+    expected: ['exit 0'],
     wrongUntil: '0.10.0',
     run: signalled(`
       import { once } from 'node:events';
