@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { constants, open, readdir, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { canPreserveOwner } from '../../common/file-owner.js';
 import type { FileOwner } from '../../server/index.js';
 import { describeError, warn } from './output.js';
 
@@ -15,7 +16,7 @@ export function ownerOf(path: string): Promise<FileOwner | undefined> {
 
 /** As root, gives root's files in a data directory or a backup to `owner`. */
 export async function handOver(directory: string, owner: FileOwner | undefined): Promise<void> {
-  if (owner === undefined || owner.uid === 0 || process.geteuid?.() !== 0) return;
+  if (owner === undefined || owner.uid === 0 || !canPreserveOwner()) return;
   try {
     await giveAway(await realpath(directory), owner);
   } catch (error) {
