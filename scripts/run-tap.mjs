@@ -139,7 +139,11 @@ export async function runProcesses(processes, options) {
     const failed = linesOf(failures);
     const journals = entries.map(readJournal);
     printTimes(journals.filter((records) => records.length > 1).flat());
-    if (!passed) for (const line of linesOf(errorFile).slice(-errorLinesMax)) console.error(line);
+    const errors = passed ? [] : linesOf(errorFile).slice(-errorLinesMax);
+    if (errors.length > 0)
+      console.error(
+        ['# Standard error of all tests, including those that passed:', ...errors].join('\n'),
+      );
     for (const [index, each] of processes.entries()) {
       if (failed.includes(entries[index])) printFailures(each, journals[index], options);
     }
