@@ -1,6 +1,6 @@
 /**
  * The upgrade from the last release, built from git history. stored-releases.slow.ts checks its public names and its stored data, and
- * two-releases.slow.ts a data directory that both releases have open.
+ * 0.10.0-shared.slow.ts a data directory that both releases have open.
  */
 import t from 'tap';
 import { atQuickSize } from '../support/sizes.js';

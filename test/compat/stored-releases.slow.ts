@@ -1,4 +1,4 @@
-/** The public names and the stored data of every release since 0.1.0. migration.slow.ts has the format before it. */
+/** The public names and the stored data of every release since 0.1.0. format-1.slow.ts has the format before it. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';

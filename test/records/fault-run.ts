@@ -15,7 +15,7 @@ const leaseMs = 3000;
 /** The nodes stay within the 10 s beyond which a leader follows the others' clocks: a step of its time shortens leases. */
 const nodeSkewMsMax = 3000;
 
-/** A fourth would stop a replica, which faults.test.ts covers. */
+/** A fourth would stop a replica, which faults.slow.ts covers. */
 const corruptionsMax = 3;
 
 interface Holder {

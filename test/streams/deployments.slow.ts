@@ -21,7 +21,7 @@ import type { AppEvent, AppMessage, AppSettings, Job } from './deployed-app-main
 import { all, json } from './simulated-streams.js';
 import { StreamsProcesses } from './streams-processes.js';
 
-// Every run simulates these deployments, in deployments.test.ts and schedule-deployments.test.ts.
+// Every run simulates these deployments, in test/simulation/streams.
 skipFileAtQuickSize(t);
 
 const deployments = 20;

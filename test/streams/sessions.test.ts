@@ -60,7 +60,7 @@ t.test('sessions expire, but not after one jump of the clock', async (t) => {
   t.strictSame(streams.keys, []);
 });
 
-/** Computed with version 0.7.0; see stored-form.test.ts. */
+/** Computed with version 0.7.0; see stored-form.slow.ts. */
 const expected = '1802a42be3601574e04213c7d0aea4c02ec1c7aec190470877b50cfef16d6478';
 
 t.test('at machine version 5, commands produce the store and replies of 0.7.0', async (t) => {

@@ -1,4 +1,4 @@
-/** Like every-write.test.ts, for the second slot of a record, the second part of a file, and so on. */
+/** Like every-write.slow.ts, for the second slot of a record, the second part of a file, and so on. */
 import t from 'tap';
 import { runEpisodes } from './full-disk-episodes.js';
 
