@@ -6,7 +6,6 @@
  */
 import type { Deferred } from '../../common/call-scope.js';
 import { deferred, Scope } from '../../common/call-scope.js';
-import { outageMsMax } from '../../common/keep-alive.js';
 import type { Timer } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LockPresence } from './lock-presence.js';
@@ -16,9 +15,6 @@ import type { RecordClient } from '../service/record-client.js';
 import { callOf, resultOf } from '../service/record-client.js';
 
 const renewalsPerLease = 4;
-
-/** The replies to a waiter's renewals show a process that is shutting down that the wait is not an outage. */
-const waitingPeriodMsMax = outageMsMax / 2;
 
 /** In flight per ticket. In a busy process, the next one is due before the reply to the last has been read. */
 const renewalsMax = 2;
@@ -169,8 +165,7 @@ export class LockRequest {
   #renewSoon(ticket: Ticket): void {
     const { clock, closing } = this.#client.caller;
     if (this.#ticket !== ticket || closing.aborted) return;
-    const periodMsMax = this.#holding === undefined ? waitingPeriodMsMax : Infinity;
-    const periodMs = Math.min(this.#leaseMs / renewalsPerLease, periodMsMax);
+    const periodMs = this.#leaseMs / renewalsPerLease;
     const delayMs = Math.ceil(periodMs - (clock.monotonicMs() % periodMs));
     this.#renewal?.cancel();
     this.#renewal = clock.after(delayMs, () => {

@@ -124,6 +124,16 @@ export class Locks {
     };
   }
 
+  /**
+   * A standby process waits indefinitely, so a request from before a shutdown keeps the process alive only until the live
+   * readers end. It keeps its place in the queue until the instance closes.
+   */
+  #counted(acquiring: Promise<Held | null>): Promise<Held | null> {
+    const { running, following } = this[internal];
+    if (running.isStopping) return keepingAlive(acquiring);
+    return keepingAlive(untilAborted(acquiring, following)).catch(() => acquiring);
+  }
+
   async #run(
     request: LockRequest,
     { ifAvailable = false }: LockOptions,
@@ -133,7 +143,7 @@ export class Locks {
     const { running } = this[internal];
     let lock: Held | null;
     try {
-      lock = await keepingAlive(untilAborted(request.acquire(ifAvailable, signal), signal));
+      lock = await this.#counted(untilAborted(request.acquire(ifAvailable, signal), signal));
     } catch (error) {
       void keepingAlive(request.release());
       throw error;

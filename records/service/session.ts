@@ -261,7 +261,8 @@ export class Session {
   #settle(batch: readonly Waiting[], outcomes: readonly Outcome[]): void {
     if (outcomes.length < batch.length)
       throw new LogLogError('INTERNAL', 'an operation has no outcome', { outcome: 'unknown' });
-    noteReply();
+    // Renewals are periodic work. As replies, they would keep a process that waits for a lock alive indefinitely.
+    if (batch.some(({ name }) => name !== 'renewLock')) noteReply();
     batch.forEach(({ resolve, turn }, index) => {
       resolve(outcomes[index] as Outcome);
       turn?.leave();

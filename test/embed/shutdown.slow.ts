@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
-import { outageMsMax } from '../../common/keep-alive.js';
 import type { LogLog, OpenOptions } from '../../index.js';
 import { open } from '../../index.js';
 import { owned } from '../support/processes.js';
@@ -129,7 +128,7 @@ const withoutHandler = `
   }, 5);
   await keys.get('k');`;
 
-// The first four tests mostly wait, so they start first.
+// The first tests mostly wait, so they start first.
 t.test('calls that are repeated during an outage do not keep the process alive', async (t) => {
   const body = `
     process.once('SIGTERM', () => {
@@ -140,6 +139,28 @@ t.test('calls that are repeated during an outage do not keep the process alive',
   await (await stored()).close();
   t.same(await application.terminate(), [0, null]);
 });
+
+for (const [when, begin] of Object.entries({
+  before:
+    "standBy(); process.once('SIGTERM', () => setInterval(() => keys.get('k').catch(() => {}), 3000).unref());",
+  after: "process.once('SIGTERM', standBy);",
+}))
+  t.test(`a standby process exits if it has requested its lock ${when} the signal`, async (t) => {
+    const body = `
+      const standBy = () => locks.request('l', () => {}).catch(({ code }) => console.log(code));
+      process.once('SIGUSR2', () => {
+        ${begin}
+        console.log('begun');
+      });`;
+    const { application, stored } = await start(t, 'attached', body);
+    const { locks } = await stored();
+    await locks.request('l', async () => {
+      application.child.kill('SIGUSR2');
+      await application.printed('begun');
+      t.same(await application.terminate(), [0, null]);
+    });
+    t.equal(application.output, 'ready\nbegun\nCLOSED\n');
+  });
 
 t.test('live readers that feed responses do not keep the server open', async (t) => {
   const [port] = await freePorts(1);
@@ -204,17 +225,14 @@ async function signalDuringCall(application: Application, delayMs: number): Prom
   await sleep(delayMs);
 }
 
-t.test(
-  'a request for a lock from before the signal is no outage, however long it waits',
-  async (t) => {
-    const body = workerOf("locks.request('l', { leaseMs: 3_600_000 }, () => {})");
-    const { application, stored } = await start(t, 'attached', body);
-    const { locks, keys } = await stored();
-    await locks.request('l', () => signalDuringCall(application, outageMsMax + 1000));
-    t.same(await application.exited, [0, null], application.output);
-    t.equal((await keys.get('position'))?.value, 1);
-  },
-);
+t.test('a request for a lock from before the signal is granted after 10 s', async (t) => {
+  const body = workerOf("locks.request('l', { leaseMs: 3_600_000 }, () => {})");
+  const { application, stored } = await start(t, 'attached', body);
+  const { locks, keys } = await stored();
+  await locks.request('l', () => signalDuringCall(application, 10_000));
+  t.same(await application.exited, [0, null], application.output);
+  t.equal((await keys.get('position'))?.value, 1);
+});
 
 for (const call of ["client.append('x')", "streams.append('s', 'x')", "keys.increment('k')"])
   t.test(`${call} from before the signal outlasts a restart of the server`, async (t) => {
