@@ -1,4 +1,5 @@
 /** `loglog restore` for the default log, one named log or all logs of an archive or a backup. */
+import { isUrl } from '../../common/parse/archive-url.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { HardState } from '../identity/hard-state.js';
@@ -10,6 +11,7 @@ import type { LogState } from '../log/log-state.js';
 import { coverageOf, describeMissing } from '../log/machine-coverage.js';
 import { latestState } from './archive-restore.js';
 import { chooseLineage, findLineages } from './archived-lineages.js';
+import { loadSites } from './backup-sites.js';
 import type {
   LogFailure,
   LogOptions,
@@ -41,7 +43,8 @@ export interface RestoreRequest extends Omit<LogOptions, 'clusterId'> {
   readonly untilText?: string;
   /**
    * Which named logs to restore; `all` by default. With `unless-remote`, they are skipped if the node was a member without
-   * any replica: it may be rewinding only the default log, while the other members still have the named ones.
+   * any replica: it may be rewinding only the default log, while the other members still have the named ones. They are also
+   * skipped if a backup from before 0.11.0 lacks one, because those releases backed up and restored the logs one by one.
    */
   readonly namedLogs?: 'all' | 'none' | 'unless-remote';
 }
@@ -118,7 +121,7 @@ export async function restoreAll(
       completesUpgrade: true,
       async beforeCompletion(state, restored) {
         const { catalogue, lastTerm } = state;
-        isDefaultOnly = skipsNamedLogs(request, state);
+        isDefaultOnly = await skipsNamedLogs(environment, request, state);
         if (isDefaultOnly) {
           omitted = logsInCatalogue(catalogue).map(({ name }) => name);
           return removeProgress(disk, data);
@@ -137,14 +140,20 @@ export async function restoreAll(
   return outcome;
 }
 
-function skipsNamedLogs(
-  { id, namedLogs }: RestoreRequest,
+async function skipsNamedLogs(
+  environment: RestoreEnvironment,
+  { id, namedLogs, source }: RestoreRequest,
   { catalogue, memberships }: LogState,
-): boolean {
+): Promise<boolean> {
   if (namedLogs !== 'unless-remote') return namedLogs === 'none';
   const logs = logsInCatalogue(catalogue);
   const wasMember = memberships.at(-1)?.members.some((member) => member.id === id) === true;
-  return wasMember && logs.length > 0 && !logs.some(({ holders }) => holders.includes(id));
+  if (logs.length === 0) return false;
+  if (wasMember && !logs.some(({ holders }) => holders.includes(id))) return true;
+  // Releases before 0.11.0 record no sites.
+  if (isUrl(source) || (await loadSites(environment.disk, source)) !== undefined) return false;
+  const stored = await storedLogs(environment, source);
+  return logs.some(({ name }) => !stored.some((log) => log.name === name));
 }
 
 function commandOf({ source, lineage, until, untilText }: RestoreRequest): string {

@@ -96,6 +96,23 @@ t.test('a restore that lacks a log fails, and its advice works', async (t) => {
   await t.rejects(loglog(line), /a node has run/);
 });
 
+t.test(
+  'logs that an earlier release has backed up separately are restored one by one',
+  async (t) => {
+    await copy('first', 'earlier');
+    await rm(at('earlier/sites'));
+    t.equal((await loglog(`restore earlier --data whole ${names}`)).stderr, '');
+    await rm(at('earlier/logs'), { recursive: true });
+    t.match(
+      (await loglog(`restore earlier --data stepwise ${names}`)).stderr,
+      'not restored: orders',
+    );
+    await loglog(`restore first --log orders --data stepwise ${names}`);
+    await loglog('logs adopt orders --replace --data stepwise');
+    t.same(await ordersIn('stepwise'), ['tea']);
+  },
+);
+
 t.test('no restore or recovery undoes an upgrade', async (t) => {
   await loglog(`restore first --all --data all ${names}`);
   await mkdir(at('only-default/logs'), { recursive: true });
