@@ -1,5 +1,5 @@
 /** The client's public face: the same over gRPC and in one process. Start reading here. */
-import { keepingAlive } from '../common/keep-alive.js';
+import { keepingAlive, keepingAliveUntil } from '../common/keep-alive.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
 import type { Entry } from '../proto/entries.js';
 import { LogLogError } from '../proto/errors.js';
@@ -355,8 +355,9 @@ export class Client {
     const page = this.#inScope('reading a page', { ...options, timeoutMs }, (signal) =>
       readPage(this.#cluster, this.#bounds, request, routeTo(node), signal),
     );
-    const isEndedPoll = waitMs > 0 && liveReadersOf(this.environment).hasEnded;
-    return isEndedPoll ? page : keepingAlive(page, this.environment);
+    if (waitMs === 0) return keepingAlive(page, this.environment);
+    const readers = liveReadersOf(this.environment);
+    return readers.hasEnded ? page : keepingAliveUntil(readers.signal, page, this.environment);
   }
 
   /**

@@ -5,6 +5,7 @@
  *
  * A public call must be counted for its whole duration, including its pauses. Live readers and periodic work are not calls.
  */
+import { untilAborted } from './call-scope.js';
 import { sharedAcrossCopies } from '../proto/copies.js';
 
 /**
@@ -125,6 +126,15 @@ export function keepingAlive<Result>(call: Promise<Result>, origin?: Origin): Pr
   if (!areCallsCounted(origin)) return call;
   beginCall();
   return call.then(onResolved, onRejected);
+}
+
+/** For a wait that may be endless. It is counted until the signal is aborted, and continues after that. */
+export function keepingAliveUntil<Result>(
+  signal: AbortSignal,
+  call: Promise<Result>,
+  origin?: Origin,
+): Promise<Result> {
+  return keepingAlive(untilAborted(call, signal), origin).catch(() => call);
 }
 
 function onResolved<Result>(result: Result): Result {

@@ -1,7 +1,7 @@
 /** Named locks across all processes of a cluster, after the Web Locks API. */
 import { Scope, untilAborted } from '../../common/call-scope.js';
 import { internal } from '../../client/internal.js';
-import { keepingAlive } from '../../common/keep-alive.js';
+import { keepingAlive, keepingAliveUntil } from '../../common/keep-alive.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -130,8 +130,7 @@ export class Locks {
    */
   #counted(acquiring: Promise<Held | null>): Promise<Held | null> {
     const { running, following } = this[internal];
-    if (running.isStopping) return keepingAlive(acquiring);
-    return keepingAlive(untilAborted(acquiring, following)).catch(() => acquiring);
+    return running.isStopping ? keepingAlive(acquiring) : keepingAliveUntil(following, acquiring);
   }
 
   async #run(

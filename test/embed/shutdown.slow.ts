@@ -197,15 +197,20 @@ t.test('live readers that feed responses do not keep the server open', async (t)
   t.same(await Promise.all([application.terminate(), texts]), [[0, null], Object.values(readers)]);
 });
 
-t.test('a loop of long polls ends with the live readers', async (t) => {
+t.test('long polls end with the live readers', async (t) => {
   const body = `
     const { end: offset } = await client.logs.create('own').then(() => client.log('own').end());
     process.once('SIGTERM', () => {});
     (async () => {
       for (;;) await client.log('own').readPage({ offset, limit: 1, waitMs: 1000 });
-    })().catch(({ code }) => console.log(code));`;
+    })().catch(({ code }) => console.log(code));
+    setInterval(() => client.end().catch(() => {}), 3000).unref();
+    client.log('own').readPage({ offset, limit: 1, waitMs: 120_000 }).catch(({ code }) => console.log(code));`;
   const { application } = await start(t, 'alone', body);
-  t.same([await application.terminate(), application.output], [[0, null], 'ready\nCLOSED\n']);
+  t.same(
+    [await application.terminate(), application.output],
+    [[0, null], 'ready\nCLOSED\nCLOSED\n'],
+  );
 });
 
 /** A worker without a server or timer. SIGUSR2 starts its loop. */
