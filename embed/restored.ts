@@ -45,6 +45,9 @@ export interface RestoredContents {
   readonly application?: { readonly streams: number; readonly keys: number; readonly jobs: number };
 }
 
+/** Each marks the latest snapshot of a built-in state machine. */
+const storeCursors: ReadonlySet<string> = new Set(['machine/streams', 'machine/loglog/jobs']);
+
 interface Names {
   readonly directory: string;
   readonly id: string;
@@ -54,6 +57,8 @@ interface Names {
 export interface DirectoryRestore extends RestoreRequest {
   /** If false, the node does not run, and the operator adopts the named logs. A node can then start without a log that failed. */
   readonly adopts: boolean;
+  /** If false, a log that was trimmed past the snapshots of streams, keys or jobs is restored without their stores. */
+  readonly requiresStores: boolean;
   /** Runs last, before an application can open the directory. */
   readonly beforeOpening: () => Promise<void>;
 }
@@ -73,7 +78,8 @@ export async function restoreDirectory(
   const outcome = await writeLogs(environment, request, observer);
   const adopts = request.adopts && outcome.isDefaultOnly !== true;
   if (adopts && outcome.omitted.length > 0) return outcome;
-  const contents = adopts && (await complete({ directory, id, clusterName }));
+  const contents =
+    adopts && (await complete({ directory, id, clusterName }, request.requiresStores));
   await request.beforeOpening();
   await removeMarker(directory);
   return { ...outcome, ...(contents && { contents }) };
@@ -132,7 +138,7 @@ async function untilFree<Result>(attempt: () => Promise<Result>): Promise<Result
   }
 }
 
-async function complete(names: Names): Promise<RestoredContents> {
+async function complete(names: Names, requiresStores: boolean): Promise<RestoredContents> {
   const { directory } = names;
   const replicas = await storedReplicas(systemDisk, directory);
   const node = await untilFree(() => Node.start({ ...names, thread: false, logger: quiet }));
@@ -146,6 +152,11 @@ async function complete(names: Names): Promise<RestoredContents> {
     }
     const cursors = await client.cursors({ timeoutMs });
     if (!cursors.some(({ name }) => name === 'machine/streams')) return { logs: replicas.length };
+    const { firstOffset } = await node.status();
+    const isTrimmed = cursors.some(
+      ({ name, offset }) => storeCursors.has(name) && offset < firstOffset,
+    );
+    if (isTrimmed && !requiresStores) return { logs: replicas.length };
     const opened = await openMachines(node, {
       directory,
       streams: { logger: quiet },

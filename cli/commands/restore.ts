@@ -117,7 +117,7 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
   const adopts = !adoptsManually && namedLogs !== 'none';
   const outcome = await restoreDirectory(
     sourceEnvironment,
-    { ...request, namedLogs, adopts, beforeOpening },
+    { ...request, namedLogs, adopts, requiresStores: !namesNode, beforeOpening },
     observer,
   );
   const repeat = 'see the warnings above, and repeat the command';

@@ -4,7 +4,7 @@ import { chmod, cp, mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/
 import { join } from 'node:path';
 import t from 'tap';
 import type { LogLog } from '../../index.js';
-import { open } from '../../index.js';
+import { Node, open } from '../../index.js';
 import { collect, textsOf } from '../client/helpers.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
 import { loglogProgram } from '../support/program.js';
@@ -108,10 +108,37 @@ t.test(
       'not restored: orders',
     );
     await loglog(`restore first --log orders --data stepwise ${names}`);
-    await loglog('logs adopt orders --replace --data stepwise');
+    await inApplication('stepwise', () => loglog('logs adopt orders --replace --data stepwise'));
     t.same(await ordersIn('stepwise'), ['tea']);
   },
 );
+
+t.test('the logs are restored although a trim has deleted the streams', async (t) => {
+  const directory = at('trimmed');
+  {
+    await using application = await open({
+      directory,
+      segmentBytesMax: 1 << 20,
+      handleSignals: false,
+    });
+    await application.streams.create('chat');
+    await application.client.logs.create('orders');
+    await application.client.log('orders').append('tea');
+  }
+  const options = { id: 'n1', clusterName: 'loglog', listen: '127.0.0.1:0' };
+  {
+    await using node = await Node.start({ ...options, directory });
+    await using client = node.client();
+    for (let i = 0; i < 10; i += 1) await client.append('x'.repeat(250_000));
+    await client.trim((await client.end()).end);
+    await t.rejects(loglog(`backup of-trimmed --cluster ${node.address}`), /OFFSET_TRIMMED/);
+  }
+  const { stderr } = await loglog(`restore of-trimmed --data rest ${names}`);
+  t.match(stderr, 'state machine streams cannot be rebuilt');
+  await using node = await Node.start({ ...options, directory: at('rest') });
+  await using client = node.client();
+  t.same(textsOf(await collect(client.log('orders').read())), ['tea']);
+});
 
 t.test('no restore or recovery undoes an upgrade', async (t) => {
   await loglog(`restore first --all --data all ${names}`);
