@@ -11,8 +11,8 @@ import { owned } from '../support/processes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { application } from '../records/application.js';
 import { messagesOf } from '../streams/simulated-streams.js';
-import type { Release } from './releases.js';
-import { exportUrl, moduleUrl } from './releases.js';
+import type { Release, Version } from './releases.js';
+import { current, exportUrl, isAtLeast, moduleUrl } from './releases.js';
 import type { JournalEntry, WriterPlan } from './sharing-main.js';
 
 const writerMain = fileURLToPath(new URL('sharing-main.js', import.meta.url));
@@ -83,9 +83,15 @@ export async function takeTurns(
   let owner = startWriter(t, site, first, 0);
   await untilProgress(site, owner);
   for (const [turn, how] of (['close', 'close', 'kill', 'kill'] as const).entries()) {
-    const attached = startWriter(t, site, turn % 2 === 0 ? other : first, turn + 1);
+    const [leaving, arriving] = turn % 2 === 0 ? [first, other] : [other, first];
+    const attached = startWriter(t, site, arriving, turn + 1);
+    // From 0.10.0 on, an owner yields to a process of a later release.
+    const yields = arriving === current && isAtLeast(leaving.name as Version, '0.10.0');
+    const serving = yields ? attached : owner;
+    await untilProgress(site, attached);
+    await untilCommand('the owner', async () => (await ownerSeenBy(owner)) === serving.child.pid);
     await untilProgress(site, owner, attached);
-    t.equal(await ownerSeenBy(attached), owner.child.pid, `${owner.name} serves ${attached.name}`);
+    t.equal(await ownerSeenBy(attached), serving.child.pid, `${serving.name} serves both`);
     await end(t, owner, how);
     if (how === 'kill') killed.add(owner.name);
     await untilProgress(site, attached);
