@@ -6,13 +6,17 @@ newest_node_version=26.15.1
 
 # In the order of --all.
 parts=(
-  checks simulation server cli features system manual compat
+  checks simulated-log simulated-features server cli features system manual compat
   frameworks libraries platforms pm2 toolchains node-versions mutants
 )
 
 # The parts that run the slow tests of some folders.
 declare -A folders=(
-  [simulation]='test/simulation'
+  [simulated-log]='test/simulation/archive test/simulation/checker test/simulation/client test/simulation/cluster
+    test/simulation/identity test/simulation/log test/simulation/logs test/simulation/model
+    test/simulation/operator test/simulation/raft test/simulation/repair test/simulation/replica'
+  [simulated-features]='test/simulation/cli test/simulation/directory test/simulation/disasters test/simulation/machine
+    test/simulation/order test/simulation/records test/simulation/space test/simulation/streams'
   [server]='test/server test/client test/common test/proto test/machine test/host test/testing'
   [cli]='test/cli test/console test/project test/mutants test/support'
   [features]='test/embed test/records test/streams'
@@ -90,7 +94,7 @@ run_part() {
       step npm run --silent mutants -- --sample "$count" --round "$seed" --record "$records/mutants"
       ;;
     *)
-      read -ra words <<<"${folders[$1]}"
+      read -rd '' -a words <<<"${folders[$1]}"
       if [ "$size" = full ]; then
         suite env LOGLOG_SEED="$seed" npm run test:slow -- --record "${words[@]}"
       else
