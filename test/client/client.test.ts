@@ -91,7 +91,11 @@ t.test('options are checked by name and value', async (t) => {
     /must be a number of milliseconds, got '5'$/,
   );
   await rejects(connect('a:1', wrong({ clusterID: 'x' })), /^connect has no option 'clusterID'/);
-  await rejects(connect(wrong([7600])), /^addresses must be a string or an array of strings/);
+  // This loads the transport, which takes real time.
+  await t.rejects(connect(wrong([7600])), {
+    code: 'INVALID_ARGUMENT',
+    message: /^addresses must be a string or an array of strings/,
+  });
   await fake.clock.run(client.append('fine', wrong({ expect: undefined })));
   await fake.clock.run(client.close());
 });
