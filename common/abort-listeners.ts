@@ -8,11 +8,14 @@ interface Listeners {
   readonly dispatch: () => void;
 }
 
-const bySignal = new WeakMap<AbortSignal, Listeners>();
+/** Most signals last for one call, and a WeakMap entry for each would burden the garbage collector. */
+const listenersKey = Symbol('listeners');
+
+type SharedSignal = AbortSignal & { readonly [listenersKey]?: Listeners };
 
 /** Returns a function that removes the callback. Callbacks run in the order of their addition, and must not throw. */
-export function listenForAbort(signal: AbortSignal, callback: () => void): () => void {
-  const { callbacks, dispatch } = bySignal.get(signal) ?? listenersFor(signal);
+export function listenForAbort(signal: SharedSignal, callback: () => void): () => void {
+  const { callbacks, dispatch } = signal[listenersKey] ?? listenersFor(signal);
   if (callbacks.size === 0) signal.addEventListener('abort', dispatch);
   callbacks.add(callback);
   return () => {
@@ -30,6 +33,6 @@ function listenersFor(signal: AbortSignal): Listeners {
     callbacks.clear();
   };
   const listeners = { callbacks, dispatch };
-  bySignal.set(signal, listeners);
+  Reflect.defineProperty(signal, listenersKey, { value: listeners });
   return listeners;
 }

@@ -172,7 +172,12 @@ export async function withinLimits<T>(
 ): Promise<T> {
   const scope = new Scope(clock, what, limits, parent);
   try {
-    return await untilAborted(work(scope.signal), scope.signal);
+    // Like `untilAborted`, without the cost of a listener on the new signal.
+    return await new Promise<T>((resolve, reject) => {
+      work(scope.signal).then(resolve, reject);
+      if (scope.reason === undefined) scope.onAbort(reject);
+      else reject(scope.reason);
+    });
   } finally {
     scope.end();
   }
