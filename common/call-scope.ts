@@ -163,18 +163,28 @@ export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promi
 }
 
 /** Runs `work` in a scope of its own. Rejects as soon as that is aborted, even if `work` ignores the signal. */
-export async function withinLimits<T>(
+export function withinLimits<T>(
   clock: Pick<Clock, 'after'>,
   what: string,
   limits: Limits,
   work: (signal: AbortSignal) => Promise<T>,
   parent?: AbortSignal,
 ): Promise<T> {
+  return withinScope(clock, what, limits, ({ signal }) => work(signal), parent);
+}
+
+/** Like `withinLimits`, but the signal, which is expensive to create, exists only if `work` reads it. */
+export async function withinScope<T>(
+  clock: Pick<Clock, 'after'>,
+  what: string,
+  limits: Limits,
+  work: (scope: Pick<Scope, 'signal'>) => Promise<T>,
+  parent?: AbortSignal,
+): Promise<T> {
   const scope = new Scope(clock, what, limits, parent);
   try {
-    // Like `untilAborted`, without the cost of a listener on the new signal.
     return await new Promise<T>((resolve, reject) => {
-      work(scope.signal).then(resolve, reject);
+      work(scope).then(resolve, reject);
       if (scope.reason === undefined) scope.onAbort(reject);
       else reject(scope.reason);
     });

@@ -6,7 +6,7 @@ import { EventEmitter } from 'node:events';
 import type { Client } from '../client/client.js';
 import type { CallOptions } from '../common/call-scope.js';
 import { liveReadersOf } from '../client/read/live-readers.js';
-import { callOptionTypes, deferred, Scope, withinLimits } from '../common/call-scope.js';
+import { callOptionTypes, deferred, Scope, withinScope } from '../common/call-scope.js';
 import type { Deferred } from '../common/call-scope.js';
 import type { Logger } from '../common/logger.js';
 import type { OptionTypes } from '../common/option-types.js';
@@ -443,7 +443,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
       throw new LogLogError('INVALID_ARGUMENT', message);
     }
     this.#checkRunning();
-    await this.#within('the upgrade', options, async (signal) => {
+    await this.#within('the upgrade', options, async ({ signal }) => {
       await this.#admission.drained();
       while (this.version < version) {
         await this.#append('upgrade', String(this.version + 1), signal);
@@ -466,7 +466,7 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
     checkOptions('snapshot', options, callOptionTypes);
     this.#checkRunning();
     const timeoutMs = options.timeoutMs ?? snapshotTimeoutMsDefault;
-    await this.#within('the snapshot', { ...options, timeoutMs }, (signal) =>
+    await this.#within('the snapshot', { ...options, timeoutMs }, ({ signal }) =>
       this.#snapshots.take(signal),
     );
   }
@@ -584,11 +584,11 @@ export class Machine<Result = unknown, State = KeyValues> extends EventEmitter<M
   #within(
     what: string,
     options: CallOptions,
-    work: (signal: AbortSignal) => Promise<void>,
+    work: (scope: Pick<Scope, 'signal'>) => Promise<void>,
   ): Promise<void> {
     const { timeoutMs = submitTimeoutMsDefault, signal } = options;
     const { environment } = this.#client;
-    const done = withinLimits(
+    const done = withinScope(
       environment.clock,
       what,
       { timeoutMs, signal },
