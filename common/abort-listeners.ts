@@ -9,7 +9,7 @@ interface Listeners {
 }
 
 /** Most signals last for one call, and a WeakMap entry for each would burden the garbage collector. */
-const listenersKey = Symbol('listeners');
+const listenersKey = Symbol.for('@loglog/loglog abort listeners');
 
 type SharedSignal = AbortSignal & { readonly [listenersKey]?: Listeners };
 
