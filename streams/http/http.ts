@@ -17,6 +17,7 @@ import type { AllowedOrigins } from './origins.js';
 import {
   allowedMethods,
   applyCors,
+  isForeignSite,
   preflight,
   refuseForeignSite,
   requestOrigin,
@@ -94,9 +95,13 @@ async function respond(given: StreamRequest): Promise<void> {
   const { context, origins, request, response } = given;
   let answer: Answer | undefined;
   try {
-    if (origins === undefined && context.authorize === undefined)
-      refuseForeignSite(request, response);
-    applyCors(request, response, origins);
+    if (
+      origins === undefined &&
+      context.authorize === undefined &&
+      isForeignSite(request, response)
+    )
+      refuseForeignSite(request);
+    else applyCors(request, response, origins);
     answer = await answerTo(given);
   } catch (error) {
     // The client has disconnected.

@@ -94,22 +94,30 @@ export function applyCors(
 
 /**
  * Protects a development server that has no access policy: any site that the developer visits can make the browser send
- * requests to localhost. Throws 403 for those, including their preflights.
+ * requests to localhost.
  */
-export function refuseForeignSite(request: IncomingMessage, response: Responder): void {
+export function isForeignSite(request: IncomingMessage, response: Responder): boolean {
   const { origin, 'sec-fetch-site': site } = request.headers;
-  if (origin === undefined || site === 'same-origin' || site === 'same-site') return;
-  if (process.env['NODE_ENV'] === 'production') return;
+  if (origin === undefined || site === 'same-origin' || site === 'same-site') return false;
+  if (process.env['NODE_ENV'] === 'production') return false;
   // CORS middleware has allowed the origin.
-  if (response.getHeader('access-control-allow-origin') !== undefined) return;
+  if (response.getHeader('access-control-allow-origin') !== undefined) return false;
   // Browsers send Sec-Fetch-Site to a loopback host, but not over plain HTTP to a proxy on the network, such as Vite's.
-  if (site === undefined && isOnLocalNetwork(origin)) return;
+  if (site === undefined && isOnLocalNetwork(origin)) return false;
   // Any site can obtain the origin `null` with a sandboxed frame. Other schemes belong to installed applications.
   const isForeign = /^(https?:|null$)/.test(origin) && !isLoopback(origin);
-  if (!isForeign || !isLoopback(requestOrigin(request)) || isProxied(request)) return;
+  return isForeign && isLoopback(requestOrigin(request)) && !isProxied(request);
+}
+
+/**
+ * Throws 403, except for a preflight, to which the protocol's conformance suite expects 204. That response allows no
+ * origin, so the browser does not send the request.
+ */
+export function refuseForeignSite({ method, headers }: IncomingMessage): void {
+  if (method === 'OPTIONS') return;
   throw new Rejected(
     'PERMISSION_DENIED',
-    `origin ${origin} is not allowed on a loopback host; add it to the option origins of streams.handler or streams.fetch`,
+    `origin ${headers.origin} is not allowed on a loopback host; add it to the option origins of streams.handler or streams.fetch`,
   );
 }
 

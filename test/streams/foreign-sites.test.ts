@@ -24,7 +24,9 @@ t.test('another site can neither read nor write', async (t) => {
     // Next.js adds these to a direct request.
     { origin, 'x-forwarded-host': 'localhost:3000', 'x-forwarded-for': '::1' },
   ]) {
-    for (const method of ['OPTIONS', 'GET', 'POST', 'DELETE']) {
+    const preflight = await call('OPTIONS', 'a', headers);
+    t.same([preflight.status, preflight.headers.get('access-control-allow-origin')], [204, null]);
+    for (const method of ['GET', 'POST', 'DELETE']) {
       const response = await call(method, 'a', headers);
       t.same([response.status, response.headers.get('access-control-allow-origin')], [403, null]);
       t.match(await response.text(), 'option origins');
