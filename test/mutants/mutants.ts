@@ -161,7 +161,7 @@ export const areas: readonly Area[] = [
     isCore: false,
     tests: [
       'simulation/archive/eviction.slow.js',
-      'server/archive/uploading.test.js',
+      'simulation/archive/uploading.slow.js',
       'server/archive/cold-cache.test.js',
       'simulation/archive/histories.slow.js',
       'simulation/archive/policy.slow.js',
@@ -303,7 +303,7 @@ export const areas: readonly Area[] = [
     isCore: false,
     tests: [
       'server/raft/full-disk.test.js',
-      'simulation/space/readable.test.js',
+      'simulation/space/readable.slow.js',
       'records/key-full-disk.test.js',
       'machine/level-reader.test.js',
     ],
@@ -359,8 +359,8 @@ export const areas: readonly Area[] = [
     mutations: orderMutations,
     isCore: false,
     tests: [
-      'simulation/order/appends.test.js',
-      'simulation/order/deadlines.test.js',
+      'simulation/order/appends.slow.js',
+      'simulation/order/deadlines.slow.js',
       'simulation/order/simulation.slow.js',
     ],
   },

@@ -6,8 +6,14 @@ import { loadIdentity, saveIdentity } from '../../../server/identity/identity.js
 import { tailObjectsMax } from '../../../server/archive/uploader.js';
 import { backUp, recover, restore } from '../../../testing/disaster-recovery.js';
 import { directory } from '../../../testing/simulated-cluster.js';
-import { syncedBytes } from '../../simulation/cluster/synced-bytes.js';
-import { ArchivedCluster, archiving, evicting, retainBytes, url } from './archived-cluster.js';
+import { syncedBytes } from '../cluster/synced-bytes.js';
+import {
+  ArchivedCluster,
+  archiving,
+  evicting,
+  retainBytes,
+  url,
+} from '../../server/archive/archived-cluster.js';
 
 t.test('a new cluster uploads the same files as on disk, and nothing while idle', async (t) => {
   const site = await ArchivedCluster.start(archiving, { size: 3 });

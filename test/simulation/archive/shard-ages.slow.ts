@@ -1,7 +1,7 @@
 /** The archive retention age of sharded streams. */
 import t from 'tap';
 import { Streams } from '../../../index.js';
-import { Application } from '../../simulation/space/application.js';
+import { Application } from '../space/application.js';
 
 const archive = 's3://bucket/shop';
 const hourMs = 3_600_000;

@@ -8,7 +8,7 @@ import {
   headerBytes,
 } from '../../../proto/limits.js';
 import { writeBytesMax } from '../../../server/log/log-writer.js';
-import { Batches, directory, genesis, openLog, readAll } from './log-fixture.js';
+import { Batches, directory, genesis, openLog, readAll } from '../../server/log/log-fixture.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 
 /** Time passes when the test says so. */
