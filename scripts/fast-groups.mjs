@@ -7,7 +7,7 @@ const alone = ['cli/output.test', 'server/api/flow-control.test', 'server/observ
 /** Longest first. Three run at a time, because some often wait. A file is in the group with its longest entry. */
 const groups = {
   server: ['server/'],
-  streams: ['streams/', 'simulation/'],
+  streams: ['streams/'],
   records: ['records/', 'embed/', 'host/', 'machine/'],
   network: [
     'client/',
