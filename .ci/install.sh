@@ -59,6 +59,7 @@ need() {
   for name in "$@"; do
     case $name in
       browser) step install_debian chromium:chromium nginx:nginx-light ;;
+      go) step install_conda go go ;;
       kubernetes) step install_conda kube-apiserver kubernetes-server kubernetes-client etcd ;;
       network) step install_debian ip:iproute2 nft:nftables ;;
       postgres) step install_conda postgres postgresql ;;

@@ -32,17 +32,17 @@ declare -A folders=(
 
 # The arguments of `need` in install.sh.
 declare -A needs=(
-  [gate]='browser network prometheus redis s3 shells'
+  [gate]='browser go network prometheus redis s3 shells'
   [checks]='shells'
   [server]='prometheus s3'
   [cli]='browser shells'
   [features]='browser redis s3'
-  [system]='network s3'
+  [system]='go network s3'
   [manual]='browser network prometheus s3'
   [compat]='network s3'
   [frameworks]='browser'
   [libraries]='browser postgres redis'
-  [platforms]='kubernetes systemd wine'
+  [platforms]='go kubernetes systemd wine'
   [pm2]='redis'
 )
 

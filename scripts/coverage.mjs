@@ -5,7 +5,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { root, testFiles } from './run-tap.mjs';
+import { summarizer } from './tap-summary.mjs';
 
 const c8 = createRequire(import.meta.url).resolve('c8/bin/c8.js');
 const temporary = mkdtempSync(join(tmpdir(), 'loglog-coverage-'));
@@ -22,12 +24,21 @@ async function run(files) {
   const args = ['--import=./scripts/plain-tests.mjs', '--input-type=module', '--eval', program];
   const child = spawn(process.execPath, args, {
     cwd: root,
-    stdio: ['ignore', 'ignore', 'inherit'],
+    stdio: ['ignore', 'pipe', 'inherit'],
     // Coverage slows the random tests, and tap gives a file 30 s unless it is told otherwise.
     env: { ...process.env, NODE_V8_COVERAGE: join(temporary, 'v8'), TAP_TIMEOUT: '600' },
   });
-  const [status] = await once(child, 'exit');
-  if (status !== 0) console.error(`A test failed. To repeat: npm test -- ${files.join(' ')}`);
+  /** @type {string[]} */
+  const summary = [];
+  createInterface(child.stdout).on(
+    'line',
+    summarizer((line) => void summary.push(line)),
+  );
+  const [status] = await once(child, 'close');
+  if (status !== 0)
+    console.error(
+      `${summary.join('\n')}\nA test failed. To repeat: npm test -- ${files.join(' ')}`,
+    );
   return status === 0;
 }
 

@@ -3,8 +3,8 @@
 /** These fields of a diagnosis repeat the stack or the command. */
 const omittedField = /^ *(at|source|stdio|cwd|externalID|command|args|jobId):/;
 
-/** Every run at quick size has these skips, and a filter causes the others. */
-const expectedSkip = /runs only at full size|filter:/;
+/** Every run at quick size has these skips. */
+const expectedSkip = /runs only at full size/;
 
 /**
  * Returns the function that takes each line of TAP.
@@ -25,7 +25,7 @@ export function summarizer(print) {
       [state, fieldIndent] = ['diagnosis', indent];
     } else {
       state = /^ *not ok\b/.test(line) ? 'failed' : 'passing';
-      const isSkip = /^ *ok .*# SKIP/.test(line) && !expectedSkip.test(line);
+      const isSkip = /^ *ok .* # SKIP/.test(line) && !expectedSkip.test(line);
       if (state === 'failed' || isSkip || /^(ok |Bail out!|# \{ total)/.test(line))
         print(shortened(line));
     }

@@ -28,6 +28,7 @@ const omitOption = '--omit=';
  * @type {(args: string[]) => Selection}
  */
 export function splitArguments(args) {
+  if (args.includes('--omit')) refuse('--omit needs its folder in the same word: --omit=FOLDER');
   const isOption = (each, index) => each.startsWith('-') || takesValue.test(args[index - 1] ?? '');
   const paths = args.filter((each, index) => !isOption(each, index)).map(compiledPath);
   const omitted = args
@@ -37,10 +38,10 @@ export function splitArguments(args) {
     paths.push('dist/test');
     omitted.push('dist/test/third-party');
   }
-  const isBelow = (folders, file) => folders.some((folder) => file.startsWith(`${folder}/`));
+  const isBelow = (folders, file) => folders.some((folder) => `${file}/`.startsWith(`${folder}/`));
   return {
     files: paths.filter((path) => /\.m?js$/.test(path)),
-    isInFolders: (file) => isBelow(paths, file) && !isBelow(omitted, file),
+    isInFolders: (file) => !paths.includes(file) && isBelow(paths, file) && !isBelow(omitted, file),
     options: args.filter((each, index) => isOption(each, index) && !each.startsWith(omitOption)),
   };
 }

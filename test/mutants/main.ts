@@ -111,7 +111,9 @@ function unrecorded(all: (readonly [Mutation, Area])[]): (readonly [Mutation, Ar
   const passed = new Set(readFileSync(flags.record, 'utf8').split('\n'));
   const left = all.filter(([{ name }]) => !passed.has(name));
   say(`${all.length - left.length} of ${all.length} mutants have passed in earlier runs`);
-  if (left.length > 0) return left;
+  // The last sample of a cycle is filled with mutants that have passed.
+  const count = Math.max(left.length, flags.sample ?? 0);
+  if (left.length > 0) return [...new Set([...left, ...all])].slice(0, count);
   rmSync(flags.record);
   return all;
 }

@@ -14,6 +14,7 @@ const parts = `
 function repository(t: Test) {
   const cwd = t.testdir({
     '.gitignore': `${readText('.gitignore')}*.fault\n`,
+    test: { 'failed-seeds.txt': '' },
     '.ci': {
       run: readText('.ci/run'),
       'parts.sh': parts,
@@ -38,6 +39,8 @@ t.test('--all resumes, but only on the same tree and after a pass at full size',
   rmSync(fault);
   t.same(run('--full', 'second'), [0, 'second']);
   t.same(run('--all'), [0]);
+  writeFileSync(join(cwd, 'test/failed-seeds.txt'), 'a.slow 1 full');
+  t.same(run('--all'), [0, 'first', 'second']);
   writeFileSync(join(cwd, 'uncommitted.ts'), '');
   t.same(run('--all'), [0, 'first', 'second']);
 });
