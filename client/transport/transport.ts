@@ -4,6 +4,11 @@ import type { NodeApi } from '../../proto/methods.js';
 /** Connects when it is first used, and again after every failure. */
 export interface Connection {
   readonly service: NodeApi;
+  /**
+   * Returns a monotonic count of the bytes that have moved on this connection in either direction,
+   * including parts of unfinished messages. It distinguishes a slow transfer from a silent node.
+   */
+  transferredBytes?(): number;
   close(): void;
 }
 
