@@ -2,7 +2,7 @@
  * What a client knows of its cluster: the nodes, their addresses, and the leader. It learns from
  * every status reply and every hint, and asks when a call needs to know more.
  */
-import type { Clock, RandomSource } from '../common/clock.js';
+import type { Clock, RandomSource, Timer } from '../common/clock.js';
 import type { Logger } from '../common/logger.js';
 import { quiet } from '../common/logger.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
@@ -16,6 +16,8 @@ import type {
 } from '../proto/service.js';
 import { commonVersion, lineagesDiffer, protocolVersions } from '../proto/service.js';
 import { Backoff, deferred, Scope, untilAborted } from '../common/call-scope.js';
+import { NodeHealth } from './health/node-health.js';
+import { StatusRequests } from './health/status-requests.js';
 import { FanOut } from './write/fan-out.js';
 import type { Connection, Transport } from './transport/transport.js';
 
@@ -35,6 +37,8 @@ export interface Environment {
   readonly localLogger?: Logger | undefined;
   /** Set for a client from `open`: the direct route to the streams and jobs of that node. */
   readonly localRelay?: LocalRelay | undefined;
+  /** Timers that do not keep the process alive. Without them, an idle client makes no requests. */
+  readonly backgroundTimers?: Pick<Clock, 'after'>;
 }
 
 export interface Member {
@@ -56,7 +60,8 @@ interface KnownAddress {
   proven: boolean;
 }
 
-const statusTimeoutMs = 1000;
+/** How often an idle client checks the members, which may all be replaced before its next call. */
+const membersCheckMs = 5000;
 /** Further requests to a slow address that is not a member's. They keep the process of an unclosed client alive. */
 const lateRetriesMax = 5;
 /** Shorter than other waits, because appends wait for the answer. */
@@ -65,6 +70,8 @@ export const pollBackoffMsMax = 250;
 export class ClusterView {
   readonly environment: Environment;
   readonly fanOut: FanOut;
+  readonly health: NodeHealth;
+  readonly #statusRequests: StatusRequests;
   readonly #logger: Logger;
   #seeds: readonly string[];
   readonly #closing: Scope;
@@ -81,11 +88,6 @@ export class ClusterView {
   #isInformed = false;
   readonly #failures = new Map<string, LogLogError>();
   readonly #places = new Map<string, KnownAddress>();
-  /** The latest status that each node reported about itself. */
-  readonly #reports = new Map<
-    string,
-    Pick<NodeStatus, 'role' | 'stalled' | 'admitted' | 'leader'>
-  >();
   readonly #listeners = new Set<() => void>();
   #clusterId: string | undefined;
   #lineage: number | undefined;
@@ -94,8 +96,17 @@ export class ClusterView {
   #nodesOffset = 0;
   #leader: KnownLeader = { term: 0 };
   #broken: LogLogError | undefined;
+  /** Whether the view broke after it had known its cluster. A reply of a member then repairs it. */
+  #hasLostCluster = false;
+  #membersCheck: Timer | undefined;
 
-  constructor(environment: Environment, seeds: readonly string[], clusterId?: string) {
+  /** A named log passes the view of the default log as `root`. */
+  constructor(
+    environment: Environment,
+    seeds: readonly string[],
+    clusterId?: string,
+    root?: ClusterView,
+  ) {
     this.environment = environment;
     this.fanOut = environment.createFanOut?.(environment.clock) ?? new FanOut(environment.clock);
     this.#logger = environment.logger ?? quiet;
@@ -103,6 +114,19 @@ export class ClusterView {
     this.#unheard = new Set(seeds);
     this.#clusterId = clusterId;
     this.#closing = new Scope(environment.clock, 'the client', {});
+    this.#statusRequests = root ? root.#statusRequests : new StatusRequests(environment.clock);
+    this.health = new NodeHealth(
+      {
+        clock: environment.clock,
+        localNode: environment.localNode,
+        members: () => this.#nodes,
+        poll: (id) => this.#pollNode(id),
+        transferredBytes: (id) =>
+          this.#connections.get(this.#places.get(id)?.address ?? '')?.transferredBytes?.() ?? 0,
+      },
+      root?.health,
+    );
+    if (root === undefined) this.#checkMembersLater();
   }
 
   get clusterId(): string | undefined {
@@ -114,32 +138,14 @@ export class ClusterView {
     return this.#closing.signal;
   }
 
-  /** The node to read from whenever it `isHealthy`. */
+  /** The node to read from whenever it is healthy. */
   get preferredNode(): string | undefined {
     return undefined;
   }
 
-  /** Whether the node is a member that is not known to be unreachable, unadmitted or without a leader. */
-  isHealthy(id: string): boolean {
-    const place = this.#places.get(id);
-    if (place === undefined || this.#failures.has(place.address)) return false;
-    const report = this.#reports.get(id);
-    const isCurrent =
-      report === undefined || (report.admitted && report.leader.leader !== undefined);
-    return isCurrent && this.#nodes.some((node) => node.id === id);
-  }
-
-  /** Whether the node last reported that it has no leader, while another node that answers reported that it leads. */
-  isIsolated(id: string): boolean {
-    const report = this.#reports.get(id);
-    if (report === undefined || report.leader.leader !== undefined) return false;
-    const { id: leader = id } = this.#leader;
-    return this.#reports.get(leader)?.role === 'leader' && this.isHealthy(leader);
-  }
-
   /**
    * Whether an error that is otherwise final only means that another node must be asked. A member's address may lead
-   * to another cluster; if it is also a seed, the next refresh breaks the view.
+   * to another cluster; if the whole cluster was replaced, the next refresh breaks the view.
    */
   isMisrouted({ code }: LogLogError): boolean {
     return code === 'WRONG_CLUSTER' && this.#broken === undefined;
@@ -156,7 +162,7 @@ export class ClusterView {
   /** Empty until a node has answered. */
   get members(): readonly Member[] {
     // A node that lost its disk has nothing to read until it is admitted, which requires a quorum.
-    const isAdmitted = (id: string): boolean => this.#reports.get(id)?.admitted === true;
+    const isAdmitted = (id: string): boolean => this.health.statusOf(id)?.admitted === true;
     const hasAdmitted = this.#nodes.some(
       ({ id }) => isAdmitted(id) && this.#places.get(id)?.proven,
     );
@@ -207,7 +213,7 @@ export class ClusterView {
   findService(id: string): NodeApi | undefined {
     const place = this.#places.get(id);
     if (place === undefined || this.#closing.signal.aborted) return undefined;
-    return this.#open(place.address);
+    return this.#open(place.address).service;
   }
 
   /** Like `findService`, but throws UNAVAILABLE if the address is unknown. */
@@ -281,16 +287,24 @@ export class ClusterView {
     const reasons: string[] = [];
     for (const { id, address = '' } of this.members) {
       const failure = this.#failures.get(address)?.message;
-      const { role, stalled } = this.#reports.get(id) ?? {};
+      const { role, stalled } = this.health.statusOf(id) ?? {};
       if (failure === undefined && role === 'leader') return undefined;
       const reason = failure ?? stalled;
       if (reason !== undefined) reasons.push(`${id}: ${reason}`);
     }
-    return new LogLogError('NO_LEADER', [`${subject} has no leader`, ...reasons].join('; '));
+    // If the nodes that answer have a leader, or none answers, the fault may well be in this client's connections.
+    const answers = this.#nodes.flatMap(({ id }) => this.health.statusOf(id) ?? []);
+    const isUnreached =
+      reasons.length > 0 && answers.every(({ leader }) => leader.leader !== undefined);
+    const parts = isUnreached
+      ? [...reasons, `${subject} has no leader that this client can reach`]
+      : [`${subject} has no leader`, ...reasons];
+    return new LogLogError('NO_LEADER', parts.join('; '));
   }
 
   close(error: LogLogError): void {
     this.#closing.abort(error);
+    this.#membersCheck?.cancel();
     for (const connection of this.#connections.values()) connection.close();
     this.#connections.clear();
     this.#listeners.clear();
@@ -303,14 +317,21 @@ export class ClusterView {
 
   protected onStatus(_status: NodeStatus): void {}
 
-  protected onPollFailure(address: string, error: LogLogError): void {
+  /** `isFirstReply` says that the client is still finding out which cluster its addresses name. */
+  protected onPollFailure(address: string, error: LogLogError, isFirstReply: boolean): void {
     const isDenied = error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED';
-    const isFatal =
-      error.code === 'WRONG_CLUSTER' ||
-      error.code === 'PROTOCOL_VERSION' ||
-      // Later a token may have expired, and the next one is accepted.
-      (isDenied && this.#nodes.length === 0);
-    if (isFatal && this.#seeds.includes(address)) this.break(error);
+    // Later a token may have expired, and the next one is accepted.
+    const isFatal = isForeign(error) || (isDenied && this.#nodes.length === 0);
+    if (isFatal && isFirstReply && this.#seeds.includes(address)) return this.break(error);
+    if (this.#broken !== undefined) return;
+    // One reused address does not show that the cluster was replaced.
+    const foreign = this.#seeds.flatMap((seed) => this.#failures.get(seed) ?? []).filter(isForeign);
+    const isSilent = this.members.every(
+      ({ address: at }) => at === undefined || this.#failures.has(at),
+    );
+    if (!isSilent || foreign[0] === undefined || 2 * foreign.length <= this.#seeds.length) return;
+    this.#hasLostCluster = true;
+    this.break(foreign[0]);
   }
 
   /** Fails the waiting calls and all later ones. */
@@ -333,28 +354,54 @@ export class ClusterView {
     const added = seeds.filter((address) => !this.#seeds.includes(address));
     this.#clusterId = clusterId;
     this.#seeds = seeds;
-    for (const [id, { proven }] of this.#places) {
-      if (!proven && !this.#nodes.some((node) => node.id === id)) this.#places.delete(id);
-    }
+    this.#forgetFormerMembers();
     for (const address of added) void this.#poll(address);
     this.#changed();
+  }
+
+  #forgetFormerMembers(): void {
+    for (const [id, { proven }] of this.#places) {
+      if (proven || this.#nodes.some((node) => node.id === id)) continue;
+      this.#places.delete(id);
+      this.health.forget(id);
+    }
+  }
+
+  #checkMembersLater(): void {
+    this.#membersCheck = this.environment.backgroundTimers?.after(
+      membersCheckMs,
+      this.#checkMembers,
+    );
+  }
+
+  /** A field, because a background timer holds its callback weakly. */
+  readonly #checkMembers = (): void => {
+    this.#forgetFormerMembers();
+    const { id = '' } = this.#leader;
+    if (this.health.isHealthy(id)) this.#pollNode(id);
+    else if (this.#isInformed) this.refresh();
+    this.#checkMembersLater();
+  };
+
+  #pollNode(id: string): void {
+    const place = this.#places.get(id);
+    if (this.#nodes.length === 0) this.refresh();
+    else if (place !== undefined && !this.closing.aborted) void this.#poll(place.address);
   }
 
   async #poll(address: string, retries = 0): Promise<void> {
     if (this.#polls.has(address)) return;
     this.#polls.add(address);
     if (!this.#connections.has(address)) this.#firstPolls.add(address);
-    const options = { timeoutMs: statusTimeoutMs };
-    const { clock } = this.environment;
-    const scope = new Scope(clock, `status of ${address}`, options, this.#closing.signal);
     try {
-      const reply = this.#open(address).status(this.identity(), scope.signal);
-      this.#learn(address, await untilAborted(reply, scope.signal));
+      const connection = this.#open(address);
+      const reply = this.#statusRequests.send(address, connection, this.identity(), this.closing);
+      this.#learn(address, await reply);
       this.#failures.delete(address);
     } catch (error) {
-      this.#noteFailure(address, asLogLogError(error));
+      const isFirstReply = !this.#isInformed || retries > 0;
+      this.#noteFailure(address, asLogLogError(error), isFirstReply);
     } finally {
-      scope.end();
       this.#polls.delete(address);
       this.#firstPolls.delete(address);
       if (this.#unheard.delete(address)) retries = lateRetriesMax;
@@ -409,12 +456,27 @@ export class ClusterView {
       this.#places.set(status.nodeId, { address, proven: true });
       this.#logger.info({ node: status.nodeId, address }, 'connected to a node');
     }
-    this.#reports.set(status.nodeId, status);
+    const moved = `node ${status.nodeId} answers at its address`;
+    for (const [id, other] of this.#places) {
+      if (id === status.nodeId || other.address !== address) continue;
+      this.#lose(id, other, moved);
+      this.health.noteFailure(id, new LogLogError('WRONG_NODE', moved));
+    }
+    if (this.#hasLostCluster) [this.#broken, this.#hasLostCluster] = [undefined, false];
+    this.health.noteStatus(status);
     this.#hasServingNode ||= status.admitted && status.leader.leader !== undefined;
     this.#dropConnections();
-    this.noteLeader(status.leader);
+    this.#learnLeader(status);
     this.onStatus(status);
     this.#changed();
+  }
+
+  /** A node that was cut off during its campaign has a later term than the leader, and must not hide it. */
+  #learnLeader({ role, leader: change }: NodeStatus): void {
+    const { id } = this.#leader;
+    if (id === undefined && role === 'leader') this.#leader = { term: 0 };
+    const isLeading = id !== undefined && this.health.statusOf(id)?.role === 'leader';
+    if (change.leader !== undefined || !isLeading) this.noteLeader(change);
   }
 
   /** Terms and offsets go back in a restored cluster, so they cannot be compared across lineages. */
@@ -438,12 +500,14 @@ export class ClusterView {
     this.#lineage = lineage ?? this.#lineage;
   }
 
-  #noteFailure(address: string, error: LogLogError): void {
+  #noteFailure(address: string, error: LogLogError, isFirstReply: boolean): void {
     this.#failures.set(address, error);
     for (const [id, place] of this.#places) {
-      if (place.address === address) this.#lose(id, place, error.message);
+      if (place.address !== address) continue;
+      this.#lose(id, place, error.message);
+      this.health.noteFailure(id, error);
     }
-    this.onPollFailure(address, error);
+    this.onPollFailure(address, error, isFirstReply);
   }
 
   #lose(node: string, place: KnownAddress, reason: string): void {
@@ -463,13 +527,13 @@ export class ClusterView {
     if (place === undefined) this.refresh();
   }
 
-  #open(address: string): NodeApi {
+  #open(address: string): Connection {
     let connection = this.#connections.get(address);
     if (connection === undefined) {
       connection = this.environment.transport.open(address);
       this.#connections.set(address, connection);
     }
-    return connection.service;
+    return connection;
   }
 
   #dropConnections(): void {
@@ -479,6 +543,7 @@ export class ClusterView {
       if (wanted.has(address)) continue;
       connection.close();
       this.#connections.delete(address);
+      this.#failures.delete(address);
     }
   }
 
@@ -505,4 +570,8 @@ export class ClusterView {
       unsubscribe();
     }
   }
+}
+
+function isForeign({ code }: LogLogError): boolean {
+  return code === 'WRONG_CLUSTER' || code === 'PROTOCOL_VERSION';
 }

@@ -111,7 +111,8 @@ export class Logs {
   async list(options: CallOptions & { linearizable?: boolean } = {}): Promise<ListLogsReply> {
     checkOptions('list', options, { linearizable: optionTypes.flag, ...callOptionTypes });
     const { localNode } = this.#root.environment;
-    const own = localNode !== undefined && this.#root.isIsolated(localNode) ? undefined : localNode;
+    const isUsable = localNode !== undefined && !this.#root.health.avoids(localNode);
+    const own = isUsable ? localNode : undefined;
     const route: Route = options.linearizable === false ? routeTo(own) : { type: 'leader' };
     return this.#within('listing the logs', options, (signal) =>
       listLogs(this.#root, route, signal),

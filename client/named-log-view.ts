@@ -23,7 +23,7 @@ export class NamedLogView extends ClusterView {
 
   /** `root` is the view of the default log. */
   constructor(root: ClusterView, name: string) {
-    super(root.environment, []);
+    super(root.environment, [], undefined, root);
     this.#root = root;
     this.#name = name;
   }

@@ -40,6 +40,15 @@ export const systemClock: Clock = {
   soon: (run) => void setImmediate(run),
 };
 
+/** These timers keep neither the process nor their callback alive, so a client that was dropped unclosed stops polling. */
+export const backgroundTimers: Pick<Clock, 'after'> = {
+  after(delayMs, run) {
+    const callback = new WeakRef(run);
+    const timer = setTimeout(() => callback.deref()?.(), delayMs).unref();
+    return { cancel: () => clearTimeout(timer) };
+  },
+};
+
 export const systemRandom: RandomSource = {
   bytes: (count) => randomBytes(count),
   // Unlike randomBytes, randomInt draws from a cache.

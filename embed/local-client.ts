@@ -2,7 +2,7 @@
 import type { ClientOptions } from '../client/client.js';
 import type { Transport } from '../client/transport/transport.js';
 import { withLocalNode } from '../client/transport/transport.js';
-import { systemClock, systemRandom } from '../common/system.js';
+import { backgroundTimers, systemClock, systemRandom } from '../common/system.js';
 import type { NodeApi } from '../proto/methods.js';
 import type { NodeOptions } from '../server/index.js';
 import type { NodeFacts } from './link/link.js';
@@ -19,6 +19,7 @@ export function localClientOptions(
     transport: withLocalNode(address, service, others),
     seeds: [address],
     clock: systemClock,
+    backgroundTimers,
     random: systemRandom,
     clusterId,
     localNode: id,

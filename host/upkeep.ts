@@ -5,6 +5,7 @@
  */
 import { Scope, sleep } from '../common/call-scope.js';
 import type { Client } from '../client/client.js';
+import { internal } from '../client/internal.js';
 import type { Logger } from '../common/logger.js';
 import type { Machine } from '../machine/machine.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
@@ -27,7 +28,7 @@ const retryMsMax = 60_000;
 const deniedMs = 3_600_000;
 
 export interface UpkeepParts {
-  readonly machine: Pick<Machine, 'name' | 'barrier'>;
+  readonly machine: Pick<Machine, 'name' | 'barrier' | typeof internal>;
   readonly client: Client;
   readonly time: LogTime;
   readonly logger: Logger | undefined;
@@ -107,7 +108,7 @@ export class Upkeep {
       const { commands } = this;
       const fraction = client.environment.random.fraction();
       await this.#sleep(share * (deferralMsMin + fraction * (deferralMsMax - deferralMsMin)));
-      if (this.#task.dueMs() > nowMs) continue;
+      if (this.#task.dueMs() > nowMs || machine[internal].isOnImpairedNode()) continue;
       // A replica that is behind would repeat what the others have done.
       await machine.barrier({ signal: this.#scope.signal });
       if (this.commands === commands && this.#task.dueMs() <= nowMs) return;

@@ -38,6 +38,8 @@ export interface RelayedCall {
   /** The permission that was checked. The handler must reject whatever needs another. */
   readonly right: RelayRight;
   readonly payload: Buffer;
+  /** Set while the node cannot confirm reads. The handler throws it instead of holding a linearizable read. */
+  readonly refusal?: LogLogError;
 }
 
 /** A LogLogError that it throws reaches the caller unchanged. */

@@ -55,6 +55,7 @@ export function clientOf(
   return createTracedClient({
     ...localClientOptions(attachment.owner.node, service, others ?? throughOwner),
     localRelay: attachment,
+    ...(environment.clock !== undefined && { backgroundTimers: environment.clock }),
     ...environment,
   });
 }

@@ -3,6 +3,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { jobSummaryService } from '../../proto/job-summary.js';
 import type {
   LocalRelays,
+  RelayedCall,
   RelayHandler,
   RelayHost,
   RelayReply,
@@ -52,9 +53,8 @@ export class Relays implements RelayHost, LocalRelays {
     return this.#handlers.get(service)?.(call, new AbortController().signal);
   }
 
-  /** `log` is the name of the log that the request selects; undefined for the default log. */
   async call(
-    log: string | undefined,
+    target: Pick<RelayedCall, 'log' | 'refusal'>,
     { service, appends, payload }: RelayRequest,
     signal: AbortSignal,
     waitForCapacity?: WaitForCapacity,
@@ -65,13 +65,17 @@ export class Relays implements RelayHost, LocalRelays {
       const name = JSON.stringify(service.slice(0, 80));
       throw new LogLogError('UNAVAILABLE', `this node does not run the service ${name}`);
     }
+    if (appends && target.refusal !== undefined) throw target.refusal;
     if (this.#calls >= relayCallsMax) {
       const message = `this node is handling ${relayCallsMax} relayed calls, which is its limit; retry later`;
       throw new LogLogError('RESOURCE_EXHAUSTED', message, { limit: relayCallsMax });
     }
     this.#calls += 1;
     try {
-      const reply = await handler({ log, right: appends ? 'append' : 'read', payload }, signal);
+      const reply = await handler(
+        { right: appends ? 'append' : 'read', payload, ...target },
+        signal,
+      );
       checkRelayed(reply, 'unknown');
       // A large append would wait for the memory that its own request holds.
       if (!appends && reply.length > smallReplyBytesMax)

@@ -27,6 +27,9 @@ import {
 /** The most calls that wait for new data. The rest of the node's limit remains for writes; further readers poll. */
 const waitingMax = 3000;
 
+/** These continue a read from the replica's own state, also without a quorum. */
+const continuations: ReadonlySet<Operation> = new Set(['page', 'slice']);
+
 /** The gateway's own limit of live readers applies to local calls too. */
 export function relayHandler(hosted: Hosted): ServiceHandler {
   const waits = new WaitBudget(waitingMax);
@@ -46,6 +49,7 @@ export function relayHandler(hosted: Hosted): ServiceHandler {
     const replies = frames.map(async (frame, slot) => {
       try {
         const name = checkedOperation(call, frame, frames.length);
+        if (call.refusal !== undefined && !continuations.has(name)) throw call.refusal;
         const request = frame.value as PageRequest;
         const value = await (name === 'page' && request.mode === 'wait' && !isLocal
           ? waits.run((canWait) => perform('page', canWait ? request : { ...request, mode: 'now' }))

@@ -32,8 +32,8 @@ export const hostMutations: readonly Mutation[] = [
     'Turns',
   ]),
   breaks(avoids, 'isolated-node-awaited', 'waits for the timeout of a node without a leader', [
-    'view.isIsolated(node)',
-    'false',
-    'abortIfImpaired',
+    '!this.avoids(id)',
+    'true',
+    'NodeHealth',
   ]),
 ];

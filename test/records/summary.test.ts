@@ -223,6 +223,9 @@ t.test('a slow count is shared and reused, and a failed one is not', async (t) =
 
   const request = { service: jobSummaryService, appends: false, payload: Buffer.alloc(0) };
   const refusal = { code: 'INVALID_ARGUMENT' };
-  await t.rejects(relays.call('other', request, closing.signal), refusal, 'another log');
-  await t.rejects(relays.call(undefined, { ...request, appends: true }, closing.signal), refusal);
+  await t.rejects(relays.call({ log: 'other' }, request, closing.signal), refusal, 'another log');
+  await t.rejects(
+    relays.call({ log: undefined }, { ...request, appends: true }, closing.signal),
+    refusal,
+  );
 });

@@ -61,6 +61,7 @@ interface Waiter {
 
 export class Readers {
   readonly positions: ReadPositions;
+  readonly diskReads = { running: 0, completed: 0 };
   readonly #store: ReadableLog;
   readonly #history: History;
   readonly #clock: Clock;
@@ -188,6 +189,7 @@ export class Readers {
   }
 
   async #readDisk(offset: number, bytesMax: number, commitOffset: number): Promise<Page> {
+    this.diskReads.running += 1;
     try {
       const page = await this.#store.log.read(offset, bytesMax, commitOffset);
       return { offset: page.offset, next: page.next, commitOffset, batches: page.bytes };
@@ -196,6 +198,9 @@ export class Readers {
       // client gets its error first.
       if (!isLoss(error) && !isTooLate(error)) this.#clock.soon(() => this.#onFailed(error));
       throw error;
+    } finally {
+      this.diskReads.running -= 1;
+      this.diskReads.completed += 1;
     }
   }
 

@@ -88,7 +88,7 @@ t.test('calls and waiting replies are limited', async (t) => {
     const reply = Buffer.alloc(bytes);
     relays.register('echo', async () => reply);
     const send = (): Promise<unknown> =>
-      relays.call(undefined, { ...call, appends: false }, signal, () => gate.promise);
+      relays.call({ log: undefined }, { ...call, appends: false }, signal, () => gate.promise);
     const running = Array.from({ length: count }, send);
     await t.rejects(send(), { code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
     gate.resolve();

@@ -53,7 +53,7 @@ t.test('the samples are not offered to clients', async (t) => {
     relays.register(service, async () => reply('g'));
   t.same(announced, ['streams']);
   const request = { service: groupSamplesService, appends: false, payload: Buffer.alloc(0) };
-  await t.rejects(relays.call(undefined, request, new AbortController().signal), {
+  await t.rejects(relays.call({ log: undefined }, request, new AbortController().signal), {
     code: 'UNAVAILABLE',
   });
 });

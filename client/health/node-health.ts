@@ -1,0 +1,231 @@
+/**
+ * The client's one judgement of the nodes of a log. Writers, readers and the router all ask it.
+ *
+ * A node is judged by its last status request. It is unreachable if that failed, impaired if the node said so
+ * (server/replica/self-check.ts), and otherwise healthy. A node is avoided only while another is known to be better, so
+ * calls stay where they are during an election, and under a load that slows all nodes.
+ *
+ * Calls that are answered in time cause no status requests. A late one does, through `watch`.
+ */
+import type { Clock, Timer } from '../../common/clock.js';
+import { Metronome } from '../../common/metronome.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { NodeStatus } from '../../proto/service.js';
+import { checkMs } from './status-requests.js';
+
+/** The interval of status requests to an avoided node, and for calls that wait for new data. */
+const slowProbeMs = 1000;
+
+/** Traffic below this many bytes per check and per completed call is no evidence of a transfer. */
+const smallCallBytes = 1024;
+
+/** The most that one check adds to a call's silence, so that a pause of this process does not use up its timeout. */
+const pauseMsMax = 2000;
+
+export interface HealthSource {
+  readonly clock: Clock;
+  /** The id of the node that runs in this process. */
+  readonly localNode: string | undefined;
+  members(): readonly { readonly id: string }[];
+  /** Requests the node's status, unless a request is in flight. */
+  poll(id: string): void;
+  transferredBytes(id: string): number;
+}
+
+export interface WatchedCall {
+  /** The subject of the timeout's message. */
+  readonly what: string;
+  /** The call fails with DEADLINE after this long without a transfer from or to its node. */
+  readonly timeoutMs?: number | undefined;
+  /** Whether the call waits for new data, so that a late reply is normal. */
+  readonly isWaiting?: boolean | undefined;
+  /** Asked when the node is avoided. If true, the call fails with UNAVAILABLE, and its caller repeats it elsewhere. */
+  readonly canMove?: (() => boolean) | undefined;
+}
+
+interface Observation {
+  readonly atMs: number;
+  /** Undefined if the node is unreachable. */
+  readonly status: NodeStatus | undefined;
+  /** Undefined if the node is healthy. */
+  readonly problem: string | undefined;
+  /** When the node was first seen with a problem, since it was last healthy. */
+  readonly sinceMs: number;
+}
+
+interface Traffic {
+  sampledMs: number;
+  bytes: number;
+  /** Calls that have ended since the sample. */
+  calls: number;
+  transferMs: number;
+}
+
+export class NodeHealth {
+  readonly #source: HealthSource;
+  /** The judgement of the default log, which has every node as a member. */
+  readonly #root: NodeHealth;
+  readonly #checks: Metronome;
+  readonly #traffic: Map<string, Traffic>;
+  readonly #observations = new Map<string, Observation>();
+  /** Called after an observation that may make a node avoided. */
+  readonly #reviews = new Set<() => void>();
+
+  constructor(source: HealthSource, root?: NodeHealth) {
+    this.#source = source;
+    this.#root = root ?? this;
+    this.#checks = root ? root.#checks : new Metronome(source.clock, checkMs);
+    this.#traffic = root ? root.#traffic : new Map();
+  }
+
+  /** The node's last status, unless a request has failed since. */
+  statusOf(id: string): NodeStatus | undefined {
+    return this.#observations.get(id)?.status;
+  }
+
+  /** Whether the node is a member without a known problem. */
+  isHealthy(id: string): boolean {
+    if (this.#observations.get(id)?.problem !== undefined) return false;
+    return this.#source.members().some((member) => member.id === id);
+  }
+
+  /** Whether calls should go to another node. Asking also keeps the answer current. */
+  avoids(id: string): boolean {
+    const own = this.#observations.get(id);
+    if (own?.problem === undefined) return false;
+    this.#probeAll(slowProbeMs);
+    return this.#source.members().some((member) => {
+      const other = this.#observations.get(member.id);
+      if (other?.status === undefined) return false;
+      // An older reply may be from the leader whose loss is this node's only problem.
+      return own.status === undefined || (other.problem === undefined && other.atMs >= own.sinceMs);
+    });
+  }
+
+  noteStatus(status: NodeStatus): void {
+    this.#countCall(status.nodeId);
+    this.#observe(status.nodeId, status, problemIn(status));
+  }
+
+  noteFailure(id: string, { message }: LogLogError): void {
+    this.#observe(id, undefined, `does not answer: ${message}`);
+  }
+
+  forget(id: string): void {
+    this.#observations.delete(id);
+    this.#traffic.delete(id);
+  }
+
+  /** Whether the node runs in this process and has no peers, so that calls to it need no `watch`. */
+  isOnlyNode(id: string): boolean {
+    const source = this.#root.#source;
+    // A client that has only relayed calls to its own node does not know the members yet.
+    if (source.members().length === 0) source.poll(id);
+    return id === source.localNode && source.members().length === 1;
+  }
+
+  /** Whether a transfer from or to the node has advanced within this time. Known only while a call is watched. */
+  hasTransferred(id: string, withinMs: number): boolean {
+    const transferMs = this.#traffic.get(id)?.transferMs ?? -Infinity;
+    return this.#source.clock.monotonicMs() - transferMs < withinMs;
+  }
+
+  /** Supervises one attempt at a node until it is cancelled. Calls `fail` at most once. */
+  watch(id: string, call: WatchedCall, fail: (error: LogLogError) => void): Timer {
+    const { clock } = this.#source;
+    const startMs = clock.monotonicMs();
+    const probeMs = call.isWaiting === true ? slowProbeMs : checkMs;
+    let [checkedMs, silentMs] = [startMs, 0];
+    const cancel = (): void => {
+      checks.cancel();
+      this.#reviews.delete(review);
+      this.#countCall(id);
+    };
+    const review = (): void => {
+      const seen = this.#observations.get(id);
+      // The caller chose the node in spite of any earlier observation.
+      if (seen === undefined || seen.atMs <= startMs) return;
+      if (!this.avoids(id) || call.canMove?.() !== true) return;
+      cancel();
+      fail(new LogLogError('UNAVAILABLE', `node ${id} ${seen.problem}`));
+    };
+    const checks = this.#checks.subscribe(() => {
+      const nowMs = clock.monotonicMs();
+      silentMs += Math.min(nowMs - checkedMs, pauseMsMax);
+      if (this.#sample(id, nowMs).transferMs > checkedMs) silentMs = 0;
+      checkedMs = nowMs;
+      if (silentMs >= (call.timeoutMs ?? Infinity)) {
+        cancel();
+        fail(new LogLogError('DEADLINE', `${call.what} timed out after ${call.timeoutMs} ms`));
+      } else if (call.canMove !== undefined && (call.isWaiting || nowMs - startMs >= checkMs / 2)) {
+        this.#reviews.add(review);
+        this.#probe(id, probeMs);
+        review();
+      }
+    });
+    return { cancel };
+  }
+
+  #observe(id: string, status: NodeStatus | undefined, problem: string | undefined): void {
+    const atMs = this.#source.clock.monotonicMs();
+    const before = this.#observations.get(id);
+    const wasHealthy = before?.problem === undefined;
+    const sinceMs = wasHealthy ? atMs : before.sinceMs;
+    this.#observations.set(id, { atMs, status, problem, sinceMs });
+    if (this.#reviews.size === 0) return;
+    if (problem !== undefined && wasHealthy) this.#probeAll(0);
+    if ([...this.#observations.values()].some((each) => each.problem !== undefined))
+      for (const review of this.#reviews) review();
+  }
+
+  #probe(id: string, intervalMs: number): void {
+    const root = this.#root;
+    if (root.#source.members().length <= 1) return;
+    if (this.#observations.get(id)?.problem !== undefined) return this.#probeAll(intervalMs);
+    // One request per node serves the waiting calls of all named logs.
+    if (root !== this && intervalMs === slowProbeMs && root.#vouchesFor(id)) return;
+    if (this.#isDue(id, intervalMs)) this.#source.poll(id);
+  }
+
+  #probeAll(intervalMs: number): void {
+    for (const { id } of this.#source.members())
+      if (this.#isDue(id, intervalMs)) this.#source.poll(id);
+  }
+
+  /** Whether the node has recently reported that none of its replicas is impaired. */
+  #vouchesFor(id: string): boolean {
+    if (this.#isDue(id, slowProbeMs)) this.#source.poll(id);
+    if (!this.isHealthy(id) || this.#isDue(id, slowProbeMs + checkMs)) return false;
+    return this.statusOf(id)?.impairedReplicas === undefined;
+  }
+
+  /** A reply arrives shortly after a check, so its age is rounded to whole checks. */
+  #isDue(id: string, intervalMs: number): boolean {
+    const atMs = this.#observations.get(id)?.atMs ?? -Infinity;
+    return this.#source.clock.monotonicMs() - atMs >= intervalMs - checkMs / 2;
+  }
+
+  #sample(id: string, nowMs: number): Traffic {
+    const last = this.#traffic.get(id);
+    if (last !== undefined && nowMs - last.sampledMs < checkMs / 2) return last;
+    const bytes = this.#source.transferredBytes(id);
+    const isRecent = last !== undefined && nowMs - last.sampledMs <= pauseMsMax;
+    const hasAdvanced = isRecent && bytes - last.bytes > (last.calls + 1) * smallCallBytes;
+    const transferMs = hasAdvanced ? nowMs : (last?.transferMs ?? -Infinity);
+    const traffic = { sampledMs: nowMs, bytes, calls: 0, transferMs };
+    this.#traffic.set(id, traffic);
+    return traffic;
+  }
+
+  #countCall(id: string): void {
+    const traffic = this.#traffic.get(id);
+    if (traffic !== undefined) traffic.calls += 1;
+  }
+}
+
+/** Completes a sentence about the node. Releases before 0.11.0 report no impairment. */
+function problemIn({ admitted, leader, impairment }: NodeStatus): string | undefined {
+  if (!admitted) return 'has not been admitted to the cluster';
+  if (impairment !== undefined) return `is impaired: ${impairment.reason}`;
+  return leader.leader === undefined ? 'is impaired: no contact with a leader' : undefined;
+}
