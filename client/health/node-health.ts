@@ -16,8 +16,15 @@ import { checkMs } from './status-requests.js';
 /** The interval of status requests to an avoided node, and for calls that wait for new data. */
 const slowProbeMs = 1000;
 
-/** Traffic below this many bytes per check and per completed call is no evidence of a transfer. */
+/** Each completed call explains this much traffic. Only the rest is evidence of a transfer. */
 const smallCallBytes = 1024;
+
+/** The progress of an upload is not always visible, so a large one is allowed the time that it takes at this rate. */
+const uploadBytesPerMsMin = 16;
+const largeUploadBytes = 64 * 1024;
+
+/** How long an abandoned upload is remembered. */
+const abandonedUploadMs = 60_000;
 
 /** The most that one check adds to a call's silence, so that a pause of this process does not use up its timeout. */
 const pauseMsMax = 2000;
@@ -37,6 +44,7 @@ export interface WatchedCall {
   readonly what: string;
   /** The call fails with DEADLINE after this long without a transfer from or to its node. */
   readonly timeoutMs?: number | undefined;
+  readonly uploadBytes?: number | undefined;
   /** Whether the call waits for new data, so that a late reply is normal. */
   readonly isWaiting?: boolean | undefined;
   /** Asked when the node is avoided. If true, the call fails with UNAVAILABLE, and its caller repeats it elsewhere. */
@@ -70,6 +78,7 @@ export class NodeHealth {
   readonly #observations = new Map<string, Observation>();
   /** Called after an observation that may make a node avoided. */
   readonly #reviews = new Set<() => void>();
+  #abandonedUploadMs = -Infinity;
 
   constructor(source: HealthSource, root?: NodeHealth) {
     this.#source = source;
@@ -96,9 +105,9 @@ export class NodeHealth {
     this.#probeAll(slowProbeMs);
     return this.#source.members().some((member) => {
       const other = this.#observations.get(member.id);
-      if (other?.status === undefined) return false;
       // An older reply may be from the leader whose loss is this node's only problem.
-      return own.status === undefined || (other.problem === undefined && other.atMs >= own.sinceMs);
+      if (other?.status === undefined || other.atMs < own.sinceMs) return false;
+      return own.status === undefined || other.problem === undefined;
     });
   }
 
@@ -108,6 +117,7 @@ export class NodeHealth {
   }
 
   noteFailure(id: string, { message }: LogLogError): void {
+    this.#countCall(id);
     this.#observe(id, undefined, `does not answer: ${message}`);
   }
 
@@ -135,6 +145,11 @@ export class NodeHealth {
     const { clock } = this.#source;
     const startMs = clock.monotonicMs();
     const probeMs = call.isWaiting === true ? slowProbeMs : checkMs;
+    const { uploadBytes = 0, timeoutMs = Infinity } = call;
+    const uploadMs = uploadBytes < largeUploadBytes ? 0 : uploadBytes / uploadBytesPerMsMin;
+    // If a second node also falls silent during an upload, the cause is probably the link.
+    const toleratesSilence =
+      uploadMs > 0 && startMs - this.#abandonedUploadMs < abandonedUploadMs && this.isHealthy(id);
     let [checkedMs, silentMs] = [startMs, 0];
     const cancel = (): void => {
       checks.cancel();
@@ -145,7 +160,9 @@ export class NodeHealth {
       const seen = this.#observations.get(id);
       // The caller chose the node in spite of any earlier observation.
       if (seen === undefined || seen.atMs <= startMs) return;
+      if (toleratesSilence && seen.status === undefined) return;
       if (!this.avoids(id) || call.canMove?.() !== true) return;
+      if (uploadMs > 0 && seen.status === undefined) this.#abandonedUploadMs = seen.atMs;
       cancel();
       fail(new LogLogError('UNAVAILABLE', `node ${id} ${seen.problem}`));
     };
@@ -154,9 +171,9 @@ export class NodeHealth {
       silentMs += Math.min(nowMs - checkedMs, pauseMsMax);
       if (this.#sample(id, nowMs).transferMs > checkedMs) silentMs = 0;
       checkedMs = nowMs;
-      if (silentMs >= (call.timeoutMs ?? Infinity)) {
+      if (silentMs >= timeoutMs + uploadMs) {
         cancel();
-        fail(new LogLogError('DEADLINE', `${call.what} timed out after ${call.timeoutMs} ms`));
+        fail(new LogLogError('DEADLINE', `${call.what} timed out after ${timeoutMs} ms`));
       } else if (call.canMove !== undefined && (call.isWaiting || nowMs - startMs >= checkMs / 2)) {
         this.#reviews.add(review);
         this.#probe(id, probeMs);
@@ -210,7 +227,7 @@ export class NodeHealth {
     if (last !== undefined && nowMs - last.sampledMs < checkMs / 2) return last;
     const bytes = this.#source.transferredBytes(id);
     const isRecent = last !== undefined && nowMs - last.sampledMs <= pauseMsMax;
-    const hasAdvanced = isRecent && bytes - last.bytes > (last.calls + 1) * smallCallBytes;
+    const hasAdvanced = isRecent && bytes - last.bytes > last.calls * smallCallBytes;
     const transferMs = hasAdvanced ? nowMs : (last?.transferMs ?? -Infinity);
     const traffic = { sampledMs: nowMs, bytes, calls: 0, transferMs };
     this.#traffic.set(id, traffic);

@@ -32,7 +32,7 @@ export const hostMutations: readonly Mutation[] = [
     'Turns',
   ]),
   breaks(avoids, 'isolated-node-awaited', 'waits for the timeout of a node without a leader', [
-    '!this.avoids(id)',
+    'call.canMove?.() !== true',
     'true',
     'NodeHealth',
   ]),
