@@ -28,13 +28,33 @@ export async function grow(node: GrowingNode, peers: Peers, options: CallOptions
   }
   const client = node.client();
   try {
-    for (const [id, address] of Object.entries(peers)) {
-      if (!voters.includes(id)) await client.changeMembers({ type: 'add', id, address }, options);
-    }
+    const newcomers = Object.entries(peers).filter(([id]) => !voters.includes(id));
+    await addLearners(client, newcomers, options);
     await client.changeMembers({ type: 'voters', voters: wanted }, options);
   } finally {
     await client.close();
   }
+}
+
+/** An absent node does not keep the others out. Throws CHANGE_REJECTED with the reason for each node that was not added. */
+async function addLearners(
+  client: Client,
+  nodes: readonly (readonly [id: string, address: string])[],
+  options: CallOptions,
+): Promise<void> {
+  const rejections: LogLogError[] = [];
+  for (const [id, address] of nodes) {
+    try {
+      await client.changeMembers({ type: 'add', id, address }, options);
+    } catch (cause) {
+      const error = asLogLogError(cause);
+      if (error.code !== 'CHANGE_REJECTED') throw error;
+      rejections.push(error);
+    }
+  }
+  const [first] = rejections;
+  if (first === undefined) return;
+  throw new LogLogError(first.code, rejections.map(({ message }) => message).join('; '), first);
 }
 
 /**
