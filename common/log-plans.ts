@@ -80,7 +80,7 @@ function drainProblem(layout: Layout, log: LogInfo, to: readonly string[]): stri
   }
   if (to.length === nodes.length) return undefined;
   const service = owner === undefined ? '' : ` that runs ${owner}`;
-  return `needs another reachable node${service}; start or add one (a node holds at most ${replicasPerNodeMax} replicas, and needs disk space for each)`;
+  return `needs another reachable node${service}; start or add one (a node holds at most ${replicasPerNodeMax} replicas, and needs disk space for each), or keep fewer replicas with 'loglog logs move'`;
 }
 
 /** Adds two replicas, because their number is odd. Returns whether it has. */

@@ -1,9 +1,10 @@
 /** Executes membership changes that operators request, on the leader. */
 import type { Clock } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
+import type { LiveRecord } from '../log/catalogue.js';
 import { heldBy } from '../log/catalogue.js';
 import { isDialable } from '../peers/peer-messages.js';
-import type { ChangeState, MemberChange } from '../raft/types.js';
+import type { ChangeState, MemberChange, NodeId } from '../raft/types.js';
 import type { LogSettings } from '../settings/log-settings.js';
 import type { DiskQuota } from './space/disk-quota.js';
 import type { Members } from './members.js';
@@ -15,6 +16,9 @@ const pollMs = 50;
 
 /** How long a node may take to answer the leader, and to receive the rest of the log. */
 const readyMsMax = 5000;
+
+/** Limits the length of an error message. The repeated change names the remaining logs. */
+const advisedMovesMax = 8;
 
 export class MemberRequests {
   readonly #driver: RaftDriver;
@@ -108,12 +112,32 @@ export class MemberRequests {
       change.type === 'voters' ? voters.filter((id) => !change.voters.includes(id)) : [change.id];
     // Draining one node at a time could move replicas back and forth between them.
     const drained = leaving.filter((id) => this.#members.ids.includes(id));
-    for (const id of drained) {
-      const names = heldBy(this.#store.tip.catalogue, id).map(({ name }) => name);
-      if (names.length === 0) continue;
-      const reason = `${id} still holds replicas of ${names.join(', ')}; run 'loglog logs drain ${drained.join()}' first`;
-      return { type: 'rejected', reason };
-    }
-    return undefined;
+    const { catalogue } = this.#store.tip;
+    const holder = drained.find((id) => heldBy(catalogue, id).length > 0);
+    if (holder === undefined) return undefined;
+    const staying = this.#members.ids.filter((id) => !drained.includes(id));
+    const logs = [...new Set(drained.flatMap((id) => heldBy(catalogue, id)))];
+    const names = heldBy(catalogue, holder).map(({ name }) => name);
+    const advice = drainAdvice(change, logs, drained, staying);
+    const reason = `${holder} still holds replicas of ${names.join(', ')}; ${advice}`;
+    return { type: 'rejected', reason };
   }
+}
+
+/** A drain keeps the number of replicas, so it fails if too few nodes stay. */
+function drainAdvice(
+  change: MemberChange,
+  logs: readonly LiveRecord[],
+  drained: readonly NodeId[],
+  staying: readonly NodeId[],
+): string {
+  const drain = `run 'loglog logs drain ${drained.join()}'`;
+  const oversized = logs.filter(({ target }) => target.length > staying.length);
+  if (oversized.length === 0) return `${drain} first`;
+  if (change.type !== 'voters' || change.voters.length % 2 === 0)
+    return `add another node and ${drain} first; to shrink the cluster instead, pass an odd number of nodes to 'loglog members voters'`;
+  const moves = oversized
+    .slice(0, advisedMovesMax)
+    .map(({ name }) => `'loglog logs move ${name} ${change.voters.join()}'`);
+  return `run ${moves.join(' and ')}, which keeps fewer replicas, and repeat this change`;
 }

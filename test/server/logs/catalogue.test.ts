@@ -64,7 +64,7 @@ t.test('an invalid change is rejected and writes nothing', async (t) => {
   }
   await t.rejects(
     site.run(site.admin.changeMembers({ type: 'voters', voters: ['n1'] })),
-    /run 'loglog logs drain n2,n3' first/,
+    /run 'loglog logs move a n1'/,
   );
   t.equal((await site.run(site.admin.end())).end, end);
 });
