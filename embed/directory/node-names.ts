@@ -2,6 +2,7 @@
 import { LogLogError } from '../../proto/errors.js';
 import type { NodeStatus } from '../../proto/service.js';
 import type { Disk } from '../../server/disk/disk.js';
+import { restoreAdvice } from '../../server/identity/directory.js';
 import { loadIdentity } from '../../server/identity/identity.js';
 import type { Plan } from './plan.js';
 import { nodeOptionsOf } from './plan.js';
@@ -19,7 +20,7 @@ export async function withStoredNames(plan: Plan, disk: Disk): Promise<Plan> {
   const names = { id: stored.nodeId, clusterName: stored.clusterName };
   const options = namesCluster(plan.options) ? plan.options : { ...names, ...plan.options };
   const { id, clusterName } = nodeOptionsOf({ directory, options });
-  const advice = `${nameAdvice}${strayAdvice(options)}`;
+  const advice = `${nameAdvice}${restoreAdvice(stored, { id, clusterName }) || strayAdvice(options)}`;
   if (id !== names.id) {
     const message = `data directory ${directory} belongs to node ${names.id}, but this is ${id}; ${advice}`;
     throw new LogLogError('WRONG_NODE', message);
@@ -41,7 +42,7 @@ export function checkAlone(
   if (others.length === 0) return;
   const advice = isCommand
     ? 'start the application, or reach the other nodes with --cluster'
-    : 'start the application first, or pass its options, such as LOGLOG_ID and LOGLOG_PEERS';
+    : `start the application first, or pass its options, such as LOGLOG_ID and LOGLOG_PEERS; to return to one node, first run 'loglog members voters ${id}' while the cluster is running`;
   const message = `data directory ${directory} belongs to ${id} of a cluster with ${others.join(', ')}, and no process with the option peers has it open; ${advice}`;
   throw new LogLogError('CONFIG_INVALID', message);
 }

@@ -370,17 +370,29 @@ function checkIdentity(found: Identity, settings: LogSettings): void {
     throw new LogLogError(
       'WRONG_NODE',
       `data directory ${directory} belongs to node ${found.nodeId}, but this is ${id}; ` +
-        'check --id and --data',
+        `check --id and --data${restoreAdvice(found, settings)}`,
     );
   }
   if (found.clusterName !== clusterName) {
     throw new LogLogError(
       'WRONG_CLUSTER',
       `data directory ${directory} belongs to cluster ${found.clusterName}, but this is a node of ` +
-        `${clusterName}; check --cluster-name and --data`,
+        `${clusterName}; check --cluster-name and --data${restoreAdvice(found, settings)}`,
     );
   }
   checkCluster(found, settings, `the cluster in ${directory}`);
+}
+
+/** `loglog restore` takes the names from the backup by default. Empty unless the cluster was restored or recovered. */
+export function restoreAdvice(
+  { founders }: Identity,
+  { id, clusterName }: Pick<LogSettings, 'id' | 'clusterName'>,
+): string {
+  if (Object.keys(founders).length > 0) return '';
+  return (
+    `; if you have just restored it, move it aside and repeat the restore with '--id ${id} --cluster-name ${clusterName}', ` +
+    `unless other nodes have the data: then start ${id} with an empty directory`
+  );
 }
 
 function checkCluster(found: ClusterDefinition, settings: LogSettings, what: string): void {

@@ -13,25 +13,9 @@ import type { Certificates } from '../../common/certificates.js';
 import { renewCertificates, serverOptions } from '../../common/certificates.js';
 import type { LiveFiles } from '../../common/live-files.js';
 import type { Logger } from '../../common/logger.js';
+import type { LogLogError } from '../../proto/errors.js';
 import type { NodeId } from '../raft/types.js';
 import { invalid } from '../settings/host-port.js';
-
-/** Throws CONFIG_INVALID if the other nodes would reject this certificate of a node, in PEM. */
-export function checkNodeCertificate(
-  pem: Buffer,
-  { id, clusterName }: { readonly id: NodeId; readonly clusterName: string },
-  nowMs: number,
-): void {
-  const { subjectAltName = '', validTo } = new X509Certificate(pem);
-  const advice = `issue one with 'loglog certs node ${id}'`;
-  if (Date.parse(validTo) < nowMs) {
-    throw invalid(`the certificate (--tls-cert) expired on ${validTo}; ${advice}`);
-  }
-  const uri = nodeUri(clusterName, id);
-  if (!urisIn(subjectAltName).includes(uri)) {
-    throw invalid(`the certificate (--tls-cert) lacks the URI SAN ${uri}; ${advice}`);
-  }
-}
 
 export class NodeCertificates {
   readonly #files: LiveFiles<Certificates>;
@@ -43,6 +27,25 @@ export class NodeCertificates {
     this.#files = files;
     this.#clusterName = clusterName;
     this.#logger = logger;
+  }
+
+  /** Returns CONFIG_INVALID if the other nodes would reject this node's certificate for `id`. */
+  problemFor(id: NodeId, nowMs: number): LogLogError | undefined {
+    const { cert } = this.#files.content;
+    if (cert === undefined) return undefined;
+    const { subjectAltName = '', validTo } = new X509Certificate(cert);
+    const advice = `issue one with 'loglog certs node ${id} HOST'`;
+    if (Date.parse(validTo) < nowMs)
+      return invalid(`the certificate (--tls-cert) expired on ${validTo}; ${advice}`);
+    const [uri, uris] = [nodeUri(this.#clusterName, id), urisIn(subjectAltName)];
+    if (uris.includes(uri)) return undefined;
+    const lack = `the certificate (--tls-cert) lacks the URI SAN ${uri}`;
+    if (!uris.some((each) => each.includes('/node/'))) return invalid(`${lack}; ${advice}`);
+    const remedy =
+      this.#nodesIn(uris).length > 0
+        ? `check the id (--id, LOGLOG_ID), or ${advice}`
+        : `check the cluster name, or issue one from a CA of 'loglog certs ca ${this.#clusterName}'`;
+    return invalid(`${lack}; it names ${uris.join(', ')}; ${remedy}`);
   }
 
   /** For one connection to another node. */

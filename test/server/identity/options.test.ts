@@ -37,7 +37,7 @@ t.test('an invalid option is rejected with its name, its value and what to do', 
     [{ listen: '127.0.0.1' }, "listen must be host:port, such as 127.0.0.1:7600, got '127.0.0.1'"],
     [
       { peers: { n2: 'host:2', n3: 'host:3', n4: 'host:4' } },
-      'peers lists n2, n3, n4, but not this node; add n1 and its address',
+      'peers lists n2, n3, n4, but not this node; add n1 and its address, or set id (--id, LOGLOG_ID) to one of those',
     ],
     [
       { peers: addresses(4) },
@@ -61,6 +61,19 @@ t.test('an invalid option is rejected with its name, its value and what to do', 
   for (const [options, message] of invalid) {
     t.throws(() => resolveOptions({ ...valid, ...options }), { code: 'CONFIG_INVALID', message });
   }
+});
+
+t.test('a member without listen prefers a fixed port only on a host of its own', async (t) => {
+  const portWith = (options: Partial<NodeOptions>) =>
+    resolveOptions({ ...valid, ...options }).preferredClientPort;
+  const peers = { n1: 'a:7601', n2: 'b:7601', n3: 'c:7601' };
+  t.equal(portWith({ peers }), 7609);
+  t.equal(portWith({ peers, peerListen: '0.0.0.0:7601' }), 7609);
+  t.equal(portWith({ join: ['b:7601'], peerListen: 'a:7601' }), 7609);
+  t.equal(portWith({ peers, listen: 'a:0' }), undefined);
+  t.equal(portWith({ peers: { ...peers, n1: '127.0.0.1:7601' } }), undefined);
+  t.equal(portWith({ peers: addresses(3) }), undefined);
+  t.equal(portWith({ peers: addresses(1) }), undefined);
 });
 
 t.test('old entries are kept unless an option says which to remove', async (t) => {

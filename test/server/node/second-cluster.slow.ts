@@ -43,7 +43,7 @@ t.test('a second cluster stops when it is claimed, and keeps its entries', async
   await until('n1 to stop', () => failure !== undefined);
   const claimed = {
     code: 'WRONG_CLUSTER',
-    message: /n1 has bootstrapped a second cluster named test/,
+    message: /two clusters are named test/,
   };
   t.match(failure, claimed);
   await cluster.stopNode('n1');
