@@ -61,7 +61,7 @@ need() {
       browser) step install_debian chromium:chromium nginx:nginx-light ;;
       go) step install_conda go go ;;
       kubernetes) step install_conda kube-apiserver kubernetes-server kubernetes-client etcd ;;
-      network) step install_debian ip:iproute2 nft:nftables ;;
+      network) step install_debian ip:iproute2 nft:nftables curl:curl mkfs.ext4:e2fsprogs ;;
       postgres) step install_conda postgres postgresql ;;
       prometheus) step unpack_debian prometheus prometheus promtool ;;
       redis) step install_conda redis-server redis-server=8.8 ;;
