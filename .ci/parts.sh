@@ -16,7 +16,7 @@ declare -A folders=(
     test/simulation/identity test/simulation/log test/simulation/logs test/simulation/model
     test/simulation/operator test/simulation/raft test/simulation/repair test/simulation/replica'
   [simulated-features]='test/simulation/cli test/simulation/directory test/simulation/disasters test/simulation/machine
-    test/simulation/order test/simulation/records test/simulation/space test/simulation/streams'
+    test/simulation/liveness test/simulation/order test/simulation/records test/simulation/space test/simulation/streams'
   [server]='test/server test/client test/common test/proto test/machine test/host test/testing'
   [cli]='test/cli test/console test/project test/mutants test/support'
   [features]='test/embed test/records test/streams'

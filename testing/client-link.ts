@@ -1,6 +1,8 @@
 /** One call or stream between a client and a node: each direction keeps its order, as TCP does. */
 import type { Clock } from '../common/clock.js';
 import { LogLogError } from '../proto/errors.js';
+import type { Bandwidth } from './bandwidth.js';
+import { wireBytes } from './bandwidth.js';
 import type { ProcessClock } from './process-clock.js';
 
 /** The delay until the ends of a broken link are notified. Until then, messages are silently dropped. */
@@ -15,10 +17,13 @@ export interface LinkEnds {
   readonly client: string;
   readonly address: string;
   readonly clientClock: ProcessClock;
+  /** Bytes moved in either direction by all links of the connection. */
+  readonly transferred: { bytes: number };
 }
 
 /** What the network does to frames in flight. */
 export interface LinkFaults {
+  readonly bandwidth: Readonly<Record<Direction, Bandwidth>> | undefined;
   delayMs(): number;
   passes(direction: Direction): boolean;
 }
@@ -36,6 +41,7 @@ export class ClientLink {
   readonly #onBroken: (error: LogLogError) => void;
   readonly #lastMs = { request: 0, reply: 0 };
   readonly #isDeaf = { request: false, reply: false };
+  #cancellations = 0;
 
   constructor(
     clock: Clock,
@@ -53,14 +59,35 @@ export class ClientLink {
     open.add(this);
   }
 
-  send(direction: Direction, arrive: () => void): void {
+  /** `message` only determines the size. */
+  send(direction: Direction, arrive: () => void, message?: unknown): void {
+    const bytes = wireBytes(message);
+    const bandwidth = this.#faults.bandwidth?.[direction];
+    if (bandwidth === undefined) return this.#propagate(direction, arrive, bytes);
+    const cancellations = this.#cancellations;
+    bandwidth.send(this, {
+      bytes,
+      isCancelled: () =>
+        !this.#open.has(this) || (message !== undefined && cancellations < this.#cancellations),
+      onProgress: (moved) => this.#propagate(direction, () => undefined, moved),
+      onComplete: () => this.#propagate(direction, arrive, 0),
+    });
+  }
+
+  /** Discards the messages that still wait for bandwidth, as the reset of an HTTP/2 stream does. */
+  cancelTransfers(): void {
+    this.#cancellations += 1;
+  }
+
+  #propagate(direction: Direction, arrive: () => void, bytes: number): void {
     const nowMs = this.#clock.monotonicMs();
     const arrivalMs = Math.max(this.#lastMs[direction], nowMs + this.#faults.delayMs());
     this.#lastMs[direction] = arrivalMs;
     this.#clock.after(arrivalMs - nowMs, () => {
       if (!this.#open.has(this)) return;
-      if (this.#isDeaf[direction] || !this.#faults.passes(direction)) this.#lose(direction);
-      else this.deliver(direction, arrive);
+      if (this.#isDeaf[direction] || !this.#faults.passes(direction)) return this.#lose(direction);
+      this.ends.transferred.bytes += bytes;
+      this.deliver(direction, arrive);
     });
   }
 

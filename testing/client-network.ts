@@ -4,7 +4,7 @@
  */
 import type { Transport } from '../client/transport/transport.js';
 import type { Clock, RandomSource } from '../common/clock.js';
-import type { LogLogError } from '../proto/errors.js';
+import { LogLogError } from '../proto/errors.js';
 import type { NodeApi, UnaryApi } from '../proto/methods.js';
 import { forwardUnary } from '../proto/methods.js';
 import type {
@@ -14,6 +14,7 @@ import type {
   UploadHandlers,
   UploadStream,
 } from '../proto/service.js';
+import { Bandwidth } from './bandwidth.js';
 import type { Direction, LinkEnds, LinkFaults } from './client-link.js';
 import { ClientLink } from './client-link.js';
 import type { Delay } from './delays.js';
@@ -49,6 +50,9 @@ export class ClientNetwork {
   readonly #delays = new Map<string, Delay>();
   readonly #slow = new Map<string, Delay>();
   readonly #breaks = new Map<string, UploadBreak>();
+  /** By client. */
+  readonly #bandwidths = new Map<string, Record<Direction, Bandwidth>>();
+  readonly #redirects = new Map<string, Server>();
   readonly #links = new Set<ClientLink>();
 
   constructor(
@@ -64,11 +68,29 @@ export class ClientNetwork {
 
   transport(client: string, clientClock: ProcessClock): Transport {
     return {
-      open: (address) => ({
-        service: this.#service({ client, address, clientClock }),
-        close: () => undefined,
-      }),
+      open: (address) => {
+        const transferred = { bytes: 0 };
+        return {
+          service: this.#service({ client, address, clientClock, transferred }),
+          transferredBytes: () => transferred.bytes,
+          close: () => undefined,
+        };
+      },
     };
+  }
+
+  /** The client's later calls, to all nodes, share this bandwidth in each direction. */
+  limitBandwidth(client: string, bitsPerSecond: number): void {
+    this.#bandwidths.set(client, {
+      request: new Bandwidth(this.#clock, bitsPerSecond),
+      reply: new Bandwidth(this.#clock, bitsPerSecond),
+    });
+  }
+
+  /** The address leads to another server until `heal`. Its open links break. */
+  redirect(address: string, server: Server): void {
+    this.#redirects.set(address, server);
+    this.leave(address);
   }
 
   /** Both directions; what is open breaks. */
@@ -109,6 +131,11 @@ export class ClientNetwork {
     this.#delays.clear();
     this.#slow.clear();
     this.#breaks.clear();
+    this.#redirects.clear();
+    for (const { request, reply } of this.#bandwidths.values()) {
+      request.removeLimit();
+      reply.removeLimit();
+    }
   }
 
   /** The process that answered there has ended. */
@@ -128,6 +155,7 @@ export class ClientNetwork {
   #open(ends: LinkEnds, onBroken: (error: LogLogError) => void): ClientLink {
     const pair = pairOf(ends.client, ends.address);
     const faults: LinkFaults = {
+      bandwidth: this.#bandwidths.get(ends.client),
       delayMs: () => this.#delayMs(pair, ends.address),
       passes: (direction) => {
         this.trace?.add(direction, ends.client, ends.address);
@@ -144,13 +172,18 @@ export class ClientNetwork {
   }
 
   /** Once the first message is there. */
-  #reach(link: ClientLink, serve: (service: NodeApi) => void): void {
-    link.send('request', () => {
-      const server = this.#serverAt(link.ends.address);
-      if (server === undefined) return link.break();
-      link.serverClock = server.clock;
-      link.deliver('request', () => serve(server.service));
-    });
+  #reach(link: ClientLink, serve: (service: NodeApi) => void, message?: unknown): void {
+    link.send(
+      'request',
+      () => {
+        const { address } = link.ends;
+        const server = this.#redirects.get(address) ?? this.#serverAt(address);
+        if (server === undefined) return link.break();
+        link.serverClock = server.clock;
+        link.deliver('request', () => serve(server.service));
+      },
+      message,
+    );
   }
 
   /** What happens to the message that is being sent. */
@@ -169,7 +202,7 @@ export class ClientNetwork {
   #service(ends: LinkEnds): NodeApi {
     return {
       ...forwardUnary((name, request, signal) =>
-        this.#ask(ends, (service: UnaryApi) => service[name](request, signal)),
+        this.#ask(ends, request, signal, (service: UnaryApi) => service[name](request, signal)),
       ),
       write: (hello, handlers) =>
         this.#upload(ends, (service, server) => service.write(hello, server), handlers),
@@ -179,20 +212,40 @@ export class ClientNetwork {
     };
   }
 
-  #ask<T>(ends: LinkEnds, call: (service: NodeApi) => Promise<T>): Promise<T> {
+  #ask<T>(
+    ends: LinkEnds,
+    request: unknown,
+    signal: AbortSignal,
+    call: (service: NodeApi) => Promise<T>,
+  ): Promise<T> {
     return new Promise((resolve, reject) => {
       const link = this.#open(ends, reject);
-      const settle = (run: () => void) =>
-        link.send('reply', () => {
-          link.end();
-          run();
-        });
-      this.#reach(link, (service) => {
-        call(service).then(
-          (answer) => settle(() => resolve(answer)),
-          (error: unknown) => settle(() => reject(asError(error))),
+      const cancel = () => {
+        link.end();
+        reject(new LogLogError('CANCELLED', 'the call was cancelled', { outcome: 'unknown' }));
+      };
+      // A cancelled call stops using bandwidth.
+      if (this.#bandwidths.has(ends.client)) signal.addEventListener('abort', cancel);
+      const settle = (run: () => void, reply?: T) =>
+        link.send(
+          'reply',
+          () => {
+            link.end();
+            if (this.#bandwidths.has(ends.client)) signal.removeEventListener('abort', cancel);
+            run();
+          },
+          reply,
         );
-      });
+      this.#reach(
+        link,
+        (service) => {
+          call(service).then(
+            (answer) => settle(() => resolve(answer), answer),
+            (error: unknown) => settle(() => reject(asError(error))),
+          );
+        },
+        request,
+      );
     });
   }
 
@@ -226,7 +279,7 @@ export class ClientNetwork {
         pump();
       };
       stream = open(service, {
-        onReply: (reply) => link.send('reply', () => handlers.onReply(reply)),
+        onReply: (reply) => link.send('reply', () => handlers.onReply(reply), reply),
         onDrain,
         onClose: (error) => closed(link, handlers, error),
       });
@@ -237,11 +290,15 @@ export class ClientNetwork {
         const lastMessage = this.#takeBreak(ends);
         if (lastMessage === 'lost') link.break();
         inFlight += 1;
-        link.send('request', () => {
-          queue.push(message);
-          pump();
-          if (lastMessage === 'delivered') link.break();
-        });
+        link.send(
+          'request',
+          () => {
+            queue.push(message);
+            pump();
+            if (lastMessage === 'delivered') link.break();
+          },
+          message,
+        );
         isBlocked = inFlight >= messagesMax;
         return !isBlocked;
       },
@@ -250,7 +307,10 @@ export class ClientNetwork {
           isFinished = true;
           pump();
         }),
-      close: () => link.send('request', () => stream?.close()),
+      close: () => {
+        link.cancelTransfers();
+        link.send('request', () => stream?.close());
+      },
     };
   }
 
@@ -259,7 +319,7 @@ export class ClientNetwork {
     let stream: TailStream | undefined;
     this.#reach(link, (service) => {
       stream = service.tail(request, {
-        onPage: (page) => link.send('reply', () => handlers.onPage(page)),
+        onPage: (page) => link.send('reply', () => handlers.onPage(page), page),
         onClose: (error) => closed(link, handlers, error),
       });
       link.onServerLost = () => stream?.close();
@@ -267,7 +327,10 @@ export class ClientNetwork {
     return {
       credit: (pages) => link.send('request', () => stream?.credit(pages)),
       finish: () => link.send('request', () => stream?.finish()),
-      close: () => link.send('request', () => stream?.close()),
+      close: () => {
+        link.cancelTransfers();
+        link.send('request', () => stream?.close());
+      },
     };
   }
 }

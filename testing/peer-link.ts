@@ -7,6 +7,8 @@ export class PeerLink {
   readonly to: NodeId;
   /** Packets in this direction vanish. */
   isCut = false;
+  /** Whether the ends notice a cut of both directions only by a timeout. */
+  isCutSilent = false;
   /** Overrides the network's delay. */
   delay: Delay | null = null;
   state: 'down' | 'connecting' | 'up' = 'down';

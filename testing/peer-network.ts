@@ -7,6 +7,7 @@ import type { Clock, RandomSource } from '../common/clock.js';
 import type { PeerHandlers, PeerMessage, PeerTransport } from '../server/peers/peer-messages.js';
 import { peerVersions } from '../server/raft/types.js';
 import type { NodeId, PeerState } from '../server/raft/types.js';
+import { Bandwidth, wireBytes } from './bandwidth.js';
 import type { Delay } from './delays.js';
 import type { Reaches } from './partitions.js';
 import { PeerLink } from './peer-link.js';
@@ -50,6 +51,8 @@ export class PeerNetwork {
   /** By sender and receiver. */
   readonly #links = new Map<NodeId, Map<NodeId, PeerLink>>();
   readonly #slow = new Map<NodeId, Delay>();
+  /** By receiver. */
+  readonly #bandwidths = new Map<NodeId, Bandwidth>();
   readonly #flapping = new Set<() => void>();
   /** The networks of named logs. They have their own connections, and share the faults of this one. */
   readonly #logs = new Map<string, PeerNetwork>();
@@ -128,9 +131,22 @@ export class PeerNetwork {
     this.#review(from, to);
   }
 
+  /** Drops packets in both directions, as a firewall does; the links are lost after `linkSilenceMsMax`. */
+  cutSilently(a: NodeId, b: NodeId): void {
+    for (const link of [this.#link(a, b), this.#link(b, a)]) link.isCutSilent = true;
+    this.cut(a, b);
+  }
+
+  /** The messages of all logs to this node share the bandwidth. */
+  limitBandwidth(to: NodeId, bitsPerSecond: number): void {
+    this.#bandwidths.set(to, new Bandwidth(this.#clock, bitsPerSecond));
+  }
+
   join(a: NodeId, b: NodeId): void {
-    this.#link(a, b).isCut = false;
-    this.#link(b, a).isCut = false;
+    for (const link of [this.#link(a, b), this.#link(b, a)]) {
+      link.isCut = false;
+      link.isCutSilent = false;
+    }
     this.#review(a, b);
   }
 
@@ -183,6 +199,7 @@ export class PeerNetwork {
   heal(): void {
     for (const stop of [...this.#flapping]) stop();
     this.#slow.clear();
+    for (const bandwidth of this.#bandwidths.values()) bandwidth.removeLimit();
     for (const links of this.#links.values()) {
       for (const link of links.values()) {
         link.delay = null;
@@ -224,8 +241,8 @@ export class PeerNetwork {
     const isDialled =
       this.#root === this || this.#dialled.get(a)?.has(b) || this.#dialled.get(b)?.has(a);
     const [one, other] = [this.#ports.get(a), this.#ports.get(b)];
-    const isGone =
-      !isDialled || one === undefined || other === undefined || (there.isCut && back.isCut);
+    const isClosed = there.isCut && back.isCut && !this.#root.#link(a, b).isCutSilent;
+    const isGone = !isDialled || one === undefined || other === undefined || isClosed;
     const isWhole = !isGone && !there.isCut && !back.isCut && ![one, other].some(isPaused);
     for (const link of [there, back]) {
       if (isWhole) link.silentSinceMs = null;
@@ -300,6 +317,17 @@ export class PeerNetwork {
   }
 
   #carry(link: PeerLink, message: PeerMessage): void {
+    const bandwidth = this.#root.#bandwidths.get(link.to);
+    if (bandwidth === undefined) return this.#propagate(link, message);
+    const { connection } = link;
+    const isCancelled = () => link.connection !== connection;
+    const onComplete = () => {
+      if (!isCancelled()) this.#propagate(link, message);
+    };
+    bandwidth.send(link, { bytes: wireBytes(message), isCancelled, onComplete });
+  }
+
+  #propagate(link: PeerLink, message: PeerMessage): void {
     const { connection, from, to, incarnation } = link;
     let delayMs = this.#root.#delayMs(link);
     if (!this.#root.reorders) {
