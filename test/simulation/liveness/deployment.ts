@@ -121,11 +121,11 @@ export class Deployment {
   }
 
   /** The application of an embedded member, or without `node` that of `open({ cluster })`. */
-  async caller(name: string, node?: SimulatedNode): Promise<Caller> {
+  async caller(name: string, node?: SimulatedNode, { replica = false } = {}): Promise<Caller> {
     const clock = node?.clock ?? new ProcessClock(this.cluster.clock, 0);
     const client = node === undefined ? this.#connect(name, clock) : this.#attach(name, node);
     await client.ready();
-    return new Caller(name, clock, client, await Streams.open(client, { replica: false }));
+    return new Caller(name, clock, client, await Streams.open(client, { replica }));
   }
 
   #connect(name: string, clock: ProcessClock): Client {

@@ -67,6 +67,7 @@ async function impairNode(fault: Fault, role: string, options: ScenarioOptions):
     ]);
     if (!fault.stopsProcess) {
       await workload.addBusy(victim.id, victim);
+      await workload.addReplica(`${victim.id}-repl`, victim);
       wakeUps.push(await workload.addIdle(`${victim.id}-idle`, victim));
       places.set(`${victim.id}-wait`, victim);
     }

@@ -19,13 +19,27 @@ interface Payload {
   read(caller: Caller, follow: boolean): AsyncIterable<{ readonly data: Buffer }>;
 }
 
-const readLog: Payload['read'] = ({ client }, follow) => client.read({ follow });
+/** Omits the commands of the built-in machines. */
+async function* readLog({ client }: Caller, follow: boolean): ReturnType<Payload['read']> {
+  for await (const entry of client.read({ follow }))
+    if (/^[\da-f]{64}$/.test(entry.data.toString('latin1', 0, 64))) yield entry;
+}
 
 const payloads: Readonly<Record<string, Payload>> = {
   'large-entry': {
     bytes: 10 * mebibyte,
     bitsPerSecond: 10e6,
     write: ({ client }, data) => client.append(data),
+    read: readLog,
+  },
+  // The control for the large entry: no single message takes long.
+  'medium-entries': {
+    bytes: 10 * mebibyte,
+    bitsPerSecond: 10e6,
+    async write({ client }, data) {
+      for (let at = 0; at < data.length; at += mebibyte / 2)
+        await client.append(data.subarray(at, at + mebibyte / 2));
+    },
     read: readLog,
   },
   'small-entries': {

@@ -47,12 +47,7 @@ export class Workload {
   async addBusy(name: string, node?: SimulatedNode): Promise<Caller> {
     const { recorder } = this;
     const caller = await this.#deployment.caller(name, node);
-    for (const feature of this.#features) {
-      const feed = new Feed(recorder, name);
-      const write = await feature.openWriter(recorder, caller, feed);
-      this.#follow(feature, caller, feed);
-      recorder.repeat(caller, feature.name, () => this.periodMs, write);
-    }
+    for (const feature of this.#features) await this.#writeAndFollow(feature, caller);
     if (!this.#includes('lock')) return caller;
     this.#releases.push(await this.#hold(caller, name));
     recorder.repeat(
@@ -62,6 +57,14 @@ export class Workload {
       () => this.#contend(caller),
     );
     return caller;
+  }
+
+  /** Uses streams through a replica in the caller's thread, which is the default of `Streams.open`. */
+  async addReplica(name: string, node: SimulatedNode): Promise<void> {
+    const caller = await this.#deployment.caller(name, node, { replica: true });
+    for (const feature of this.#features)
+      if (['stream', 'sharded', 'group'].includes(feature.name))
+        await this.#writeAndFollow(feature, caller);
   }
 
   /** Uses each feature once, with a client for each. They make no further call until the returned function is called. */
@@ -137,6 +140,13 @@ export class Workload {
 
   #includes(feature: string): boolean {
     return this.#only?.includes(feature) ?? true;
+  }
+
+  async #writeAndFollow(feature: Feature, caller: Caller): Promise<void> {
+    const feed = new Feed(this.recorder, caller.name);
+    const write = await feature.openWriter(this.recorder, caller, feed);
+    this.#follow(feature, caller, feed);
+    this.recorder.repeat(caller, feature.name, () => this.periodMs, write);
   }
 
   #follow(feature: Feature, caller: Caller, feed: Feed): void {
