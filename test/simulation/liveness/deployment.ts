@@ -95,7 +95,12 @@ export class Deployment {
     };
     const others = clients.transport(id, clock);
     const client = () =>
-      createClient({ ...localClientOptions(facts, service, others), clock, random });
+      createClient({
+        ...localClientOptions(facts, service, others),
+        clock,
+        backgroundTimers: clock,
+        random,
+      });
     const store = () => KeyValueStore.open(stateDiskOf(node));
     const log = { id, logger, client, [internal]: service.relays };
     const { host } = await StreamService.open(log, {
@@ -133,7 +138,14 @@ export class Deployment {
     const seeds = founders.map(({ address }) => address);
     seeds.push(...seeds.splice(0, (this.#remoteCallers += 1) % seeds.length));
     const transport = clients.transport(name, clock);
-    return createClient({ transport, clock, random, seeds, logger: this.#logger(name) });
+    return createClient({
+      transport,
+      clock,
+      backgroundTimers: clock,
+      random,
+      seeds,
+      logger: this.#logger(name),
+    });
   }
 
   #attach(name: string, node: SimulatedNode): Client {
@@ -157,7 +169,7 @@ export class Deployment {
     };
     return clientOf(
       access,
-      { clock, random, localLogger: this.#logger(name) },
+      { clock, backgroundTimers: clock, random, localLogger: this.#logger(name) },
       clients.transport(id, clock),
     );
   }
