@@ -8,8 +8,10 @@ export function sharedTransport(transport: Transport): Transport {
       const shared = open.get(address) ?? { connection: transport.open(address), users: 0 };
       open.set(address, shared);
       shared.users += 1;
+      const transferredBytes = shared.connection.transferredBytes?.bind(shared.connection);
       return {
         service: shared.connection.service,
+        ...(transferredBytes !== undefined && { transferredBytes }),
         close() {
           shared.users -= 1;
           if (shared.users > 0) return;
