@@ -5,6 +5,7 @@ import { addEmitter } from '../../common/keep-alive.js';
 import type { Timer } from '../../common/clock.js';
 import type { NodeId } from '../raft/types.js';
 import { HandshakeTimeout } from './handshake-timeout.js';
+import { ImpliedHeartbeats } from './implied-heartbeats.js';
 import type { PeerHello } from './peer-codec.js';
 import {
   agreedVersion,
@@ -19,6 +20,7 @@ import {
   closeWhenSilent,
   decoded,
   linkTimeoutMs,
+  pingIntervalMs,
   pingRegularly,
   rejectedCloseCode,
   rivalCloseCode,
@@ -55,6 +57,8 @@ export class PeerDialler {
   /** What has been logged since then. */
   #reported = '';
   #closed = false;
+  /** See `PeerTransport.receivedUpToMs`. A pong queues behind everything that the peer has sent before. */
+  receivedUpToMs: number = Infinity;
 
   /** Dials at once, and again whenever the connection is lost. */
   constructor(peer: NodeId, address: string, options: ConnectionOptions, handlers: PeerHandlers) {
@@ -115,10 +119,11 @@ export class PeerDialler {
   }
 
   #dial(): void {
-    const { clock, certificates, roundTrips } = this.#options;
+    const { clock, certificates } = this.#options;
     const { websocket, isReached } = this.#open();
     this.#websocket = websocket;
     this.#process = null;
+    const heartbeats = new ImpliedHeartbeats(clock, linkTimeoutMs(this.#options) / pingIntervalMs);
     let hello: PeerHello | undefined;
     let problem: Problem | undefined;
     const end = (type: Problem['type'], reason: string) => {
@@ -140,10 +145,7 @@ export class PeerDialler {
       end('absence', statusCode === 503 ? 'it is still starting' : `HTTP status ${statusCode}`),
     );
     websocket.once('upgrade', ({ socket }) => {
-      websocket.once('message', () => closeWhenSilent(websocket, socket, this.#options));
-      pingRegularly(websocket, this.#options, (durationMs) =>
-        roundTrips.observe(durationMs, this.#peer),
-      );
+      this.#watch(websocket, socket, heartbeats, () => hello);
       const wrong = unproven(this.#peer, socket, certificates);
       if (wrong !== undefined) end('rejection', wrong);
     });
@@ -151,7 +153,7 @@ export class PeerDialler {
     websocket.on('message', (data) => {
       if (websocket.readyState !== WebSocket.OPEN || this.#closed) return;
       if (hello !== undefined) {
-        const wrong = this.#receive(hello.incarnation, data);
+        const wrong = this.#receive(hello.incarnation, data, heartbeats);
         if (wrong !== undefined) end('rejection', wrong);
         return;
       }
@@ -167,6 +169,7 @@ export class PeerDialler {
     websocket.once('close', (code, reason) => {
       timer.cancel();
       this.#websocket = undefined;
+      this.receivedUpToMs = Infinity;
       if (this.#closed) return;
       if (hello !== undefined) this.#absentSinceMs = clock.monotonicMs();
       if (code === rejectedCloseCode || code === rivalCloseCode) {
@@ -176,6 +179,32 @@ export class PeerDialler {
         this.#handlers.onRival(`${reason.toString()} (says ${this.#peer})`);
       this.#report(problem ?? { type: 'absence', reason: 'the connection was closed' });
       this.#redialLater();
+    });
+  }
+
+  /** Pings the peer, and follows the progress of what it sends. */
+  #watch(
+    websocket: WebSocket,
+    socket: Socket,
+    heartbeats: ImpliedHeartbeats,
+    hello: () => PeerHello | undefined,
+  ): void {
+    const { clock, roundTrips } = this.#options;
+    pingRegularly(websocket, this.#options, (durationMs) => {
+      roundTrips.observe(durationMs, this.#peer);
+      this.receivedUpToMs = clock.monotonicMs() - durationMs;
+    });
+    websocket.on('ping', () => heartbeats.onPing()).on('pong', () => heartbeats.onPong());
+    websocket.once('message', () => {
+      this.receivedUpToMs = clock.monotonicMs();
+      closeWhenSilent(websocket, socket, this.#options);
+      // This listener follows that of ws, which emits the frames of a chunk synchronously.
+      socket.on('data', () => {
+        const heartbeat = heartbeats.afterChunk();
+        if (heartbeat === undefined || websocket.readyState !== WebSocket.OPEN) return;
+        const incarnation = hello()?.incarnation;
+        if (incarnation !== undefined) this.#handlers.onMessage(this.#peer, incarnation, heartbeat);
+      });
     });
   }
 
@@ -218,9 +247,10 @@ export class PeerDialler {
   }
 
   /** Undefined, or what is wrong with the message. */
-  #receive(incarnation: number, data: RawData): string | undefined {
+  #receive(incarnation: number, data: RawData, heartbeats: ImpliedHeartbeats): string | undefined {
     const message: PeerMessage | string = decoded(data, decodePeerMessage);
     if (typeof message === 'string') return message;
+    heartbeats.onMessage(message);
     this.#handlers.onMessage(this.#peer, incarnation, message);
     return undefined;
   }

@@ -51,6 +51,11 @@ export class PeerLinks {
     this.#transport.send(to, message);
   }
 
+  /** Whether a message that the peer sent by the monotonic time `sentMs` may still be queued on its link. */
+  isInTransit(from: NodeId, sentMs: number): boolean {
+    return (this.#transport.receivedUpToMs?.(from) ?? Infinity) < sentMs;
+  }
+
   /** Closes all links. New ones come up with a handshake that tells the state by then. */
   restart(): void {
     this.#transport.restart();

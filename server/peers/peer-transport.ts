@@ -188,6 +188,10 @@ export class WebSocketPeers implements PeerTransport {
     this.#acceptor?.send(to, message);
   }
 
+  receivedUpToMs(from: NodeId): number {
+    return this.#diallers.get(from)?.receivedUpToMs ?? Infinity;
+  }
+
   /** Calls no handler any more; resolves when every socket is closed. */
   async close(): Promise<void> {
     const { path = '' } = this.#options;

@@ -16,15 +16,18 @@ import type { Item, PeerMessage } from '../peers/peer-messages.js';
 import type { NodeId } from '../raft/types.js';
 import type { Donor } from './proof.js';
 
-/** A peer that has not replied by then counts as unreachable. */
+/** A peer that has not sent its reply by then counts as unreachable. */
 const replyMsMax = 2000;
+
+/** How often a late reply is checked while it may be in transit. */
+const transitCheckMs = 250;
 
 /** Limits the batches in one reply. A single larger batch is still sent. */
 const replyBytesMax = 2 ** 20;
 
 interface PendingRequest {
   readonly peer: NodeId;
-  readonly timer: Timer;
+  timer: Timer;
   resolve(batches: readonly Batch[]): void;
   reject(error: LogLogError): void;
 }
@@ -35,7 +38,7 @@ type RepairReply = Extract<PeerMessage, { type: 'repairReply' }>;
 export interface PeerDonorsOptions {
   readonly peers: () => readonly NodeId[];
   readonly clock: Clock;
-  readonly links: Pick<PeerLinks, 'send'>;
+  readonly links: Pick<PeerLinks, 'send' | 'isInTransit'>;
   readonly disk: Disk;
   readonly dataDirectory: string;
 }
@@ -73,11 +76,17 @@ export class PeerDonors implements Donor {
     if (!this.#linked.has(peer)) throw new LogLogError('UNAVAILABLE', `no connection to ${peer}`);
     const id = ++this.#lastId;
     return new Promise((resolve, reject) => {
-      const timer = clock.after(replyMsMax, () => {
+      const dueMs = clock.monotonicMs() + replyMsMax;
+      const expire = (): void => {
+        if (links.isInTransit(peer, dueMs)) {
+          request.timer = clock.after(transitCheckMs, expire);
+          return;
+        }
         this.#pending.delete(id);
         reject(new LogLogError('UNAVAILABLE', `no reply from ${peer} within ${replyMsMax} ms`));
-      });
-      this.#pending.set(id, { peer, timer, resolve, reject });
+      };
+      const request = { peer, timer: clock.after(replyMsMax, expire), resolve, reject };
+      this.#pending.set(id, request);
       links.send(peer, {
         type: 'repairRequest',
         term: 0,

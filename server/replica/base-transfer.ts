@@ -17,7 +17,7 @@ const pieceBytesMax = 2 ** 20;
 /** A larger base is refused. The tables of a log have limits, so no valid base comes near this size. */
 export const baseBytesMax = 512 * 2 ** 20;
 
-/** A piece is requested again after this long without a reply. */
+/** A piece is requested again after this long without a reply, unless the reply may still be in transit. */
 const silenceMsMax = 1000;
 
 /** How long a file that peers ask for stays in memory. */
@@ -36,7 +36,7 @@ interface Fetching {
 export interface BaseTransferParts {
   readonly store: Store;
   readonly clock: Clock;
-  readonly links: Pick<PeerLinks, 'send'>;
+  readonly links: Pick<PeerLinks, 'send' | 'isInTransit'>;
   readonly peers: () => readonly NodeId[];
   /** Receives the summary of a fetched base, for the core. */
   readonly onFetched: (base: LogSummary) => void;
@@ -58,10 +58,9 @@ export class BaseTransfer {
 
   /** Called repeatedly until the base has arrived, which also retries lost requests. */
   fetch(from: NodeId, offset: number): void {
-    const { clock } = this.#parts;
     const current = this.#fetching;
     const isSame = current?.from === from && current.offset === offset;
-    if (isSame && clock.monotonicMs() - current.askedAtMs < silenceMsMax) return;
+    if (isSame && this.#awaitsReply) return;
     const fetching = isSame ? current : { from, offset, pieces: [], position: 0, askedAtMs: 0 };
     this.#fetching = fetching;
     this.#ask(fetching);
@@ -102,10 +101,8 @@ export class BaseTransfer {
     const peers = this.#parts.peers();
     const peer = peers[this.#turn % peers.length];
     this.#turn += 1;
-    const askedAtMs = this.#fetching?.askedAtMs ?? -Infinity;
     // A transfer in progress, which may be for the core, takes precedence.
-    const isFree = this.#parts.clock.monotonicMs() - askedAtMs >= silenceMsMax;
-    if (peer !== undefined && isFree) this.fetch(peer, offset);
+    if (peer !== undefined && !this.#awaitsReply) this.fetch(peer, offset);
     return undefined;
   }
 
@@ -137,6 +134,14 @@ export class BaseTransfer {
   expire(): void {
     if (this.#served === null) return;
     if (this.#parts.clock.monotonicMs() >= this.#served.untilMs) this.#served = null;
+  }
+
+  get #awaitsReply(): boolean {
+    if (this.#fetching === null) return false;
+    const { clock, links } = this.#parts;
+    const { from, askedAtMs } = this.#fetching;
+    const dueMs = askedAtMs + silenceMsMax;
+    return clock.monotonicMs() < dueMs || links.isInTransit(from, dueMs);
   }
 
   #ask({ from, offset, position }: Fetching): void {
