@@ -5,6 +5,9 @@
  * A client that stands still keeps its leases. If others wait for memory then, the connection with the
  * oldest lease is closed once that is older than `leaseMsMax`: nobody can lock out the others.
  *
+ * A client on a slow link also keeps its leases for long. While its connection advances, an expired lease moves to a
+ * reserve of another `bytesMax`, where it delays no other client. The connection is closed only if the reserve is full.
+ *
  * A small request that waits for the node, such as a read at the end of the log, is old without its client being
  * stuck. Its lease is parked, and expires only if no lease at all could be granted for `leaseMsMax`.
  */
@@ -27,6 +30,9 @@ const overdraftFactor = 2;
 /** A closed connection gives back its memory within this time, and the next one stays open until then. */
 const closeMsMax = 1000;
 
+/** Leases move to the reserve one per timer, so this bounds the delay that many small ones can add. */
+const slowLeasesMax = 1024;
+
 const ignore = (): void => undefined;
 
 export class MemoryBudget {
@@ -36,6 +42,8 @@ export class MemoryBudget {
   /** Oldest first. */
   readonly #leases = new Set<Lease>();
   readonly #parked = new Set<Lease>();
+  /** Leases in the reserve. They do not count as used. */
+  readonly #slow = new Set<Lease>();
   /** When the queue last advanced, or ceased to be empty. */
   #progressMs = 0;
   /** Connections with a lease that waits for nothing but room in all, longest waiting first. */
@@ -62,13 +70,14 @@ export class MemoryBudget {
   }
 
   /** `close` closes the connection, and its calls release their leases then. */
-  connection(close: () => void): ConnectionMemory {
-    return new ConnectionMemory(this, close);
+  connection(close: () => void, isAdvancing: () => boolean = () => false): ConnectionMemory {
+    return new ConnectionMemory(this, close, isAdvancing);
   }
 
   /** For leases. */
   resized(lease: Lease, byBytes: number): void {
-    this.#usedBytes += byBytes;
+    // A lease leaves the reserve when it changes, so the reserve cannot grow beyond its limit.
+    this.#usedBytes += this.#slow.size > 0 && this.#slow.delete(lease) ? lease.bytes : byBytes;
     if (lease.bytes === 0) {
       this.#leases.delete(lease);
       this.#parked.delete(lease);
@@ -121,9 +130,27 @@ export class MemoryBudget {
       this.#timer = undefined;
       const stillDue = this.#nextToExpire();
       const isStuck = stillDue?.lease === due.lease && stillDue.atMs === due.atMs;
-      if (isStuck) due.lease.connection.close();
-      this.#watch(isStuck ? closeMsMax : 0);
+      if (isStuck) this.#expire(due.lease);
+      else this.#watch();
     });
+  }
+
+  #expire(lease: Lease): void {
+    const slow = [...this.#slow];
+    const isSlow = this.#leases.has(lease) && lease.connection.isAdvancing();
+    if (
+      isSlow &&
+      slow.reduce((sum, { bytes }) => sum + bytes, lease.bytes) <= this.limits.bytesMax &&
+      slow.length < slowLeasesMax
+    ) {
+      this.#leases.delete(lease);
+      this.#slow.add(lease);
+      this.#usedBytes -= lease.bytes;
+      return this.grant(lease.connection);
+    }
+    const stalled = isSlow ? slow.find(({ connection }) => !connection.isAdvancing()) : undefined;
+    (stalled ?? lease).connection.close();
+    this.#watch(closeMsMax);
   }
 
   /** Undefined unless memory is contended. */
@@ -142,13 +169,16 @@ export class MemoryBudget {
 export class ConnectionMemory {
   readonly budget: MemoryBudget;
   readonly close: () => void;
+  /** Whether the client has recently sent or received a substantial amount of data. */
+  readonly isAdvancing: () => boolean;
   /** In order. */
   readonly waiting = new Set<Lease>();
   usedBytes = 0;
 
-  constructor(budget: MemoryBudget, close: () => void) {
+  constructor(budget: MemoryBudget, close: () => void, isAdvancing: () => boolean) {
     this.budget = budget;
     this.close = close;
+    this.isAdvancing = isAdvancing;
   }
 
   /** More has arrived than there is room for. */

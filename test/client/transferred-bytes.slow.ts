@@ -44,7 +44,7 @@ for (const isSecure of [false, true]) {
   for (const direction of ['upload', 'download']) {
     t.test(`the count follows an unfinished ${direction}, TLS ${isSecure}`, async (t) => {
       const { proxy, service, count } = await connected(t, isSecure);
-      const call =
+      const call: Promise<unknown> =
         direction === 'upload'
           ? service.append({ entries: [large] }, never())
           : service.read(read, never());
