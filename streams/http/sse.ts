@@ -23,6 +23,9 @@ const eventBytesMax = 64 * 2 ** 10;
 /** The client reconnects after this time, which lets caches collapse its connection with those of new clients. */
 const connectionMsMax = 60_000;
 
+/** After that time, an event may still be completed, unless the client takes none of it for this long. */
+const stalledMs = 30_000;
+
 /** Live connections are reauthorized at this interval. */
 const checkIntervalMs = 4000;
 
@@ -69,6 +72,9 @@ export class SseReader {
   #isLastEvent = false;
   #nextCheck: Timer | null = null;
   #checks = 0;
+  #lifetime: Timer | undefined;
+  /** When a write last found the connection full. */
+  #blockedMs = -Infinity;
 
   constructor(
     context: HttpContext,
@@ -99,11 +105,11 @@ export class SseReader {
       ...closeConnection(this.#response.req),
       ...(isBinary && { 'stream-sse-data-encoding': 'base64' }),
     });
-    const lifetime = clock.after(connectionMsMax, () => this.#disconnect());
+    this.#lifetime = clock.after(connectionMsMax, () => this.#expire());
     this.#response.once('close', () => {
       this.#stop();
       this.#releaseUnsent();
-      lifetime.cancel();
+      this.#lifetime?.cancel();
     });
     // A fast client drains within the same turn, and would otherwise hold the event loop until it has caught up.
     this.#response.on('drain', () =>
@@ -193,6 +199,7 @@ export class SseReader {
   /** Given a string, Node.js 24.24 reports backpressure by its bytes but emits `drain` by its characters, so none may come. */
   #write(bytes: Buffer): void {
     if (this.#response.write(bytes)) return;
+    this.#blockedMs = this.#context.service.clock.monotonicMs();
     this.#unsent = this.#context.memory.open(bytes.length, () => this.#destroy());
   }
 
@@ -227,6 +234,15 @@ export class SseReader {
       // A live read ends when its permission is revoked.
       demand(this.#context, this.#access).catch(() => this.#endAfterEvent());
     });
+  }
+
+  /** An event that takes longer than a connection's lifetime would otherwise start again on every connection. */
+  #expire(): void {
+    const { clock } = this.#context.service;
+    const leftMs = this.#blockedMs + stalledMs - clock.monotonicMs();
+    if (!this.#isSending || leftMs <= 0) return this.#disconnect();
+    this.#lifetime = clock.after(Math.ceil(leftMs), () => this.#expire());
+    this.#endAfterEvent();
   }
 
   #disconnect(): void {
