@@ -13,11 +13,11 @@ export interface StoreCall {
   readonly signal: AbortSignal | undefined;
 }
 
-/** Rejects on timeout or cancellation even if `work` ignores its signal. */
+/** Rejects on timeout or cancellation even if `work` ignores its signal. `onProgress` restarts the timeout. */
 export async function runStoreCall<T>(
   clock: Clock,
   { operation, url, timeoutMs, signal }: StoreCall,
-  work: (signal: AbortSignal) => Promise<T>,
+  work: (signal: AbortSignal, onProgress: () => void) => Promise<T>,
 ): Promise<T> {
   const cancelled = (): LogLogError =>
     new LogLogError('CANCELLED', `the request to ${operation} ${url} was cancelled`);
@@ -30,11 +30,16 @@ export async function runStoreCall<T>(
   // Concurrent calls share a signal, and Node.js warns of a leak beyond ten listeners.
   if (signal !== undefined) setMaxListeners(0, signal);
   signal?.addEventListener('abort', cancel);
-  const timer = clock.after(timeoutMs, () =>
-    controller.abort(storeFailure(operation, url, `timed out after ${timeoutMs / 1000} s`)),
-  );
+  let progressMs = -Infinity;
+  const onProgress = (): void => void (progressMs = clock.monotonicMs());
+  const expire = (): void => {
+    const leftMs = progressMs + timeoutMs - clock.monotonicMs();
+    if (leftMs > 0) timer = clock.after(Math.ceil(leftMs), expire);
+    else controller.abort(storeFailure(operation, url, `timed out after ${timeoutMs / 1000} s`));
+  };
+  let timer = clock.after(timeoutMs, expire);
   try {
-    return await Promise.race([aborted, work(controller.signal)]);
+    return await Promise.race([aborted, work(controller.signal, onProgress)]);
   } finally {
     timer.cancel();
     signal?.removeEventListener('abort', cancel);

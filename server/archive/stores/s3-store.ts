@@ -27,7 +27,7 @@ import { s3Settings } from './s3-settings.js';
 
 type S3Location = Extract<ArchiveLocation, { scheme: 's3' }>;
 
-/** Limits a request that makes slow progress, including its retries. */
+/** Limits a request that transfers no part of an object, including its retries. */
 const timeoutMs = 15 * 60_000;
 
 const retryDelaysMs = [100, 400] as const;
@@ -85,10 +85,10 @@ export class S3Store implements ObjectStore {
       ContentMD5: hash.digest('base64'),
       ContentLength: parts.reduce((sum, { length }) => sum + length, 0),
     };
-    await this.#request('put', name, signal, (client, abortSignal) => {
+    await this.#request('put', name, signal, (client, abortSignal, onProgress) => {
       // The SDK would hash a buffer for the signature, in one turn. It does not hash a stream.
       // For an empty stream, some releases wait for a 100 Continue that never comes, and leak the socket.
-      const body = input.ContentLength > 0 && { Body: Readable.from(slicesOf(parts)) };
+      const body = input.ContentLength > 0 && { Body: Readable.from(slicesOf(parts, onProgress)) };
       return client.putObject({ ...input, ...body }, { abortSignal });
     });
   }
@@ -98,12 +98,12 @@ export class S3Store implements ObjectStore {
       ...this.#address(name),
       Range: range && `bytes=${range.position}-${range.position + range.length - 1}`,
     };
-    return this.#request('get', name, signal, async (client, abortSignal) => {
+    return this.#request('get', name, signal, async (client, abortSignal, onProgress) => {
       try {
         const { Body, ContentLength, ContentRange } = await client.getObject(input, {
           abortSignal,
         });
-        const bytes = await collect(Body as Readable, ContentLength, range?.into);
+        const bytes = await collect(Body as Readable, ContentLength, range?.into, onProgress);
         if (range === undefined || ContentRange !== undefined) return bytes;
         // HTTP allows a server to ignore the range.
         return Buffer.from(bytes.subarray(range.position, range.position + range.length));
@@ -171,34 +171,38 @@ export class S3Store implements ObjectStore {
     operation: StoreOperation,
     name: string,
     signal: AbortSignal | undefined,
-    send: (client: Sdk.S3, signal: AbortSignal) => Promise<T>,
+    send: (client: Sdk.S3, signal: AbortSignal, onProgress: () => void) => Promise<T>,
   ): Promise<T> {
     const url = `${this.url}/${name}`;
     const { clock, provider } = this.#parts;
-    return runStoreCall(clock, { operation, url, timeoutMs, signal }, async (aborted) => {
-      let hasReloaded = false;
-      for (let retries = 0; ;) {
-        const client = this.#client;
-        try {
-          const result = await send(client, aborted);
-          this.#hasSucceeded = true;
-          return result;
-        } catch (error) {
-          const failure = failureOf(error);
-          if (isRejection(failure) && !hasReloaded && this.#reloadCredentials(client)) {
-            hasReloaded = true;
-            continue;
+    return runStoreCall(
+      clock,
+      { operation, url, timeoutMs, signal },
+      async (aborted, onProgress) => {
+        let hasReloaded = false;
+        for (let retries = 0; ;) {
+          const client = this.#client;
+          try {
+            const result = await send(client, aborted, onProgress);
+            this.#hasSucceeded = true;
+            return result;
+          } catch (error) {
+            const failure = failureOf(error);
+            if (isRejection(failure) && !hasReloaded && this.#reloadCredentials(client)) {
+              hasReloaded = true;
+              continue;
+            }
+            const reason = explain(operation, failure, provider);
+            // A source of credentials that has worked before is probably having an outage.
+            const isSourceDown = failure.code === noCredentials && this.#hasSucceeded;
+            if (isPermanent(failure) && !isSourceDown) throw storeRefusal(operation, url, reason);
+            const delayMs = isTransient(failure) ? retryDelaysMs[retries++] : undefined;
+            if (delayMs === undefined) throw storeFailure(operation, url, reason);
+            await sleep(delayMs, undefined, { signal: aborted });
           }
-          const reason = explain(operation, failure, provider);
-          // A source of credentials that has worked before is probably having an outage.
-          const isSourceDown = failure.code === noCredentials && this.#hasSucceeded;
-          if (isPermanent(failure) && !isSourceDown) throw storeRefusal(operation, url, reason);
-          const delayMs = isTransient(failure) ? retryDelaysMs[retries++] : undefined;
-          if (delayMs === undefined) throw storeFailure(operation, url, reason);
-          await sleep(delayMs, undefined, { signal: aborted });
         }
-      }
-    });
+      },
+    );
   }
 
   /** Returns whether there is a newer client than `rejected`. A client keeps credentials until they expire. */
@@ -232,7 +236,9 @@ async function collect(
   body: Readable,
   length: number | undefined,
   into: Buffer | undefined,
+  onProgress: () => void,
 ): Promise<Buffer> {
+  body.on('data', onProgress);
   if (length === undefined) return Buffer.concat(await body.toArray());
   const bytes = into !== undefined && length <= into.length ? into : Buffer.allocUnsafeSlow(length);
   let filled = 0;
@@ -244,11 +250,12 @@ async function collect(
  * Each turn of the event loop gives the upload as much time as other work took in the last. An upload
  * thus barely delays appends on a quiet node, and is not starved on a busy one.
  */
-async function* slicesOf(parts: readonly Buffer[]): AsyncGenerator<Buffer> {
+async function* slicesOf(parts: readonly Buffer[], onTaken?: () => void): AsyncGenerator<Buffer> {
   let turnEndMs = 0;
   for (const part of parts) {
     for (let at = 0; at < part.length; at += sliceBytes) {
       yield part.subarray(at, at + sliceBytes);
+      onTaken?.();
       const pausedMs = performance.now();
       if (pausedMs < turnEndMs) continue;
       await nextTurn();
