@@ -231,7 +231,7 @@ export class PeerDialler {
     const problem = mismatch(hello, this.#options);
     if (problem !== undefined) return problem;
     if (hello.nodeId !== this.#peer) {
-      return `node ${hello.nodeId} listens at the address of ${this.#peer}; check --peers`;
+      return `node ${hello.nodeId} listens at the address of ${this.#peer}; check --peers, and the id (--id, LOGLOG_ID) of each node`;
     }
     this.#redialMs = redialMsMin;
     this.#reported = '';
