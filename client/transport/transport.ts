@@ -6,7 +6,8 @@ export interface Connection {
   readonly service: NodeApi;
   /**
    * Returns a monotonic count of the bytes that have moved on this connection in either direction,
-   * including parts of unfinished messages. It distinguishes a slow transfer from a silent node.
+   * including parts of unfinished messages. It distinguishes a slow transfer from a silent node. Uploaded
+   * bytes are an estimate.
    */
   transferredBytes?(): number;
   close(): void;
