@@ -23,6 +23,7 @@ import { connectToOwner, socketName } from './directory-socket.js';
 import type { LinkToOwner } from '../link/link.js';
 import type { LocalNode } from '../local-client.js';
 import { localClientOptions } from '../local-client.js';
+import { ownerConnection } from './owner-connection.js';
 import type { SharedOptions } from './plan.js';
 import { socketLink } from '../link/socket-link.js';
 
@@ -46,10 +47,7 @@ export function clientOf(
   others?: Transport,
 ): Client {
   const throughOwner: Transport = {
-    open: (member) => ({
-      service: remoteService(attachment.channel(member)),
-      close: () => undefined,
-    }),
+    open: (member) => ownerConnection(attachment.channel(member), environment.clock ?? systemClock),
   };
   const service = remoteService(attachment.channel());
   return createTracedClient({

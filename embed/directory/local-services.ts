@@ -56,7 +56,12 @@ export class LocalServices {
       connections.set(address, connection);
       return connection.service;
     };
-    const calls = servePort(link, { serviceAt, relay: this.#relay.bind(this) }, this.#logger);
+    const transferredBytes = (address: string) => connections.get(address)?.transferredBytes?.();
+    const calls = servePort(
+      link,
+      { serviceAt, transferredBytes, relay: this.#relay.bind(this) },
+      this.#logger,
+    );
     return {
       ...calls,
       close() {

@@ -5,10 +5,15 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { ChannelSockets } from '../../client/transport/channel-sockets.js';
 import { grpcTransportAs } from '../../client/transport/grpc-transport.js';
+import { PortChannel } from '../../client/transport/port-channel.js';
 import { sharedTransport } from '../../client/transport/shared-transport.js';
 import { readCertificates } from '../../common/certificates.js';
 import { LiveFiles } from '../../common/live-files.js';
 import { quiet } from '../../common/logger.js';
+import { systemClock } from '../../common/system.js';
+import { LocalServices } from '../../embed/directory/local-services.js';
+import { ownerConnection } from '../../embed/directory/owner-connection.js';
+import type { NodeFacts } from '../../embed/link/link.js';
 import { GrpcServer } from '../../server/api/grpc-server.js';
 import { until } from '../server/api/grpc-fixture.js';
 import { page, RecordingService } from '../server/api/recording-service.js';
@@ -37,7 +42,7 @@ async function connected(t: Test, isSecure: boolean) {
   await connection.service.status({}, never());
   proxy.bytesPerSecond = 64_000;
   const count = (): number => connection.transferredBytes?.() ?? 0;
-  return { proxy, service: connection.service, count };
+  return { proxy, service: connection.service, count, connection };
 }
 
 for (const isSecure of [false, true]) {
@@ -51,7 +56,7 @@ for (const isSecure of [false, true]) {
       const failed = t.rejects(call, { code: 'UNAVAILABLE' });
       for (let step = 0; step < 6; step += 1) {
         const before = count();
-        await until(() => count() > before);
+        await until(() => count() > before + 4000);
       }
 
       proxy.bytesPerSecond = 0;
@@ -71,6 +76,34 @@ for (const isSecure of [false, true]) {
     });
   }
 }
+
+t.test('after an upload, answered probes do not look like a transfer', async (t) => {
+  const { proxy, service, count } = await connected(t, false);
+  proxy.bytesPerSecond = Infinity;
+  await service.append({ entries: [large] }, never());
+  const before = count();
+  await service.status({}, never());
+  t.ok(count() - before < 1024);
+});
+
+t.test('an attached process sees the count of its owner', async (t) => {
+  const { service, connection } = await connected(t, false);
+  const others = { open: () => connection };
+  const node = { facts: { address: 'own:1' } as NodeFacts, service, others };
+  const port = new PortChannel({ send: (message) => queueMicrotask(() => owner.receive(message)) });
+  const owner = new LocalServices(node, {}, quiet, new Map()).serve({
+    send: (message): void => port.receive(message),
+  });
+  const attached = ownerConnection(
+    {
+      call: (...call) => port.call(...call, 'other:1'),
+      open: (...call) => port.open(...call, 'other:1'),
+    },
+    systemClock,
+  );
+  attached.service.read(read, never()).catch(ignore);
+  await t.resolves(until(() => (attached.transferredBytes?.() ?? 0) > 20_000));
+});
 
 t.test('a silent socket is closed', async (t) => {
   const { proxy } = await connected(t, false);
