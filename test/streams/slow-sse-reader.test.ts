@@ -5,6 +5,7 @@ import { get } from 'node:http';
 import { Readable } from 'node:stream';
 import t from 'tap';
 import { until } from '../support/embedded-cluster.js';
+import { request, simulated, text } from './simulated-streams.js';
 import { allEvents, dataOf } from './sse-events.js';
 import { serveListener, serveStreams } from './streams-server.js';
 
@@ -29,3 +30,26 @@ t.test('a reader that falls behind receives all multi-byte text', async (t) => {
   const events = await allEvents(new Response(Readable.toWeb(reply) as ReadableStream));
   t.ok(dataOf(events) === `${piece.repeat(count)}end`);
 });
+
+for (const stops of [false, true]) {
+  t.test(
+    `an event outlasts its connection's lifetime ${stops ? 'only until the reader stops' : 'on a slow link'}`,
+    simulated(async (t, { open, pause }) => {
+      await using streams = await open();
+      await streams.create('a', text);
+      await streams.append('a', 'x'.repeat(2 * 2 ** 20));
+      const { body } = await request(streams, 'a?offset=-1&live=sse');
+      let received = '';
+      const read = async (): Promise<void> => {
+        for await (const chunk of body as AsyncIterable<Uint8Array>) {
+          received += Buffer.from(chunk).toString();
+          // The first 1.5 MB take 75 s.
+          await pause(stops && received.length > 1_500_000 ? 40_000 : Math.ceil(chunk.length / 20));
+        }
+      };
+      await read().catch(() => undefined);
+      t.ok(received.length > 1_500_000);
+      t.equal(received.includes('event: control'), !stops);
+    }),
+  );
+}

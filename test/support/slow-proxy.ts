@@ -12,6 +12,7 @@ export class SlowProxy {
   /** Zero makes a black hole. */
   bytesPerSecond = Infinity;
   connections = 0;
+  onForwarded: (() => void) | undefined;
   readonly #sockets: Socket[] = [];
   readonly #server = createServer({ noDelay: true }, (incoming) => {
     const { hostname, port } = new URL(`tcp://${this.target}`);
@@ -47,7 +48,9 @@ export class SlowProxy {
     const timer = setInterval(() => {
       const part = queued.subarray(0, (this.bytesPerSecond * stepMs) / 1000);
       queued = queued.subarray(part.length);
-      if (part.length > 0) to.write(part);
+      if (part.length === 0) return;
+      to.write(part);
+      this.onForwarded?.();
     }, stepMs);
     from.on('data', (chunk: Buffer) => (queued = Buffer.concat([queued, chunk])));
     from.on('error', () => undefined);

@@ -81,3 +81,28 @@ t.test('what arrives without a lease counts, too', async (t) => {
   t.equal(one?.isOverdrawn, true);
   t.equal(other?.isOverdrawn, false);
 });
+
+t.test('a slow transfer that advances is kept, and no longer delays others', async (t) => {
+  const { clock, budget, closed } = budgetWith();
+  const advancing = new Set(['a', 'b', 'c']);
+  const [a, b, c] = [...advancing].map((name) => {
+    const lease = budget
+      .connection(
+        () => closed.push(name),
+        () => advancing.has(name),
+      )
+      .lease();
+    lease.request(60, () => undefined);
+    return lease;
+  });
+  await clock.pass(1500);
+  t.same([closed, a?.bytes, b?.bytes, c?.bytes], [[], 60, 60, 0]);
+  advancing.delete('a');
+  await clock.pass(1000);
+  t.same(closed, ['a'], 'a transfer that has stopped makes way in the reserve');
+  a?.release();
+  await clock.pass(1000);
+  t.same([closed, c?.bytes], [['a'], 60]);
+  for (const lease of [b, c]) lease?.release();
+  t.equal(budget.usedBytes, 0);
+});

@@ -23,6 +23,7 @@ import {
   useEndpoint,
   withoutSeaweed,
 } from '../../support/seaweed.js';
+import { SlowProxy } from '../../support/slow-proxy.js';
 import { atQuickSize } from '../../support/sizes.js';
 import { temporaryDirectory } from '../../support/temporary.js';
 import { testContract } from './store-contract.js';
@@ -171,6 +172,22 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
       return errors.length === 2;
     });
     t.match(errors, [/TimeoutError/, /TimeoutError/]);
+  });
+
+  await t.test('a download that advances outlasts the limit on a call', async (t) => {
+    const clock = new VirtualClock();
+    const location = parseArchiveUrl(store.url);
+    assert(location.scheme === 's3');
+    const object = Buffer.alloc(200_000, 1);
+    await store.put('slow', [object]);
+    const link = await SlowProxy.start(t, new URL(proxy.endpoint).host);
+    link.bytesPerSecond = 40_000;
+    // A hundred parts take 1,000 s.
+    link.onForwarded = () => clock.advance(10_000);
+    const timed = await S3Store.open(location, s3Variables(`http://${link.address}`), clock);
+    t.teardown(() => timed.close());
+    t.ok((await timed.get('slow'))?.equals(object));
+    t.ok(clock.monotonicMs() > 15 * 60_000);
   });
 
   await t.test('a hanging request can be aborted', async (t) => {

@@ -4,11 +4,13 @@ import type { AddressInfo, Socket } from 'node:net';
 import { createServer } from 'node:net';
 import t from 'tap';
 import type { Test } from 'tap';
+import { systemClock } from '../../../common/system.js';
 import { patientDiscovery } from '../../../server/node/neighbours.js';
 import { until } from '../../support/embedded-cluster.js';
-import { connectTo, loopback, startAll } from './peer-fixture.js';
+import { SlowProxy } from '../../support/slow-proxy.js';
+import { connectTo, loopback, startAll, startPair } from './peer-fixture.js';
 
-t.jobs = 4;
+t.jobs = 6;
 
 /** Delays the `nth` chunk that each connection sends to the target. */
 async function slowProxy(t: Test, nth: number, delayMs: number) {
@@ -72,4 +74,47 @@ t.test('cluster discovery waits longer after a timeout', async (t) => {
   const ask = patientDiscovery(undefined);
   t.same([...(await ask([proxy.address])).values()], ['no reply within 1000 ms']);
   await until('an answer', async () => (await ask([proxy.address])).has('a'));
+});
+
+async function limitedPair(t: Test) {
+  const proxy = await SlowProxy.start(t);
+  const { a, b } = await startPair(t, (from, _to, address) => {
+    if (from === 'a') return address;
+    proxy.target = address;
+    return proxy.address;
+  });
+  proxy.bytesPerSecond = 100_000;
+  const messages = () => b.node.received.map(({ message }) => message);
+  const hasLarge = (): boolean => messages().some(({ type }) => type === 'baseReply');
+  return { a: a.transport, b: b.transport, messages, hasLarge };
+}
+
+const heartbeat = { type: 'heartbeat', term: 7, commitOffset: 96, round: 3 } as const;
+const large = {
+  type: 'baseReply',
+  term: 0,
+  offset: 1,
+  position: 0,
+  length: 200_000,
+  piece: Buffer.alloc(200_000),
+} as const;
+
+t.test("a leader's unfinished message counts as heartbeats, and as in transit", async (t) => {
+  const { a, b, messages, hasLarge } = await limitedPair(t);
+  a.send('b', heartbeat);
+  a.send('b', large);
+  const sentMs = systemClock.monotonicMs();
+  await until('the end of the transit', () => b.receivedUpToMs('a') > sentMs);
+  t.ok(hasLarge());
+  t.same(messages().slice(0, 2), [heartbeat, { ...heartbeat, round: 0 }]);
+});
+
+t.test('the message of a former leader implies no heartbeat', async (t) => {
+  const { a, b, messages, hasLarge } = await limitedPair(t);
+  a.send('b', heartbeat);
+  const pongs = new Set<number>();
+  await until('several pongs', () => pongs.add(b.receivedUpToMs('a')).size > 7);
+  a.send('b', large);
+  await until('the message', hasLarge);
+  t.equal(messages().length, 2);
 });

@@ -264,3 +264,24 @@ t.test('a copy whose writer has gone is followed by another', async (t) => {
   await clock.run(Promise.all([machine.close(), other.close()]));
   await cluster.close();
 });
+
+t.test('a snapshot is completed over a link of 1 Mbit/s', async (t) => {
+  const { cluster, clock } = await started();
+  const client = cluster.client('slow');
+  const apply = ({ command, store }: Command) => store.set(command.toString(), 'x'.repeat(2 ** 20));
+  const machine = await clock.run(Machine.open(client, { name: 'large', apply }));
+  for (const key of 'abcde') await clock.run(machine.submit(key));
+  const append = client.append.bind(client);
+  let [freeMs, longestMs] = [0, 0];
+  client.append = (async (entry: Buffer) => {
+    const nowMs = clock.monotonicMs();
+    freeMs = Math.max(freeMs, nowMs) + Math.ceil(entry.length / 125);
+    longestMs = Math.max(longestMs, freeMs - nowMs);
+    await new Promise<void>((resolve) => clock.after(freeMs - nowMs, resolve));
+    return append(entry);
+  }) as typeof append;
+  await clock.run(machine.snapshot());
+  t.ok(longestMs > 8000 && longestMs < 30_000, `within an append's deadline: ${longestMs} ms`);
+  await clock.run(machine.close());
+  await cluster.close();
+});
