@@ -83,3 +83,8 @@ t.test('mistakes are named', async (t) => {
       message,
     });
 });
+
+t.test('a variable that a byte order mark hides is reported', async (t) => {
+  const { warnings } = settingsOf({}, { '\uFEFFLOGLOG_PEERS': 'n1=a:1' }, '/');
+  t.match(warnings.join(), /variable LOGLOG_PEERS; .* byte order mark/);
+});

@@ -80,7 +80,7 @@ t.test('nodes that are set up differently found no cluster, and say what differs
   ]);
   t.match(waits, [
     /b: it belongs to cluster staging; c: its --peers lists a, b, d$/,
-    /b: its --segment-bytes is 65536, here it is 1048576; c: node b listens at its address; check/,
+    /b: its --segment-bytes is 65536, here it is 1048576; c: node b listens at its address; check.*LOGLOG_ID/,
     /b: it belongs to cluster staging; c: it belongs to cluster staging$/,
   ]);
 });
