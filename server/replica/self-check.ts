@@ -55,7 +55,7 @@ export class SelfCheck {
   #isBehind: boolean | undefined;
   #impairedTicks = 0;
   #hasServed = false;
-  #logged: Impairment['kind'] | undefined;
+  #hasWarned = false;
 
   constructor(parts: SelfCheckParts) {
     this.#parts = parts;
@@ -157,10 +157,10 @@ export class SelfCheck {
   #log(impairment: Impairment | undefined): void {
     const { logger, name } = this.#parts.settings;
     this.#hasServed ||= impairment === undefined;
-    if (impairment?.kind === this.#logged || !this.#hasServed) return;
+    if ((impairment !== undefined) === this.#hasWarned || !this.#hasServed) return;
     if (name !== undefined && impairment?.kind === 'isolated') return;
     if (impairment !== undefined && (!this.#isLasting || this.#parts.isDiskFull())) return;
-    this.#logged = impairment?.kind;
+    this.#hasWarned = impairment !== undefined;
     if (impairment === undefined) logger.info({}, 'this node is no longer impaired');
     else logger.warn({ code: impairment.kind, reason: impairment.reason }, 'this node is impaired');
   }

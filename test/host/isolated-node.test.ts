@@ -29,7 +29,7 @@ async function longestPauseMs(jobs: JobCluster, caller: JobProcess): Promise<num
 
 for (const [role, pauseMsMax] of [
   ['follower', 1000],
-  ['leader', 6000],
+  ['leader', 5000],
 ] as const) {
   t.test(`clients keep their locks and keys while the ${role} is isolated`, async (t) => {
     const { jobs, isolate, [role]: victim } = await start(firstSeed);
@@ -71,7 +71,7 @@ t.test('the application of an isolated follower uses the leader, and then return
   await jobs.run(caller.keys.get('first'));
   isolate(follower);
   const pauseMs = await jobs.run(longestPauseMs(jobs, caller));
-  t.ok(pauseMs < 12_000, `a pause of ${pauseMs} ms`);
+  t.ok(pauseMs < 3000, `a pause of ${pauseMs} ms`);
   jobs.cluster.peers.heal();
   await jobs.cluster.clock.pass(6000);
   await jobs.run(caller.keys.set('healed', 1));

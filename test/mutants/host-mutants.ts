@@ -3,7 +3,6 @@ import type { Mutation } from './mutation.js';
 import { breaks } from './mutation.js';
 
 const reopens = 'a replica is reopened after a failure';
-const avoids = 'calls avoid an isolated node';
 
 export const hostMutations: readonly Mutation[] = [
   breaks(reopens, 'stopped-replica-kept', 'keeps a replica whose machine has stopped', [
@@ -25,15 +24,5 @@ export const hostMutations: readonly Mutation[] = [
     '!this.#hasStarted &&',
     '',
     'Supervisor',
-  ]),
-  breaks(avoids, 'placement-from-any-node', 'takes the placement from an isolated follower', [
-    'this.#route.prefersLeader ?',
-    'false ?',
-    'Turns',
-  ]),
-  breaks(avoids, 'isolated-node-awaited', 'waits for the timeout of a node without a leader', [
-    'call.canMove?.() !== true',
-    'true',
-    'NodeHealth',
   ]),
 ];

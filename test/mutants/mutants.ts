@@ -3,6 +3,7 @@ import { accessMutations } from './access-mutants.js';
 import { clientMutations } from './client-mutants.js';
 import { embeddingMutations } from './embedding-mutants.js';
 import { groupMutations } from './group-mutants.js';
+import { healthMutations } from './health-mutants.js';
 import { hostMutations } from './host-mutants.js';
 import { incarnationMutations } from './incarnations-mutants.js';
 import { jobMutations } from './job-mutants.js';
@@ -352,7 +353,17 @@ export const areas: readonly Area[] = [
     name: 'host',
     mutations: hostMutations,
     isCore: false,
-    tests: ['host/supervisor.test.js', 'host/outages.test.js', 'host/isolated-node.test.js'],
+    tests: ['host/supervisor.test.js', 'host/outages.test.js'],
+  },
+  {
+    name: 'health',
+    mutations: healthMutations,
+    isCore: false,
+    tests: [
+      'host/isolated-node.test.js',
+      'simulation/liveness/health.slow.js',
+      'simulation/liveness/simulation.slow.js',
+    ],
   },
   {
     name: 'order',

@@ -126,7 +126,8 @@ export const rules = {
   'processes carry on without their owner': 'whether it exits or is killed',
   'calls take effect in their order': 'on one key or stream, also if they are not awaited',
   'a call has one deadline': 'against which a pause of its own process does not count',
-  'calls avoid an isolated node': 'while the caller reaches a quorum',
+  'calls avoid an impaired node': 'while the caller reaches a quorum',
+  'progress is not silence': 'and a transfer that advances is not abandoned',
   'a replica is reopened after a failure':
     'of a built-in machine, and never while the last one is open',
   'a takeover keeps the options': 'and introduces none that deletes data',

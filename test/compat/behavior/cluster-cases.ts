@@ -61,6 +61,26 @@ function withImpairedFollower(fault: 'isolated' | 'killed'): BehaviorCase['run']
     });
 }
 
+/** The entry needs 8 s on the link. */
+const withSlowLink: BehaviorCase['run'] = (stage) =>
+  withNamedHosts(
+    stage.directory,
+    2,
+    async ([server, client]) => {
+      const line =
+        'serve --id n1 --data n1 --cluster-name test --listen app1.internal:7600 --insecure';
+      await stage.command(line, server).printed('serving');
+      const program = (call: string) => `
+      const client = await connect('app1.internal:7600');
+      try { ${call} } catch (error) { failed(error); }
+      await client.close();`;
+      await stage.start(program('await client.append(Buffer.alloc(10e6));'), server).outcome();
+      const read = `for await (const { data } of client.read({ signal: AbortSignal.timeout(25_000) })) result(data.length + ' bytes');`;
+      return [await stage.start(program(read), client).outcome(60_000)];
+    },
+    10,
+  );
+
 const skip = withoutNamedHosts();
 const unharmed = Array<string>(3).fill('lock kept, exit 0');
 
@@ -71,6 +91,13 @@ export const clusterCases: readonly BehaviorCase[] = [
     wrongUntil: '0.10.0',
     skip,
     run: withImpairedFollower('isolated'),
+  },
+  {
+    name: 'a large entry is read over a slow link',
+    expected: ['10000000 bytes, exit 0'],
+    wrongUntil: '0.10.0',
+    skip,
+    run: withSlowLink,
   },
   { name: 'a follower is killed', expected: unharmed, skip, run: withImpairedFollower('killed') },
   {

@@ -169,7 +169,7 @@ export class Deployment {
     };
     return clientOf(
       access,
-      { clock, backgroundTimers: clock, random, localLogger: this.#logger(name) },
+      { clock, random, localLogger: this.#logger(name) },
       clients.transport(id, clock),
     );
   }

@@ -1,0 +1,70 @@
+/** Faults in how nodes are judged, and calls are routed. */
+import type { Mutation } from './mutation.js';
+import { breaks } from './mutation.js';
+
+const avoids = 'calls avoid an impaired node';
+const progress = 'progress is not silence';
+
+export const healthMutations: readonly Mutation[] = [
+  breaks(avoids, 'placement-from-any-node', 'takes the placement from an isolated follower', [
+    'this.#route.prefersLeader ?',
+    'false ?',
+    'Turns',
+  ]),
+  breaks(avoids, 'impaired-node-awaited', 'leaves a call at an impaired node until it times out', [
+    'call.canMove?.() !== true',
+    'true',
+    'NodeHealth',
+  ]),
+  breaks(avoids, 'own-node-kept', 'sends every call to the impaired node of its own directory', [
+    '!this.#health.avoids(local.id)',
+    'true',
+    'Router',
+  ]),
+  breaks(avoids, 'impaired-host-chosen', 'routes calls without regard to health', [
+    'usable.length > 0',
+    'false',
+    'Router',
+  ]),
+  breaks(avoids, 'impaired-node-read', 'reads from a node that is known to be impaired', [
+    'answering.find(isUsable) ??',
+    '',
+    'Turns',
+  ]),
+  breaks(avoids, 'machine-stays-on-node', 'applies commands only from its own impaired node', [
+    'route.mayLeave?.() === true',
+    'false',
+    'Turns',
+  ]),
+  breaks(avoids, 'lag-unmeasured', 'never reports that it is behind', [
+    'lagTicks >= this.#delayTicks',
+    'false',
+    'SelfCheck',
+  ]),
+  breaks(avoids, 'hung-disk-unreported', 'does not notice that its writes hang', [
+    'this.#writes.ticks >= this.#delayTicks',
+    'false',
+    'SelfCheck',
+  ]),
+  breaks(
+    avoids,
+    'one-address-breaks-client',
+    'fails permanently when one address leads to another cluster',
+    ['isFatal && isFirstReply', 'isFatal', 'ClusterView'],
+  ),
+  breaks(avoids, 'idle-client-uninformed', 'learns of new members only when it makes a call', [
+    'this.environment.backgroundTimers?.after',
+    'undefined?.after',
+    'ClusterView',
+  ]),
+  breaks(progress, 'slow-page-abandoned', 'restarts a page that is still arriving', [
+    'this.#cluster.health.hasTransferred(this.#nodeId, silenceMsMax)',
+    'false',
+    'BatchFeed',
+  ]),
+  breaks(progress, 'slow-reply-abandoned', 'times out a reply that is still arriving', [
+    '.transferMs > checkedMs',
+    '.transferMs > Infinity',
+    'NodeHealth',
+  ]),
+];
