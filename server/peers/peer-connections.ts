@@ -70,6 +70,16 @@ const reasonBytesMax = 120;
 
 export const pingIntervalMs = 500;
 
+/** A connection is congested after this many ping intervals with a backlog, and is then kept for `congestedIntervals`. */
+const backlogIntervalsMin = 2;
+const congestedIntervals = 20;
+
+/**
+ * Pongs queue behind the messages to a peer. By default, ws closes a connection when 60 are queued, which is after 30 s
+ * of a slow transfer. This allows 20 minutes. The types of ws lack the option.
+ */
+const pongLimit = { maxPendingAutoPongs: (20 * 60_000) / pingIntervalMs };
+
 /** Tells where another process runs as the node that says hello; null if there is none. */
 type FindRival = (hello: PeerHello, onFound: (address: string | null) => void) => void;
 
@@ -82,6 +92,7 @@ export class PeerAcceptor {
     noServer: true,
     perMessageDeflate: false,
     maxPayload: helloBytesMax,
+    ...pongLimit,
   });
   readonly #connections = new Map<NodeId, WebSocket>();
   /** The hellos of the nodes in `#connections`. */
@@ -179,7 +190,12 @@ export class PeerAcceptor {
         timer.cancel();
         if (rivalAddress === null) {
           this.#timeout.completed(clock.monotonicMs() - startMs);
-          closeWhenSilent(websocket, request.socket, this.#options);
+          closeWhenSilent(
+            websocket,
+            request.socket,
+            this.#options,
+            this.#options.path === undefined,
+          );
           const end = remoteEnd(request.socket);
           this.#peerEnds.add(end);
           websocket.once('close', () => this.#peerEnds.delete(end));
@@ -260,20 +276,35 @@ export function remoteEnd({ remoteAddress, remotePort }: Socket): string {
  * Closes the connection when nothing comes; either side's pings keep it open. It counts bytes rather than
  * messages, since a large message may take long; and intervals rather than time, since a process that was
  * paused finds its time gone and the bytes still in the socket.
+ *
+ * On a congested link, TCP can stall for seconds after a lost packet, and a new connection would start the message again.
+ * The link is congested if the peer is heard while pings or writes are still queued.
  */
 export function closeWhenSilent(
   websocket: WebSocket,
   socket: Socket,
   options: ConnectionOptions,
+  sendsPings: boolean,
 ): void {
   const { pings } = options;
   const silentIntervalsMax = Math.ceil(linkTimeoutMs(options) / pingIntervalMs);
   let bytesRead: number | undefined;
   let silentIntervals = 0;
+  let backlogIntervals = 0;
+  let graceIntervals = 0;
+  let hasPong = true;
+  websocket.on('pong', () => (hasPong = true));
   const timer = pings.subscribe(() => {
     silentIntervals = socket.bytesRead === bytesRead ? silentIntervals + 1 : 0;
     bytesRead = socket.bytesRead;
-    if (silentIntervals === silentIntervalsMax) websocket.terminate();
+    graceIntervals = Math.max(0, graceIntervals - 1);
+    if (silentIntervals === 0) {
+      const hasBacklog = sendsPings ? !hasPong : websocket.bufferedAmount > 0;
+      backlogIntervals = hasBacklog ? backlogIntervals + 1 : 0;
+      if (backlogIntervals >= backlogIntervalsMin) graceIntervals = congestedIntervals;
+    }
+    hasPong = false;
+    if (silentIntervals >= silentIntervalsMax && graceIntervals === 0) websocket.terminate();
   });
   websocket.once('close', () => timer.cancel());
 }

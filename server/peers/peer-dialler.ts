@@ -123,8 +123,8 @@ export class PeerDialler {
     const { websocket, isReached } = this.#open();
     this.#websocket = websocket;
     this.#process = null;
-    const heartbeats = new ImpliedHeartbeats(clock, linkTimeoutMs(this.#options) / pingIntervalMs);
     let hello: PeerHello | undefined;
+    const heartbeats = this.#impliedHeartbeats(websocket, () => hello);
     let problem: Problem | undefined;
     const end = (type: Problem['type'], reason: string) => {
       problem ??= { type, reason };
@@ -145,7 +145,7 @@ export class PeerDialler {
       end('absence', statusCode === 503 ? 'it is still starting' : `HTTP status ${statusCode}`),
     );
     websocket.once('upgrade', ({ socket }) => {
-      this.#watch(websocket, socket, heartbeats, () => hello);
+      this.#watch(websocket, socket, heartbeats);
       const wrong = unproven(this.#peer, socket, certificates);
       if (wrong !== undefined) end('rejection', wrong);
     });
@@ -182,29 +182,30 @@ export class PeerDialler {
     });
   }
 
+  #impliedHeartbeats(websocket: WebSocket, hello: () => PeerHello | undefined): ImpliedHeartbeats {
+    const pongsMax = linkTimeoutMs(this.#options) / pingIntervalMs;
+    const heartbeats = new ImpliedHeartbeats(this.#options.clock, pongsMax, (heartbeat) => {
+      const incarnation = hello()?.incarnation;
+      if (incarnation !== undefined && websocket.readyState === WebSocket.OPEN)
+        this.#handlers.onMessage(this.#peer, incarnation, heartbeat);
+    });
+    websocket.on('ping', () => heartbeats.onPing()).on('pong', () => heartbeats.onPong());
+    websocket.once('close', () => heartbeats.close());
+    return heartbeats;
+  }
+
   /** Pings the peer, and follows the progress of what it sends. */
-  #watch(
-    websocket: WebSocket,
-    socket: Socket,
-    heartbeats: ImpliedHeartbeats,
-    hello: () => PeerHello | undefined,
-  ): void {
+  #watch(websocket: WebSocket, socket: Socket, heartbeats: ImpliedHeartbeats): void {
     const { clock, roundTrips } = this.#options;
     pingRegularly(websocket, this.#options, (durationMs) => {
       roundTrips.observe(durationMs, this.#peer);
       this.receivedUpToMs = clock.monotonicMs() - durationMs;
     });
-    websocket.on('ping', () => heartbeats.onPing()).on('pong', () => heartbeats.onPong());
     websocket.once('message', () => {
       this.receivedUpToMs = clock.monotonicMs();
-      closeWhenSilent(websocket, socket, this.#options);
+      closeWhenSilent(websocket, socket, this.#options, true);
       // This listener follows that of ws, which emits the frames of a chunk synchronously.
-      socket.on('data', () => {
-        const heartbeat = heartbeats.afterChunk();
-        if (heartbeat === undefined || websocket.readyState !== WebSocket.OPEN) return;
-        const incarnation = hello()?.incarnation;
-        if (incarnation !== undefined) this.#handlers.onMessage(this.#peer, incarnation, heartbeat);
-      });
+      socket.on('data', () => heartbeats.afterChunk());
     });
   }
 

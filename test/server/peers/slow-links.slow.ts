@@ -2,15 +2,18 @@
 import { once } from 'node:events';
 import type { AddressInfo, Socket } from 'node:net';
 import { createServer } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import type { Test } from 'tap';
+import { WebSocket } from 'ws';
 import { systemClock } from '../../../common/system.js';
 import { patientDiscovery } from '../../../server/node/neighbours.js';
+import { encodePeerHello } from '../../../server/peers/peer-codec.js';
 import { until } from '../../support/embedded-cluster.js';
 import { SlowProxy } from '../../support/slow-proxy.js';
-import { connectTo, loopback, startAll, startPair } from './peer-fixture.js';
+import { connectTo, hello, loopback, startAll, startPair } from './peer-fixture.js';
 
-t.jobs = 6;
+t.jobs = 7;
 
 /** Delays the `nth` chunk that each connection sends to the target. */
 async function slowProxy(t: Test, nth: number, delayMs: number) {
@@ -86,7 +89,7 @@ async function limitedPair(t: Test) {
   proxy.bytesPerSecond = 100_000;
   const messages = () => b.node.received.map(({ message }) => message);
   const hasLarge = (): boolean => messages().some(({ type }) => type === 'baseReply');
-  return { a: a.transport, b: b.transport, messages, hasLarge };
+  return { proxy, a: a.transport, b: b.transport, messages, hasLarge };
 }
 
 const heartbeat = { type: 'heartbeat', term: 7, commitOffset: 96, round: 3 } as const;
@@ -117,4 +120,37 @@ t.test('the message of a former leader implies no heartbeat', async (t) => {
   a.send('b', large);
   await until('the message', hasLarge);
   t.equal(messages().length, 2);
+});
+
+t.test('a congested link survives a stall of more than the link timeout', async (t) => {
+  const { proxy, a, messages, hasLarge } = await limitedPair(t);
+  proxy.bytesPerSecond = 20_000;
+  a.send('b', heartbeat);
+  a.send('b', large);
+  await until('2.5 s of the transfer', () => messages().length > 50);
+  proxy.bytesPerSecond = 0;
+  const before = messages().length;
+  await sleep(3500);
+  const after = messages().length;
+  await sleep(200);
+  t.ok(after > before + 1, 'heartbeats bridge a gap');
+  t.equal(messages().length, after, 'but not for long');
+  proxy.bytesPerSecond = Infinity;
+  await until('the message', hasLarge);
+  t.equal(proxy.connections, 1);
+});
+
+t.test('the pongs of minutes can queue behind a large message', async (t) => {
+  const [a] = await startAll(t, ['a'], () => ({ electionTimeoutMs: 20_000 }));
+  const peer = new WebSocket(`ws://${a?.transport.address}`).on('error', () => undefined);
+  t.teardown(() => peer.terminate());
+  await once(peer, 'open');
+  peer.send(encodePeerHello(hello));
+  await once(peer, 'message');
+  a?.transport.send('b', { ...large, piece: Buffer.alloc(15 * 2 ** 20) });
+  let pongs = 0;
+  peer.on('pong', () => (pongs += 1));
+  for (let count = 0; count < 600; count += 1) peer.ping();
+  await until('the pongs', () => pongs === 600 || peer.readyState !== WebSocket.OPEN);
+  t.equal(pongs, 600);
 });
