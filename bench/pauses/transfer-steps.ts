@@ -47,8 +47,9 @@ export const steps: Record<StepName, Step> = {
   },
   cat: async (_loglog, bytes, plan) => ok((await command(plan, 'cat')).length >= bytes),
   backup: (_loglog, _bytes, plan) => command(plan, 'backup', 'copy'),
-  setKey: ({ keys }, bytes) => keys.set('large', randomBytes(bytes)),
-  getKey: async ({ keys }, bytes) => equal((await keys.get<Buffer>('large'))?.value.length, bytes),
+  // A binary value would travel in base64, which is a third longer.
+  setKey: ({ keys }, bytes) => keys.set('large', randomBytes(bytes / 2).toString('hex')),
+  getKey: async ({ keys }, bytes) => equal((await keys.get<string>('large'))?.value.length, bytes),
   async appendMessage({ streams }, bytes) {
     await streams.create('large', { contentType: 'application/octet-stream' });
     await streams.append('large', randomBytes(bytes));
