@@ -28,12 +28,16 @@ export function readinessOf(status: KnownStatus): readonly Check[] {
       ...['leader', 'admitted'].map((name) => ({ name, problem: unknown })),
     ];
   }
-  const { joiningReplicas = 0 } = status;
+  const { joiningReplicas = 0, impairment, fault } = status;
+  // A node reports a missing leader as a fault only when an election should have ended.
+  const isElecting = impairment !== undefined && fault === undefined;
+  const hasLeader = status.leader.leader !== undefined;
+  const isNamed = fault !== undefined && (hasLeader || fault.kind !== 'isolated');
   const joining = 'replicas of named logs are still rejoining';
   return [
     { name: 'log' },
     { name: 'serving' },
-    check('leader', status.leader.leader !== undefined, 'this node has no known leader'),
+    check('leader', hasLeader || isElecting, 'this node has no known leader'),
     check(
       'admitted',
       status.admitted,
@@ -42,6 +46,7 @@ export function readinessOf(status: KnownStatus): readonly Check[] {
         : 'the cluster has not admitted this node yet',
     ),
     ...(joiningReplicas > 0 ? [{ name: 'replicas', problem: joining }] : []),
+    ...(isNamed ? [{ name: fault.kind, problem: fault.reason }] : []),
   ];
 }
 

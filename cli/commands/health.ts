@@ -75,6 +75,8 @@ export function healthCommand(): Command {
       const unready = nodes.flatMap(({ id, ready }) => (ready ? [] : [id]));
       // An unregistered replica serves no clients, and may be a leftover.
       const faults = textsOf(availabilityProblems({ ...logs, unregistered: [] }));
+      if (options.node === undefined && status.leader === null)
+        faults.unshift('the cluster has no leader');
       const reason = unready.length > 0 ? unready.join(', ') : faults.join('; ');
       if (reason !== '') throw new LogLogError('UNAVAILABLE', `not ready: ${reason}`);
     });

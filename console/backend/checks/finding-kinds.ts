@@ -34,6 +34,7 @@ export const findingKinds = {
   applicationStopped: problem('Application stopped', 'troubleshooting.md#stopped-application'),
   noLeader: problem('No leader', 'troubleshooting.md#no-leader'),
   unreachable: problem('Node unreachable', 'troubleshooting.md#unreachable-node'),
+  impaired: problem('Node not ready', 'troubleshooting.md#impaired-node'),
   readOnly: problem('Disk full', diskFull),
   noSpareSpace: problem('Streams refuse appends', spareSpace),
   keyLimit: problem('Key limit reached', keyLimit),

@@ -12,7 +12,7 @@ import type { Finding } from './finding-kinds.js';
 import { findingsOfKind, severityOf } from './finding-kinds.js';
 import { jobFindings } from './job-checks.js';
 import { archiveIn } from './log-checks.js';
-import { nodeFindings } from './node-checks.js';
+import { faultFindings, nodeFindings } from './node-checks.js';
 import { salvageAdvice } from './shard-checks.js';
 import { spaceFindings } from './space-findings.js';
 
@@ -23,6 +23,7 @@ const noLeader =
 export function findingsOf(status: ClusterStatus, check: LogsCheck, nowMs = Date.now()): Finding[] {
   const findings = [
     ...status.nodes.flatMap((node) => nodeFindings(node, nowMs)),
+    ...faultFindings(status),
     ...availabilityProblems(check),
     ...(check.shards ?? []),
     ...dataProblems(status, check),

@@ -11,6 +11,16 @@ const freeBytesMin = 20 * 2 ** 30;
 
 const certificateRemedy = 'replace its certificate files, which needs no restart';
 
+/** Without a leader, every node is isolated, which is reported once for the cluster. */
+export function faultFindings({ nodes, leader }: ClusterStatus): Finding[] {
+  return nodes.flatMap((node): Finding[] => {
+    if (!node.reachable || node.fault === undefined) return [];
+    const { kind, reason } = node.fault;
+    if (kind === 'isolated' && (leader === null || !node.admitted)) return [];
+    return [{ kind: 'impaired', text: `${node.id} is not ready (${kind}): ${reason}` }];
+  });
+}
+
 export function nodeFindings(node: ClusterStatus['nodes'][number], nowMs: number): Finding[] {
   if (!node.reachable) return [{ kind: 'unreachable', text: `${node.id}: ${node.error.message}` }];
   const { id, stalled, admitted, repairs, resources } = node;

@@ -64,7 +64,9 @@ export class HostedReplica {
 
   /** False once the replica counts toward a quorum of its log, and if it has failed. */
   get isJoining(): boolean {
-    return this.#failure === undefined && this.running?.replica.hasJoined !== true;
+    if (this.#failure !== undefined) return false;
+    const replica = this.running?.replica;
+    return replica?.hasJoined !== true || replica.control.readiness.fault?.kind === 'behind';
   }
 
   get report(): ReplicaReport | undefined {
