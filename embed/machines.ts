@@ -7,6 +7,8 @@ import { Host } from '../host/host.js';
 import { isDiskFull } from '../machine/failures.js';
 import { opening } from '../machine/machine-options.js';
 import type { MachineLog } from '../machine/machine.js';
+import { activities, during } from '../proto/activities.js';
+import type { RelayHost } from '../proto/relay.js';
 import type { ErrorCode, LogLogError } from '../proto/errors.js';
 import { RecordHost } from '../records/service/record-host.js';
 import { startPolicy } from '../streams/service/root-replica.js';
@@ -55,11 +57,17 @@ export async function openMachines(
     [opening]: { signal, timeoutMs: timeoutMsMax },
     [startPolicy]: { isFatal, onFullDisk },
   };
-  const streams = await Streams.open(log, options);
+  const streams = await during(relaysOf(log), activities.replayingStreams, () =>
+    Streams.open(log, options),
+  );
   const { host } = streams[internal].service();
   const store = directory === undefined ? {} : { directory: join(directory, 'jobs') };
   const savedLead =
     directory === undefined || privateSinceMs === undefined ? undefined : savedLeadIn(directory);
   if (host.node !== undefined) new RecordHost(host, { ...store, privateSinceMs, savedLead });
   return { streams, host };
+}
+
+function relaysOf(log: MachineLog): RelayHost | undefined {
+  return 'client' in log && internal in log ? (log[internal] as RelayHost) : undefined;
 }

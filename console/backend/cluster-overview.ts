@@ -10,6 +10,7 @@ import type { CheckedLog, LogsCheck } from './checks/catalogue-checks.js';
 import { commitOffsetOf, replicaLagBytes } from './checks/catalogue-checks.js';
 import type { Finding } from './checks/finding-kinds.js';
 import { findingKinds } from './checks/finding-kinds.js';
+import { faultTolerance } from './checks/fault-tolerance.js';
 import { findingsOf } from './checks/findings.js';
 import { checkGroups } from './checks/group-checks.js';
 import { checkJobs } from './checks/job-checks.js';
@@ -116,6 +117,7 @@ export class ClusterSurvey {
         ...log,
         prefix: routes.find(({ logs }) => logs.includes(log.name))?.prefix,
       })),
+      faultTolerance: faultTolerance(status, visible).text,
       findings: groupedByKind(findings.filter(({ sourceLogs = [] }) => sourceLogs.every(reads))),
     };
   }

@@ -106,6 +106,8 @@ export interface Overview {
   readonly term: number;
   readonly nodes: readonly NodeRow[];
   readonly logs: readonly LogRow[];
+  /** A phrase that says how many hosts may be lost. */
+  readonly faultTolerance: string;
   readonly findings: readonly FindingGroup[];
 }
 

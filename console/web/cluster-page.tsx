@@ -44,6 +44,7 @@ export function ClusterPage({ history: { overview, samples } }: { history: RateH
   return (
     <>
       <h1>Cluster</h1>
+      <p>Fault tolerance: {overview.faultTolerance}.</p>
       {findings.map((group) => (
         <Findings key={group.title} group={group} />
       ))}

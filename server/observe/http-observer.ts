@@ -82,6 +82,9 @@ export class HttpObserver implements Observer {
       async () =>
         new Map((await knownLogs(service)).map(({ name, leader }) => [name, leader ? 1 : 0])),
     );
+    this.metrics.gauge({ name: 'server_is_ready', help: '1 if /readyz succeeds.' }, async () =>
+      Number(isPassed(readinessOf(await this.#status()))),
+    );
     exportZones(this.metrics, service);
     exportGroups(this.metrics, service.relays, systemClock);
     exportJobs(this.metrics, service.relays, systemClock);

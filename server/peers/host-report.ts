@@ -9,6 +9,18 @@ export interface HostReport {
   readonly zone?: string;
   /** The last known zones of the members that the node cannot reach. */
   readonly absent: readonly { readonly node: NodeId; readonly zone: string }[];
+  /** Absent if the node does not probe client addresses, as before 0.11.0. */
+  readonly probes?: {
+    readonly results: readonly AddressResult[];
+    /** Whether the node cannot serve without the client address of the leader. */
+    readonly required: boolean;
+  };
+}
+
+export interface AddressResult {
+  readonly node: NodeId;
+  /** Absent if the sender reaches the client address of the node. */
+  readonly problem?: string;
 }
 
 export interface ReplicaReport {

@@ -20,6 +20,13 @@ const readyMsMax = 5000;
 /** Limits the length of an error message. The repeated change names the remaining logs. */
 const advisedMovesMax = 8;
 
+export interface MemberHandlers {
+  /** Dials the current members. */
+  readonly dial: () => void;
+  /** Why a learner must not be promoted yet. */
+  readonly obstacleToVoting: (id: NodeId) => string | undefined;
+}
+
 export class MemberRequests {
   readonly #driver: RaftDriver;
   readonly #members: Members;
@@ -27,8 +34,7 @@ export class MemberRequests {
   readonly #quota: DiskQuota;
   readonly #clock: Clock;
   readonly #settings: LogSettings;
-  /** Dials the nodes that `members` names now. */
-  readonly #dial: () => void;
+  readonly #handlers: MemberHandlers;
 
   constructor(
     driver: RaftDriver,
@@ -36,7 +42,7 @@ export class MemberRequests {
     store: Store,
     quota: DiskQuota,
     clock: Clock,
-    dial: () => void,
+    handlers: MemberHandlers,
     settings: LogSettings,
   ) {
     this.#driver = driver;
@@ -44,7 +50,7 @@ export class MemberRequests {
     this.#store = store;
     this.#quota = quota;
     this.#clock = clock;
-    this.#dial = dial;
+    this.#handlers = handlers;
     this.#settings = settings;
   }
 
@@ -61,14 +67,14 @@ export class MemberRequests {
       }
       if (change.id !== this.#settings.id) await this.#correctOwnAddress(signal);
       this.#members.expect(change);
-      this.#dial();
+      this.#handlers.dial();
     }
     while (!signal.aborted) {
       const term = this.#driver.leadingTerm;
       if (term === null) throw this.#members.notLeader();
       const state =
         this.#checkDrained(change) ??
-        this.#checkSpace(change) ??
+        this.#checkVoters(change) ??
         (await this.#driver.changeMembers(change));
       if (state.type === 'done') {
         // Without a message to the others, a leader may not know yet that there is a later one, which
@@ -98,9 +104,13 @@ export class MemberRequests {
       await this.change({ type: 'add', id, address }, signal);
   }
 
-  #checkSpace(change: MemberChange): ChangeState | undefined {
+  #checkVoters(change: MemberChange): ChangeState | undefined {
     if (change.type !== 'voters' && change.type !== 'replace') return undefined;
-    const reason = this.#quota.checkVoters(change.type === 'voters' ? change.voters : [change.by]);
+    const wanted = change.type === 'voters' ? change.voters : [change.by];
+    const learners = wanted.filter((id) => !this.#driver.membership.voters.includes(id));
+    const reason =
+      this.#quota.checkVoters(wanted) ??
+      learners.map(this.#handlers.obstacleToVoting).find(Boolean);
     return reason === undefined ? undefined : { type: 'unready', reason };
   }
 

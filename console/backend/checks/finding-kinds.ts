@@ -20,6 +20,7 @@ function notice(title: string, runbook: string): FindingKind {
 
 const diskFull = 'troubleshooting.md#disk-full';
 const failedReplica = 'troubleshooting.md#failed-replica-of-a-named-log';
+const nonVoter = 'troubleshooting.md#host-does-not-vote';
 const groups = 'troubleshooting.md#consumer-group-behind';
 const keyLimit = 'troubleshooting.md#key-limit-of-the-job-store';
 const archive = 'archive.md#monitoring-and-outages';
@@ -35,6 +36,7 @@ export const findingKinds = {
   noLeader: problem('No leader', 'troubleshooting.md#no-leader'),
   unreachable: problem('Node unreachable', 'troubleshooting.md#unreachable-node'),
   impaired: problem('Node not ready', 'troubleshooting.md#impaired-node'),
+  growthIncomplete: problem('Growth is incomplete', nonVoter),
   readOnly: problem('Disk full', diskFull),
   noSpareSpace: problem('Streams refuse appends', spareSpace),
   keyLimit: problem('Key limit reached', keyLimit),
@@ -58,6 +60,8 @@ export const findingKinds = {
   keyLimitNear: notice('Key limit is near', keyLimit),
   certificateExpiring: notice('Certificate expires soon', certificates),
   notAdmitted: notice('Node not admitted', 'troubleshooting.md#disk-failure-or-replacement'),
+  nonVoter: notice('Host does not vote', nonVoter),
+  addressUnreached: notice('Client address unreachable', 'troubleshooting.md#impaired-node'),
   repaired: notice('Corrupt data was repaired', 'troubleshooting.md#data-corruption'),
   replicationBehind: notice('Replication is behind', 'troubleshooting.md#replication-lag'),
   deadLetters: notice('Consumer group has dead letters', groups),

@@ -8,6 +8,7 @@ import {
   notes,
   zoneProblems,
 } from './catalogue-checks.js';
+import { growthFindings } from './fault-tolerance.js';
 import type { Finding } from './finding-kinds.js';
 import { findingsOfKind, severityOf } from './finding-kinds.js';
 import { jobFindings } from './job-checks.js';
@@ -24,6 +25,7 @@ export function findingsOf(status: ClusterStatus, check: LogsCheck, nowMs = Date
   const findings = [
     ...status.nodes.flatMap((node) => nodeFindings(node, nowMs)),
     ...faultFindings(status),
+    ...growthFindings(status, check),
     ...availabilityProblems(check),
     ...(check.shards ?? []),
     ...dataProblems(status, check),

@@ -47,6 +47,8 @@ export function nodeFindings(node: ClusterStatus['nodes'][number], nowMs: number
     );
   if (!admitted)
     add('notAdmitted', `${id} does not vote until a quorum of the other nodes has admitted it`);
+  if (node.addressProblem !== undefined && node.fault?.kind !== 'unreachable')
+    add('addressUnreached', `${id} avoids leadership: ${node.addressProblem}`);
   if (repairs.bytes > 0)
     add(
       'repaired',

@@ -57,7 +57,7 @@ export class Deployment {
   static async start(options: RunOptions, spares = 0): Promise<Deployment> {
     const { seed, size = 3 } = options;
     const node = { segmentBytesMax: 2 ** 20 };
-    const cluster = new SimulatedCluster({ seed, size, spares, node });
+    const cluster = new SimulatedCluster({ seed, size, spares, node, probesAddresses: true });
     cluster.peers.reorders = false;
     const deployment = new Deployment(cluster, options);
     await cluster.clock.run(

@@ -1,0 +1,23 @@
+/** When `loglog serve` tells systemd that it has started. */
+import type { Clock } from '../../common/clock.js';
+import type { NodeStatus } from '../../proto/service.js';
+
+const pollMs = 100;
+
+/** The next node may only be started after this one, so a missing quorum ends the wait. */
+const leaderWaitMs = 3000;
+
+/** Below systemd's default `TimeoutStartSec`, after which it would kill a node that is catching up. */
+const waitMsMax = 60_000;
+
+/** Resolves when the node has caught up, has stopped, or cannot be expected to catch up soon. */
+export async function awaitCatchUp(status: () => Promise<NodeStatus>, clock: Clock): Promise<void> {
+  const startMs = clock.monotonicMs();
+  for (;;) {
+    const { fault, joiningReplicas } = (await status().catch(() => undefined)) ?? {};
+    if (fault === undefined && joiningReplicas === undefined) return;
+    const limitMs = fault?.kind === 'isolated' ? leaderWaitMs : waitMsMax;
+    if (clock.monotonicMs() - startMs >= limitMs) return;
+    await new Promise<void>((resolve) => clock.after(pollMs, resolve));
+  }
+}
