@@ -27,14 +27,15 @@ groups:
             offset (see `loglog status`) and restart it.
 
       - alert: LogLogNodeNotReady
-        expr: loglog_server_has_leader == 0
+        expr: loglog_server_is_ready == 0 or loglog_server_has_leader == 0
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }}{{ with $labels.log }} (log {{ . }}){{ end }} has no known leader'
+          summary: '{{ $labels.instance }}{{ with $labels.log }} (log {{ . }}){{ end }} is not ready'
           description: >-
-            If the other nodes have a leader, this node cannot connect to it or was removed from the
+            Run `loglog status` for the reason, such as a hung disk, lag or a blocked client port.
+            If only the other nodes have a leader, this node cannot connect to it or was removed from the
             cluster. Search its log for "no connection to a peer" and correct the reported cause,
             such as a wrong address in --peers.
 

@@ -57,7 +57,7 @@ export async function openMachines(
     [opening]: { signal, timeoutMs: timeoutMsMax },
     [startPolicy]: { isFatal, onFullDisk },
   };
-  const streams = await during(relaysOf(log), activities.replayingStreams, () =>
+  const streams = await during(relaysOf(log), activities.replaying, () =>
     Streams.open(log, options),
   );
   const { host } = streams[internal].service();

@@ -6,8 +6,7 @@ import { LogLogError } from './errors.js';
 import type { RelayHost } from './relay.js';
 
 export const activities = {
-  replayingStreams: 'activity/replaying-streams',
-  replayingRecords: 'activity/replaying-records',
+  replaying: 'activity/replaying',
   growing: 'activity/growing',
 } as const;
 
