@@ -1,6 +1,6 @@
 /** Tests whether this node reaches the client addresses of other nodes. Working peer links do not imply that. */
 import type { Clock, Timer } from '../../common/clock.js';
-import { asLogLogError } from '../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { LogLogService } from '../../proto/service.js';
 import type { AddressResult } from '../peers/host-report.js';
 import type { NodeId } from '../raft/types.js';
@@ -102,7 +102,7 @@ class AddressProbe {
   }
 
   close(): void {
-    this.#request?.abort();
+    this.#request?.abort(new LogLogError('CANCELLED', 'the probe was cancelled'));
     this.#connection?.close();
     this.#request = this.#connection = undefined;
   }

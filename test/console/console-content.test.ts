@@ -13,6 +13,7 @@ function overviewOf(node: Partial<NodeRow>, log: Partial<LogRow>, timeMs = 1000)
   return {
     timeMs,
     term: 1,
+    faultTolerance: '',
     findings: [],
     nodes: [{ id: 'n1', role: 'leader', ...node }],
     logs: [

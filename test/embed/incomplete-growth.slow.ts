@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { connect, open } from '../../index.js';
 import { quiet } from '../../common/logger.js';
-import { freePorts } from '../support/processes.js';
+import { freePorts } from '../support/host-process.js';
 import { statusReport } from '../support/status-report.js';
 
 t.test('status names an absent host and a closed client port', async (t) => {
@@ -23,9 +23,20 @@ t.test('status names an absent host and a closed client port', async (t) => {
     }
   };
   try {
-    t.match(await reported(/n2 does not vote: nothing listens[^]*n3 does not vote: nothing listens/), { isClean: false, text: /0 of 3 hosts may be lost[^]*LOGLOG_ID=n2.*certificate.*127\.0\.1\.1/ });
+    t.match(
+      await reported(/n2 does not vote: nothing listens[^]*n3 does not vote: nothing listens/),
+      {
+        isClean: false,
+        text: /0 of 3 hosts may be lost[^]*LOGLOG_ID=n2.*certificate.*127\.0\.1\.1/,
+      },
+    );
     const listen = `127.0.0.1:${client2}`;
-    running.push(...(await Promise.all([member('n3', { peers, listen: '127.0.0.1:0' }), member('n2', { peers, listen, advertise: `127.0.0.1:${closed}` })])));
+    running.push(
+      ...(await Promise.all([
+        member('n3', { peers, listen: '127.0.0.1:0' }),
+        member('n2', { peers, listen, advertise: `127.0.0.1:${closed}` }),
+      ])),
+    );
     const blocked = await reported(/n2 does not vote: n1 cannot reach/);
     t.match(blocked, { isClean: false, text: `allow port ${closed} in the firewall` });
     t.notMatch(blocked.text, 'n1 is not ready');

@@ -66,7 +66,7 @@ export class HostedReplica {
   get isJoining(): boolean {
     if (this.#failure !== undefined) return false;
     const replica = this.running?.replica;
-    return replica?.hasJoined !== true || replica.control.readiness.fault?.kind === 'behind';
+    return replica?.hasJoined !== true || replica.control.readiness.fault !== undefined;
   }
 
   get report(): ReplicaReport | undefined {

@@ -15,7 +15,8 @@ const all = ['n1', 'n2', 'n3'];
 async function start(count = 3, service = streamsService) {
   const site = await LogsCluster.start(count, { probesAddresses: true });
   const { cluster } = site;
-  for (const node of cluster.nodes) node.service.relays.register(service, async () => Buffer.alloc(0));
+  for (const node of cluster.nodes)
+    node.service.relays.register(service, async () => Buffer.alloc(0));
   const leader = await cluster.leader();
   const [follower] = cluster.others(leader);
   const report = () => site.run(statusReport(site.admin, 1000));
@@ -67,7 +68,7 @@ for (const log of [undefined, 'a'])
     await site.start(follower.id);
     const isReady = async () => isPassed(readinessOf(await follower.status()));
     const notified = awaitCatchUp(() => follower.status(), cluster.clock).then(isReady);
-    await cluster.until('readiness', isReady);
+    while (!(await isReady())) await site.pass(20);
     const { nodes } = await site.run(client.status({ node: follower.id }));
     t.ok(nodes.some((node) => node.reachable && node.durableOffset > 2_900_000));
     t.ok(await site.run(notified), 'systemd waits too');
@@ -108,7 +109,10 @@ t.test('a leader with a blocked client port gives up every log, and regains none
   t.not((await cluster.leader()).id, leader.id);
   for (let second = 0; second < 10; second += 1) {
     t.equal((await site.leaderCounts())[all.indexOf(leader.id)], 0);
-    t.same((await unreadyWithin(1000)).filter((id) => id !== leader.id), []);
+    t.same(
+      (await unreadyWithin(1000)).filter((id) => id !== leader.id),
+      [],
+    );
   }
   t.match(await report(), { isClean: false, text: `${leader.id} is not ready (unreachable)` });
   cluster.clients.heal();
@@ -139,7 +143,8 @@ t.test('learners with streams are neither promoted nor ready behind a firewall',
   const { site, cluster, report, block, unreadyWithin } = await start(5);
   block(cluster.node('n4'), cluster.node('n5'));
   t.same(await unreadyWithin(4000), ['n4', 'n5']);
-  const promote = () => site.run(site.admin.changeMembers({ type: 'voters', voters: [...all, 'n4', 'n5'] }));
+  const promote = () =>
+    site.run(site.admin.changeMembers({ type: 'voters', voters: [...all, 'n4', 'n5'] }));
   await t.rejects(promote(), { code: 'CHANGE_REJECTED', message: /client address .* of n4/ });
   t.match(await report(), { isClean: false, text: /n5 does not vote: n\d cannot reach/ });
   cluster.clients.heal();
