@@ -13,11 +13,13 @@ const waitMsMax = 60_000;
 /** Resolves when the node has caught up, has stopped, or cannot be expected to catch up soon. */
 export async function awaitCatchUp(status: () => Promise<NodeStatus>, clock: Clock): Promise<void> {
   const startMs = clock.monotonicMs();
+  let leaderSeenMs = startMs;
   for (;;) {
     const { fault, joiningReplicas } = (await status().catch(() => undefined)) ?? {};
     if (fault === undefined && joiningReplicas === undefined) return;
-    const limitMs = fault?.kind === 'isolated' ? leaderWaitMs : waitMsMax;
-    if (clock.monotonicMs() - startMs >= limitMs) return;
+    const nowMs = clock.monotonicMs();
+    if (fault?.kind !== 'isolated') leaderSeenMs = nowMs;
+    if (nowMs - leaderSeenMs >= leaderWaitMs || nowMs - startMs >= waitMsMax) return;
     await new Promise<void>((resolve) => clock.after(pollMs, resolve));
   }
 }
