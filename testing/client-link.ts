@@ -86,8 +86,12 @@ export class ClientLink {
     this.#clock.after(arrivalMs - nowMs, () => {
       if (!this.#open.has(this)) return;
       if (this.#isDeaf[direction] || !this.#faults.passes(direction)) return this.#lose(direction);
-      this.ends.transferred.bytes += bytes;
-      this.deliver(direction, arrive);
+      // A paused server confirms nothing, so its client sees no progress.
+      const isConfirmed = direction === 'reply' || this.serverClock !== null;
+      this.deliver(direction, () => {
+        if (isConfirmed) this.ends.transferred.bytes += bytes;
+        arrive();
+      });
     });
   }
 
