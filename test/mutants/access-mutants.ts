@@ -42,6 +42,7 @@ export const accessMutations: readonly Mutation[] = [
   breaks('certificates name their owner', 'any-node', 'lets a node speak for another', [
     'if (certified.includes(nodeId)) return undefined;',
     'return undefined;',
+    'unproven',
   ]),
   breaks('certificates name their owner', 'name-in-a-name', 'reads names inside of others', [
     'alternativeNames.replace(/"(?:[^"\\\\]|\\\\.)*"/g, \'""\').split(\', \')',
