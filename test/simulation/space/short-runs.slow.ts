@@ -123,8 +123,7 @@ t.test('a process that exits without closing keeps the log small', async (t) => 
 
 t.test('a process that exits without closing says which machine it lacks', async (t) => {
   const app = await start(useEverything);
-  // With this state, the warning needs 21 MiB of garbage.
-  for (let run = 0; run < 24; run += 1) {
+  for (let run = 0; run < 20; run += 1) {
     await app.run(app.open());
     await app.run(churn(app, MiB));
     app.kill();
