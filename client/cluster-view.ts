@@ -121,6 +121,7 @@ export class ClusterView {
         localNode: environment.localNode,
         members: () => this.#nodes,
         poll: (id) => this.#pollNode(id),
+        isCongested: () => this.#statusRequests.isCongested,
         transferredBytes: (id) =>
           this.#connections.get(this.#places.get(id)?.address ?? '')?.transferredBytes?.() ?? 0,
       },
@@ -319,9 +320,8 @@ export class ClusterView {
 
   /** `isFirstReply` says that the client is still finding out which cluster its addresses name. */
   protected onPollFailure(address: string, error: LogLogError, isFirstReply: boolean): void {
-    const isDenied = error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED';
     // Later a token may have expired, and the next one is accepted.
-    const isFatal = isForeign(error) || (isDenied && this.#nodes.length === 0);
+    const isFatal = isForeign(error) || (isDenial(error) && this.#nodes.length === 0);
     if (isFatal && isFirstReply && this.#seeds.includes(address)) return this.break(error);
     if (this.#broken !== undefined) return;
     // One reused address does not show that the cluster was replaced.
@@ -376,11 +376,14 @@ export class ClusterView {
 
   /** A field, because a background timer holds its callback weakly. */
   readonly #checkMembers = (): void => {
+    this.#checkMembersLater();
     this.#forgetFormerMembers();
+    // Each request with an expired token would be logged by its node.
+    const isAnswered = this.members.some(({ answers }) => answers);
+    if (!isAnswered && [...this.#failures.values()].some(isDenial)) return;
     const { id = '' } = this.#leader;
     if (this.health.isHealthy(id)) this.#pollNode(id);
-    else if (this.#isInformed) this.refresh();
-    this.#checkMembersLater();
+    else if (this.#isInformed || this.environment.localRelay !== undefined) this.refresh();
   };
 
   #pollNode(id: string): void {
@@ -570,6 +573,10 @@ export class ClusterView {
       unsubscribe();
     }
   }
+}
+
+function isDenial({ code }: LogLogError): boolean {
+  return code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED';
 }
 
 function isForeign({ code }: LogLogError): boolean {

@@ -33,7 +33,9 @@ export async function relay(
     isSent = true;
     const request = { service, appends: right === 'append', payload, ...log.identity() };
     const api = root.findService(node) ?? log.service(node);
-    return (await untilAborted(api.relay(request, signal), signal)).payload;
+    const reply = await untilAborted(api.relay(request, signal), signal);
+    root.health.noteReceived(node, reply.payload.length);
+    return reply.payload;
   } catch (error) {
     if (!isSent) throw error;
     const failure = signal.aborted

@@ -139,6 +139,9 @@ async function closeIfLost(
   attachment: Attachment,
 ): Promise<void> {
   const failure = await attachment.failed;
+  // A thread that has crashed could not log that itself.
+  if (failure.code === 'INTERNAL')
+    instance.logger.error({ code: failure.code }, `stopped: ${failure.message}`);
   if (!attachment.isLost) return;
   instance.failure = failure;
   instance.logger.error({ directory }, 'the data directory was deleted or moved; closing');

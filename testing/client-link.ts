@@ -86,8 +86,9 @@ export class ClientLink {
     this.#clock.after(arrivalMs - nowMs, () => {
       if (!this.#open.has(this)) return;
       if (this.#isDeaf[direction] || !this.#faults.passes(direction)) return this.#lose(direction);
-      // A paused server confirms nothing, so its client sees no progress.
-      const isConfirmed = direction === 'reply' || this.serverClock !== null;
+      // A client sees an upload only while it is slow, through confirmations that a paused server does not send.
+      const isSlow = this.#faults.bandwidth !== undefined && this.serverClock !== null;
+      const isConfirmed = direction === 'reply' || isSlow;
       this.deliver(direction, () => {
         if (isConfirmed) this.ends.transferred.bytes += bytes;
         arrive();

@@ -12,12 +12,14 @@ import { Metronome } from '../../common/metronome.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { NodeStatus } from '../../proto/service.js';
 import { checkMs } from './status-requests.js';
+import type { TransferSource } from './transfers.js';
+import { framingBytes, smallCallBytes, Transfers } from './transfers.js';
 
 /** The interval of status requests to an avoided node, and for calls that wait for new data. */
 const slowProbeMs = 1000;
 
-/** Each completed call explains this much traffic. Only the rest is evidence of a transfer. */
-const smallCallBytes = 1024;
+/** Four of the largest messages. On an uncongested link, more traffic than this since a call began is not its own. */
+const ownTrafficBytesMax = 64 * 2 ** 20;
 
 /** The progress of an upload is not always visible, so a large one is allowed the time that it takes at this rate. */
 const uploadBytesPerMsMin = 16;
@@ -29,14 +31,13 @@ const abandonedUploadMs = 60_000;
 /** The most that one check adds to a call's silence, so that a pause of this process does not use up its timeout. */
 const pauseMsMax = 2000;
 
-export interface HealthSource {
+export interface HealthSource extends TransferSource {
   readonly clock: Clock;
   /** The id of the node that runs in this process. */
   readonly localNode: string | undefined;
   members(): readonly { readonly id: string }[];
   /** Requests the node's status, unless a request is in flight. */
   poll(id: string): void;
-  transferredBytes(id: string): number;
 }
 
 export interface WatchedCall {
@@ -61,20 +62,12 @@ interface Observation {
   readonly sinceMs: number;
 }
 
-interface Traffic {
-  sampledMs: number;
-  bytes: number;
-  /** Calls that have ended since the sample. */
-  calls: number;
-  transferMs: number;
-}
-
 export class NodeHealth {
   readonly #source: HealthSource;
   /** The judgement of the default log, which has every node as a member. */
   readonly #root: NodeHealth;
   readonly #checks: Metronome;
-  readonly #traffic: Map<string, Traffic>;
+  readonly #transfers: Transfers;
   readonly #observations = new Map<string, Observation>();
   /** Called after an observation that may make a node avoided. */
   readonly #reviews = new Set<() => void>();
@@ -84,7 +77,7 @@ export class NodeHealth {
     this.#source = source;
     this.#root = root ?? this;
     this.#checks = root ? root.#checks : new Metronome(source.clock, checkMs);
-    this.#traffic = root ? root.#traffic : new Map();
+    this.#transfers = root ? root.#transfers : new Transfers(source);
   }
 
   /** The node's last status, unless a request has failed since. */
@@ -112,18 +105,23 @@ export class NodeHealth {
   }
 
   noteStatus(status: NodeStatus): void {
-    this.#countCall(status.nodeId);
+    this.#transfers.noteCompleted(status.nodeId, smallCallBytes);
     this.#observe(status.nodeId, status, problemIn(status));
   }
 
   noteFailure(id: string, { message }: LogLogError): void {
-    this.#countCall(id);
+    this.#transfers.noteCompleted(id, smallCallBytes);
     this.#observe(id, undefined, `does not answer: ${message}`);
   }
 
   forget(id: string): void {
     this.#observations.delete(id);
-    this.#traffic.delete(id);
+    this.#transfers.forget(id);
+  }
+
+  /** Whether the cluster is known to have several nodes. */
+  get hasPeers(): boolean {
+    return this.#root.#source.members().length > 1;
   }
 
   /** Whether the node runs in this process and has no peers, so that calls to it need no `watch`. */
@@ -136,8 +134,13 @@ export class NodeHealth {
 
   /** Whether a transfer from or to the node has advanced within this time. Known only while a call is watched. */
   hasTransferred(id: string, withinMs: number): boolean {
-    const transferMs = this.#traffic.get(id)?.transferMs ?? -Infinity;
-    return this.#source.clock.monotonicMs() - transferMs < withinMs;
+    const nowMs = this.#source.clock.monotonicMs();
+    return nowMs - this.#transfers.sample(id, nowMs).transferMs < withinMs;
+  }
+
+  /** A message with a payload of this size has arrived from the node. */
+  noteReceived(id: string, bytes: number): void {
+    this.#transfers.noteCompleted(id, bytes + framingBytes);
   }
 
   /** Supervises one attempt at a node until it is cancelled. Calls `fail` at most once. */
@@ -151,10 +154,11 @@ export class NodeHealth {
     const toleratesSilence =
       uploadMs > 0 && startMs - this.#abandonedUploadMs < abandonedUploadMs && this.isHealthy(id);
     let [checkedMs, silentMs] = [startMs, 0];
+    let startBytes: number | undefined;
     const cancel = (): void => {
       checks.cancel();
       this.#reviews.delete(review);
-      this.#countCall(id);
+      this.#transfers.noteCompleted(id, smallCallBytes);
     };
     const review = (): void => {
       const seen = this.#observations.get(id);
@@ -169,7 +173,10 @@ export class NodeHealth {
     const checks = this.#checks.subscribe(() => {
       const nowMs = clock.monotonicMs();
       silentMs += Math.min(nowMs - checkedMs, pauseMsMax);
-      if (this.#sample(id, nowMs).transferMs > checkedMs) silentMs = 0;
+      const { bytes, transferMs } = this.#transfers.sample(id, nowMs);
+      const mayBeOwn =
+        bytes - (startBytes ??= bytes) < ownTrafficBytesMax || this.#source.isCongested();
+      if (mayBeOwn && transferMs > checkedMs) silentMs = 0;
       checkedMs = nowMs;
       if (silentMs >= timeoutMs + uploadMs) {
         cancel();
@@ -197,7 +204,8 @@ export class NodeHealth {
 
   #probe(id: string, intervalMs: number): void {
     const root = this.#root;
-    if (root.#source.members().length <= 1) return;
+    // With one node, a status request only shows whether the link is congested.
+    if (!this.hasPeers && (intervalMs === slowProbeMs || id === this.#source.localNode)) return;
     if (this.#observations.get(id)?.problem !== undefined) return this.#probeAll(intervalMs);
     // One request per node serves the waiting calls of all named logs.
     if (root !== this && intervalMs === slowProbeMs && root.#vouchesFor(id)) return;
@@ -220,23 +228,6 @@ export class NodeHealth {
   #isDue(id: string, intervalMs: number): boolean {
     const atMs = this.#observations.get(id)?.atMs ?? -Infinity;
     return this.#source.clock.monotonicMs() - atMs >= intervalMs - checkMs / 2;
-  }
-
-  #sample(id: string, nowMs: number): Traffic {
-    const last = this.#traffic.get(id);
-    if (last !== undefined && nowMs - last.sampledMs < checkMs / 2) return last;
-    const bytes = this.#source.transferredBytes(id);
-    const isRecent = last !== undefined && nowMs - last.sampledMs <= pauseMsMax;
-    const hasAdvanced = isRecent && bytes - last.bytes > last.calls * smallCallBytes;
-    const transferMs = hasAdvanced ? nowMs : (last?.transferMs ?? -Infinity);
-    const traffic = { sampledMs: nowMs, bytes, calls: 0, transferMs };
-    this.#traffic.set(id, traffic);
-    return traffic;
-  }
-
-  #countCall(id: string): void {
-    const traffic = this.#traffic.get(id);
-    if (traffic !== undefined) traffic.calls += 1;
   }
 }
 

@@ -22,6 +22,10 @@ export class StatusRequests {
     this.#clock = clock;
   }
 
+  get isCongested(): boolean {
+    return this.#clock.monotonicMs() - this.#congestedMs < congestedSilenceMsMax;
+  }
+
   async send(
     address: string,
     connection: Connection,
@@ -35,8 +39,7 @@ export class StatusRequests {
       const bytes = connection.transferredBytes?.() ?? 0;
       const nowMs = clock.monotonicMs();
       if (bytes > bytesBefore) [silentMs, this.#congestedMs] = [0, nowMs];
-      const isCongested = nowMs - this.#congestedMs < congestedSilenceMsMax;
-      if (silentMs < (isCongested ? congestedSilenceMsMax : silenceMsMax)) {
+      if (silentMs < (this.isCongested ? congestedSilenceMsMax : silenceMsMax)) {
         timer = clock.after(checkMs, () => check(silentMs + checkMs, bytes));
       } else {
         const message = `status of ${address} timed out after ${silentMs} ms`;

@@ -140,6 +140,7 @@ export class LeaderStream {
   }
 
   #onReply(reply: WriteReply): void {
+    this.#cluster.health.noteReceived(this.nodeId ?? '', 0);
     if (reply.type === 'welcome') {
       this.#isWelcome = true;
       this.#isWritable = true;

@@ -123,13 +123,11 @@ export class Reachability {
     void driver.transfer(to);
   }
 
-  /** A leader serves its own application in any case. */
+  /** A node serves its own application if it leads or reaches the leader, whether or not its peers reach it. */
   get #problem(): string | undefined {
     const { leader } = this.#parts.defaultLog.control.driver.role;
     if (leader === null || leader === this.#id || !this.#parts.hostsStreams()) return undefined;
-    // The failure of only one peer may be the fault of that peer.
-    const inbound = this.#peers.map((id) => this.#failure(id, this.#id));
-    return this.#failure(this.#id, leader) ?? (inbound.every(Boolean) ? inbound[0] : undefined);
+    return this.#failure(this.#id, leader);
   }
 
   /** The members that this node has a peer link to. */

@@ -3,6 +3,8 @@
  * is known to have had no effect: the caller first revokes its ticket.
  */
 import type { Client } from '../../client/client.js';
+import type { NodeHealth } from '../../client/health/node-health.js';
+import { internal } from '../../client/internal.js';
 import type { Attempts } from '../../host/attempts.js';
 import type { RoutedCall, Target } from '../../host/router.js';
 import { asLogLogError, LogLogError, withOutcome } from '../../proto/errors.js';
@@ -29,6 +31,7 @@ type Revoked = ResultOf<'revoke'>['results'];
 export class Forwarder {
   readonly hosted: Hosted;
   readonly relay: RelayClient;
+  readonly #health: NodeHealth;
   readonly #versions: LogVersions;
   readonly #revocations = new WeakMap<Ticket, Promise<Revoked>>();
   /** The tickets of unanswered calls, with their logs. Such a call must not take effect after a later write. */
@@ -36,6 +39,7 @@ export class Forwarder {
 
   constructor(client: Client, hosted: Hosted, closing: AbortSignal) {
     this.hosted = hosted;
+    this.#health = client[internal].view.health;
     this.relay = new RelayClient(client, closing);
     const { clock } = client.environment;
     this.#versions = new LogVersions(clock, (log) => this.perform(log, 'version', {}));
@@ -52,8 +56,10 @@ export class Forwarder {
   }
 
   isTicketed(log: string | undefined, name: Operation, node: Target): boolean | Promise<boolean> {
-    // The owner of a directory cannot lose a reply. If it yields, it learns which calls were not executed.
-    if (!isWrite(name) || (typeof node !== 'string' && node.isOwner)) return false;
+    // The owner of a directory cannot lose a reply. If it yields, it learns which calls were not executed. In a cluster,
+    // however, the write may have to leave an impaired node.
+    const isOwner = typeof node !== 'string' && node.isOwner;
+    if (!isWrite(name) || (isOwner && !this.#health.hasPeers)) return false;
     if (name !== 'upgrade') return this.#versions.hasSessions(log);
     this.#versions.forget(log);
     return false;

@@ -37,20 +37,20 @@ export const healthMutations: readonly Mutation[] = [
     'Turns',
   ]),
   breaks(avoids, 'lag-unmeasured', 'never reports that it is behind', [
-    'lagTicks >= this.#delayTicks',
-    'false',
+    'this.#isBehind = true;',
+    'this.#isBehind = false;',
     'SelfCheck',
   ]),
   breaks(avoids, 'hung-disk-unreported', 'does not notice that its writes hang', [
-    'this.#writes.ticks >= this.#delayTicks',
-    'false',
+    'this.#isWriting, store.durableOffset',
+    'false, store.durableOffset',
     'SelfCheck',
   ]),
   breaks(
     avoids,
     'one-address-breaks-client',
     'fails permanently when one address leads to another cluster',
-    ['isFatal && isFirstReply', 'isFatal', 'ClusterView'],
+    ['isFirstReply && this.#seeds.includes', 'this.#seeds.includes', 'ClusterView'],
   ),
   breaks(avoids, 'idle-client-uninformed', 'learns of new members only when it makes a call', [
     'this.environment.backgroundTimers?.after',
@@ -63,8 +63,8 @@ export const healthMutations: readonly Mutation[] = [
     'BatchFeed',
   ]),
   breaks(progress, 'slow-reply-abandoned', 'times out a reply that is still arriving', [
-    '.transferMs > checkedMs',
-    '.transferMs > Infinity',
+    'mayBeOwn && transferMs > checkedMs',
+    'false',
     'NodeHealth',
   ]),
 ];

@@ -116,6 +116,35 @@ t.test('clients that know of an impaired node send it no call', async (t) => {
   t.equal(relayed.calls, 0);
 });
 
+t.test("a quiet application's stream write leaves its node if the store is blocked", async (t) => {
+  const { deployment, cluster, follower, run, hangDisk, timed } = await start();
+  const quiet = await run(deployment.caller('quiet', follower));
+  const busy = await run(deployment.caller('busy'));
+  await run(quiet.streams.create('s'));
+  hangDisk(follower, 600_000);
+  for (let index = 0; index < 40; index += 1)
+    await run(busy.streams.append('s', Buffer.alloc(2 ** 20, index)));
+  await cluster.clock.pass(3000);
+  t.ok((await timed(quiet.streams.append('s', 'last'))) < 3000);
+});
+
+t.test('other traffic on a connection does not suspend the timeout of a call', async (t) => {
+  const { deployment, cluster, leader, run, timed } = await start();
+  const { client, keys } = await run(deployment.caller('app'));
+  await run(keys.set('key', 1));
+  const echo = async () => {
+    await client.append('first');
+    for await (const _ of client.read({ follow: true, node: leader.id })) {
+      await cluster.sleep(100);
+      await client.append(Buffer.alloc(4000));
+    }
+  };
+  void echo();
+  leader.service.relay = () => new Promise(() => {});
+  const durationMs = await timed(keys.get('key'));
+  t.ok(durationMs >= 5000 && durationMs < 6000, `${durationMs} ms`);
+});
+
 t.test('the waiting readers of many logs share one status request per second', async (t) => {
   const { deployment, cluster, run } = await start();
   const { client } = await run(deployment.caller('reader'));

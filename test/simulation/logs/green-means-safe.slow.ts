@@ -109,12 +109,9 @@ t.test('a leader with a blocked client port gives up every log, and regains none
   t.not((await cluster.leader()).id, leader.id);
   for (let second = 0; second < 10; second += 1) {
     t.equal((await site.leaderCounts())[all.indexOf(leader.id)], 0);
-    t.same(
-      (await unreadyWithin(1000)).filter((id) => id !== leader.id),
-      [],
-    );
+    t.same(await unreadyWithin(1000), [], 'outside clients may still reach it');
   }
-  t.match(await report(), { isClean: false, text: `${leader.id} is not ready (unreachable)` });
+  t.match(await report(), { text: `${leader.id} avoids leadership` });
   cluster.clients.heal();
   await site.pass(12_000);
   t.same(await site.leaderCounts(), [1, 1, 1]);
