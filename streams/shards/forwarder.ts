@@ -56,13 +56,19 @@ export class Forwarder {
   }
 
   isTicketed(log: string | undefined, name: Operation, node: Target): boolean | Promise<boolean> {
-    // The owner of a directory cannot lose a reply. If it yields, it learns which calls were not executed. In a cluster,
-    // however, the write may have to leave an impaired node.
-    const isOwner = typeof node !== 'string' && node.isOwner;
-    if (!isWrite(name) || (isOwner && !this.#health.hasPeers)) return false;
+    if (!isWrite(name) || this.#isCertainToReply(log, node)) return false;
     if (name !== 'upgrade') return this.#versions.hasSessions(log);
     this.#versions.forget(log);
     return false;
+  }
+
+  /**
+   * The owner of a directory cannot lose a reply. If it yields, it learns which calls were not executed. In a cluster, its
+   * replica must also be current: one that has just become impaired still completes its writes (machine/backpressure.ts).
+   */
+  #isCertainToReply(log: string | undefined, node: Target): boolean {
+    if (typeof node === 'string' || !node.isOwner) return false;
+    return !this.#health.hasPeers || this.relay.hasJustWrittenLocally(log);
   }
 
   /** The writes of one call share the request, and its result. */

@@ -36,6 +36,16 @@ export const healthMutations: readonly Mutation[] = [
     'false',
     'Turns',
   ]),
+  breaks(avoids, 'hung-store-awaited', 'holds the writes in flight while its disk hangs', [
+    '!this.#mayOverrun()',
+    'true',
+    'Backpressure',
+  ]),
+  breaks(avoids, 'quiet-write-unticketed', 'trusts its own replica after any pause', [
+    'this.relay.hasJustWrittenLocally(log)',
+    'true',
+    'Forwarder',
+  ]),
   breaks(avoids, 'lag-unmeasured', 'never reports that it is behind', [
     'this.#isBehind = true;',
     'this.#isBehind = false;',

@@ -122,10 +122,22 @@ t.test("a quiet application's stream write leaves its node if the store is block
   const busy = await run(deployment.caller('busy'));
   await run(quiet.streams.create('s'));
   hangDisk(follower, 600_000);
-  for (let index = 0; index < 40; index += 1)
+  for (let index = 0; index < 140; index += 1)
     await run(busy.streams.append('s', Buffer.alloc(2 ** 20, index)));
   await cluster.clock.pass(3000);
   t.ok((await timed(quiet.streams.append('s', 'last'))) < 3000);
+});
+
+t.test("a busy application's stream writes complete although its store is blocked", async (t) => {
+  const { deployment, cluster, follower, run, hangDisk, timed } = await start();
+  const { streams } = await run(deployment.caller('app', follower));
+  await run(streams.create('s'));
+  await cluster.clock.pass(100);
+  await run(streams.append('s', 'first'));
+  hangDisk(follower, 600_000);
+  const appends = Array.from({ length: 24 }, () => streams.append('s', Buffer.alloc(2 ** 20)));
+  const durationMs = await timed(Promise.all(appends));
+  t.ok(durationMs < 3000, `${durationMs} ms`);
 });
 
 t.test('other traffic on a connection does not suspend the timeout of a call', async (t) => {
