@@ -1,11 +1,15 @@
-/** An application with real BullMQ whose SIGTERM handler is slow, and then adds jobs. */
-import { writeFile } from 'node:fs/promises';
+/** Applications with their own signal handlers: a slow one that adds BullMQ jobs, and the one in docs/guide/running.md. */
+import { once } from 'node:events';
+import { appendFile, writeFile } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { Queue, Worker } from 'bullmq';
 import t from 'tap';
 import { open } from '../../../index.js';
 import { createBackend } from '../../../records/jobs/bullmq/index.js';
-import { HostProcess, until } from '../../support/host-process.js';
+import { readText } from '../../project/repository.js';
+import { freePorts, HostProcess, until, writeRecipe } from '../../support/host-process.js';
 import { endOf, installProject } from './run-recipe.js';
 
 t.setTimeout(300_000);
@@ -61,3 +65,35 @@ for (const successor of ['a restart', 'another process']) {
     }
   });
 }
+
+t.test("the guide's SIGINT handler finishes a request that is in progress", async (t) => {
+  const guide = 'docs/guide/running.md';
+  await writeRecipe('A web server and a worker', project, guide);
+  const [, handler = ''] =
+    /^```js\n(process\.once\('SIGINT'[^]*?)^```$/m.exec(readText(guide)) ?? [];
+  await appendFile(join(project, 'web.mjs'), handler);
+  const [port = 0] = await freePorts(1);
+  const url = `http://127.0.0.1:${port}/tea`;
+  const host = new HostProcess(t, project, [process.execPath, 'web.mjs'], {
+    HOST: '127.0.0.1',
+    PORT: String(port),
+  });
+  await host.serving(url);
+
+  const socket = connect(port, '127.0.0.1');
+  await once(socket, 'connect');
+  const response = text(socket);
+  socket.write('GET /milk HTTP/1.0\r\n');
+  // Once a later request has been answered, the server has read the incomplete one.
+  await host.serving(url);
+  host.signal('SIGINT');
+  await until('the port to close', () =>
+    fetch(url, { method: 'HEAD' }).then(
+      () => false,
+      () => true,
+    ),
+  );
+  socket.write('\r\n');
+  t.match(await response, /^HTTP\/1\.1 200 [^]*stored\n$/);
+  t.strictSame([await endOf(host), host.output], [0, '']);
+});
