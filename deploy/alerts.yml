@@ -267,7 +267,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The job store of {{ $labels.job }} uses {{ $value | humanizePercentage }} of its key limit'
+          summary: 'The store of keys, locks and jobs of {{ $labels.job }} uses {{ $value | humanizePercentage }} of its key limit'
           description: >-
             At the limit, new jobs and application keys are refused. `loglog status` shows the queues with the most jobs.
             Remove finished jobs with `queue.clean()`, and set `removeOnComplete` and `removeOnFail`.

@@ -75,18 +75,19 @@ t.test('a store is not reopened after its node has failed', async (t) => {
   await clock.run(service.close());
 });
 
-t.test('a wait that another call has interrupted reports the failure of that call', async (t) => {
+t.test('a wait ends without any other call when its node freezes', async (t) => {
   const jobs = await JobCluster.start(firstSeed);
   const [client, closing] = [jobs.cluster.client('process'), new AbortController().signal];
   const endpoint = new Endpoint(client, closing);
   await jobs.run(endpoint.read([]));
   const add = [{ key: 1, call: callOf('awaitJob', { queue, knownDueMs: 0 }), topic: queue }];
   const watching = endpoint.watch({ id: 'watch', isNew: true, add, drop: [], canWait: true });
-  const message = /^a call to node n\d has failed: the connection was lost$/;
+  const message = /^node n\d does not answer: status of .* timed out/;
   const rejected = t.rejects(watching, { code: 'UNAVAILABLE', message });
-  jobs.losesReply = () => true;
-  await jobs.run(endpoint.announce({ process: 'a', version: 1, names: [] }).catch(() => {}));
+  (await jobs.cluster.leader()).pause(20_000);
+  const startMs = jobs.nowMs;
   await jobs.run(rejected);
+  t.ok(jobs.nowMs - startMs < 3000);
 });
 
 t.test('errors name what the caller has used', async (t) => {

@@ -42,9 +42,9 @@ export const healthMutations: readonly Mutation[] = [
     'Backpressure',
   ]),
   breaks(avoids, 'quiet-write-unticketed', 'trusts its own replica after any pause', [
-    'this.relay.hasJustWrittenLocally(log)',
-    'true',
-    'Forwarder',
+    '- sentMs < currentMs;',
+    '- sentMs > 0;',
+    'RelayClient',
   ]),
   breaks(avoids, 'lag-unmeasured', 'never reports that it is behind', [
     'this.#isBehind = true;',

@@ -37,7 +37,7 @@ export async function startWithJobs(t: Test) {
 /** The threshold takes millions of jobs, so this follows the metric. cli/status-jobs.test.ts covers the limit itself. */
 export async function freesJobKeys(t: Test, metric: string): Promise<void> {
   const { site, app, summary, follow } = await startWithJobs(t);
-  const heading = 'Key limit of the job store';
+  const heading = 'Key limit';
   const procedure = new Procedure(t, site, `troubleshooting.md: ${heading}`);
   const queue = app.queue();
   const keysInMetric = async (): Promise<number> =>
