@@ -4,6 +4,7 @@ import { Scope } from '../../common/call-scope.js';
 import type { Logger } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';
 import { noteTermination } from '../../common/termination.js';
+import { exitNotice } from '../../common/thread-exit.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { Link } from '../link/link.js';
 import { plainError } from '../link/link.js';
@@ -28,8 +29,9 @@ const running = new Scope(systemClock, 'the thread', {});
 /** Aborts when the parent calls `stop`. */
 export const stopping = running.signal;
 
-parentPort?.on('message', ({ isTerminating }: StopRequest) => {
-  if (isTerminating) noteTermination();
+parentPort?.on('message', (request: StopRequest | typeof exitNotice) => {
+  if (request === exitNotice) return;
+  if (request.isTerminating) noteTermination();
   running.abort(new LogLogError('SHUTTING_DOWN', 'the node has stopped'));
 });
 

@@ -11,6 +11,7 @@ import { listen } from '../../common/listen.js';
 import type { Logger } from '../../common/logger.js';
 import { quiet } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';
+import { destroyAtExit } from '../../common/thread-exit.js';
 import { asLogLogError, grpcStatus } from '../../proto/errors.js';
 import { statusFromError } from '../../proto/grpc.js';
 import type { NodeApi } from '../../proto/methods.js';
@@ -81,7 +82,10 @@ export class GrpcServer {
         else call.end({ code: grpcStatus.UNIMPLEMENTED, details: `unknown method ${path}` });
       },
     );
-    const sockets = createSockets(options, (socket) => connections.add(socket));
+    const sockets = createSockets(options, (socket) => {
+      connections.add(socket);
+      destroyAtExit(socket);
+    });
     const address = await listen(sockets, options, logger);
     return new GrpcServer(address, sockets, connections);
   }
