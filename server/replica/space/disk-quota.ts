@@ -51,6 +51,8 @@ export class DiskQuota {
   measuredOffset = 0;
   #ownLimit = Infinity;
   #measuredAt = 0;
+  /** Bytes that were being written during the last measurement. The limit may have counted them twice. */
+  #unsyncedBytes = 0;
   #quorumLimit = Infinity;
   /** The last rejection: where the entries ended then, and where the batch would have ended. */
   #rejected: { readonly dataEnd: number; readonly end: number } | null = null;
@@ -95,7 +97,8 @@ export class DiskQuota {
   get shortage(): string | null {
     const { endOffset, tip } = this.#parts.store;
     const wanted = this.#rejected?.dataEnd === tip.dataEnd ? this.#rejected.end : 0;
-    if (Math.max(endOffset, wanted) > this.#ownLimit) return `the disk is full, ${exceptReserve}`;
+    if (Math.max(endOffset - this.#unsyncedBytes, wanted) > this.#ownLimit)
+      return `the disk is full, ${exceptReserve}`;
     return wanted > this.#quorumLimit ? quorumIsFull : null;
   }
 
@@ -128,6 +131,7 @@ export class DiskQuota {
     this.#measuredAt = durableOffset;
     this.freeBytes = (await room.freeBytes()) ?? Infinity;
     this.measuredOffset = durableOffset;
+    this.#unsyncedBytes = Math.max(0, store.endOffset - durableOffset);
     const usable = this.freeBytes / logCount() - reservedBytes(segmentBytesMax);
     this.#ownLimit = Math.max(0, durableOffset + fittingBytes(usable, segmentBytesMax));
     this.review();
