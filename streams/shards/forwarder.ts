@@ -193,6 +193,8 @@ class StreamCall implements RoutedCall<object> {
 
   finalError(failure: LogLogError, attempts: Attempts, isOwn: boolean): LogLogError | undefined {
     if (failure === this.#refusal) return attempts.final(failure);
+    // Its workers fall back to calls of their own, and would miss work during the retries.
+    if (this.#name === 'awaitAnyWork') return attempts.final(failure);
     // The gateway of the data directory has already waited for a leader. Only its successor may answer differently.
     const hasLeft = failure.code === 'SHUTTING_DOWN' || failure.code === 'CLOSED';
     if (isOwn && !hasLeft && (attempts.isLate || !isUnserved(failure)))
