@@ -49,7 +49,7 @@ const command = new Command('pauses')
   .option('--checkout <revision>', 'a git revision or built checkout of LogLog to run')
   .option('--clients <directory>', 'where the clients of etcd and JetStream are installed', '.')
   .option('--seconds <number>', 'duration of a fault', Number, 15)
-  .option('--spinners <number>', 'busy processes per core during the overload', Number, 32)
+  .option('--spinners <number>', 'busy processes per core during the overload', Number, 12)
   .option('--mbit <number>', 'link rate of every transfer', Number)
   .option('--mebibytes <number>', 'size of every transfer', Number)
   .option('--directory <path>', 'where the data is stored', tmpdir());
