@@ -13,11 +13,14 @@ export interface Transfer {
 
 export class Bandwidth {
   readonly #clock: Clock;
+  readonly #turnBytesMin: number;
   #bitsPerSecond: number;
   /** The unfinished messages of each flow. The first flow sends the next frame. */
   readonly #flows = new Map<object, { readonly transfer: Transfer; bytesLeft: number }[]>();
 
-  constructor(clock: Clock, bitsPerSecond: number) {
+  /** A flow keeps its turn until it has sent `turnBytesMin`, or has nothing left. */
+  constructor(clock: Clock, bitsPerSecond: number, turnBytesMin = 0) {
+    this.#turnBytesMin = turnBytesMin;
     this.#clock = clock;
     this.#bitsPerSecond = bitsPerSecond;
   }
@@ -35,7 +38,8 @@ export class Bandwidth {
     this.#bitsPerSecond = Infinity;
   }
 
-  #sendFrame(): void {
+  /** `turnBytes` is what the first flow has sent in its current turn. */
+  #sendFrame(turnBytes = 0): void {
     for (const [flow, queue] of this.#flows) {
       while (queue[0]?.transfer.isCancelled() === true) queue.shift();
       const [message] = queue;
@@ -48,6 +52,8 @@ export class Bandwidth {
         message.bytesLeft -= bytes;
         message.transfer.onProgress?.(bytes);
         if (message.bytesLeft === 0) queue.shift()?.transfer.onComplete();
+        if (queue.length > 0 && turnBytes + bytes < this.#turnBytesMin)
+          return this.#sendFrame(turnBytes + bytes);
         this.#flows.delete(flow);
         this.#flows.set(flow, queue);
         this.#sendFrame();

@@ -14,6 +14,9 @@ import { PeerLink } from './peer-link.js';
 import type { ProcessClock } from './process-clock.js';
 import type { TraceHash } from './trace-hash.js';
 
+/** Each peer link is a TCP connection, on which queued small messages share a packet. */
+const packetBytes = 1460;
+
 /** What one process listens with. */
 interface Port {
   readonly id: NodeId;
@@ -139,7 +142,7 @@ export class PeerNetwork {
 
   /** The messages of all logs to this node share the bandwidth. */
   limitBandwidth(to: NodeId, bitsPerSecond: number): void {
-    this.#bandwidths.set(to, new Bandwidth(this.#clock, bitsPerSecond));
+    this.#bandwidths.set(to, new Bandwidth(this.#clock, bitsPerSecond, packetBytes));
   }
 
   join(a: NodeId, b: NodeId): void {

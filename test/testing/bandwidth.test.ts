@@ -26,3 +26,19 @@ t.test('flows share the bandwidth, keep their order, and stop when cancelled', a
   t.same(completed, ['small at 2000', 'large at 5000', 'queued at 6000']);
   t.equal(movedBytes, 6 * frameBytes);
 });
+
+t.test('small messages share a turn, up to its minimum size', async (t) => {
+  const clock = new VirtualClock();
+  const bandwidth = new Bandwidth(clock, 8000, 20);
+  let order = '';
+  for (const flow of [
+    { name: 'a', bytes: 100 },
+    { name: 'b', bytes: 10 },
+  ]) {
+    const onComplete = () => void (order += flow.name);
+    for (let count = 0; count < 3; count += 1)
+      bandwidth.send(flow, { bytes: flow.bytes, isCancelled: () => false, onComplete });
+  }
+  await clock.pass(1000);
+  t.equal(order, 'abbaba');
+});
