@@ -12,7 +12,7 @@ import { isUnserved } from '../../proto/local-relay.js';
 import { Rejected } from '../state/rejected.js';
 import { holdMs } from '../service/gateway.js';
 import type { Hosted, Operation, RequestOf, ResultOf } from '../service/operations.js';
-import { isWrite } from '../service/operations.js';
+import { isReadOfData, isWrite } from '../service/operations.js';
 import type { Ticket } from '../state/stream-command.js';
 import type { InLane, Place } from '../service/append-lane.js';
 import { inLane } from '../service/append-lane.js';
@@ -149,6 +149,10 @@ class StreamCall implements RoutedCall<object> {
     this.#request = request;
     this.#signal = signal;
     this.#place = (request as InLane)[inLane];
+  }
+
+  get isSpread(): boolean {
+    return isReadOfData(this.#name);
   }
 
   get isBackground(): boolean {

@@ -11,7 +11,7 @@ import type { RelayRight } from '../../proto/relay.js';
 import { SimulatedDirectory } from '../embed/directory/simulated-directory.js';
 import { firstSeed } from '../support/seeds.js';
 
-const policy = { service: 'names', prefersLeader: true, unservedMessage: 'no node serves names' };
+const policy = { service: 'names', unservedMessage: 'no node serves names' };
 
 function serveNames(host: Host): void {
   const supervisor = host.supervise({
