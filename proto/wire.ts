@@ -126,8 +126,8 @@ export class Schema {
 
 /** The writer's own buffer and not a copy: the writer is not used again. */
 function finish(writer: protobuf.Writer): Buffer {
-  const { buffer, byteOffset, byteLength } = writer.finish(true);
-  return Buffer.from(buffer, byteOffset, byteLength);
+  const bytes = writer.finish(true);
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 export function malformed(reason: string, cause?: unknown): LogLogError {
@@ -168,10 +168,14 @@ function decodeFields(type: protobuf.Type, bytes: Buffer): object {
   }
 }
 
-/** A field that holds integers up to `max`, or messages with such fields. */
-type IntegerField =
-  | { readonly field: string; readonly path: string; readonly max: number }
-  | { readonly field: string; readonly inside: readonly IntegerField[] };
+/** By name, the fields that hold integers up to `max`, or messages with such fields. */
+type IntegerFields = ReadonlyMap<string, IntegerField>;
+
+interface IntegerField {
+  readonly path: string;
+  readonly max: number;
+  readonly inside: IntegerFields | undefined;
+}
 
 const integerMaxima = new Map([
   ['uint32', 2 ** 32 - 1],
@@ -179,31 +183,34 @@ const integerMaxima = new Map([
   ['uint64', Number.MAX_SAFE_INTEGER],
 ]);
 
-function integersOf(type: protobuf.Type, typePath: string): IntegerField[] {
-  return type.fieldsArray.flatMap((field): IntegerField[] => {
-    const path = `${typePath}.${field.name}`;
-    if (field.resolvedType instanceof protobuf.Type) {
-      const inside = integersOf(field.resolvedType, path);
-      return inside.length === 0 ? [] : [{ field: field.name, inside }];
-    }
-    const max = integerMaxima.get(field.type);
-    return max === undefined ? [] : [{ field: field.name, path, max }];
-  });
+function integersOf(type: protobuf.Type, typePath: string): IntegerFields {
+  const integers = new Map<string, IntegerField>();
+  for (const { name, resolvedType, type: typeName } of type.fieldsArray) {
+    const path = `${typePath}.${name}`;
+    const inside =
+      resolvedType instanceof protobuf.Type ? integersOf(resolvedType, path) : undefined;
+    const max = integerMaxima.get(typeName) ?? 0;
+    if (max > 0 || (inside?.size ?? 0) > 0) integers.set(name, { path, max, inside });
+  }
+  return integers;
 }
 
-/** Without this the encoder would wrap a number out of range, and the decoder round it, silently. */
-function checkIntegers(integers: readonly IntegerField[], message: object): void {
-  for (const integer of integers) {
-    const value = (message as Readonly<Record<string, unknown>>)[integer.field];
-    if (value === undefined || value === null) continue;
-    for (const item of Array.isArray(value) ? value : [value]) {
-      if ('inside' in integer) checkIntegers(integer.inside, item as object);
-      else checkInteger(item, integer.max, integer.path);
-    }
+/**
+ * Without this the encoder would wrap a number out of range, and the decoder round it, silently. It iterates over the
+ * message rather than the schema, in which most fields are absent alternatives.
+ */
+function checkIntegers(integers: IntegerFields, message: object): void {
+  for (const name in message) {
+    const field = integers.get(name);
+    const value = (message as Readonly<Record<string, unknown>>)[name];
+    if (field === undefined || value === undefined || value === null) continue;
+    if (Array.isArray(value)) for (const item of value) checkValue(field, item);
+    else checkValue(field, value);
   }
 }
 
-function checkInteger(value: unknown, max: number, path: string): void {
+function checkValue({ path, max, inside }: IntegerField, value: unknown): void {
+  if (inside !== undefined) return checkIntegers(inside, value as object);
   if (Number.isSafeInteger(value) && (value as number) >= 0 && (value as number) <= max) return;
   throw malformed(`${path} must be an integer from 0 to ${max}, got ${String(value)}`);
 }
