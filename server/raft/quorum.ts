@@ -17,6 +17,11 @@ export function isAlone(membership: Membership, id: NodeId): boolean {
   return isQuorum(membership, (voter) => voter === id);
 }
 
+/** Whether two nodes are a quorum, as any two of three voters are. */
+export function isPairQuorum(membership: Membership, one: NodeId, other: NodeId): boolean {
+  return isQuorum(membership, (voter) => voter === one || voter === other);
+}
+
 /** The largest value that a quorum has reached. */
 export function quorumValue(membership: Membership, valueOf: (id: NodeId) => number): number {
   return Math.min(...listsOf(membership).map((voters) => majorityValue(voters, valueOf)));

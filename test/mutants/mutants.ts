@@ -21,6 +21,7 @@ import { raftMutations } from './raft-mutants.js';
 import { repairMutations } from './repair-mutants.js';
 import { restoreMutations } from './restore-mutants.js';
 import { scheduleMutations } from './schedule-mutants.js';
+import { shortcutMutations } from './shortcut-mutants.js';
 import { serverMutations } from './server-mutants.js';
 import { streamMutations } from './stream-mutants.js';
 import { streamSpaceMutations } from './stream-space-mutants.js';
@@ -59,6 +60,12 @@ export const areas: readonly Area[] = [
       'simulation/replica',
       'server/peers/peer-transport.slow.js',
     ],
+  },
+  {
+    name: 'shortcuts',
+    mutations: shortcutMutations,
+    isCore: true,
+    tests: ['server/raft', 'simulation/liveness/hops.slow.js'],
   },
   {
     name: 'incarnations',

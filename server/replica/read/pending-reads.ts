@@ -3,6 +3,9 @@ import { LogLogError } from '../../../proto/errors.js';
 
 const readsMax = 65_536;
 
+/** Leaves as many safe integers for the later ids. */
+const firstIdMax = 2 ** 52;
+
 interface PendingRead {
   readonly resolve: (offset: number) => void;
   readonly reject: (error: LogLogError) => void;
@@ -10,7 +13,15 @@ interface PendingRead {
 
 export class PendingReads {
   readonly #reads = new Map<number, PendingRead>();
-  #lastId = 0;
+  #lastId: number;
+
+  /**
+   * Ids start at the random number of the process. The leader may still answer a request from before a restart, and that
+   * reply would be stale for a new request with the same id.
+   */
+  constructor(process: number) {
+    this.#lastId = process % firstIdMax;
+  }
 
   /** Resolves with the reply to the request that `ask` sends to the core. Throws RESOURCE_EXHAUSTED. */
   add(ask: (id: number) => void): Promise<number> {

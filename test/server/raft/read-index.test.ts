@@ -3,7 +3,7 @@ import t from 'tap';
 import { readsMax } from '../../../server/raft/read-index.js';
 import { marksOf } from './marks.js';
 import { Network } from './network.js';
-import { from, leadB, linkDown, sent, startB, tick } from './single.js';
+import { come, from, leadB, linkDown, sent, startB, tick } from './single.js';
 import type { ObservedRaft } from './observed-raft.js';
 
 function answers(effects: readonly { type: string }[]): unknown[] {
@@ -94,7 +94,7 @@ t.test('a deposed leader that does not know it answers nothing', async (t) => {
 t.test('a leader that steps down answers without an offset, near and far', async (t) => {
   const raft = readyB();
   raft.step({ type: 'readIndex', id: 1 });
-  raft.step(from('c', { type: 'readIndexRequest', term: 2, id: 8 }));
+  raft.step(from('c', { type: 'readIndexRequest', term: 1, id: 8 }));
   const effects = tick(raft, 10);
   t.strictSame(answers(effects), [{ type: 'readReady', id: 1 }]);
   t.strictSame(sent(effects, 'readIndexReply'), [
@@ -170,5 +170,42 @@ t.test('questions are bounded at the leader and at the follower', async (t) => {
     }
     const effects = raft.step({ type: 'readIndex', id: readsMax + 1 });
     t.strictSame(effects, [{ type: 'readReady', id: readsMax + 1 }]);
+  }
+});
+
+const request = { type: 'readIndexRequest', term: 2, id: 8 } as const;
+
+t.test("a voter's request confirms the leader for that read alone", async (t) => {
+  const raft = readyB();
+  raft.step({ type: 'readIndex', id: 1 });
+  t.strictSame(raft.step(from('c', request)), [
+    { type: 'send', to: 'c', message: { type: 'readIndexReply', term: 2, id: 8, offset: 15 } },
+  ]);
+});
+
+t.test('a request that proves too little waits for a round', async (t) => {
+  const replaced = readyB();
+  come(replaced, 'c', { incarnation: 2 });
+  const cases = {
+    'an earlier term': readyB().step(from('c', { ...request, term: 1 })),
+    'an uncommitted no-op': leadB(marksOf([1])).step(from('c', request)),
+    'an incarnation that is not admitted': replaced.step(from('c', request, 2)),
+  };
+  for (const [name, effects] of Object.entries(cases))
+    t.strictSame(sent(effects, 'readIndexReply'), [], name);
+});
+
+t.test('a leader and a node that are no quorum answer no read', async (t) => {
+  for (const members of [
+    { voters: ['a', 'b', 'c', 'd', 'x'] },
+    { voters: ['a', 'b', 'c'], learners: ['x'] },
+  ]) {
+    const network = new Network(members);
+    network.elect('a');
+    network.run();
+    for (const id of members.voters) if (id !== 'a' && id !== 'x') network.isolate(id);
+    network.step('x', { type: 'readIndex', id: 1 });
+    network.run();
+    t.strictSame(network.effects('x', 'readReady'), []);
   }
 });

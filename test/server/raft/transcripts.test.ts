@@ -128,10 +128,13 @@ timeout to wait for, so clients notice hardly anything.`,
   },
   'read-index': {
     title: 'A ReadIndex round',
-    about: `A follower asks which offset a read has to reach to see every acknowledged append. The
-leader answers only after a majority has confirmed that it still leads, since a new leader might
-have committed more.`,
+    about: `A read must reach an offset that includes every acknowledged append. The leader answers only
+after a majority has confirmed that it still leads, since a new leader might have committed more.
+With three voters, a follower's request is itself that confirmation.`,
     tell(story) {
+      story.act('a is asked for a linearizable read', () => {
+        story.network.step('a', { type: 'readIndex', id: 1 });
+      });
       story.act('c is asked for a linearizable read', () => {
         story.network.step('c', { type: 'readIndex', id: 1 });
       });

@@ -68,6 +68,8 @@ export class Monitor {
   #removedOffset = 0;
   readonly #matching = new LogMatching();
   readonly #committed: CommittedLog;
+  /** What any node had committed when a ReadIndex request was sent, by sender and id. */
+  readonly #readFloors = new Map<string, number>();
   readonly #watches = new Set<Watch>();
   readonly #onBatch = (batch: Stored) => this.#holds(() => this.#matching.add(batch));
 
@@ -117,8 +119,12 @@ export class Monitor {
   }
 
   /** As a message leaves a node, which is when its word is given. */
-  onMessage(from: NodeId, message: PeerMessage): void {
+  onMessage(from: NodeId, to: NodeId, message: PeerMessage): void {
     const { type } = message;
+    if (type === 'readIndexRequest')
+      this.#readFloors.set(`${from} ${message.id}`, this.committedEnd);
+    if (type === 'readIndexReply' && message.offset !== undefined)
+      this.checkRead(to, message.offset, this.#readFloors.get(`${to} ${message.id}`) ?? 0);
     if (type === 'append' || type === 'heartbeat') {
       this.#noteLeader(message.term, from);
     }
@@ -130,6 +136,11 @@ export class Monitor {
       if (watched.trust !== 'whole' || watched.log.end >= matchOffset) return;
       this.report(`${from} acknowledges ${matchOffset}, and has ${watched.log.end}`);
     });
+  }
+
+  /** A linearizable read includes `floor`, which is what any node had committed when the read began. */
+  checkRead(reader: string, end: number, floor: number): void {
+    if (end < floor) this.report(`${reader} reads up to ${end} after ${floor} was revealed`);
   }
 
   /** What it had on its disk is no longer to be expected there. */

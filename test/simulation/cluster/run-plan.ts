@@ -100,8 +100,8 @@ async function drive(world: World, trace: TraceHash, recorder: Recorder): Promis
   const { clock, peers, clients } = cluster;
   await clock.run(supervisor.begin());
   calm(world);
-  peers.passes = (from, _, message) => {
-    monitor.onMessage(from, message);
+  peers.passes = (from, to, message) => {
+    monitor.onMessage(from, to, message);
     return true;
   };
   clock.onTimer = (atMs, order) => {

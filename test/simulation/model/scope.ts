@@ -152,6 +152,15 @@ export const scopes: readonly Scope[] = [
   },
   {
     ...nothing,
+    name: 'writes',
+    about: 'a read with a concurrent proposal and an election',
+    beginning: 'led',
+    termMax: 2,
+    proposalsMax: 1,
+    readsMax: 1,
+  },
+  {
+    ...nothing,
     name: 'handover',
     about: 'leadership transfer, broken links, lost appends, check-quorum',
     termMax: 2,

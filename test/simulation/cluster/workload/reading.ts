@@ -115,13 +115,15 @@ export async function wait(actor: Actor): Promise<void> {
 }
 
 export async function askForTheEnd(actor: Actor): Promise<void> {
-  const { client, dice, name, recorder } = actor;
+  const { client, dice, name, recorder, world } = actor;
   while (!actor.isOver) {
     await actor.pause();
     const linearizable = dice.chance(0.7);
     const calledAt = recorder.now();
     try {
-      const { dataEnd } = await client.end({ linearizable, timeoutMs: 5000 });
+      const floor = world.monitor.committedEnd;
+      const { end, dataEnd } = await client.end({ linearizable, timeoutMs: 5000 });
+      if (linearizable) world.monitor.checkRead(name, end, floor);
       // One node after the other may be asked, each as far as it has got.
       const session = linearizable ? name : recorder.name(name);
       recorder.end(session, calledAt, dataEnd, linearizable);

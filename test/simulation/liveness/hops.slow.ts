@@ -1,0 +1,79 @@
+/** The network hops of one awaited call. Every hop takes the same virtual time, and nothing else takes any. */
+import t from 'tap';
+import { ownNodeWaitMs } from '../../../machine/end-requests.js';
+import type { PeerMessage } from '../../../server/peers/peer-messages.js';
+import { firstSeed } from '../../support/seeds.js';
+import { Deployment } from './deployment.js';
+
+const hopMs = 10;
+
+async function start(size = 3) {
+  const deployment = await Deployment.start({ seed: firstSeed, size });
+  const { cluster } = deployment;
+  const { clock, peers, clients, nodes } = cluster;
+  const leader = await cluster.leader();
+  const [follower] = cluster.others(leader);
+  const member = await clock.run(deployment.caller('member', follower));
+  const remote = await clock.run(deployment.caller('remote'));
+  await clock.run(member.keys.set('key', 0));
+  await clock.pass(3000);
+  for (const to of nodes) {
+    clients.setDelay('remote', to.address, () => hopMs);
+    for (const from of nodes.filter((node) => node !== to)) {
+      peers.setDelay(from.id, to.id, () => hopMs);
+      clients.setDelay(from.id, to.address, () => hopMs);
+    }
+  }
+  const hopsOf = async (call: () => Promise<unknown>) => {
+    const startMs = deployment.nowMs;
+    const endMs = await clock.run(call().then(() => deployment.nowMs));
+    return Math.round((endMs - startMs) / hopMs);
+  };
+  /** The distinct hop counts of consecutive calls, after one that opens the connections. */
+  const hops = async (call: () => Promise<unknown>) => {
+    await hopsOf(call);
+    await clock.pass(1000);
+    const counts = new Set<number>();
+    for (let count = 0; count < 20; count += 1) counts.add(await hopsOf(call));
+    return [...counts];
+  };
+  return { deployment, cluster, leader, follower, member, remote, hops, hopsOf };
+}
+
+t.test("a follower's read takes 2 hops", async (t) => {
+  const { member, hops } = await start();
+  t.strictSame(await hops(() => member.keys.get('key')), [2]);
+});
+
+t.test('with five voters, it takes 4, unless another round is in progress', async (t) => {
+  const { member, hops } = await start(5);
+  t.equal(Math.min(...(await hops(() => member.keys.get('key')))), 4);
+});
+
+t.test('only one read waits for a follower whose peer links have fallen silent', async (t) => {
+  const { cluster, follower, member, hopsOf } = await start();
+  const read = () => hopsOf(() => member.keys.get('key'));
+  await read();
+  cluster.peers.passes = (from) => from !== follower.id;
+  t.strictSame([await read(), await read()], [ownNodeWaitMs / hopMs + 4, 4]);
+});
+
+t.test('a restarted follower does not reuse the ReadIndex ids of its former process', async (t) => {
+  const { deployment, cluster, follower } = await start();
+  const requests: Extract<PeerMessage, { type: 'readIndexRequest' }>[] = [];
+  cluster.peers.passes = (from, _to, message) => {
+    if (from === follower.id && message.type === 'readIndexRequest') requests.push(message);
+    return true;
+  };
+  for (let restart = 0; restart < 2; restart += 1) {
+    const count = requests.length;
+    deployment.kill(follower);
+    await cluster.clock.run(follower.start());
+    await cluster.clock.pass(2000);
+    await cluster.clock.run(
+      follower.service.end({ linearizable: true }, new AbortController().signal),
+    );
+    t.ok(requests.length > count);
+  }
+  t.equal(new Set(requests.map(({ id }) => id)).size, requests.length, 'no id is used twice');
+});
