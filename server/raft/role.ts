@@ -35,7 +35,7 @@ export function becomeFollower(
 }
 
 export function followerOf(leader: NodeId | null): Follower {
-  return { type: 'follower', leader, forwarded: [] };
+  return { type: 'follower', leader, forwarded: [], offeredOffset: 0 };
 }
 
 /** Later effects wait until the hard state is durable, so no vote or term is sent before that. */

@@ -65,7 +65,11 @@ export const areas: readonly Area[] = [
     name: 'shortcuts',
     mutations: shortcutMutations,
     isCore: true,
-    tests: ['server/raft', 'simulation/liveness/hops.slow.js'],
+    tests: [
+      'server/raft',
+      'server/replica/commit-notices.test.js',
+      'simulation/liveness/hops.slow.js',
+    ],
   },
   {
     name: 'incarnations',

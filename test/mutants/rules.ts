@@ -25,6 +25,7 @@ export const rules = {
   'peers are fed': 'back-tracking by term, a bounded pipeline, bodies for followers that lack them',
   'leadership is handed over whole': 'to a node that has everything',
   'questions go round': 'a quorum answers after the question, and a leader knows what is committed',
+  'reads include what was revealed': 'also if only a follower knew that it was committed',
   'no round trip is wasted': 'a follower that is a quorum with its leader waits for no third node',
   'chance comes as a seed': 'the same events, the same effects',
   'the log says who votes': 'its last membership, committed or not; whoever is asked answers',

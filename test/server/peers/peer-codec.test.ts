@@ -81,8 +81,11 @@ const kinds: { [Type in PeerMessage['type']]: fc.Arbitrary<object> } = {
     length: integer,
     piece: bytes({ maxLength: 400 }),
   }),
-  heartbeat: record({ commitOffset: integer, round: integer }),
-  heartbeatReply: record({ round: integer }),
+  heartbeat: record({ commitOffset: integer, round: integer, offeredOffset: integer }, [
+    'commitOffset',
+    'round',
+  ]),
+  heartbeatReply: record({ round: integer, durableOffset: integer }, ['round']),
   timeoutNow: fc.constant({}),
   readIndexRequest: record({ id: integer }),
   readIndexReply: record({ id: integer, offset: integer }, ['id']),

@@ -117,6 +117,8 @@ export function checkSent(sender: Sender, to: NodeId, message: Message): void {
     const { matchOffset } = message;
     demand(matchOffset === 0 || sender.holds(matchOffset), 'what is acknowledged is durable');
   }
+  if (message.type === 'heartbeat' && message.offeredOffset !== undefined)
+    demand(sender.holds(message.offeredOffset), 'what is offered is durable');
   if (message.type === 'admitted') {
     const isCommitted = sender.admitted(to) === message.incarnation;
     demand(isCommitted, 'a node is told of its admission once that is committed');

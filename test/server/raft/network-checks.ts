@@ -130,7 +130,11 @@ export class NetworkChecks {
       const mark = lastOf(node.log.slice(index, index + 1));
       const known = this.committed[index];
       if (known === undefined) {
-        demand(node.core.role === 'leader', 'the leader is the first to commit');
+        const isOffered = mark.term === node.core.term && mark.membership === undefined;
+        demand(
+          node.core.role === 'leader' || isOffered,
+          'the leader is the first to commit memberships and earlier terms',
+        );
         this.committed.push(mark);
         this.#committedTerms.push(node.core.term);
       } else demand(known.chain === mark.chain, 'what is committed never changes');

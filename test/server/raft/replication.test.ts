@@ -134,6 +134,8 @@ t.test('5.3: a batch is committed once a quorum has it, however slow the others 
   network.run();
   t.match(network.core('a'), { commitOffset: 15, endOffset: 15 });
   t.match(network.core('b'), { commitOffset: 15 });
+  // The slow follower has an offer that it cannot use yet. The next heartbeat tells it of the commit.
+  network.pass(2);
   t.match(network.core('c'), { commitOffset: 15, durableOffset: 5 });
 });
 

@@ -147,8 +147,10 @@ function describe(message: Message): string {
       const terms = rejection.terms.map((entry) => `${entry.term} from ${entry.startOffset}`);
       return `rejects: log ends at ${rejection.endOffset}, terms ${terms.join(', ') || 'none'}`;
     }
-    case 'heartbeat':
-      return `heartbeat, commit ${message.commitOffset}${roundOf(message.round)}`;
+    case 'heartbeat': {
+      const offer = message.offeredOffset === undefined ? '' : `, offer ${message.offeredOffset}`;
+      return `heartbeat, commit ${message.commitOffset}${offer}${roundOf(message.round)}`;
+    }
     case 'heartbeatReply':
       return `heartbeat reply, term ${term}${roundOf(message.round)}`;
     case 'timeoutNow':

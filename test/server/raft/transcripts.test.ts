@@ -74,7 +74,7 @@ acknowledged is never lost; here it is committed by the next leader.`,
     tell(story) {
       const { network } = story;
       story.act('a appends a batch, but its network fails', () => {
-        network.passes = ({ from, to }) => from === 'a' && to === 'b';
+        network.passes = ({ to, message }) => to === 'b' && message.type === 'append';
         network.propose('a', [10]);
       });
       story.act('a loses its connections', () => {
@@ -137,6 +137,26 @@ With three voters, a follower's request is itself that confirmation.`,
       });
       story.act('c is asked for a linearizable read', () => {
         story.network.step('c', { type: 'readIndex', id: 1 });
+      });
+    },
+  },
+  'commit-offer': {
+    title: 'A follower commits before the leader',
+    about: `The leader offers what it has synced. A follower that has synced it too completes the quorum,
+and commits at once. Its readers may have seen the batch, so a later read must wait for it.`,
+    tell(story) {
+      const { network } = story;
+      story.act("a batch is appended while c's disk is slow and b's replies are lost", () => {
+        network.node('c').disk.held = true;
+        network.passes = ({ from }) => from !== 'b';
+        network.propose('a', [10]);
+      });
+      story.act('a is asked for a linearizable read', () => {
+        network.step('a', { type: 'readIndex', id: 1 });
+      });
+      story.act("c's disk completes the sync", () => {
+        network.node('c').disk.held = false;
+        network.work(network.node('c'));
       });
     },
   },

@@ -105,3 +105,20 @@ t.test('a held notice does not outlive its link', async (t) => {
   link.clock.advance(holdMsMax);
   t.same(link.sent, []);
 });
+
+t.test('a held offer is replaced only by a commit offset that reaches it', async (t) => {
+  for (const [gain, expected] of [
+    [0, ['heartbeat', 'append']],
+    [1, ['append']],
+  ] as const) {
+    const link = new Link();
+    link.writeMany(2 * streakLength.first, () => 0);
+    link.sent = [];
+    const { committed } = link;
+    const offer = { term: 1, commitOffset: committed, round: 0, offeredOffset: committed + 1 };
+    link.notices.send('n2', { type: 'heartbeat', ...offer });
+    const append = { term: 1, prevOffset: committed + 1, prevTerm: 1, items: [] };
+    link.notices.send('n2', { type: 'append', ...append, commitOffset: committed + gain });
+    t.strictSame(link.sent, expected);
+  }
+});

@@ -50,6 +50,49 @@ t.test('with five voters, it takes 4, unless another round is in progress', asyn
   t.equal(Math.min(...(await hops(() => member.keys.get('key')))), 4);
 });
 
+t.test("a follower's write takes 2 hops, also directly after another", async (t) => {
+  const { member, hops } = await start();
+  t.strictSame(await hops(() => member.keys.set('key', 1)), [2]);
+});
+
+t.test("a client's append reaches a follower's reader in 3 hops", async (t) => {
+  const { cluster, follower, remote, hopsOf } = await start();
+  const { client } = remote;
+  const { end: from } = await cluster.clock.run(client.append('first'));
+  const reader = client.read({ from, follow: true, node: follower.id })[Symbol.asyncIterator]();
+  for (let count = 0; count < 5; count += 1) {
+    const entry = reader.next();
+    await cluster.clock.pass(200);
+    const appended = client.append('next');
+    t.equal(await hopsOf(() => entry), 3);
+    await cluster.clock.run(appended);
+  }
+});
+
+t.test('the leader accepts an offset that only a follower knows to be committed', async (t) => {
+  const { cluster, leader, follower, remote } = await start();
+  const { client } = remote;
+  const { signal } = new AbortController();
+  const uses: Record<string, (offset: number) => Promise<unknown>> = {
+    end: async (offset) => t.ok((await client.end()).end >= offset),
+    condition: (expect) =>
+      leader.service.append({ entries: [Buffer.from('next')], expect }, signal),
+    cursor: (offset) => leader.service.saveCursor({ name: 'reader', offset }, signal),
+    page: (offset) => client.readPage({ offset, limit: 1000, node: leader.id }),
+    trim: (offset) => client.trim(offset),
+  };
+  await cluster.clock.run(client.append('first'));
+  for (const { id } of cluster.others(leader))
+    cluster.peers.setDelay(id, leader.id, () => 20 * hopMs);
+  for (const [name, use] of Object.entries(uses)) {
+    const appended = client.append(name);
+    await cluster.clock.pass(3 * hopMs);
+    const { commitOffset } = await follower.status();
+    t.ok(commitOffset > (await leader.status()).commitOffset);
+    await t.resolves(cluster.clock.run(Promise.all([use(commitOffset), appended])), name);
+  }
+});
+
 t.test('only one read waits for a follower whose peer links have fallen silent', async (t) => {
   const { cluster, follower, member, hopsOf } = await start();
   const read = () => hopsOf(() => member.keys.get('key'));

@@ -4,7 +4,7 @@
  */
 import { firstIncarnation } from '../../../server/raft/types.js';
 import type { Chain } from './chain.js';
-import { endOf } from './chain.js';
+import { endOf, lastTermOf } from './chain.js';
 import { abilitiesOf, choicesIn } from './choices.js';
 import type { Abilities, Choice, Delivery } from './choices.js';
 import type { Message, NodeId } from '../../../server/raft/types.js';
@@ -58,7 +58,22 @@ export class Cluster {
     const nodes = nodeIds.map((id) => this.#internNode(newNode(id, this.scope)));
     const committed = this.#commits.id([]);
     const empty = { nodes, committed, ledTerms: 0, counters: 0, wire: [] };
-    return this.scope.beginning === 'empty' ? empty : this.#copyAll(this.#lead(empty));
+    if (this.scope.beginning === 'empty') return empty;
+    const led = this.#lead(empty);
+    return this.#copyAll(this.scope.beginning === 'settled' ? this.#settle(led) : led);
+  }
+
+  /** Delivers every message once, and lets the disks finish. */
+  #settle(led: World): World {
+    const isMeant = ({ happening }: Choice): boolean =>
+      ['deliver', 'save', 'sync', 'report'].includes(this.happening(happening).type);
+    let world = led;
+    for (;;) {
+      const choice = this.choices(world).find(isMeant);
+      if (choice === undefined) return world;
+      const next = this.follow(world, choice) ?? world;
+      world = { ...next, wire: next.wire.filter((parcel) => parcel !== choice.happening) };
+    }
   }
 
   /** The first node campaigns; then it and the second do what they can until that is committed. */
@@ -293,7 +308,8 @@ export class Cluster {
     if (longest.startsWith(committed)) return world.committed;
     demand(committed.startsWith(longest), 'what is committed never changes');
     const { role, term } = this.abilities(node);
-    demand(role === 'leader', 'the leader is the first to commit');
+    const isOwnTerm = lastTermOf(committed) === term;
+    demand(role === 'leader' || isOwnTerm, 'a follower is the first to commit only in its term');
     const earlier = commits.filter((commit) => commit.term !== term);
     return this.#commits.id([...earlier, { term, log: committed }]);
   }

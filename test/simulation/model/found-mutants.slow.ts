@@ -21,6 +21,9 @@ const quick = [
   ['match-of-the-dead', 'wiped'],
   ['admitted-uncommitted', 'wiped'],
   ['unadmitted-votes', 'wiped'],
+  ['round-ignores-offers', 'writes'],
+  ['request-ignores-offers', 'writes'],
+  ['offer-taken-unsynced', 'offers'],
 ] as const;
 
 function searchMutant(mutant: string, scope: string): Found {

@@ -26,8 +26,11 @@ export interface Scope {
   readonly foundersMax: 1 | 3;
   /** Requests of an operator that other nodes vote: any one, or all three. */
   readonly changesMax: number;
-  /** Led: one node has been elected by another, and its no-op is committed on these two. */
-  readonly beginning: 'empty' | 'led';
+  /**
+   * Led: one node has been elected by another, and its no-op is committed on these two. Settled: all three know of that
+   * commit, and no message is in flight.
+   */
+  readonly beginning: 'empty' | 'led' | 'settled';
   /**
    * Late: a save of term and vote is a moment of its own, before which only a crash can come.
    * Prompt: it belongs to what made it necessary.
@@ -154,10 +157,41 @@ export const scopes: readonly Scope[] = [
     ...nothing,
     name: 'writes',
     about: 'a read with a concurrent proposal and an election',
-    beginning: 'led',
+    beginning: 'settled',
     termMax: 2,
     proposalsMax: 1,
     readsMax: 1,
+  },
+  {
+    ...nothing,
+    name: 'offers',
+    about: 'a read with a concurrent proposal, slow syncs and a crash',
+    beginning: 'settled',
+    proposalsMax: 1,
+    readsMax: 1,
+    termMax: 1,
+    crashesMax: 1,
+    syncs: 'late',
+  },
+  {
+    ...nothing,
+    name: 'offers-wiped',
+    about: 'a read with a concurrent proposal, while a node loses its disk',
+    beginning: 'settled',
+    proposalsMax: 1,
+    readsMax: 1,
+    termMax: 1,
+    wipesMax: 1,
+  },
+  {
+    ...nothing,
+    name: 'offers-members',
+    about: 'a read with a concurrent proposal, while voters and leaders change',
+    beginning: 'settled',
+    proposalsMax: 1,
+    readsMax: 1,
+    termMax: 2,
+    changesMax: 1,
   },
   {
     ...nothing,

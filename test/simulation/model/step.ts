@@ -341,7 +341,10 @@ class Step implements Outcome {
     const incarnation = node.core.links.find(({ peer }) => peer === to)?.incarnation;
     if (incarnation === undefined) return;
     const incarnations = [node.incarnation, incarnation] as const;
-    this.sent.push({ from: node.id, to, incarnations, message });
+    // The durable offset matters only in a ReadIndex round, and would multiply the states.
+    const isPlainReply = message.type === 'heartbeatReply' && message.round === 0;
+    const normal = isPlainReply ? { ...message, durableOffset: 0 } : message;
+    this.sent.push({ from: node.id, to, incarnations, message: normal });
   }
 
   #rejoin(): void {
