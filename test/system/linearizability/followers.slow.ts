@@ -57,16 +57,16 @@ async function run(seed: number, size: number, recorder: OperationRecorder): Pro
   }
 
   const faults: ((leader: SimulatedNode, follower: SimulatedNode) => void)[] = [
-    (_leader, follower) => separate(follower),
-    (leader) => separate(leader),
-    (leader, follower) => separate(leader, follower),
-    (leader, follower) => peers.cutOneWay(follower.id, leader.id),
     // One follower syncs early and acknowledges late. The others sync late, and their reads are fast.
     (leader, follower) => {
       peers.setDelay(follower.id, leader.id, () => slowMs);
       for (const other of nodes)
         if (other !== leader && other !== follower) other.diskDelayMs = () => slowMs;
     },
+    (_leader, follower) => separate(follower),
+    (leader) => separate(leader),
+    (leader, follower) => separate(leader, follower),
+    (leader, follower) => peers.cutOneWay(follower.id, leader.id),
   ];
   const callers = nodes.flatMap((node) => [keepCalling(node, 'get'), keepCalling(node, 'set')]);
   for (const inject of faults) {
