@@ -17,7 +17,7 @@ export function isAlone(membership: Membership, id: NodeId): boolean {
   return isQuorum(membership, (voter) => voter === id);
 }
 
-/** Whether two nodes are a quorum, as any two of three voters are. */
+/** Whether two nodes are a quorum, like two of three voters. */
 export function isPairQuorum(membership: Membership, one: NodeId, other: NodeId): boolean {
   return isQuorum(membership, (voter) => voter === one || voter === other);
 }
