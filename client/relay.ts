@@ -1,10 +1,10 @@
 /** Sends a relayed call to one node, once. The caller chooses the node and decides whether to retry. */
 import { asLogLogError, LogLogError, withOutcome } from '../proto/errors.js';
 import { wasNeverSent } from '../proto/grpc.js';
-import type { RelayRight } from '../proto/relay.js';
+import type { RelayReply, RelayRight } from '../proto/relay.js';
 import { checkRelayed } from '../proto/relay.js';
 import type { Scope } from '../common/call-scope.js';
-import { reasonOf, untilAborted } from '../common/call-scope.js';
+import { reasonOf } from '../common/call-scope.js';
 import type { ClusterView } from './cluster-view.js';
 import type { WatchedCall } from './health/node-health.js';
 
@@ -33,7 +33,11 @@ export async function relay(
     isSent = true;
     const request = { service, appends: right === 'append', payload, ...log.identity() };
     const api = root.findService(node) ?? log.service(node);
-    const reply = await untilAborted(api.relay(request, signal), signal);
+    const reply = await new Promise<RelayReply>((resolve, reject) => {
+      // A node in this process may ignore the signal.
+      scope.onAbort(reject);
+      api.relay(request, signal).then(resolve, reject);
+    });
     root.health.noteReceived(node, reply.payload.length);
     return reply.payload;
   } catch (error) {

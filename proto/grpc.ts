@@ -19,13 +19,17 @@ export interface GrpcStatusWithDetail {
 }
 
 /** What a server replies with. The text of any other error stays in the process: it may be secret. */
-export function statusFromError(error: unknown): GrpcStatusWithDetail {
+export function publicError(error: unknown): LogLogError {
   const known =
     error instanceof LogLogError
       ? error
       : new LogLogError('INTERNAL', 'internal error; see the log of the node');
   const message = wellFormed(known.message.slice(0, messageCharactersMax));
-  const shown = new LogLogError(known.code, message, known);
+  return new LogLogError(known.code, message, known);
+}
+
+export function statusFromError(error: unknown): GrpcStatusWithDetail {
+  const shown = publicError(error);
   const code = grpcStatus[statusOf(shown)];
   const metadata = new Metadata();
   const details = [{ typeUrl: detailTypeUrl, value: errorDetail.encode(shown) }];

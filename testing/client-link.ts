@@ -23,7 +23,7 @@ export interface LinkEnds {
 
 /** What the network does to frames in flight. */
 export interface LinkFaults {
-  readonly bandwidth: Readonly<Record<Direction, Bandwidth>> | undefined;
+  bandwidth(): Readonly<Record<Direction, Bandwidth>> | undefined;
   delayMs(): number;
   passes(direction: Direction): boolean;
 }
@@ -59,18 +59,23 @@ export class ClientLink {
     open.add(this);
   }
 
-  /** `message` only determines the size. */
-  send(direction: Direction, arrive: () => void, message?: unknown): void {
+  /** `message` only determines the size. `onSent` is called when it no longer waits for bandwidth. */
+  send(direction: Direction, arrive: () => void, message?: unknown, onSent?: () => void): void {
     const bytes = wireBytes(message);
-    const bandwidth = this.#faults.bandwidth?.[direction];
-    if (bandwidth === undefined) return this.#propagate(direction, arrive, bytes);
+    const bandwidth = this.#faults.bandwidth()?.[direction];
+    const complete = (uncountedBytes: number): void => {
+      this.#propagate(direction, arrive, uncountedBytes);
+      const sender = direction === 'request' ? this.ends.clientClock : this.serverClock;
+      if (onSent !== undefined) sender?.soon(onSent);
+    };
+    if (bandwidth === undefined) return complete(bytes);
     const cancellations = this.#cancellations;
     bandwidth.send(this, {
       bytes,
       isCancelled: () =>
         !this.#open.has(this) || (message !== undefined && cancellations < this.#cancellations),
       onProgress: (moved) => this.#propagate(direction, () => undefined, moved),
-      onComplete: () => this.#propagate(direction, arrive, 0),
+      onComplete: () => complete(0),
     });
   }
 

@@ -2,6 +2,8 @@
  * Links from clients to nodes in memory: calls and streams take time, keep their order as TCP does,
  * and break when the link is cut or one end is gone.
  */
+import { RelayCalls } from '../client/transport/relay-calls.js';
+import type { StreamHandlers } from '../client/transport/remote-service.js';
 import type { Transport } from '../client/transport/transport.js';
 import type { Clock, RandomSource } from '../common/clock.js';
 import { LogLogError } from '../proto/errors.js';
@@ -19,6 +21,7 @@ import type { Direction, LinkEnds, LinkFaults } from './client-link.js';
 import { ClientLink } from './client-link.js';
 import type { Delay } from './delays.js';
 import type { ProcessClock } from './process-clock.js';
+import { RelayLink } from './relay-link.js';
 import type { TraceHash } from './trace-hash.js';
 
 /** Messages of a stream that the link takes before it asks the client to wait. */
@@ -54,6 +57,7 @@ export class ClientNetwork {
   readonly #bandwidths = new Map<string, Record<Direction, Bandwidth>>();
   readonly #redirects = new Map<string, Server>();
   readonly #links = new Set<ClientLink>();
+  readonly #relayLinks = new WeakSet<ClientLink>();
 
   constructor(
     clock: Clock,
@@ -70,10 +74,19 @@ export class ClientNetwork {
     return {
       open: (address) => {
         const transferred = { bytes: 0 };
+        const ends = { client, address, clientClock, transferred };
+        const service = this.#service(ends);
+        const relays = new RelayCalls(
+          {
+            unary: (request, signal) => service.relay(request, signal),
+            open: (handlers) => this.#relayStream(ends, handlers),
+          },
+          clientClock,
+        );
         return {
-          service: this.#service({ client, address, clientClock, transferred }),
+          service: { ...service, relay: (request, signal) => relays.call(request, signal) },
           transferredBytes: () => transferred.bytes,
-          close: () => undefined,
+          close: () => relays.close(),
         };
       },
     };
@@ -131,6 +144,9 @@ export class ClientNetwork {
     this.#delays.clear();
     this.#slow.clear();
     this.#breaks.clear();
+    // A relay stream would otherwise stay with the wrong server permanently.
+    for (const link of this.#links)
+      if (this.#relayLinks.has(link) && this.#redirects.has(link.ends.address)) link.break();
     this.#redirects.clear();
     for (const { request, reply } of this.#bandwidths.values()) {
       request.removeLimit();
@@ -154,15 +170,18 @@ export class ClientNetwork {
 
   #open(ends: LinkEnds, onBroken: (error: LogLogError) => void): ClientLink {
     const pair = pairOf(ends.client, ends.address);
+    const bandwidth = this.#bandwidths.get(ends.client);
     const faults: LinkFaults = {
-      bandwidth: this.#bandwidths.get(ends.client),
+      // A relay stream also carries the calls that follow a new limit.
+      bandwidth: () => (this.#relayLinks.has(link) ? this.#bandwidths.get(ends.client) : bandwidth),
       delayMs: () => this.#delayMs(pair, ends.address),
       passes: (direction) => {
         this.trace?.add(direction, ends.client, ends.address);
         return this.#cut.get(pair)?.has(direction) !== true;
       },
     };
-    return new ClientLink(this.#clock, ends, this.#links, faults, onBroken);
+    const link = new ClientLink(this.#clock, ends, this.#links, faults, onBroken);
+    return link;
   }
 
   #delayMs(pair: string, address: string): number {
@@ -210,6 +229,14 @@ export class ClientNetwork {
         this.#upload(ends, (service, server) => service.stage(hello, server), handlers),
       tail: (request, handlers) => this.#tail(ends, request, handlers),
     };
+  }
+
+  #relayStream(ends: LinkEnds, handlers: StreamHandlers): RelayLink {
+    const link = this.#open(ends, (error) => handlers.onClose(error));
+    this.#relayLinks.add(link);
+    const stream = new RelayLink(link, handlers);
+    this.#reach(link, (service) => stream.serve(service, this.#clock));
+    return stream;
   }
 
   #ask<T>(

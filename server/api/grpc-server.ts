@@ -20,7 +20,7 @@ import { healthMethods } from './health-methods.js';
 import type { MemoryLimits } from './memory-budget.js';
 import { MemoryBudget } from './memory-budget.js';
 import type { ServeCall } from './methods.js';
-import { methodsOf } from './methods.js';
+import { grpcMethodsOf } from './methods.js';
 import type { ServerCall } from './server-call.js';
 import { reflectionMethods } from './reflection-methods.js';
 
@@ -66,7 +66,7 @@ export class GrpcServer {
       connectionsMax = connectionsMaxDefault,
       admit = () => service,
     } = options;
-    const methods = methodsOf(logger);
+    const methods = grpcMethodsOf(logger, systemClock);
     // They tell nothing that needs a right, and probes have no credentials.
     const openMethods = new Map([...healthMethods(service), ...reflectionMethods()]);
     const budget = new MemoryBudget(clientMemory, systemClock);

@@ -9,6 +9,7 @@ import {
 import t from 'tap';
 import { loglogMethods } from '../../../proto/methods.js';
 import { EmbeddedCluster } from '../../support/embedded-cluster.js';
+import { echo, serveEcho } from '../api/relay/fixture.js';
 
 const exporter = new InMemorySpanExporter();
 const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
@@ -65,4 +66,21 @@ t.test('a node continues the trace of any gRPC client', async (t) => {
   t.match(spansOf(traceId).get('loglog.v1.LogLogService/Status'), {
     parentSpanContext: { spanId: 'b7ad6b7169203331' },
   });
+});
+
+t.test('each call on a relay stream continues its own trace', async (t) => {
+  const { connect, counts } = await serveEcho(t);
+  const api = await connect();
+  const requests = ['a', 'b', 'c'].map((name) => trace.getTracer('test').startSpan(name));
+  await Promise.all(
+    requests.map((span) =>
+      context.with(trace.setSpan(context.active(), span), () => echo(api, '')),
+    ),
+  );
+  t.equal(counts.grpcCalls, 0);
+  for (const { traceId, spanId } of requests.map((span) => span.spanContext()))
+    t.match(spansOf(traceId).get('loglog.v1.LogLogService/Relay'), {
+      kind: SpanKind.SERVER,
+      parentSpanContext: { spanId },
+    });
 });

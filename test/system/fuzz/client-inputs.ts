@@ -76,6 +76,12 @@ const calls: readonly Call[] = [
   sample(loglogMethods.listLogs, { linearizable: true }),
   sample(loglogMethods.changeLogs, { change: { type: 'create', name: 'fuzz', nodes: ['n1'] } }),
   sample(loglogMethods.relay, { service: 'streams', appends: true, payload: batch.body }),
+  sample(
+    loglogMethods.relayStream,
+    { calls: [{ id: 1, service: 'streams', appends: true, payload: batch.body }] },
+    { calls: [{ id: 2, service: 'streams', trace: [{ name: 'traceparent', value: '00' }] }] },
+    { cancelled: [1, 3] },
+  ),
 ];
 
 /** Without an access file, a valid administrative request would change the cluster under test. */

@@ -1,0 +1,33 @@
+/**
+ * grpc-js references a socket while it has any stream, so an idle `RelayStream` would keep the process alive. Here a socket
+ * is referenced only if its channel also has a call in progress.
+ */
+import type { Socket } from 'node:net';
+
+export class SocketReferences {
+  readonly #updates = new Set<() => void>();
+  #calls = 0;
+
+  add(socket: Socket): void {
+    if (socket.destroyed) return;
+    const [ref, unref] = [socket.ref.bind(socket), socket.unref.bind(socket)];
+    let hasStreams = true;
+    const update = (): Socket => (hasStreams && this.#calls > 0 ? ref() : unref());
+    const setter = (value: boolean) => (): Socket => {
+      hasStreams = value;
+      return update();
+    };
+    socket.ref = setter(true);
+    socket.unref = setter(false);
+    this.#updates.add(update);
+    socket.once('close', () => this.#updates.delete(update));
+  }
+
+  beginCall(): void {
+    if ((this.#calls += 1) === 1) for (const update of this.#updates) update();
+  }
+
+  endCall(): void {
+    if ((this.#calls -= 1) === 0) for (const update of this.#updates) update();
+  }
+}
