@@ -50,6 +50,10 @@ export const layouts = {
     columns: [...ofOneNode, ['÷ PostgreSQL', 'embedded', 'postgres'], ...ofThreeNodes],
   },
   keys: { page, columns: [...ofOneNode, ...ofThreeNodes] },
+  'cluster-keys': {
+    page,
+    columns: [...ofCluster, ['÷ etcd', 'loglog', 'etcd'], ['÷ NATS KV', 'loglog', 'nats']],
+  },
   overheads: {
     page: 'bench/RESULTS.md',
     columns: [

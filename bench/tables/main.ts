@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { packageVersion } from '../../proto/generated.js';
@@ -11,6 +11,7 @@ import { number } from '../../test/support/command-line.js';
 import { repositoryRoot } from '../../test/project/repository.js';
 import { chartOf } from '../chart.js';
 import { names, runProgram, tell } from '../command.js';
+import { checkClients } from '../keys/cluster-clients.js';
 import { checkDisk, idleMachine } from '../machine.js';
 import { writeReport } from '../report.js';
 import { inDirectory } from '../run.js';
@@ -22,6 +23,7 @@ interface Flags {
   readonly runs: number;
   readonly json?: string;
   readonly report: boolean;
+  readonly clients: string;
   readonly directory: string;
 }
 
@@ -42,13 +44,20 @@ const command = new Command(script)
   .addOption(number('--runs <count>', 'runs of each table', { min: 2, max: 100 }, publishedRunsMin))
   .option('--json <file>', 'save each run in this file, and continue from the runs that it has')
   .option('--no-report', `do not publish the tables; those with ${publishedRunsMin} runs are`)
+  .option('--clients <directory>', 'where the clients of etcd and NATS are installed', '.')
   .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 
-function runOnce(name: TableName, parent: string, signal: AbortSignal): Promise<Turns> {
+function runOnce(
+  name: TableName,
+  { directory: parent, clients }: Flags,
+  signal: AbortSignal,
+): Promise<Turns> {
   return inDirectory(parent, 'turns', async (directory) => {
     const output = join(directory, 'turns.json');
     const program = fileURLToPath(new URL('run-main.js', import.meta.url));
-    const child = spawn(process.execPath, [program, name, parent, output], { stdio: 'inherit' });
+    const child = spawn(process.execPath, [program, name, parent, output, resolve(clients)], {
+      stdio: 'inherit',
+    });
     const interrupt = (): void => void child.kill();
     signal.addEventListener('abort', interrupt);
     const [status] = (await once(child, 'exit')) as [number | null];
@@ -60,6 +69,7 @@ function runOnce(name: TableName, parent: string, signal: AbortSignal): Promise<
 
 async function measure(saved: Saved, flags: Flags, signal: AbortSignal): Promise<void> {
   const { only = tableNames, directory, json } = flags;
+  if (only.includes('cluster-keys')) checkClients(resolve(flags.clients));
   await checkDisk(directory);
   const machine = await idleMachine(directory);
   for (let count = 1; count <= flags.runs; count += 1) {
@@ -67,7 +77,7 @@ async function measure(saved: Saved, flags: Flags, signal: AbortSignal): Promise
       const runs = (saved.tables[name] ??= []);
       if (runs.length >= count) continue;
       signal.throwIfAborted();
-      runs.push(await runOnce(name, directory, signal));
+      runs.push(await runOnce(name, flags, signal));
       const day = new Date().toISOString().slice(0, 10);
       saved.conditions = `LogLog ${packageVersion} on ${day}; ${machine()}.`;
       if (json !== undefined) writeFileSync(json, `${JSON.stringify(saved)}\n`);
@@ -80,7 +90,7 @@ async function publish({ conditions, tables }: Saved): Promise<void> {
   const isComplete = (name: TableName): boolean => (tables[name]?.length ?? 0) >= publishedRunsMin;
   for (const name of tableNames.filter(isComplete)) {
     const lines = tableOf(name, tables[name] ?? []);
-    await writeReport(`${script} -- --only ${name}`, `${lines.join('\n')}\n`, layouts[name].page);
+    await writeReport(`${script} --only ${name}`, `${lines.join('\n')}\n`, layouts[name].page);
   }
   if (!isComplete('log') || !isComplete('http')) return;
   await writeReport(script, `${conditions}\n`, layouts.log.page);

@@ -10,6 +10,8 @@ import { job } from '../groups/queue.js';
 import type { Defer } from '../jobs/backends.js';
 import { systems as backends } from '../jobs/backends.js';
 import { takeTurn } from '../jobs/turn.js';
+import type { KeyValueStore } from '../keys/cluster-clients.js';
+import { startCluster } from '../keys/clusters.js';
 import { rateOf, systems as stores } from '../keys/stores.js';
 import { loglog } from '../loglog.js';
 import { etcd } from '../peers/etcd.js';
@@ -28,6 +30,8 @@ import type { TableName, Turns } from './layout.js';
 
 export interface RunContext {
   readonly directory: string;
+  /** The directory in which the clients of etcd and NATS are installed. */
+  readonly clients: string;
   readonly defer: Defer;
   readonly signal: AbortSignal;
 }
@@ -56,6 +60,10 @@ export const measurements: Record<TableName, (context: RunContext) => Promise<Tu
     ),
   jobs: measureJobs,
   keys: measureKeys,
+  'cluster-keys': async (context) => ({
+    ...(await measureClusterKeys(context, false)),
+    ...(await measureClusterKeys(context, true)),
+  }),
   overheads: async (context) => ({
     'Appends to a log of 10,000 segments': await measureLongLog(context),
     'Stream appends beside ten unrelated consumer groups': await measureGroups(context),
@@ -170,6 +178,55 @@ async function measureKeys(context: RunContext): Promise<Turns> {
     }
   }
   return turns;
+}
+
+const clusterKeyCount = 1000;
+const clusterValue = 'v'.repeat(100);
+
+/** Every system makes the same number of calls before each row. Slices keep the first from cooling down meanwhile. */
+const warmUpSlices = 4;
+const callsPerSlice = 256;
+
+const clusterCalls = {
+  set: (store: KeyValueStore, key: number) => store.set(`key-${key}`, clusterValue),
+  async get(store: KeyValueStore, key: number) {
+    if ((await store.get(`key-${key}`)) !== clusterValue) throw new Error(`key-${key} is wrong`);
+  },
+};
+
+async function measureClusterKeys(context: RunContext, isRemote: boolean): Promise<Turns> {
+  const stops: Parameters<Defer>[0][] = [];
+  const options = { ...context, isRemote, defer: stops.unshift.bind(stops) };
+  try {
+    const names = ['loglog', 'control', 'etcd', 'nats'] as const;
+    const systems = await startAll(names, context, (name, directory) =>
+      startCluster(name === 'control' ? 'loglog' : name, { ...options, directory }),
+    );
+    const turns: Turns = {};
+    for (const concurrency of isRemote ? [16, 1] : [256, 16, 1]) {
+      for (const [name, call] of Object.entries(clusterCalls)) {
+        // The first warm-up also creates the keys.
+        for (let slice = 0; slice < warmUpSlices; slice += 1) {
+          for (const [, store] of systems) {
+            context.signal.throwIfAborted();
+            let next = slice * callsPerSlice;
+            await repeat(
+              callsPerSlice,
+              concurrency,
+              async () => void (await call(store, next++ % clusterKeyCount)),
+            );
+          }
+        }
+        const row = `\`${name}\`, concurrency ${concurrency}${isRemote ? ', TLS and 1 ms' : ''}`;
+        turns[row] = await turnsOf(context, systems, 2, (store) =>
+          rateOf((key) => call(store, key), clusterKeyCount, concurrency, turnMs),
+        );
+      }
+    }
+    return turns;
+  } finally {
+    for (const stop of stops) await stop();
+  }
 }
 
 const variants = ['plain', 'control', 'changed'] as const;

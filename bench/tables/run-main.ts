@@ -7,10 +7,15 @@ import { inDirectory } from '../run.js';
 import type { TableName } from './layout.js';
 import { measurements } from './measurements.js';
 
-const [name, parent, output] = process.argv.slice(2) as [TableName, string, string];
+const [name, parent, output, clients] = process.argv.slice(2) as [
+  TableName,
+  string,
+  string,
+  string,
+];
 
 await runProgram(
-  new Command().arguments('<table> <directory> <output>'),
+  new Command().arguments('<table> <directory> <output> <clients>'),
   (_flags, signal) =>
     inDirectory(parent, name, async (directory) => {
       const stops: Parameters<Defer>[0][] = [];
@@ -18,12 +23,12 @@ await runProgram(
       try {
         writeFileSync(
           output,
-          JSON.stringify(await measurements[name]({ directory, defer, signal })),
+          JSON.stringify(await measurements[name]({ directory, defer, signal, clients })),
         );
       } finally {
         for (const stop of stops) await stop();
       }
     }),
   // These stand for an application, which runs with V8's default flags.
-  { tunesV8: name !== 'jobs' && name !== 'keys' },
+  { tunesV8: !['jobs', 'keys', 'cluster-keys'].includes(name) },
 );
