@@ -92,7 +92,7 @@ export class ClientLink {
       if (!this.#open.has(this)) return;
       if (this.#isDeaf[direction] || !this.#faults.passes(direction)) return this.#lose(direction);
       // A client sees an upload only while it is slow, through confirmations that a paused server does not send.
-      const isSlow = this.#faults.bandwidth !== undefined && this.serverClock !== null;
+      const isSlow = this.#faults.bandwidth() !== undefined && this.serverClock !== null;
       const isConfirmed = direction === 'reply' || isSlow;
       this.deliver(direction, () => {
         if (isConfirmed) this.ends.transferred.bytes += bytes;
