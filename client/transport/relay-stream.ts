@@ -169,7 +169,7 @@ export class RelayStream {
     }
   }
 
-  /** The stream's status says nothing about the outcome of any one call. */
+  /** The stream's status says nothing about the outcome of a single call. */
   #onClose(cause: LogLogError | undefined): void {
     this.#state = 'closed';
     this.#repeatAfter(this.#lastSentId);

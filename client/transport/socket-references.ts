@@ -1,8 +1,13 @@
 /**
- * grpc-js references a socket while it has any stream, so an idle `RelayStream` would keep the process alive. Here a socket
+ * grpc-js references a socket while it has a stream, so an idle `RelayStream` would keep the process alive. Here a socket
  * is referenced only if its channel also has a call in progress.
  */
-import type { Socket } from 'node:net';
+import type { Handle } from '../../common/keep-alive.js';
+
+interface Socket extends Handle {
+  readonly destroyed: boolean;
+  once(event: 'close', listener: () => void): unknown;
+}
 
 export class SocketReferences {
   readonly #updates = new Set<() => void>();
@@ -12,8 +17,8 @@ export class SocketReferences {
     if (socket.destroyed) return;
     const [ref, unref] = [socket.ref.bind(socket), socket.unref.bind(socket)];
     let hasStreams = true;
-    const update = (): Socket => (hasStreams && this.#calls > 0 ? ref() : unref());
-    const setter = (value: boolean) => (): Socket => {
+    const update = (): unknown => (hasStreams && this.#calls > 0 ? ref() : unref());
+    const setter = (value: boolean) => (): unknown => {
       hasStreams = value;
       return update();
     };

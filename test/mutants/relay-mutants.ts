@@ -6,10 +6,12 @@ export const relayMutations: readonly Mutation[] = [
   breaks('retries are exact', 'relay-repeats-sent', 'repeats the sent calls of a broken stream', [
     'this.#repeatAfter(this.#lastSentId);',
     'this.#repeatAfter(0);',
+    'RelayStream',
   ]),
   breaks('retries are exact', 'relay-repeats-accepted', 'repeats the last accepted call', [
-    'this.#repeatAfter(reply.lastAccepted)',
-    'this.#repeatAfter(reply.lastAccepted - 1)',
+    'return this.#repeatAfter(reply.lastAccepted)',
+    'return this.#repeatAfter(reply.lastAccepted - 1)',
+    'RelayStream',
   ]),
   breaks('retries are exact', 'relay-accepts-late', 'executes calls that it has declined', [
     "if (this.#state !== 'open') return; const { id } = request;",
@@ -23,6 +25,7 @@ export const relayMutations: readonly Mutation[] = [
   breaks('rights are asked for', 'relay-keeps-token', 'ignores a renewed token', [
     'this.#stream?.token !== token',
     'false',
+    'RelayCalls',
   ]),
   breaks('framing is checked', 'relay-any-id', 'accepts an id twice', [
     'id <= this.#lastId',
@@ -32,12 +35,17 @@ export const relayMutations: readonly Mutation[] = [
   breaks('nobody waits for the slow', 'relay-whole-replies', 'sends a long reply in one message', [
     'reply.payload.length > relayPieceBytesMax',
     'false',
+    'RelayStreamCall',
   ]),
   breaks(
     'nobody waits for the slow',
     'relay-keeps-memory',
     'never releases the memory of a reply',
-    ['call.replyMemory?.release();', ''],
+    [
+      'call.requestMemory?.release(); call.replyMemory?.release();',
+      'call.requestMemory?.release();',
+      'RelayStreamCall',
+    ],
   ),
   breaks('nobody waits for the slow', 'relay-idle-writer', 'counts an idle stream as a writer', [
     'this.#connection?.setIdle(true);',
