@@ -1,5 +1,4 @@
 /** Relayed calls on a stream, between the real transport and the real server. */
-import { randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import t from 'tap';
 import { systemClock } from '../../../../common/system.js';
@@ -78,7 +77,9 @@ t.test('a full stream overflows to unary calls, and survives their cancellation'
 t.test('short replies overtake long ones, which arrive whole', async (t) => {
   const { connect, service, untilHeld } = await serveEcho(t);
   const api = await connect();
-  const payloads = [relayBytesMax, 2 ** 17, 10].map((bytes) => randomBytes(bytes));
+  const payloads = [relayBytesMax, 2 ** 17, 10].map((bytes) =>
+    Buffer.alloc(bytes, `${bytes} bytes`),
+  );
   const order: number[] = [];
   const calls = payloads.map(async (payload, index) => {
     t.ok((await hold(api)).payload.equals(payload));
