@@ -18,6 +18,7 @@ import type { Mutation } from './mutation.js';
 import { operatorMutations } from './operator-mutants.js';
 import { orderMutations } from './order-mutants.js';
 import { raftMutations } from './raft-mutants.js';
+import { relayMutations } from './relay-mutants.js';
 import { repairMutations } from './repair-mutants.js';
 import { restoreMutations } from './restore-mutants.js';
 import { scheduleMutations } from './schedule-mutants.js';
@@ -424,6 +425,7 @@ export const areas: readonly Area[] = [
       'server/disk/volume-lock.slow.js',
     ],
   },
+  { name: 'relay', mutations: relayMutations, isCore: false, tests: ['server/api/relay'] },
   {
     name: 'access',
     mutations: accessMutations,
