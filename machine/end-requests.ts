@@ -23,8 +23,8 @@ export class EndRequests {
   readonly #signal: AbortSignal;
   /** The request that the own node has not answered. A node that hangs is sent no second one. */
   #pending: OwnRequest | undefined;
-  /** Consecutive requests share one timer, which is never cancelled. */
-  #hasTimer = false;
+  /** The request for which the running timer was set. Consecutive requests share that timer. */
+  #timed: OwnRequest | undefined;
 
   /** `signal` is aborted when the machine is closed. */
   constructor(client: Client, node: string | undefined, signal: AbortSignal) {
@@ -50,7 +50,7 @@ export class EndRequests {
         },
       };
       this.#pending = request;
-      if (!this.#hasTimer) this.#checkAfter(ownNodeWaitMs);
+      if (this.#timed === undefined) this.#checkAfter(ownNodeWaitMs);
       reply.then(
         (end) => {
           this.#pending = undefined;
@@ -66,14 +66,17 @@ export class EndRequests {
 
   #checkAfter(delayMs: number): void {
     const { clock, backgroundTimers = clock } = this.#client.environment;
-    const timed = this.#pending;
-    this.#hasTimer = true;
-    backgroundTimers.after(delayMs, () => {
-      this.#hasTimer = false;
-      const request = this.#pending;
-      if (request === undefined) return;
-      if (request === timed) request.askLeader?.();
-      else this.#checkAfter(Math.max(0, request.startMs + ownNodeWaitMs - clock.monotonicMs()));
-    });
+    this.#timed = this.#pending;
+    backgroundTimers.after(delayMs, this.#check);
   }
+
+  /** A field, because a background timer holds its callback weakly. */
+  readonly #check = (): void => {
+    const [request, timed] = [this.#pending, this.#timed];
+    this.#timed = undefined;
+    if (request === undefined) return;
+    const nowMs = this.#client.environment.clock.monotonicMs();
+    if (request === timed) request.askLeader?.();
+    else this.#checkAfter(Math.max(0, request.startMs + ownNodeWaitMs - nowMs));
+  };
 }

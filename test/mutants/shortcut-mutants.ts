@@ -9,6 +9,16 @@ const revealed = 'reads include what was revealed';
 const avoids = 'calls avoid an impaired node';
 
 export const shortcutMutations: readonly Mutation[] = [
+  breaks(hops, 'shard-leader-unknown', "sends a shard's writes to any replica", [
+    'route.node = this.#leaderAmong(nodes, log) ?? route.node;',
+    'route.node = this.#leaderAmong(nodes, undefined);',
+    'Router',
+  ]),
+  breaks(hops, 'readers-on-leader', 'sends all readers to the leader', [
+    'return isReadOfData(this.#name);',
+    'return false;',
+    'StreamCall',
+  ]),
   breaks(hops, 'request-confirms-nothing', "begins a round for every follower's read", [
     'if (isConfirmedByRequest(core, from))',
     'if (false)',
@@ -45,7 +55,7 @@ export const shortcutMutations: readonly Mutation[] = [
     'EndRequests',
   ]),
   breaks(avoids, 'barrier-awaits-own-node', 'waits for a silent own node', [
-    'if (!this.#hasTimer)',
+    'if (this.#timed === undefined)',
     'if (false)',
     'EndRequests',
   ]),

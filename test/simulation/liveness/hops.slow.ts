@@ -55,6 +55,36 @@ t.test("a follower's write takes 2 hops, also directly after another", async (t)
   t.strictSame(await hops(() => member.keys.set('key', 1)), [2]);
 });
 
+t.test("a client's stream append takes 4 hops, also to every shard", async (t) => {
+  const { cluster, member, remote, hops } = await start();
+  await cluster.clock.run(member.streams.shard('sharded/', { logs: 3 }));
+  await cluster.clock.pass(20_000);
+  for (const path of ['plain', ...['a', 'b', 'c', 'd', 'e', 'f'].map((key) => `sharded/${key}`)]) {
+    await cluster.clock.run(remote.streams.create(path));
+    t.strictSame(await hops(() => remote.streams.append(path, 'data')), [4], path);
+  }
+});
+
+t.test('the readers of a stream are spread over the nodes', async (t) => {
+  const { deployment, cluster, member } = await start();
+  await cluster.clock.run(member.streams.create('s'));
+  const used = new Set<string>();
+  for (const { id, service } of cluster.nodes) {
+    const relay = service.relay.bind(service);
+    service.relay = (request, ...rest) => {
+      if (request.payload.includes('"wait"')) used.add(id);
+      return relay(request, ...rest);
+    };
+  }
+  for (let index = 0; index < 24; index += 1) {
+    const { streams } = await cluster.clock.run(deployment.caller(`reader-${index}`));
+    await cluster.clock.run(streams.create(`own-${index}`));
+    void streams.read('s', { follow: true })[Symbol.asyncIterator]().next();
+  }
+  await cluster.clock.pass(1000);
+  t.equal(used.size, 3);
+});
+
 t.test("a client's append reaches a follower's reader in 3 hops", async (t) => {
   const { cluster, follower, remote, hopsOf } = await start();
   const { client } = remote;
