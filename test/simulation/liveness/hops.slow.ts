@@ -17,10 +17,12 @@ async function start(size = 3) {
   const remote = await clock.run(deployment.caller('remote'));
   await clock.run(member.keys.set('key', 0));
   await clock.pass(3000);
+  peers.delayMsMax = 0;
   for (const to of nodes) {
+    // Unlike the delay of one link, this also applies to named logs. Both ends add theirs.
+    peers.slow(to.id, () => hopMs / 2);
     clients.setDelay('remote', to.address, () => hopMs);
     for (const from of nodes.filter((node) => node !== to)) {
-      peers.setDelay(from.id, to.id, () => hopMs);
       clients.setDelay(from.id, to.address, () => hopMs);
     }
   }
