@@ -33,6 +33,12 @@ function mayOffer(core: Core, leader: Leader, peer: Progress): boolean {
   const isMembershipSettled =
     membership.end <= log.commitOffset && membership.previousVoters.length === 0;
   const isSettled = isTermSettled && isMembershipSettled;
+  // If the peer fails after an offer, reads wait for the third voter's sync. A full or hung disk would never provide that.
+  const lags = ({ id, matchOffset }: Progress): boolean =>
+    id !== peer.id &&
+    membership.voters.includes(id) &&
+    matchOffset < leader.committed.earlierOffset;
+  if (leader.peers.some(lags)) return false;
   return peer.takesOffers && isSettled && isPairQuorum(membership, core.options.id, peer.id);
 }
 

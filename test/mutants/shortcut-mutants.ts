@@ -9,6 +9,11 @@ const revealed = 'reads include what was revealed';
 const avoids = 'calls avoid an impaired node';
 
 export const shortcutMutations: readonly Mutation[] = [
+  breaks(avoids, 'offer-beside-hung-disk', 'offers although the third voter cannot sync', [
+    'if (leader.peers.some(lags))',
+    'if (false)',
+    'mayOffer',
+  ]),
   breaks(hops, 'shard-leader-unknown', "sends a shard's writes to any replica", [
     'route.node = this.#leaderAmong(nodes, log) ?? route.node;',
     'route.node = this.#leaderAmong(nodes, undefined);',

@@ -67,6 +67,32 @@ t.test("a client's stream append takes 4 hops, also to every shard", async (t) =
   }
 });
 
+t.test('stream writes return to a leader that has failed once', async (t) => {
+  const { cluster, leader, remote, hops } = await start();
+  const append = () => remote.streams.append('s', 'data');
+  await cluster.clock.run(remote.streams.create('s'));
+  cluster.clients.cut('remote', leader.address);
+  await cluster.clock.run(append());
+  cluster.clients.join('remote', leader.address);
+  await cluster.clock.pass(31_000);
+  let calls = 0;
+  const relay = leader.service.relay.bind(leader.service);
+  leader.service.relay = (...call) => ((calls += 1), relay(...call));
+  await hops(append);
+  t.ok(calls >= 20, `${calls} calls`);
+});
+
+t.test("reads continue if one follower dies while the other's disk hangs", async (t) => {
+  const { cluster, leader, remote } = await start();
+  const [dying, hung] = cluster.others(leader);
+  hung.diskDelayMs = () => 600_000;
+  for (let count = 0; count < 100; count += 1) await cluster.clock.run(remote.client.append('a'));
+  dying.pause(600_000);
+  remote.client.append('uncommitted').catch(() => undefined);
+  await cluster.clock.pass(200);
+  await t.resolves(cluster.clock.run(remote.client.end({ timeoutMs: 1000 })));
+});
+
 t.test('the readers of a stream are spread over the nodes', async (t) => {
   const { deployment, cluster, member } = await start();
   await cluster.clock.run(member.streams.create('s'));
