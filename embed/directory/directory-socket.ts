@@ -37,12 +37,15 @@ export function connectToOwner(directory: string): Promise<Socket> {
   });
 }
 
-/** `locate` returns the path of the directory, and throws once that is lost. */
+/** `locate` returns the path to use for the directory, and throws once that is lost. */
 export function listenInDirectory(
+  directory: string,
   locate: () => string,
   onSocket: (socket: Socket) => void,
 ): DirectoryListener {
   let server: Server | undefined;
+  /** Unique for as long as the server listens. */
+  let socketId: string | undefined;
   let isClosed = false;
   let ensuring: Promise<void> | undefined;
   const pathNow = (): string => join(locate(), socketName);
@@ -50,9 +53,18 @@ export function listenInDirectory(
     if (isClosed || (server !== undefined && (await lstat(pathNow()).catch(() => false)))) return;
     server?.close();
     server = undefined;
-    server = await (process.platform === 'win32'
-      ? listenOnPipe(pathNow(), onSocket)
-      : listenOnFile(locate(), onSocket));
+    socketId = undefined;
+    if (process.platform === 'win32') server = await listenOnPipe(pathNow(), onSocket);
+    else ({ server, socketId } = await listenOnFile(locate(), onSocket));
+  };
+  /** A socket that was recreated while the directory was being emptied lies among the files that replaced ours. */
+  const removeIfStranded = async (): Promise<void> => {
+    try {
+      locate();
+    } catch {
+      const path = join(directory, socketName);
+      if ((await fileIdOf(path)) === socketId) await rm(path);
+    }
   };
   return {
     ensure: () => (ensuring ??= ensure().finally(() => (ensuring = undefined))),
@@ -60,6 +72,7 @@ export function listenInDirectory(
       if (isClosed) return;
       isClosed = true;
       await ensuring?.catch(() => undefined);
+      await removeIfStranded().catch(() => undefined);
       server?.close();
     },
     remove: () =>
@@ -69,10 +82,15 @@ export function listenInDirectory(
   };
 }
 
+async function fileIdOf(path: string): Promise<string> {
+  const { dev, ino } = await lstat(path, { bigint: true });
+  return `${dev}:${ino}`;
+}
+
 async function listenOnFile(
   directory: string,
   onSocket: (socket: Socket) => void,
-): Promise<Server> {
+): Promise<{ server: Server; socketId: string }> {
   const [unfinished, path] = [join(directory, unfinishedName), join(directory, socketName)];
   const existing = await lstat(path).catch(() => undefined);
   // A copy of the directory may have an empty file in place of the socket.
@@ -95,9 +113,10 @@ async function listenOnFile(
   server.on('error', () => undefined);
   try {
     await restrict(unfinished, join(directory, 'identity'));
+    const socketId = await fileIdOf(unfinished);
     await rename(unfinished, path);
     addEmitter(server);
-    return server;
+    return { server, socketId };
   } catch (error) {
     server.close();
     throw error;

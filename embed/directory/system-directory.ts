@@ -34,6 +34,7 @@ export function systemDirectory(plan: Plan): DirectorySystem {
     probe: async () => void (await connectToOwner(directory)).destroy(),
     listen: ({ guard }, onLink) =>
       listenInDirectory(
+        directory,
         () => guard?.locate(directory) ?? directory,
         (socket) => onLink(socketLink(socket)),
       ),

@@ -94,6 +94,19 @@ for (const how of ['moved', 'reverted'] as const) {
     );
 }
 
+t.test('an owner leaves no socket that it recreated during a revert', async (t) => {
+  const { directory, copy } = await site(t);
+  const owner = await UserProcess.open(t, { directory });
+  const socket = join(directory, 'socket');
+  await rm(socket);
+  await until('the new socket', () => existsSync(socket));
+  await rm(join(directory, 'hard-state'));
+  await cp(join(copy, 'hard-state'), join(directory, 'hard-state'));
+  t.match(await until('the failure', () => owner.failure), lost);
+  await owner.end('SIGTERM');
+  t.notOk(existsSync(socket));
+});
+
 t.test('an attached process does not take over the replacement of a suspended owner', async (t) => {
   const { directory, copy, replace } = await site(t);
   const [owner, other] = [
