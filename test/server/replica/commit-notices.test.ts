@@ -122,3 +122,37 @@ t.test('a held offer is replaced only by a commit offset that reaches it', async
     t.strictSame(link.sent, expected);
   }
 });
+
+t.test('holds resume in spite of jitter after the writer has stopped waiting', async (t) => {
+  const link = new Link();
+  link.writeMany(1000, (isKnown) => (isKnown ? 1 : holdMsMax + 1));
+  let count = 0;
+  const withJitter = () => ((count += 1) % 100 === 0 ? holdMsMax + 1 : 1);
+  link.writeMany(2000, withJitter);
+  t.equal(link.writeMany(1000, withJitter), 10 * (100 - streakLength.first));
+});
+
+t.test('a reader on one follower does not prevent the holds of another', async (t) => {
+  const clock = new VirtualClock();
+  const heartbeats = new Map<string, number[]>([
+    ['n2', []],
+    ['n3', []],
+  ]);
+  const notices = new CommitNotices(
+    {
+      send(to, message) {
+        if (message.type === 'heartbeat') heartbeats.get(to)?.push(message.commitOffset);
+      },
+    },
+    clock,
+  );
+  for (let offset = 0; offset < 1000; offset += 1) {
+    const append = { term: 1, prevOffset: offset, prevTerm: 1, commitOffset: offset, items: [] };
+    for (const to of heartbeats.keys()) notices.send(to, { type: 'append', ...append });
+    for (const to of heartbeats.keys())
+      notices.send(to, { type: 'heartbeat', term: 1, commitOffset: offset + 1, round: 0 });
+    clock.advance(heartbeats.get('n2')?.at(-1) === offset + 1 ? 1 : holdMsMax + 1);
+  }
+  t.equal(heartbeats.get('n2')?.length, 1000);
+  t.ok(Number(heartbeats.get('n3')?.length) < 150);
+});
