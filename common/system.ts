@@ -16,6 +16,17 @@ export function afterEvent(run: () => void): void {
   void Promise.resolve().then(() => nextTick(run));
 }
 
+/** The timeouts of calls, or their first steps, are no longer than this. */
+const reusedDelayMsMax = 30_000;
+
+/**
+ * Node.js keeps a list of timers for each delay, and deletes it with its last referenced timer. After an unreferenced one,
+ * the list stays until it is due, so consecutive calls do not have to create it again.
+ */
+function clear(timer: NodeJS.Timeout, delayMs: number): void {
+  clearTimeout(delayMs <= reusedDelayMsMax ? timer.unref() : timer);
+}
+
 export const systemClock: Clock = {
   wallMs: () => now(),
   monotonicMs: () => performance.now(),
@@ -23,7 +34,7 @@ export const systemClock: Clock = {
     // Only the main thread receives signals.
     if (!isMainThread) {
       const timer = setTimeout(run, delayMs);
-      return { cancel: () => clearTimeout(timer) };
+      return { cancel: () => clear(timer, delayMs) };
     }
     const timer = setTimeout(() => {
       removeHandle(timer);
@@ -33,7 +44,7 @@ export const systemClock: Clock = {
     return {
       cancel() {
         removeHandle(timer);
-        clearTimeout(timer);
+        clear(timer, delayMs);
       },
     };
   },
