@@ -69,6 +69,7 @@ export const areas: readonly Area[] = [
     tests: [
       'server/raft',
       'server/replica/commit-notices.test.js',
+      'machine/lazy-apply.test.js',
       'simulation/liveness/hops.slow.js',
     ],
   },

@@ -14,6 +14,21 @@ export const shortcutMutations: readonly Mutation[] = [
     'if (false)',
     'mayOffer',
   ]),
+  breaks(hops, 'barrier-waits-for-delay', 'lets a barrier wait for a lazy replica', [
+    'this.#lazyApply.noteUse(); return ends.ask();',
+    'return ends.ask();',
+    'Machine',
+  ]),
+  breaks(hops, 'reader-waits-for-delay', 'lets a new reader wait for a lazy replica', [
+    'this.onSubscribe?.();',
+    ';',
+    'Topics',
+  ]),
+  breaks(hops, 'needed-replica-delayed', 'delays a replica that has readers', [
+    'bytes > delayedPageBytesMax || this.#isNeeded()',
+    'bytes > delayedPageBytesMax',
+    'LazyApply',
+  ]),
   breaks(hops, 'shard-leader-unknown', "sends a shard's writes to any replica", [
     'route.node = this.#leaderAmong(nodes, log) ?? route.node;',
     'route.node = this.#leaderAmong(nodes, undefined);',
