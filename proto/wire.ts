@@ -37,6 +37,14 @@ export interface WireMessageInParts<Shape> extends WireMessage<Shape> {
   readonly encodeInParts: (fields: Sparse<Shape>) => MessageParts;
 }
 
+export interface Submessage {
+  readonly field: string;
+  readonly tag: number;
+  /** Appends the field to the writer's bytes, and returns all of them. */
+  encodeAfter(writer: protobuf.Writer, fields: object): Buffer;
+  decode(bytes: Buffer): object;
+}
+
 /** An enum of the .proto file: the values of these names count from 1. */
 export class WireEnum<Name extends string> {
   readonly #names: readonly Name[];
@@ -84,6 +92,29 @@ export class Schema {
         return fields as Shape;
       },
     };
+  }
+
+  /** The fields of a message that are submessages, each with the codec of its type. */
+  submessages(name: string): Submessage[] {
+    const { fieldsArray } = this.#root.lookupType(`${this.#package}.${name}`);
+    return fieldsArray.flatMap(({ name: field, id, resolvedType: type }) => {
+      if (!(type instanceof protobuf.Type)) return [];
+      const integers = integersOf(type, `${name}.${field}`);
+      const tag = (id << 3) | lengthDelimited;
+      return {
+        field,
+        tag,
+        encodeAfter(writer: protobuf.Writer, fields: object): Buffer {
+          checkIntegers(integers, fields);
+          return finish(type.encode(fields, writer.uint32(tag).fork()).ldelim());
+        },
+        decode(bytes: Buffer): object {
+          const fields = decodeFields(type, bytes);
+          checkIntegers(integers, fields);
+          return fields;
+        },
+      };
+    });
   }
 
   /** Like `message`, for a message whose last field is bytes, which are its tail. */

@@ -16,6 +16,7 @@ import {
   encodePeerHello,
   encodePeerMessage,
 } from '../../../server/peers/peer-codec.js';
+import { decodeAny, decodeEnvelope } from '../../../server/peers/peer-envelope.js';
 import { foundingVersion, peerVersions } from '../../../server/raft/types.js';
 
 const integer = fc.maxSafeNat();
@@ -255,5 +256,25 @@ t.test('a message with some changed bytes is decoded or rejected', async () => {
       isHandled(decodePeerMessage, mutated(encodePeerMessage(sent), seededRandom(seed))),
     ),
     { numRuns: runs(2_000, 100_000) },
+  );
+});
+
+t.test("the envelope's shortcut agrees with protobufjs, also on changed bytes", async () => {
+  const outcome = (decode: (bytes: Buffer) => unknown, input: Buffer) => {
+    try {
+      return decode(input);
+    } catch (error) {
+      return String(error);
+    }
+  };
+  const terms = fc.oneof(fc.nat(200), fc.nat(2 ** 29));
+  fc.assert(
+    fc.property(message, terms, fc.nat(), (sent, term, seed) => {
+      const encoded = encodePeerMessage({ ...sent, term });
+      deepStrictEqual(decodePeerMessage(encoded), { ...sent, term });
+      for (const input of [encoded, mutated(encoded, seededRandom(seed))])
+        deepStrictEqual(outcome(decodeEnvelope, input), outcome(decodeAny, input));
+    }),
+    { numRuns: runs(1_000, 100_000) },
   );
 });
