@@ -1,10 +1,10 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
 import { heapFits, youngGrowthFlag } from '../../cli/shared/garbage.js';
-import { v8Flags } from '../../cli/shared/v8.js';
+import { v8Flags, warmthFlags } from '../../cli/shared/v8.js';
 
 t.test('this Node.js knows every flag that it is given', async (t) => {
-  const flags = [...v8Flags(process.versions.v8), youngGrowthFlag(false)];
+  const flags = [...v8Flags(process.versions.v8), ...warmthFlags(process.versions.v8), youngGrowthFlag(false)];
   const { status, stderr } = spawnSync(process.execPath, [...flags, '--eval', '']);
   t.equal(stderr.toString(), '');
   t.equal(status, 0);
