@@ -15,6 +15,9 @@ import { subcommand } from './subcommand.js';
 /** The routes require a quorum of the default log, and the list must work without one. */
 const routesTimeoutMs = 3000;
 
+const startMsMax = 10_000;
+const startPollMs = 50;
+
 interface ListedLog extends LogInfo {
   /** The prefix of the streams that a shard serves. */
   readonly prefix?: string | undefined;
@@ -32,12 +35,26 @@ export function listSubcommand(): Command {
     )
     .addHelpText('after', examples('loglog logs list', 'loglog logs list --json | jq .logs'))
     .action((options: LogsOptions) =>
-      withClient(options, async (client) => {
+      withClient(options, async (client, attached) => {
+        if (attached?.isStopped === true) await untilLogsStarted(client, attached.directory);
         const list = await listEvenWithoutQuorum(client, options.timeout);
         const listing = await withPrefixes(client, list, options.timeout ?? routesTimeoutMs);
         await printResult(options, listing, ...listLines(listing).map(withNamedTarget));
       }),
     );
+}
+
+/** The command has just started the node. A log that does not start in time is listed with its problem. */
+async function untilLogsStarted(client: Client, directory: string): Promise<void> {
+  const { clock } = client.environment;
+  const { storedReplicas, systemDisk } = await import('../../../server/index.js');
+  const { length } = await storedReplicas(systemDisk, directory);
+  for (const endMs = clock.monotonicMs() + startMsMax; clock.monotonicMs() < endMs;) {
+    const { logs, unregistered } = await client.logs.list();
+    const isComplete = logs.length + unregistered.length >= length;
+    if (isComplete && logs.every(({ leader }) => leader !== undefined)) return;
+    await new Promise<void>((resolve) => clock.after(startPollMs, resolve));
+  }
 }
 
 async function withPrefixes(
