@@ -63,6 +63,11 @@ export class Supervisor<Of extends Replica> {
     return this.#started.promise;
   }
 
+  /** Whether a replica has ever been open. */
+  get hasStarted(): boolean {
+    return this.#hasStarted;
+  }
+
   get replica(): Of | undefined {
     return this.#state.name === 'open' ? this.#state.replica : undefined;
   }

@@ -10,7 +10,7 @@ export const activities = {
   growing: 'activity/growing',
 } as const;
 
-type Activity = (typeof activities)[keyof typeof activities];
+export type Activity = (typeof activities)[keyof typeof activities];
 
 export function isActivity(service: string): boolean {
   return service.startsWith('activity/');

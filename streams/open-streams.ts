@@ -1,9 +1,12 @@
 /** Chooses the store of `Streams.open`, and assembles the service behind it. */
-import { rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { streamsDirectory } from '../client/internal.js';
+import { makeDirectories } from '../common/directories.js';
 import { guardedPath } from '../common/directory-guard.js';
 import { checkOptions } from '../common/option-types.js';
+import { systemCodeOf } from '../common/system-codes.js';
+import type { Host } from '../host/host.js';
 import { isDiskFull } from '../machine/failures.js';
 import { LevelDisk } from '../machine/level/level-disk.js';
 import { opening } from '../machine/machine-options.js';
@@ -14,7 +17,7 @@ import type { HttpContext } from './http/http-context.js';
 import { HttpMemory } from './http/http-memory.js';
 import { checkedReducers } from './service/reducer.js';
 import type { RootOptions } from './service/root-replica.js';
-import { startPolicy } from './service/root-replica.js';
+import { atFirstUse, startPolicy } from './service/root-replica.js';
 import { StreamService } from './service/stream-service.js';
 import type { ThreadLimits } from './service/thread-limits.js';
 import { threadLimits } from './service/thread-limits.js';
@@ -39,9 +42,13 @@ const hotBytesDefault = 128 * 2 ** 20;
 /** JavaScript clients decode a response into one string, which V8 limits to 512 MiB. */
 const catchUpBytesMaxDefault = 256 * 2 ** 20;
 
+/** The option of `Streams.open` that carries `ServiceSettings.host`. */
+export const onHost: unique symbol = Symbol.for('@loglog/loglog on host');
+
 /** What `open` and `loglog serve` add to the public options. */
 type InternalOptions = StreamsOptions &
-  Pick<RootOptions, typeof opening | typeof startPolicy> & {
+  Pick<RootOptions, typeof opening | typeof startPolicy | typeof atFirstUse> & {
+    readonly [onHost]?: Host;
     readonly [threadLimits]?: ThreadLimits;
   };
 
@@ -78,10 +85,14 @@ async function openWith(log: MachineLog, options: InternalOptions): Promise<Http
     acceptLineage: options.acceptLineage,
     [opening]: options[opening] ?? {},
     [startPolicy]: options[startPolicy],
+    // A store may hold streams that the log has lost, which opening it reports.
+    [atFirstUse]:
+      options[atFirstUse] === true && (directory === undefined || (await createEmpty(directory))),
     ...(directory !== undefined && { directory }),
   };
   const service = await StreamService.open(log, {
     hotBytes,
+    host: options[onHost],
     logger: options.logger,
     root: options.replica === false ? undefined : root,
     disks: directory === undefined ? undefined : shardDisks(directory),
@@ -96,6 +107,18 @@ async function openWith(log: MachineLog, options: InternalOptions): Promise<Http
     authorize,
     logger: service.logger,
   };
+}
+
+/**
+ * Returns false if the directory has files, or cannot be read. Even when empty, it marks a data directory that commands
+ * may open while its application is stopped. On a full disk, a later start creates it.
+ */
+async function createEmpty(directory: string): Promise<boolean> {
+  await makeDirectories(guardedPath(directory)).catch(() => undefined);
+  return readdir(directory).then(
+    (names) => names.length === 0,
+    (error: unknown) => systemCodeOf(error) === 'ENOENT',
+  );
 }
 
 function shardDisks(directory: string): ShardDisks {

@@ -1,6 +1,6 @@
 /** The built-in machines of `loglog serve`, from the start of the node to its shutdown. */
 import { consoleHost } from '../../client/internal.js';
-import { hostRecords } from '../../embed/machines.js';
+import { Host, openMachines } from '../../embed/machines.js';
 import type { Logger, Node, NodeOptions, Streams } from '../../index.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { asLogLogError } from '../../proto/errors.js';
@@ -49,7 +49,7 @@ export function startStreams(
 ): NodeStreams {
   const { streamsOrigins: origins, longPoll, data } = flags;
   const store = { directory: data, hotBytes: flags.streamsHotBytes, logger };
-  const records = flags.streams === undefined ? hostRecords(node, data, logger) : undefined;
+  const host = new Host(node, logger);
   let served: ServedStreams | undefined;
   let denials = 0;
   node[consoleHost]?.access.includeStreamDenials(() => listening?.threads.denials ?? denials);
@@ -63,14 +63,15 @@ export function startStreams(
         const security = await openStreamsSecurity(address, options, logger, origins, {
           onDenied: () => (denials += 1),
         });
-        return serveStreams(node, address, security, { ...store, longPoll });
+        return serveStreams(host, address, security, { ...store, longPoll });
       }
-      const streams = await openStreams(node, store);
+      const streams = await openStreams(host, store);
       await listening.threads.open(node, streams);
       return { streams, url: listening.url };
     };
     void listening?.threads.failed.then(fail);
-    if (flags.streams === undefined) return;
+    if (flags.streams === undefined)
+      return void openMachines(host, { directory: data }).catch(fail);
     open(flags.streams)
       .then((started) => {
         served = started;
@@ -79,10 +80,10 @@ export function startStreams(
       .catch(fail);
   });
   const close = async (): Promise<void> => {
-    await records?.close();
-    if (served === undefined) return;
+    // Streams that are still waiting for a quorum end with the process.
+    if (flags.streams !== undefined && served === undefined) return;
     await listening?.threads.close();
-    await served.streams.close();
+    await host.close();
   };
   return { failed, opened: () => served?.streams, close };
 }

@@ -4,8 +4,9 @@ import type { ListenAddress } from '../../common/listen.js';
 import { listen } from '../../common/listen.js';
 import type { Logger } from '../../common/logger.js';
 import { invalidAddress, splitAddress } from '../../common/parse/address.js';
+import type { Host } from '../../embed/machines.js';
 import { openMachines } from '../../embed/machines.js';
-import type { Client, Node, Streams, StreamsOptions } from '../../index.js';
+import type { Streams, StreamsOptions } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { StreamsSecurity } from '../../server/index.js';
 import { parseBytes, parseCount, parseDuration, parseOrigins } from '../shared/command-options.js';
@@ -66,7 +67,7 @@ export function streamsOriginsOption(): Option {
     .helpGroup('Streams:');
 }
 
-/** The server ends with the process. Closing the streams before saves reading the log again. */
+/** The server ends with the process. Closing the host before saves reading the log again. */
 export interface ServedStreams {
   readonly streams: Streams;
   /** The base URL of the streams. */
@@ -80,24 +81,24 @@ interface StoreOptions {
   readonly logger: Logger;
 }
 
-/** A node that serves streams also serves keys, locks and jobs. They are closed with the streams. */
-export async function openStreams(
-  log: Node | Client,
-  { directory, hotBytes, logger }: StoreOptions,
+/** A node that serves streams also serves keys, locks and jobs. The caller closes the host. */
+export function openStreams(
+  host: Host,
+  { directory, hotBytes }: StoreOptions,
   http: StreamsOptions = {},
 ): Promise<Streams> {
-  const streams = { ...http, logger, ...(hotBytes !== undefined && { hotBytes }) };
-  return (await openMachines(log, { directory, streams })).streams;
+  const streams = { ...http, ...(hotBytes !== undefined && { hotBytes }) };
+  return openMachines(host, { directory, streams });
 }
 
 export async function serveStreams(
-  log: Node | Client,
+  host: Host,
   address: string,
   security: StreamsSecurity,
   { longPoll, ...options }: StoreOptions & { readonly longPoll: number | undefined },
 ): Promise<ServedStreams> {
   const at = listenAddress(address);
-  const opening = openStreams(log, options, {
+  const opening = openStreams(host, options, {
     authorize: security.authorize,
     ...(longPoll !== undefined && { longPollMs: longPoll }),
   });

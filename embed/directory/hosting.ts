@@ -5,8 +5,7 @@ import { internal } from '../../client/internal.js';
 import type { Clock } from '../../common/clock.js';
 import type { LossKind } from '../../common/directory-guard.js';
 import type { Logger } from '../../common/logger.js';
-import type { Host } from '../../host/host.js';
-import type { Streams } from '../../streams/streams.js';
+import { Host } from '../../host/host.js';
 import type { LogLogError } from '../../proto/errors.js';
 import type { RelayHost } from '../../proto/relay.js';
 import { openMachines } from '../machines.js';
@@ -49,20 +48,14 @@ export async function serveMachines(node: HostedNode, parts: HostingParts): Prom
   const { clock, logger, links, directory, options, privateSinceMs, onFullDisk, stopping } = parts;
   const running = new Scope(clock, 'the node', {}, stopping);
   void node.failed.then((error) => running.abort(error));
-  let streams: Streams | undefined;
   const clients = new HostClients(node);
+  const log = { id: node.facts.id, logger, client: () => clients.open(), [internal]: node.relays };
+  const host = new Host(log);
   try {
-    const log = {
-      id: node.facts.id,
-      logger,
-      client: () => clients.open(),
-      [internal]: node.relays,
-    };
     const { hotBytes, acceptLineage } = options;
-    const machines = await openMachines(log, {
+    await openMachines(host, {
       directory,
       streams: {
-        logger,
         ...(hotBytes !== undefined && { hotBytes }),
         ...(acceptLineage !== undefined && { acceptLineage }),
       },
@@ -71,9 +64,8 @@ export async function serveMachines(node: HostedNode, parts: HostingParts): Prom
       privateSinceMs,
       signal: running.signal,
     });
-    ({ streams } = machines);
-    const services = new LocalServices(node, options, logger, machines.host.localHandlers);
-    parts.onReady(machines.host);
+    const services = new LocalServices(node, options, logger, host.localHandlers);
+    parts.onReady(host);
     links.serve(services);
     await untilAborted(links.yieldRequested, running.signal).catch(() => undefined);
     if (!stopping.aborted && running.reason !== undefined)
@@ -85,11 +77,11 @@ export async function serveMachines(node: HostedNode, parts: HostingParts): Prom
     clients.closeIfNodeFails();
   } catch (error) {
     clients.closeIfNodeFails();
-    await streams?.close().catch(() => undefined);
+    await host.close().catch(() => undefined);
     if (stopping.aborted) return;
     throw running.reason ?? error;
   }
-  await streams.close();
+  await host.close();
 }
 
 /** The clients of the built-in machines. */

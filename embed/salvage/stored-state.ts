@@ -1,7 +1,7 @@
 /** Reads the stores of state machines that are not running, for `loglog recover` and `loglog salvage`. */
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { isDiskFull, StoreDamaged } from '../../machine/failures.js';
 import type { Database } from '../../machine/level/level-database.js';
 import { explainedByDamage, openDatabase } from '../../machine/level/level-database.js';
@@ -56,11 +56,20 @@ export async function withStoredStates<Result>(
 ): Promise<Result> {
   const stores: StoredState[] = [];
   try {
-    for (const path of paths) stores.push(await openStoredState(path));
+    // With nothing else to salvage, an unused store is reported like any other wrong path.
+    const used = paths.filter((path) => !isUnusedStreamStore(path));
+    for (const path of used.length > 0 ? used : paths) stores.push(await openStoredState(path));
     return await work(stores);
   } finally {
     for (const { store } of stores) await store.close();
   }
+}
+
+/** The directory stays empty until the first use of the streams. */
+function isUnusedStreamStore(path: string): boolean {
+  return (
+    basename(path) === 'streams' && statSync(path).isDirectory() && readdirSync(path).length === 0
+  );
 }
 
 /** Undefined if the data directory has no readable store of this log. */

@@ -10,7 +10,7 @@ import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import { isPlainName } from '../../common/stream-names.js';
 import { Host } from '../../host/host.js';
-import type { Supervisor } from '../../host/supervisor.js';
+import { hostsOf } from '../../host/router.js';
 import type { MachineLog } from '../../machine/machine.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Place } from './append-lane.js';
@@ -18,6 +18,7 @@ import { inLane } from './append-lane.js';
 import { Forwarder } from '../shards/forwarder.js';
 import type { ShardSettings } from '../shards/hosted-shards.js';
 import { HostedShards } from '../shards/hosted-shards.js';
+import { RelayClient } from '../shards/relay-client.js';
 import { streamsService } from '../shards/relay-frames.js';
 import { relayHandler } from '../shards/relay-server.js';
 import { ShardRouter } from '../shards/shard-router.js';
@@ -29,12 +30,13 @@ import { routesIn, routesKey } from '../state/routes.js';
 import type { AppendCommand } from '../state/stream-command.js';
 import { Followers } from './followers.js';
 import type { AtPath, Gateway } from './gateway.js';
+import { holdMs } from './gateway.js';
 import type { Hosted, Operation, Perform } from './operations.js';
 import { isWrite } from './operations.js';
 import type { Reducer } from './reducer.js';
 import { Reductions } from './reductions.js';
-import type { RootOptions, RootReplica } from './root-replica.js';
-import { superviseRoot } from './root-replica.js';
+import type { RootOptions } from './root-replica.js';
+import { RootReplica } from './root-replica.js';
 import { StreamOrder } from './stream-order.js';
 
 const drainPollMs = 5;
@@ -44,6 +46,8 @@ const workersCloseMs = 1000;
 
 export interface ServiceSettings extends ShardSettings {
   readonly logger: Logger | undefined;
+  /** The host that owns the streams, and closes them. By default they run on a private one. */
+  readonly host?: Host | undefined;
   /** The options of the default log's gateway. Without them, every operation is forwarded. */
   readonly root: RootOptions | undefined;
   readonly reducers?: ReadonlyMap<string, Reducer | null>;
@@ -52,7 +56,6 @@ export interface ServiceSettings extends ShardSettings {
 }
 
 export class StreamService {
-  /** Further built-in machines of the node join it, and are closed with the streams. */
   readonly host: Host;
   readonly client: Client;
   readonly router: ShardRouter;
@@ -71,15 +74,18 @@ export class StreamService {
   /** The running workers. They are closed before the stores. */
   readonly workers = new Set<{ close(options: CallOptions): Promise<void> }>();
   readonly #scope: Scope;
-  #root: Supervisor<RootReplica> | undefined;
+  readonly #root: RootReplica | undefined;
+  /** Whether the host was created for these streams alone, and is closed with them. */
+  readonly #hasPrivateHost: boolean;
   #shards: HostedShards | undefined;
   #writes = 0;
 
   /** Leaves nothing open if it fails. */
   static async open(log: MachineLog, settings: ServiceSettings): Promise<StreamService> {
-    const service = new StreamService(new Host(log, settings.logger), settings);
+    const service = new StreamService(settings.host ?? new Host(log, settings.logger), settings);
     try {
-      if (settings.root !== undefined) await service.#replicate(settings, settings.root);
+      await service.#replicate(settings);
+      settings.host?.onClose(() => service.close());
       await service.reductions.bind();
       return service;
     } catch (error) {
@@ -88,10 +94,9 @@ export class StreamService {
     }
   }
 
-  private constructor(
-    host: Host,
-    { root, readers = new Int32Array(1), reducers = new Map() }: ServiceSettings,
-  ) {
+  private constructor(host: Host, settings: ServiceSettings) {
+    const { root, hotBytes, readers = new Int32Array(1), reducers = new Map() } = settings;
+    this.#hasPrivateHost = settings.host === undefined;
     this.host = host;
     this.client = host.client;
     ({ clock: this.clock, random: this.random } = host.client.environment);
@@ -99,7 +104,13 @@ export class StreamService {
     this.#scope = new Scope(this.clock, 'the streams', {});
     this.order = new StreamOrder(this.clock);
     const forwarder = new Forwarder(host.client, this.#hosted, this.closing);
-    this.router = new ShardRouter(root && this.#performOnRoot, forwarder);
+    const onOpened = (gateway: Gateway, isFirstUse: boolean): void => {
+      // The known routes remain valid while the machine is stopped.
+      this.#followRoutes(gateway).catch(() => {});
+      if (isFirstUse) void startOtherHosts(host, this.closing);
+    };
+    this.#root = root && new RootReplica(host, hotBytes, root, onOpened);
+    this.router = new ShardRouter(this.#root?.perform, forwarder);
     this.followers = new Followers(this.router.perform, this.clock, readers);
     this.ownFollowers = new Followers(this.router.perform, this.clock, readers);
     this.lastingReads = new Followers(this.router.perform, this.clock);
@@ -108,27 +119,30 @@ export class StreamService {
 
   /** The gateway of the default log, if this thread has one and it is open. */
   get gateway(): Gateway | undefined {
-    return this.#root?.replica?.gateway;
+    return this.#root?.gateway;
   }
 
-  async #replicate(settings: ShardSettings, options: RootOptions): Promise<void> {
+  /** False if every operation is forwarded. */
+  get hasReplica(): boolean {
+    return this.#root !== undefined;
+  }
+
+  async #replicate(settings: ShardSettings): Promise<void> {
     const { host } = this;
-    // The known routes remain valid while the machine is stopped.
-    this.#root = await superviseRoot(host, settings.hotBytes, options, (gateway) => {
-      this.#followRoutes(gateway).catch(() => {});
-    });
+    if (this.#root === undefined) return;
+    await this.#root.open();
     if (host.node !== undefined) this.#shards = new HostedShards(host, settings);
     this.#shards?.setLogs(this.router.routes.flatMap(({ logs }) => logs));
     host.serve(streamsService, relayHandler(this.#hosted));
   }
 
-  /** While the gateway is being replaced, calls fail with the reason. */
-  readonly #performOnRoot: Perform = (name, request, signal, origin) =>
-    this.#root?.replica?.perform(name, request, signal, origin) ??
-    Promise.reject(this.closing.reason ?? this.#root?.failure);
-
-  readonly #hosted: Hosted = (log) =>
-    log === undefined ? this.#root && this.#performOnRoot : this.#shards?.get(log);
+  readonly #hosted: Hosted = (log) => {
+    if (log === undefined) return this.#root?.perform;
+    const shard = this.#shards?.get(log);
+    // Only the replica of the default log knows which shards to open.
+    if (shard === undefined) void this.#root?.startIfUsed();
+    return shard;
+  };
 
   /** Refuses to change the stream of a schedule, whose own writes go to the router. */
   readonly perform: Perform = (name, request, signal) => {
@@ -161,14 +175,14 @@ export class StreamService {
     return Promise.all([...this.workers].map((each) => each.close({ timeoutMs: workersCloseMs })));
   }
 
-  /** Ends live readers, workers and pipes, and closes the stores. */
+  /** Ends live readers, workers and pipes, and closes a private host with its stores. */
   async close(): Promise<void> {
     this.followers.close();
     this.ownFollowers.close();
     if (this.workers.size > 0) await this.#closeWorkers();
     this.#scope.abort(new LogLogError('CLOSED', 'the streams are closed'));
     this.lastingReads.close();
-    await this.host.close();
+    if (this.#hasPrivateHost) await this.host.close();
   }
 
   async #followRoutes({ parts: { machine } }: Gateway): Promise<void> {
@@ -227,5 +241,16 @@ function reservedForSchedules(): Rejected {
   return new Rejected(
     'INVALID_ARGUMENT',
     `the prefix ${schedulesPrefix} is reserved for schedules; use another path, or 'loglog groups delete' to delete a schedule`,
+  );
+}
+
+/** Any read makes a host look for the machine. Never rejects. */
+async function startOtherHosts({ client, node: own }: Host, signal: AbortSignal): Promise<void> {
+  const listed = await client.logs.list({ linearizable: false, signal }).catch(() => undefined);
+  const others = listed ? hostsOf(listed, streamsService).filter((node) => node !== own) : [];
+  if (others.length === 0) return;
+  const relay = new RelayClient(client, signal);
+  await Promise.allSettled(
+    others.map((node) => relay.send({ log: undefined, node, timeoutMs: holdMs }, 'layout', {})),
   );
 }

@@ -13,12 +13,21 @@ export const streamsVersions: readonly MachineVersion[] = [
   { version: sessionsVersion, release: '0.7.0' },
 ];
 
-/** Unused streams start with the version of the oldest release that the cluster has run, which a rollback may need. */
-export async function upgradeIfNew({ store, parts }: Gateway, signal: AbortSignal): Promise<void> {
+/** Streams that no replica has opened have no gateway that could be outdated, so finalizing the nodes covers them too. */
+export const firstUseVersions: readonly MachineVersion[] = streamsVersions.map((each) =>
+  each.version === sessionsVersion ? { ...each, peerVersion: 11 } : each,
+);
+
+/** Empty streams start with the version of the oldest release that the cluster has run, which a rollback may need. */
+export async function upgradeIfNew(
+  { store, parts }: Gateway,
+  versions: readonly MachineVersion[],
+  signal: AbortSignal,
+): Promise<void> {
   const { machine, client } = parts;
   const isUnusedBelow = (version: number): boolean => store.size === 0 && machine.version < version;
   if (!isUnusedBelow(sessionsVersion)) return;
-  const version = await allowedVersion(streamsVersions, client, signal);
+  const version = await allowedVersion(versions, client, signal);
   if (!isUnusedBelow(version)) return;
   await machine.upgrade({ timeoutMs: holdMs, signal, version }).catch((error: unknown) => {
     // A read-only gateway leaves it to the others.

@@ -11,8 +11,10 @@ export const packsCursor = 'archive/streams';
 const archiveWaitMs = 10_000;
 const pollMs = 100;
 
-export async function enableTiering(client: Client): Promise<void> {
+/** `prepare` runs once the archive is known to work, before anything is written. */
+export async function enableTiering(client: Client, prepare?: () => Promise<void>): Promise<void> {
   await untilArchiving(client);
+  await prepare?.();
   // 0 is safe whatever has been packed before. The gateways advance it. A restore to a point at which the cursor had
   // gone back to 0 would ask for entries that no pack uses.
   const cursor = client.cursor(packsCursor);

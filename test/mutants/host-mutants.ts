@@ -16,13 +16,13 @@ export const hostMutations: readonly Mutation[] = [
     'Supervisor',
   ]),
   breaks(reopens, 'lost-directory-reopened', 'reopens a store in the replacement of a directory', [
-    'if (hasOpened) host.checkNode();',
+    'if (isAfterOpen) this.#host.checkNode();',
     '',
-    'superviseRoot',
+    '#openReplica',
   ]),
   breaks(reopens, 'later-failure-fatal', 'gives up when a replacement fails to open', [
     '!this.#hasStarted &&',
     '',
-    'Supervisor',
+    '#attempt',
   ]),
 ];

@@ -12,10 +12,11 @@ import type { NodeAccess } from '../../../embed/directory/connect.js';
 import { clientOf } from '../../../embed/directory/connect.js';
 import { LocalServices } from '../../../embed/directory/local-services.js';
 import { localClientOptions } from '../../../embed/local-client.js';
+import { Host } from '../../../host/host.js';
 import { opening } from '../../../machine/machine-options.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
 import { RecordHost } from '../../../records/service/record-host.js';
-import { startPolicy } from '../../../streams/service/root-replica.js';
+import { atFirstUse, startPolicy } from '../../../streams/service/root-replica.js';
 import { StreamService } from '../../../streams/service/stream-service.js';
 import { Streams } from '../../../streams/streams.js';
 import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
@@ -51,6 +52,7 @@ export class Deployment {
   readonly admin: Client;
   readonly options: RunOptions;
   readonly #services = new Map<SimulatedNode, LocalServices>();
+  readonly #streams = new Map<SimulatedNode, StreamService>();
   #remoteCallers = 0;
 
   /** The spare nodes are not started. */
@@ -74,6 +76,11 @@ export class Deployment {
 
   get nowMs(): number {
     return this.cluster.clock.monotonicMs();
+  }
+
+  /** The number of nodes that have started the streams. */
+  get streamReplicas(): number {
+    return [...this.#streams.values()].filter(({ gateway }) => gateway !== undefined).length;
   }
 
   print(line: string): void {
@@ -103,16 +110,20 @@ export class Deployment {
       });
     const store = () => KeyValueStore.open(stateDiskOf(node));
     const log = { id, logger, client, [internal]: service.relays };
-    const { host } = await StreamService.open(log, {
+    const host = new Host(log);
+    const streams = await StreamService.open(log, {
+      host,
       hotBytes,
       logger,
       root: {
         store,
+        [atFirstUse]: true,
         [opening]: { timeoutMs: timeoutMsMax },
         [startPolicy]: { isFatal: ({ retry }) => retry === 'no' },
       },
       disks: { open: async () => stateDiskOf(node), remove: async () => undefined },
     });
+    this.#streams.set(node, streams);
     new RecordHost(host, { store });
     this.#services.set(
       node,
